@@ -88,17 +88,7 @@ impl From<Error> for Box<dyn StdError + Send + Sync> {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut told = self.0.to_string();
-        let mut source = self.0.source();
-        while let Some(error) = source {
-            // Many texts have their cause in them already.
-            let cause = error.to_string();
-            if !told.contains(&cause) {
-                told = format!("{told}: {cause}");
-            }
-            source = error.source();
-        }
-        f.write_str(&told)
+        fmt::Display::fmt(&node::ErrorChain(&*self.0), f)
     }
 }
 
