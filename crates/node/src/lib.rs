@@ -45,6 +45,7 @@ pub mod metrics;
 mod node;
 mod own_name;
 mod patience;
+pub mod probe;
 mod process;
 mod reason;
 mod reference;

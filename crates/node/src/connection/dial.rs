@@ -5,17 +5,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_proto::handshake::{Initiator, Peer, Progress};
+use beamline_proto::handshake::{Local, Peer};
 use beamline_proto::{Cookie, NodeName};
 use beamline_term::Creation;
 use tokio::time::timeout;
 use tracing::{Instrument, field, info_span};
 
+use super::handshake::{OutgoingHandshake, Response};
 use super::route;
 use super::slots::{Begin, Turn, Verdict, Wish};
 use super::start::Start;
-use super::stream::{self, Stream};
-use crate::cause::{Cause, Side, Step};
+use super::stream::Stream;
+use crate::cause::{Cause, Step};
 use crate::config::Settings;
 use crate::epmd::Directory;
 use crate::inner::Inner;
@@ -164,11 +165,11 @@ async fn attempt_at(
         return Ok(());
     }
     at(Step::Handshake);
-    let (initiator, hello) = Initiator::new(&node.local(), peer.clone(), node.cookies.of(peer), rand::random());
     // If the peer's own attempt has succeeded meanwhile, that is the good one.
     let is_stale = || node.slots.get(peer.as_atom()).is_none();
     let refuses = |creation| !wish.accepts_restarted(creation) && node.slots.has_restarted(peer, creation);
-    let shaken = holding(&mut turn, SHAKEN, shake(stream, initiator, hello, is_stale, refuses)).await;
+    let handshake = shake(stream, Some(node.local()), peer, node.cookies.of(peer), is_stale, refuses);
+    let shaken = holding(&mut turn, SHAKEN, handshake).await;
     match shaken.inspect_err(|_| node.slots.hung_up(peer))? {
         Some(Shaken { stream, peer, .. }) => {
             let replace = node.name > peer.name;
@@ -199,23 +200,9 @@ pub(crate) async fn as_guest(
 ) -> Result<(Start, (NodeName, Creation)), Cause> {
     let addresses = route::find(settings, &Directory::default(), host, || ()).await?;
     let stream = route::open(settings, host, addresses, settings.limits.setup_time).await?;
-    let (initiator, hello) = Initiator::nameless(&guest_host(host, &stream), host.clone(), cookie, rand::random());
     // The initiator takes no other answer than a name.
-    let shaken = shake(stream, initiator, hello, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
+    let shaken = shake(stream, None, host, cookie, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
     Ok((Start::dialed(shaken.peer, shaken.stream), shaken.given.ok_or(Cause::NoNameGiven)?))
-}
-
-/// The host part of a guest's name, of the same kind as its host's: nodes with long names speak only with such.
-fn guest_host(host: &NodeName, stream: &Stream) -> String {
-    let is_loopback = host.host() == "localhost" || stream.local_ip().is_loopback();
-    if is_loopback {
-        return host.host().to_owned();
-    }
-    if host.is_long() {
-        return stream.local_ip().to_string();
-    }
-    let name = gethostname::gethostname().to_string_lossy().into_owned();
-    name.split('.').next().filter(|name| !name.is_empty()).unwrap_or("guest").to_owned()
 }
 
 /// A handshake that has succeeded.
@@ -229,45 +216,30 @@ struct Shaken {
 /// Runs our side of a handshake. `None`: the peer is connected with us already, and that connection is the good one. A peer whose
 /// creation is refused does not get our reply, without which it does not consider us connected.
 async fn shake(
-    mut stream: Stream,
-    mut initiator: Initiator,
-    hello: Vec<u8>,
+    stream: Stream,
+    local: Option<Local>,
+    peer: &NodeName,
+    cookie: Cookie,
     is_stale: impl Fn() -> bool,
     refuses: impl Fn(Creation) -> bool,
 ) -> Result<Option<Shaken>, Cause> {
-    let mut given = None;
-    stream.write(&[hello]).await?;
-    loop {
-        let packet = match stream.read().await {
-            Ok(Some(packet)) => packet,
-            Ok(None) | Err(Cause::Broken(_)) if initiator.awaits_verdict() => {
-                return Err(Cause::Cookie { side: Side::Theirs });
-            }
-            Ok(None) => {
-                let what = "it closed the connection without an answer".to_owned();
-                return Err(Cause::NotErlang { what });
-            }
-            Err(cause) => return Err(cause),
-        };
-        match initiator.packet(&packet).map_err(|error| stream::cause(&error))? {
-            Progress::Send(reply) => {
-                // A peer that dials us has nothing against a connection.
-                let restarted = initiator.peer_creation().filter(|_| !initiator.is_simultaneous());
-                if let Some(creation) = restarted.filter(|creation| refuses(*creation)) {
-                    return Err(Cause::Restarted { creation });
-                }
-                stream.write(&[reply]).await?;
-            }
-            Progress::Alive => {
-                let is_stale = is_stale();
-                stream.write(&[initiator.answer_alive(is_stale)]).await?;
-                if !is_stale {
-                    return Ok(None);
-                }
-            }
-            Progress::Named(name, creation) => given = Some((name, creation)),
-            Progress::Done(peer, _) => return Ok(Some(Shaken { stream, peer, given })),
-            Progress::Wait | Progress::Hello(_) | Progress::Refused(..) => {}
+    let mut handshake = OutgoingHandshake::start(stream, local, peer, cookie).await?;
+    let reply = loop {
+        if let Response::Challenge { reply } = handshake.read_response().await? {
+            break reply;
         }
+        let is_stale = is_stale();
+        handshake.answer_alive(is_stale).await?;
+        if !is_stale {
+            return Ok(None);
+        }
+    };
+    // A peer that dials us has nothing against a connection.
+    let restarted = handshake.initiator.peer_creation().filter(|_| !handshake.initiator.is_simultaneous());
+    if let Some(creation) = restarted.filter(|creation| refuses(*creation)) {
+        return Err(Cause::Restarted { creation });
     }
+    handshake.answer_challenge(reply).await?;
+    let peer = handshake.read_ack().await?;
+    Ok(Some(Shaken { stream: handshake.stream, peer, given: handshake.assigned }))
 }

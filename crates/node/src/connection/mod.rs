@@ -6,6 +6,7 @@ mod barred;
 pub(crate) mod dial;
 mod dispatch;
 pub(crate) mod guests;
+pub(crate) mod handshake;
 pub(crate) mod hints;
 mod incarnations;
 mod outlet;
@@ -18,7 +19,7 @@ mod route;
 mod send;
 pub(crate) mod slots;
 pub(crate) mod start;
-mod stream;
+pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
 mod writer;

@@ -67,13 +67,10 @@ pub(super) async fn open(
 ) -> Result<Stream, Cause> {
     let mut last = None;
     for address in addresses {
-        last = Some(match timeout(limit, settings.transport.connect(peer, address)).await {
-            Ok(Ok(channel)) => {
-                return Ok(Stream::new(channel, settings.transport.framing(), settings.limits.setup_time));
-            }
-            Ok(Err(source)) => Cause::PortRefused { address, source: Arc::new(source) },
-            Err(_) => Cause::TimedOut { step: Step::Connecting, after: limit },
-        });
+        match Stream::connect(&*settings.transport, peer, address, limit, settings.limits.setup_time).await {
+            Ok(stream) => return Ok(stream),
+            Err(cause) => last = Some(cause),
+        }
     }
     Err(last.unwrap_or(Cause::NotRegistered { registered: Vec::new() }))
 }

@@ -1,16 +1,18 @@
 //! Packets of the handshake on a channel, each with a deadline.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_proto::NodeName;
 use beamline_proto::handshake::{Framing, HandshakeError};
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::cause::{Cause, Step};
-use crate::transport::Channel;
+use crate::transport::{Channel, Transport};
 
 /// A channel on which a handshake runs. What arrives behind the handshake's end stays in `buffer`.
 pub(crate) struct Stream {
@@ -25,8 +27,23 @@ impl Stream {
         Stream { channel, buffer: BytesMut::new(), framing, deadline }
     }
 
+    /// Opens a channel to `peer` at `address`.
+    pub(crate) async fn connect(
+        transport: &dyn Transport,
+        peer: &NodeName,
+        address: SocketAddr,
+        connect_timeout: Duration,
+        packet_timeout: Duration,
+    ) -> Result<Stream, Cause> {
+        match timeout(connect_timeout, transport.connect(peer, address)).await {
+            Ok(Ok(channel)) => Ok(Stream::new(channel, transport.framing(), packet_timeout)),
+            Ok(Err(source)) => Err(Cause::PortRefused { address, source: Arc::new(source) }),
+            Err(_) => Err(Cause::TimedOut { step: Step::Connecting, after: connect_timeout }),
+        }
+    }
+
     /// The address from which the peer sees us.
-    pub(crate) fn local_ip(&self) -> std::net::IpAddr {
+    pub(crate) fn local_ip(&self) -> IpAddr {
         self.channel.local.ip()
     }
 

@@ -1,0 +1,149 @@
+//! Runs the distribution handshake against a node without starting one, for diagnostic tools.
+//!
+//! A probe uses the same code as [`Node::connect`](crate::Node::connect), but pauses at the peer's challenge. By then the
+//! peer's name and flags have been checked, and the cookie has not been used yet.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use beamline_node::probe::Probe;
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let peer = "app@127.0.0.1".parse()?;
+//! let probe = Probe::new(&peer, "127.0.0.1:9100".parse()?, Duration::from_secs(2));
+//! let challenge = probe.connect("secret".into()).await?;
+//! println!("{peer} is listening");
+//! challenge.authenticate().await?;
+//! println!("{peer} accepts the cookie");
+//! # Ok(())
+//! # }
+//! ```
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use beamline_proto::flags::Flags;
+use beamline_proto::handshake::Local;
+use beamline_proto::{Cookie, Creation, NodeName};
+
+use crate::cause::{Cause, Side};
+use crate::connection::handshake::{Failure, OutgoingHandshake, Response};
+use crate::connection::stream::Stream;
+use crate::transport::Tcp;
+
+/// The settings for a test handshake over TCP.
+#[derive(Debug, Clone, Copy)]
+pub struct Probe<'a> {
+    peer: &'a NodeName,
+    local_name: Option<&'a NodeName>,
+    address: SocketAddr,
+    timeout: Duration,
+}
+
+impl<'a> Probe<'a> {
+    /// Creates a probe for the node `peer`, which listens on `address`.
+    ///
+    /// The timeout applies separately to connecting and to each packet.
+    pub fn new(peer: &'a NodeName, address: SocketAddr, timeout: Duration) -> Probe<'a> {
+        Probe { peer, local_name: None, address, timeout }
+    }
+
+    /// Sets the name of the hidden node that the probe connects as. With `None`, the default, it connects as a guest.
+    #[must_use]
+    pub fn local_name(self, local_name: Option<&'a NodeName>) -> Probe<'a> {
+        Probe { local_name, ..self }
+    }
+
+    /// Connects and runs the handshake up to the peer's challenge.
+    ///
+    /// Nothing derived from the cookie is sent before [`Challenge::authenticate`].
+    ///
+    /// # Errors
+    /// Fails if the address is unreachable, the program there is not the expected node, or the node refuses the probe.
+    pub async fn connect(self, cookie: Cookie) -> Result<Challenge, ProbeError> {
+        let stream = Stream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout).await?;
+        let local = self.local_name.map(|name| {
+            let creation = Creation::new(rand::random_range(4..=u32::MAX));
+            Local { name: name.clone(), flags: Flags::OFFERED, creation }
+        });
+        let mut handshake = OutgoingHandshake::start(stream, local, self.peer, cookie).await?;
+        match handshake.read_response().await? {
+            Response::Challenge { reply } => {
+                let assigned_name = handshake.assigned.take().map(|(name, _)| name);
+                Ok(Challenge { handshake: Mutex::new(handshake), reply, assigned_name })
+            }
+            Response::Alive => {
+                // A probe never replaces an existing connection.
+                let _ = handshake.answer_alive(false).await;
+                Err(ProbeError::AlreadyConnected)
+            }
+        }
+    }
+}
+
+/// A handshake that is paused at the peer's challenge. Dropping it closes the connection.
+pub struct Challenge {
+    /// Never locked: the mutex only makes this type `Sync`.
+    handshake: Mutex<OutgoingHandshake>,
+    reply: Vec<u8>,
+    assigned_name: Option<NodeName>,
+}
+
+impl Challenge {
+    /// Returns the name that the peer assigned, if the probe connected as a guest.
+    pub fn assigned_name(&self) -> Option<&NodeName> {
+        self.assigned_name.as_ref()
+    }
+
+    /// Finishes the handshake, in which both sides prove that they know the cookie, and closes the connection.
+    ///
+    /// # Errors
+    /// Fails with [`Cause::Cookie`] if the cookies differ. Also fails if the peer's reply is invalid or times out.
+    pub async fn authenticate(self) -> Result<(), ProbeError> {
+        let mut handshake = self.handshake.into_inner().unwrap_or_else(PoisonError::into_inner);
+        handshake.answer_challenge(self.reply).await.map_err(|_| Cause::Cookie { side: Side::Theirs })?;
+        handshake.read_ack().await?;
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Challenge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Challenge").field("assigned_name", &self.assigned_name).finish_non_exhaustive()
+    }
+}
+
+/// The error returned when a probe fails.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ProbeError {
+    /// The peer is already connected to a node with the probe's name. That connection is not affected.
+    #[error("the node is already connected to a node with this name")]
+    AlreadyConnected,
+    /// The peer speaks another protocol. Holds the first bytes that were not understood.
+    #[error("the peer does not speak the Erlang distribution protocol")]
+    ForeignProtocol(Vec<u8>),
+    /// The peer closed the connection before it sent its challenge.
+    #[error("the peer closed the connection without replying")]
+    Closed,
+    /// Any other failure, as [`Node::connect`](crate::Node::connect) would report it.
+    #[error("{0}")]
+    Failed(Cause),
+}
+
+impl From<Cause> for ProbeError {
+    fn from(cause: Cause) -> ProbeError {
+        ProbeError::Failed(cause)
+    }
+}
+
+impl From<Failure> for ProbeError {
+    fn from(failure: Failure) -> ProbeError {
+        match failure {
+            Failure::Closed => ProbeError::Closed,
+            Failure::Foreign { bytes, .. } => ProbeError::ForeignProtocol(bytes),
+            Failure::Other(cause) => ProbeError::Failed(cause),
+        }
+    }
+}
