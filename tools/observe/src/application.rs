@@ -1,4 +1,4 @@
-//! The applications of a node, and the tree of processes of one, as `appmon_info` there tells it.
+//! Lists the applications on a node and reads their supervision trees through `appmon_info`.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -14,52 +14,49 @@ use super::ask::Ask;
 use super::read::{local, present, text};
 use super::trouble::Trouble;
 
-/// So many applications.
-const APPLICATIONS: usize = 500;
+const MAX_APPLICATIONS: usize = 500;
 
-/// So many processes of a tree are shown.
+/// The maximum number of processes in a tree.
 pub const MOST: usize = 2000;
 
-/// A tree is not followed further down.
-const DEPTH: usize = 64;
+const MAX_DEPTH: usize = 64;
 
-/// Between two tries.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-const TREE: &str = "appmon_info:app";
+const TREE_QUERY: &str = "appmon_info:app";
 
-/// How long the node may take to go through a tree.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long the node may take to walk a tree.
+const TREE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An application.
+/// A running application.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Application {
-    /// As `application:start/1` takes it: `kernel`.
+    /// The name that `application:start_server/1` takes, such as `kernel`.
     pub name: String,
-    /// The line that its `.app` file has about it.
+    /// The description from the `.app` file.
     pub description: String,
-    /// Its `vsn` in that file: `8.5.3`.
+    /// The `vsn` from the `.app` file, such as `8.5.3`.
     pub version: String,
 }
 
-/// A process, port or the like in a tree, and what is below it.
+/// An entry in a supervision tree, usually a process or a port, with its children.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Branch {
-    /// Its registered name, or its pid.
+    /// The registered name, or else the pid.
     pub name: String,
-    /// As its own node prints it; `None` for a port, and where the node did not tell it.
+    /// The pid in local form. `None` for a port, or if the node did not report it.
     pub pid: Option<String>,
-    /// What hangs right from it, by name, without what is shown elsewhere in the tree.
+    /// The direct children, sorted by name. Children that already appear elsewhere in the tree are omitted.
     pub below: Vec<Branch>,
-    /// How many more are right below it than are shown.
+    /// The number of direct children that were omitted because the tree is too large.
     pub more: usize,
 }
 
-/// The applications that run.
+/// Returns the running applications, sorted by name.
 pub async fn applications(ask: &Ask<'_>) -> Result<Vec<Application>, Trouble> {
-    let answer = ask.call("application", "which_applications", ()).await?;
-    let list = answer.as_list().ok_or_else(|| ask.strange("application:which_applications"))?;
-    let mut all: Vec<Application> = list.iter().take(APPLICATIONS).filter_map(|it| Application::of(&it)).collect();
+    let reply = ask.call("application", "which_applications", ()).await?;
+    let list = reply.as_list().ok_or_else(|| ask.strange("application:which_applications"))?;
+    let mut all: Vec<Application> = list.iter().take(MAX_APPLICATIONS).filter_map(|it| Application::of(&it)).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
 }
@@ -71,57 +68,58 @@ impl Application {
     }
 }
 
-/// The tree of an application; `None` if it has no processes.
+/// Returns the supervision tree of an application, or `None` if it has no processes.
 pub async fn tree(ask: &Ask<'_>, application: &str) -> Result<Option<Branch>, Trouble> {
     let peer = ask.peer().clone();
-    let name = Atom::new(application)
-        .map_err(|_| Trouble::Absent { what: "This is no name of an application.".to_owned() })?;
-    let (node, of): (&Node, NodeName) = (ask.node(), peer.clone());
-    let (tell, told) = oneshot::channel();
+    let name = Atom::new(application).map_err(|_| Trouble::Absent { what: "Invalid application name.".to_owned() })?;
+    let (node, target): (&Node, NodeName) = (ask.node(), peer.clone());
+    let (sender, receiver) = oneshot::channel();
     let pid = node.spawn(move |me| async move {
-        let _ = tell.send(delivered(me, of, name).await);
+        let _ = sender.send(fetch_tree(me, target, name).await);
     });
-    match timeout(PATIENCE, told).await {
-        Ok(Ok(done)) => Ok(Branch::of(&done?)),
-        Ok(Err(_)) => Err(Trouble::Lost { node: peer, question: TREE.to_owned() }),
+    match timeout(TREE_TIMEOUT, receiver).await {
+        Ok(Ok(result)) => Ok(Branch::of(&result?)),
+        Ok(Err(_)) => Err(Trouble::Lost { node: peer, question: TREE_QUERY.to_owned() }),
         Err(_) => {
             node.exit(&pid, atom("kill"));
-            Err(Trouble::Late { node: peer, question: TREE.to_owned(), after: PATIENCE })
+            Err(Trouble::Late { node: peer, question: TREE_QUERY.to_owned(), after: TREE_TIMEOUT })
         }
     }
 }
 
-/// Asks until the server has answered once. There is one for all who ask: it ends when its last client has, which may be just as
-/// this one joins, and by an error if a process ends while it goes through the tree. Then another is started.
-async fn delivered(mut me: Process, peer: NodeName, application: Atom) -> Result<Term, Trouble> {
+/// Requests the tree, and retries if the server exits.
+///
+/// All clients share one server. It exits after its last client does, which can race with this request, and it crashes
+/// if a process exits while it walks the tree. A retry starts a new server.
+async fn fetch_tree(mut me: Process, peer: NodeName, application: Atom) -> Result<Term, Trouble> {
     me.trap_exit(true);
     let mut tries = 3;
     loop {
-        match attempt(&mut me, &peer, &application).await {
-            Err(Trouble::Failed { .. }) if tries > 1 => sleep(AGAIN).await,
-            done => return done,
+        match request_tree(&mut me, &peer, &application).await {
+            Err(Trouble::Failed { .. }) if tries > 1 => sleep(RETRY_DELAY).await,
+            result => return result,
         }
         tries -= 1;
     }
 }
 
-/// Starts the server there, or joins the one that runs, and waits for its one delivery. The link lets it forget this process
-/// when that ends.
-async fn attempt(me: &mut Process, peer: &NodeName, application: &Atom) -> Result<Term, Trouble> {
+/// Starts the remote server, or joins the running one, and waits for one delivery. The link lets the server clean up
+/// when this process exits.
+async fn request_tree(me: &mut Process, peer: &NodeName, application: &Atom) -> Result<Term, Trouble> {
     let own = me.pid().clone();
-    let strange = || Trouble::Strange { node: peer.clone(), question: TREE.to_owned() };
-    let lost = || Trouble::Lost { node: peer.clone(), question: TREE.to_owned() };
-    let server = start(me, peer).await?;
+    let strange = || Trouble::Strange { node: peer.clone(), question: TREE_QUERY.to_owned() };
+    let lost = || Trouble::Lost { node: peer.clone(), question: TREE_QUERY.to_owned() };
+    let server = start_server(me, peer).await?;
     me.link(&server);
     let request = Term::tuple([own.into(), atom("app").into(), application.clone().into(), true.into(), Term::nil()]);
     let cast = Term::tuple([atom("$gen_cast").into(), request]);
     me.send(server.clone(), &cast).await.map_err(|_| lost())?;
-    let ended = |message: &Message| message.as_exit().filter(|exit| exit.from == server);
-    let is_end = |message: &Message| message.is_tagged("delivery", 5) || ended(message).is_some();
-    let message = me.receive_matching(is_end).await.ok_or_else(lost)?;
-    match ended(&message) {
+    let server_exit = |message: &Message| message.as_exit().filter(|exit| exit.from == server);
+    let is_reply_or_exit = |message: &Message| message.is_tagged("delivery", 5) || server_exit(message).is_some();
+    let message = me.receive_matching(is_reply_or_exit).await.ok_or_else(lost)?;
+    match server_exit(&message) {
         Some(exit) if exit.reason.is_atom("noconnection") => return Err(lost()),
-        Some(exit) => return Err(Trouble::failed(peer, TREE, &exit.reason)),
+        Some(exit) => return Err(Trouble::failed(peer, TREE_QUERY, &exit.reason)),
         None => {}
     }
     match message.term().map_err(|_| strange())?.as_tuple() {
@@ -130,7 +128,7 @@ async fn attempt(me: &mut Process, peer: &NodeName, application: &Atom) -> Resul
     }
 }
 
-async fn start(me: &Process, peer: &NodeName) -> Result<Pid, Trouble> {
+async fn start_server(me: &Process, peer: &NodeName) -> Result<Pid, Trouble> {
     const QUESTION: &str = "appmon_info:start_link2";
     let arguments = (me.pid().clone(), me.pid().clone(), Term::nil());
     let call = me.call::<Term>(peer, ("appmon_info", "start_link2"), arguments);
@@ -142,8 +140,8 @@ async fn start(me: &Process, peer: &NodeName) -> Result<Pid, Trouble> {
 }
 
 impl Branch {
-    /// Of `{Root, [{Pid, Name}], [{Parent, Child}], [SecondaryLinks]}`; `None` if there is no root. Names are unique; a process
-    /// that hangs from several is shown at the first.
+    /// Parses `{Root, [{Pid, Name}], [{Parent, Child}], [SecondaryLinks]}`, or returns `None` if the root is missing.
+    /// Names are unique. A process with several parents appears under the first.
     fn of(term: &Term) -> Option<Branch> {
         let [root, pids, links, ..] = term.as_tuple()? else { return None };
         let root = present(root).map(text)?;
@@ -156,63 +154,63 @@ impl Branch {
         };
         let mut below: HashMap<String, Vec<String>> = HashMap::new();
         pairs(links, &mut |parent, child| below.entry(text(parent)).or_default().push(text(child)));
-        let grown = grow(root, below);
-        let mut known: HashMap<String, String> = HashMap::new();
-        let shown: HashSet<&str> = grown.iter().map(|twig| twig.name.as_str()).collect();
+        let branches = flatten(root, below);
+        let mut pids_by_name: HashMap<String, String> = HashMap::new();
+        let shown: HashSet<&str> = branches.iter().map(|branch| branch.name.as_str()).collect();
         pairs(pids, &mut |pid, name| {
             let name = text(name);
             if let Some(pid) = pid.as_pid().filter(|_| shown.contains(name.as_str())) {
-                known.insert(name, local(pid));
+                pids_by_name.insert(name, local(pid));
             }
         });
-        Some(join(&grown, 0, &known))
+        Some(nest(&branches, 0, &pids_by_name))
     }
 
-    /// How many of it are shown.
+    /// Returns the number of entries in this subtree, including its root.
     pub fn count(&self) -> usize {
         1 + self.below.iter().map(Branch::count).sum::<usize>()
     }
 
-    /// How many are not, as far as they hang from one that is.
+    /// Returns the number of omitted entries whose parent is in this subtree.
     pub fn left_out(&self) -> usize {
         self.more + self.below.iter().map(Branch::left_out).sum::<usize>()
     }
 }
 
-/// A branch by its place in a list, as are those below it.
-struct Twig {
+/// A branch that refers to its children by their indices in a list.
+struct FlatBranch {
     name: String,
     depth: usize,
     below: Range<usize>,
     more: usize,
 }
 
-/// The first of a tree, each level before the next, so that what is cut is far from the root.
-fn grow(root: String, mut links: HashMap<String, Vec<String>>) -> Vec<Twig> {
+/// Walks the tree breadth first, so that truncation drops the entries furthest from the root.
+fn flatten(root: String, mut links: HashMap<String, Vec<String>>) -> Vec<FlatBranch> {
     let mut shown = HashSet::from([root.clone()]);
-    let mut all = vec![Twig { name: root, depth: 0, below: 0..0, more: 0 }];
-    let mut place = 0;
-    while place < all.len() {
-        let depth = all[place].depth + 1;
-        let mut children = links.remove(&all[place].name).unwrap_or_default();
+    let mut all = vec![FlatBranch { name: root, depth: 0, below: 0..0, more: 0 }];
+    let mut index = 0;
+    while index < all.len() {
+        let depth = all[index].depth + 1;
+        let mut children = links.remove(&all[index].name).unwrap_or_default();
         children.retain(|child| !shown.contains(child));
         children.sort();
         children.dedup();
-        let room = if depth > DEPTH { 0 } else { MOST - all.len() };
-        all[place].more = children.len().saturating_sub(room);
-        children.truncate(room);
+        let capacity = if depth > MAX_DEPTH { 0 } else { MOST - all.len() };
+        all[index].more = children.len().saturating_sub(capacity);
+        children.truncate(capacity);
         let first = all.len();
         shown.extend(children.iter().cloned());
-        all.extend(children.into_iter().map(|name| Twig { name, depth, below: 0..0, more: 0 }));
-        all[place].below = first..all.len();
-        place += 1;
+        all.extend(children.into_iter().map(|name| FlatBranch { name, depth, below: 0..0, more: 0 }));
+        all[index].below = first..all.len();
+        index += 1;
     }
     all
 }
 
-fn join(all: &[Twig], place: usize, pids: &HashMap<String, String>) -> Branch {
-    let Twig { name, below, more, .. } = &all[place];
-    let below = below.clone().map(|place| join(all, place, pids)).collect();
+fn nest(all: &[FlatBranch], index: usize, pids: &HashMap<String, String>) -> Branch {
+    let FlatBranch { name, below, more, .. } = &all[index];
+    let below = below.clone().map(|index| nest(all, index, pids)).collect();
     Branch { name: name.clone(), pid: pids.get(name).cloned(), below, more: *more }
 }
 
@@ -231,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_and_one_that_bites_its_tail() {
+    fn parses_tree_and_ignores_cycles() {
         let branch = tree(&[("root", "sup"), ("sup", "b"), ("sup", "a")]);
         assert_eq!((branch.count(), branch.below[0].pid.as_deref()), (4, Some("<0.7.0>")));
         assert_eq!(branch.below[0].below.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
@@ -240,18 +238,18 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_that_is_too_deep_or_too_large_is_cut() {
+    fn truncates_deep_and_wide_trees() {
         let names: Vec<String> = (0..1000).map(|number| format!("p{number}")).collect();
         let mut chain = vec![("root", names[0].as_str())];
         chain.extend(names.windows(2).map(|pair| (pair[0].as_str(), pair[1].as_str())));
-        assert_eq!(tree(&chain).count(), DEPTH + 1);
+        assert_eq!(tree(&chain).count(), MAX_DEPTH + 1);
         let names: Vec<String> = (0..10_000).map(|number| format!("p{number}")).collect();
         let wide: Vec<_> = names.iter().map(|name| ("root", name.as_str())).collect();
         assert_eq!(tree(&wide).count(), MOST);
     }
 
     #[test]
-    fn a_tree_is_whole_at_its_root_wherever_that_stands_in_the_list() {
+    fn keeps_top_levels_regardless_of_link_order() {
         let names: Vec<String> = (0..10_000).map(|number| format!("p{number}")).collect();
         let mut links: Vec<_> = names.iter().map(|name| ("many", name.as_str())).collect();
         links.extend([("few", "one"), ("root", "many"), ("root", "few")]);
@@ -263,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn an_application_without_processes_has_no_tree() {
+    fn application_without_processes_has_no_tree() {
         assert_eq!(Branch::of(&Term::tuple([Term::nil(), Term::nil(), Term::nil(), Term::nil()])), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Questions to nodes. Each has a deadline, and nothing is loaded into the node: what it exports is called.
+//! Remote calls with a timeout. Only exported functions are called; no code is loaded into the node.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use serde::Serialize;
 
 use super::trouble::Trouble;
 
-/// How long a page waits for a node.
+/// The default time to wait for a reply.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Asks one node, in the name of the dashboard's own.
+/// A client that calls functions on one peer through the local node.
 #[derive(Debug, Clone)]
 pub struct Ask<'a> {
     node: &'a Node,
@@ -20,27 +20,27 @@ pub struct Ask<'a> {
 }
 
 impl<'a> Ask<'a> {
-    /// Questions of `node` to `peer`, each with a deadline of [`PATIENCE`].
+    /// Creates a client that calls `peer` through `node`. Each call times out after [`PATIENCE`].
     pub fn new(node: &'a Node, peer: &'a NodeName) -> Ask<'a> {
         Ask { node, peer, within: PATIENCE }
     }
 
-    /// With another deadline than [`PATIENCE`].
+    /// Sets the timeout of each call. The default is [`PATIENCE`].
     pub fn within(self, within: Duration) -> Ask<'a> {
         Ask { within, ..self }
     }
 
-    /// Who is asked.
+    /// Returns the name of the node being queried.
     pub fn peer(&self) -> &'a NodeName {
         self.peer
     }
 
-    /// Our own node, which asks.
+    /// Returns the local node.
     pub fn node(&self) -> &'a Node {
         self.node
     }
 
-    /// The function's answer.
+    /// Calls a function on the peer and returns its result.
     pub async fn call(
         &self,
         module: &'static str,
@@ -51,20 +51,20 @@ impl<'a> Ask<'a> {
         call.await.map_err(|error| Trouble::of(self.peer, &format!("{module}:{function}"), error))
     }
 
-    /// `erlang:system_info(Item)`.
+    /// Calls `erlang:system_info(Item)`.
     pub async fn system_info(&self, item: &'static str) -> Result<Term, Trouble> {
         self.call("erlang", "system_info", (Atom::from_static(item),)).await
     }
 
-    /// For an answer whose shape is not known.
+    /// Returns the error for a reply to `question` that has an unexpected shape.
     pub fn strange(&self, question: &str) -> Trouble {
         Trouble::Strange { node: self.peer.clone(), question: question.to_owned() }
     }
 }
 
-/// What a node may lack without anything being wrong: `None` if it does.
-pub fn optional<T>(answer: Result<T, Trouble>) -> Result<Option<T>, Trouble> {
-    match answer {
+/// Returns `None` if the node does not support a query. Other errors, such as timeouts, are passed on.
+pub fn optional<T>(reply: Result<T, Trouble>) -> Result<Option<T>, Trouble> {
+    match reply {
         Ok(value) => Ok(Some(value)),
         Err(Trouble::Missing { .. } | Trouble::Failed { .. } | Trouble::Strange { .. }) => Ok(None),
         Err(trouble) => Err(trouble),

@@ -1,5 +1,5 @@
-//! The doctor's examinations, for pages: of nodes of the cluster only, few at a time, and not again and again. Nothing of
-//! cookies is shown, not even where they are from.
+//! Runs the doctor on cluster members for display on a page, with limited concurrency. The results contain nothing
+//! about cookies, not even their source.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,80 +11,79 @@ use tokio::sync::Semaphore;
 
 use super::read::{TEXT, cut};
 
-/// So many at a time.
-const BEDS: usize = 2;
+const MAX_CONCURRENT: usize = 2;
 
-/// An examination may take so long.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
-/// What was found is shown to all who ask within this time.
+/// How long callers should cache a result.
 pub const WORTH: Duration = Duration::from_secs(15);
 
-/// So many facts of a rung, and so many pieces of evidence.
-const MOST: usize = 20;
+/// The maximum number of facts per check, and of evidence lines and fixes per finding.
+const MAX_ITEMS: usize = 20;
 
-/// Where examinations are made. A cheap clone.
+/// A handle that runs the doctor on at most two nodes at a time. Cloning it is cheap.
 #[derive(Clone)]
 pub struct Clinic {
     doctor: Doctor,
-    beds: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-/// What was found out about one node.
+/// The results of all checks on one node.
 #[derive(Debug, Clone, Serialize)]
 pub struct Examined {
-    /// Whom the doctor looked at, as `app@host`.
+    /// The node that was checked, as `app@host`.
     pub node: String,
-    /// In the order of the ladder, without that of this machine's configuration.
+    /// The checks in the order they ran, excluding the check of this machine's configuration.
     pub rungs: Vec<Step>,
 }
 
-/// A rung of the ladder.
+/// The result of one check.
 #[derive(Debug, Clone, Serialize)]
 pub struct Step {
-    /// The doctor's word for it, as `epmd` or `handshake`.
+    /// The name of the check, such as `epmd` or `handshake`.
     pub rung: &'static str,
     /// `passed`, `failed`, `skipped`, `empty` or `unfinished`.
     pub state: &'static str,
-    /// How long it took, in milliseconds.
+    /// The duration of the check, in milliseconds.
     pub took_ms: u64,
-    /// What was seen, one line each, 20 at most; nothing of the cookie's rung.
+    /// Up to 20 one-line observations. Empty for the cookie check.
     pub facts: Vec<String>,
-    /// What is wrong, if something is; a rung that has passed may have warnings.
+    /// The problems found. A check that passed can still have warnings.
     pub findings: Vec<Found>,
 }
 
-/// Something that is wrong.
+/// A problem that the doctor found, shortened for display.
 #[derive(Debug, Clone, Serialize)]
 pub struct Found {
-    /// The doctor's code, as `BL302`.
+    /// The diagnostic code, such as `BL302`.
     pub code: &'static str,
     /// `error` or `warning`.
     pub weight: &'static str,
-    /// What is wrong with this node, in one sentence.
+    /// A one-sentence description of the problem.
     pub what: String,
-    /// What was seen, each time a label and a text; nothing of the cookie's rung.
+    /// The supporting observations, as label and text. Empty for the cookie check.
     pub evidence: Vec<(&'static str, String)>,
-    /// What to try, the likeliest first.
+    /// Suggested fixes, most likely first.
     pub fix: Vec<String>,
-    /// What such a finding means, in general.
+    /// A general explanation of the code.
     pub meaning: &'static str,
 }
 
 impl Clinic {
-    /// One that looks by these options; what is set up on this machine is nobody's business here.
+    /// Creates a runner with the given options. The configuration check is skipped to keep this machine's settings
+    /// private.
     pub fn new(options: Options) -> Clinic {
         let mut options = options;
-        options.timeout = options.timeout.min(PATIENCE);
-        // It is a rung, so this cannot fail.
+        options.timeout = options.timeout.min(TIMEOUT);
+        // The name is that of an existing check, so this cannot fail.
         options.selection = Selection::new(&[], &[Rung::Config.name()]).unwrap_or_default();
-        Clinic { doctor: Doctor::new(options), beds: Arc::new(Semaphore::new(BEDS)) }
+        Clinic { doctor: Doctor::new(options), permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
     }
 
-    /// Looks at a node; waits for its turn.
+    /// Waits for a free slot, then runs the checks on `node`.
     pub async fn examine(&self, node: &NodeName) -> Examined {
-        // It is never closed.
-        let _bed = self.beds.acquire().await;
+        // The semaphore is never closed.
+        let _permit = self.permits.acquire().await;
         let examination = self.doctor.examine(node).await;
         Examined { node: node.to_string(), rungs: examination.rungs.iter().map(Step::of).collect() }
     }
@@ -93,7 +92,7 @@ impl Clinic {
 impl Step {
     fn of(checked: &Checked) -> Step {
         let secret = matches!(checked.rung, Rung::Cookie | Rung::Config);
-        let facts = checked.facts.iter().filter(|_| !secret).take(MOST);
+        let facts = checked.facts.iter().filter(|_| !secret).take(MAX_ITEMS);
         Step {
             rung: checked.rung.name(),
             state: match checked.state {
@@ -109,7 +108,7 @@ impl Step {
         }
     }
 
-    /// What a chip shows.
+    /// Returns the style of the status badge: `ok`, `warn`, `bad` or `off`.
     pub fn mark(&self) -> &'static str {
         match self.state {
             "failed" | "unfinished" => "bad",
@@ -122,13 +121,13 @@ impl Step {
 
 impl Found {
     fn of(finding: &Finding, secret: bool) -> Found {
-        let evidence = finding.evidence.iter().filter(|_| !secret).take(MOST);
+        let evidence = finding.evidence.iter().filter(|_| !secret).take(MAX_ITEMS);
         Found {
             code: finding.code.id,
             weight: finding.weight.name(),
             what: cut(finding.what.clone(), 2 * TEXT),
             evidence: evidence.map(|(label, text)| (*label, cut(text.clone(), TEXT))).collect(),
-            fix: finding.fix.iter().take(MOST).map(|fix| cut(fix.clone(), TEXT)).collect(),
+            fix: finding.fix.iter().take(MAX_ITEMS).map(|fix| cut(fix.clone(), TEXT)).collect(),
             meaning: finding.code.meaning,
         }
     }

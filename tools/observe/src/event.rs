@@ -1,43 +1,42 @@
-//! What happened in the cluster since the dashboard looks: a ring of bounded length.
+//! A bounded log of cluster events since sampling started.
 
 use std::collections::VecDeque;
 use std::time::SystemTime;
 
 use beamline_proto::NodeName;
 
-/// So many are kept.
-const MOST: usize = 1000;
+const MAX_EVENTS: usize = 1000;
 
-/// What happened.
+/// The kind of an event, with its details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum What {
-    /// A node was first seen, or seen again.
+    /// A node joined or rejoined the cluster.
     NodeUp,
-    /// A node is gone; why, as far as it is known.
+    /// A node left the cluster. Contains the reason, as far as it is known.
     NodeDown(String),
-    /// The dashboard cannot reach a node that others see; why.
+    /// The local node cannot reach a node that others are connected to. Contains the reason.
     Unreachable(String),
-    /// A node does not see another of the same cluster.
+    /// A node is not connected to the given member of its cluster.
     LinkMissing(NodeName),
-    /// It sees it again.
+    /// A missing connection was restored.
     LinkBack(NodeName),
-    /// A topology's strategy could not find out who should be there.
+    /// A topology's strategy failed to discover peers.
     StrategyFailed {
-        /// As the node's program calls it.
+        /// The name of the topology.
         topology: String,
-        /// Its last error, as the node tells it.
+        /// The last error that the node reported.
         reason: String,
     },
-    /// It could again.
+    /// A failing strategy recovered.
     StrategyBack {
-        /// As the node's program calls it.
+        /// The name of the topology.
         topology: String,
     },
-    /// A topology could not dial a node.
+    /// A topology failed to connect to a peer.
     DialFailed {
-        /// Who was dialed, as `app@host`.
+        /// The peer, as `app@host`.
         peer: String,
-        /// Why the last dial failed, as the node tells it.
+        /// The error of the last attempt, as reported by the node.
         reason: String,
     },
     /// The node was restarted under the same name.
@@ -45,7 +44,7 @@ pub enum What {
 }
 
 impl What {
-    /// A word for machines.
+    /// Returns a stable, machine-readable name.
     pub fn name(&self) -> &'static str {
         match self {
             What::NodeUp => "node_up",
@@ -60,41 +59,45 @@ impl What {
         }
     }
 
-    /// Whether something got worse.
+    /// Returns whether the event indicates a problem.
     pub fn is_bad(&self) -> bool {
         !matches!(self, What::NodeUp | What::LinkBack(_) | What::StrategyBack { .. })
     }
 
-    /// It in a sentence without its subject.
+    /// Returns a description to show next to the node's name.
     pub fn text(&self) -> String {
         match self {
-            What::NodeUp => "is up".to_owned(),
-            What::NodeDown(reason) => format!("is down: {reason}"),
-            What::Unreachable(reason) => format!("cannot be reached from the dashboard: {reason}"),
-            What::LinkMissing(peer) => format!("does not see {peer}"),
-            What::LinkBack(peer) => format!("sees {peer} again"),
-            What::StrategyFailed { topology, reason } => format!("topology {topology} cannot find its peers: {reason}"),
-            What::StrategyBack { topology } => format!("topology {topology} finds its peers again"),
-            What::DialFailed { peer, reason } => format!("cannot dial {peer}: {reason}"),
-            What::Restarted => "was restarted".to_owned(),
+            What::NodeUp => "The node is up".to_owned(),
+            What::NodeDown(reason) => format!("The node is down: {reason}"),
+            What::Unreachable(reason) => format!("Lost contact: {reason}"),
+            What::LinkMissing(peer) => format!("Not connected to {peer}"),
+            What::LinkBack(peer) => format!("Reconnected to {peer}"),
+            What::StrategyFailed { topology, reason } => format!("Discovery failed for topology {topology}: {reason}"),
+            What::StrategyBack { topology } => format!("Discovery recovered for topology {topology}"),
+            What::DialFailed { peer, reason } => {
+                // A connection error already starts with the peer's name.
+                let cause = reason.strip_prefix(&format!("cannot connect to {peer}: ")).unwrap_or(reason);
+                format!("Could not connect to {peer}: {cause}")
+            }
+            What::Restarted => "The node restarted".to_owned(),
         }
     }
 }
 
-/// Something that happened.
+/// A change in the cluster.
 #[derive(Debug, Clone)]
 pub struct Event {
-    /// Grows by one an event.
+    /// A sequence number that increases by one per event.
     pub number: u64,
-    /// When it was noticed, by the clock of this machine.
+    /// The local time at which the event was detected.
     pub at: SystemTime,
-    /// Whom it happened to; of links, strategies and dials, the node that tells of it.
+    /// The affected node. For connection and discovery events, this is the node that reported the event.
     pub node: NodeName,
-    /// What it was, with the peer or the reason where there is one.
+    /// The kind of event, with the peer or reason if it has one.
     pub what: What,
 }
 
-/// The last events.
+/// A ring buffer of the most recent events.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     ring: VecDeque<Event>,
@@ -103,19 +106,19 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) fn add(&mut self, node: &NodeName, what: What) {
-        if self.ring.len() == MOST {
+        if self.ring.len() == MAX_EVENTS {
             self.ring.pop_front();
         }
         self.ring.push_back(Event { number: self.next, at: SystemTime::now(), node: node.clone(), what });
         self.next += 1;
     }
 
-    /// The newest first.
+    /// Returns the events, newest first.
     pub(crate) fn newest(&self) -> impl ExactSizeIterator<Item = &Event> {
         self.ring.iter().rev()
     }
 
-    /// How many there were in all.
+    /// Returns the total number of events, including those that were dropped.
     pub(crate) fn count(&self) -> u64 {
         self.next
     }
@@ -126,11 +129,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_go() {
+    fn failed_connection_names_the_peer_once() {
+        for reason in ["cannot connect to a@h: refused", "refused"] {
+            let kind = What::DialFailed { peer: "a@h".to_owned(), reason: reason.to_owned() };
+            assert_eq!(kind.text(), "Could not connect to a@h: refused");
+        }
+    }
+
+    #[test]
+    fn drops_oldest_events() {
         let mut events = Events::default();
         let node: NodeName = "a@b".parse().unwrap();
-        (0..MOST + 5).for_each(|_| events.add(&node, What::NodeUp));
-        assert_eq!((events.newest().len(), events.count()), (MOST, MOST as u64 + 5));
-        assert_eq!(events.newest().next().unwrap().number, MOST as u64 + 4);
+        (0..MAX_EVENTS + 5).for_each(|_| events.add(&node, What::NodeUp));
+        assert_eq!((events.newest().len(), events.count()), (MAX_EVENTS, MAX_EVENTS as u64 + 5));
+        assert_eq!(events.newest().next().unwrap().number, MAX_EVENTS as u64 + 4);
     }
 }

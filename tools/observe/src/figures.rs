@@ -1,4 +1,4 @@
-//! What is read of every node again and again: few and cheap questions, all at once.
+//! The metrics that are polled from every node, using a few cheap concurrent calls.
 
 use beamline_proto::NodeName;
 use beamline_term::{Term, atom};
@@ -9,23 +9,23 @@ use super::read::{Props, nodes};
 use super::topology::Topology;
 use super::trouble::Trouble;
 
-/// So many peers of a node are looked at.
+/// The maximum number of peers read from one node.
 pub(crate) const PEERS: usize = 1024;
 
-/// Memory by class, in bytes. A class that a node does not tell is zero.
+/// Memory use by category, in bytes. Categories that a node does not report are zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Memory {
-    /// All that the node takes, also what is in none of the classes.
+    /// Total memory, including memory outside the other categories.
     pub total: u64,
-    /// Heaps, stacks and messages of processes.
+    /// Process heaps, stacks and messages.
     pub processes: u64,
-    /// Binaries outside of the heaps; of a Rust node, what is queued toward its peers.
+    /// Off-heap binaries. On a Rust node, the data queued for peers.
     pub binary: u64,
-    /// Loaded modules; of a Rust node, what is in memory of its program's code.
+    /// Loaded modules. On a Rust node, the resident program code.
     pub code: u64,
-    /// Tables of `ets`; a Rust node has none.
+    /// ETS tables. Zero on a Rust node.
     pub ets: u64,
-    /// The table of atoms; a Rust node has none.
+    /// The atom table. Zero on a Rust node.
     pub atom: u64,
 }
 
@@ -35,51 +35,51 @@ impl Memory {
     }
 
     pub(super) fn of_props(props: &Props) -> Option<Memory> {
-        let of = |class| props.number(class).unwrap_or_default();
+        let bytes = |class| props.number(class).unwrap_or_default();
         Some(Memory {
             total: props.number("total")?,
-            processes: of("processes"),
-            binary: of("binary"),
-            code: of("code"),
-            ets: of("ets"),
-            atom: of("atom"),
+            processes: bytes("processes"),
+            binary: bytes("binary"),
+            code: bytes("code"),
+            ets: bytes("ets"),
+            atom: bytes("atom"),
         })
     }
 
-    /// What is in none of the classes.
+    /// Returns the memory that belongs to no category.
     pub fn other(&self) -> u64 {
         let classes = self.processes + self.binary + self.code + self.ets + self.atom;
         self.total.saturating_sub(classes)
     }
 }
 
-/// The figures of one moment. `None` is what the node does not tell.
+/// A node's metrics at one point in time. A field is `None` if the node does not report it.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Figures {
-    /// What `erlang:memory/0` tells.
+    /// The result of `erlang:memory/0`.
     pub memory: Option<Memory>,
-    /// Bytes that came in and went out since the start.
+    /// Bytes received and sent since the node started.
     pub io: Option<(u64, u64)>,
-    /// Processes that are ready and wait for a scheduler.
+    /// The number of runnable processes waiting for a scheduler.
     pub run_queue: Option<u64>,
-    /// How many processes there are (`process_count`).
+    /// The number of processes (`process_count`).
     pub processes: Option<u64>,
 }
 
-/// All that one sample brings.
+/// The result of polling a node once.
 #[derive(Debug, Clone)]
 pub struct Sample {
-    /// What can be counted, for the history and its charts.
+    /// The metrics, which feed the history and its charts.
     pub figures: Figures,
-    /// Whom it is connected with, as `nodes/0` tells; sorted.
+    /// The visible peers from `nodes/0`, sorted.
     pub visible: Vec<NodeName>,
-    /// Its hidden peers, as `nodes(hidden)` tells; sorted.
+    /// The hidden peers from `nodes(hidden)`, sorted.
     pub hidden: Vec<NodeName>,
-    /// How it finds its peers, if it is a Rust node that tells.
+    /// The state of peer discovery. Only Rust nodes report it.
     pub topologies: Vec<Topology>,
 }
 
-/// Asks the node. `topologies` says whether it may have any.
+/// Polls the node. The discovery state is only queried if `topologies` is true.
 pub(crate) async fn sample(ask: &Ask<'_>, topologies: bool) -> Result<Sample, Trouble> {
     let (memory, io, run_queue, processes, visible, hidden, status) = tokio::join!(
         ask.call("erlang", "memory", ()),
@@ -96,7 +96,7 @@ pub(crate) async fn sample(ask: &Ask<'_>, topologies: bool) -> Result<Sample, Tr
         },
     );
     let visible = nodes(&visible?, PEERS).ok_or_else(|| ask.strange("erlang:nodes"))?;
-    let number = |answer: Result<Term, Trouble>| optional(answer).map(|term| term.and_then(|term| term.as_u64()));
+    let number = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
     Ok(Sample {
         figures: Figures {
             memory: optional(memory)?.as_ref().and_then(Memory::of),
@@ -110,7 +110,7 @@ pub(crate) async fn sample(ask: &Ask<'_>, topologies: bool) -> Result<Sample, Tr
     })
 }
 
-/// `{{input, In}, {output, Out}}`
+/// Parses `{{input, In}, {output, Out}}`.
 pub(crate) fn io_of(term: &Term) -> Option<(u64, u64)> {
     let [input, output] = term.as_tuple()? else { return None };
     Some((input.as_tuple()?.get(1)?.as_u64()?, output.as_tuple()?.get(1)?.as_u64()?))
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_and_io_as_nodes_tell_them() {
+    fn parses_memory_and_io() {
         let memory = Memory::of(&term!([{:total, 100}, {:processes, 40}, {:binary, 10}, {:ets, 5}])).unwrap();
         assert_eq!((memory.total, memory.processes, memory.other()), (100, 40, 45));
         assert_eq!(Memory::of(&term!(:notsup)), None);

@@ -1,4 +1,4 @@
-//! What a node is: its kind, versions and limits, which do not change while it runs.
+//! The properties of a node that do not change while it runs: its kind, versions and limits.
 
 use std::time::Duration;
 
@@ -11,20 +11,20 @@ use super::ask::{Ask, optional};
 use super::read::{Props, text};
 use super::trouble::Trouble;
 
-/// What a node's programs are written in.
+/// The language that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Rust, with Beamline: there is no BEAM.
+    /// A Rust program that uses Beamline, without a BEAM.
     Rust,
-    /// Elixir: a BEAM that has its module `System`.
+    /// A BEAM that has Elixir's `System` module.
     Elixir,
-    /// Erlang, or any other language of the BEAM.
+    /// A BEAM running Erlang or any other language.
     Erlang,
 }
 
 impl Kind {
-    /// As people write it: `Rust`.
+    /// Returns the display name, such as `Rust`.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Rust => "Rust",
@@ -34,32 +34,32 @@ impl Kind {
     }
 }
 
-/// What a node is.
+/// The static properties of a node.
 #[derive(Debug, Clone, Serialize)]
 pub struct Identity {
-    /// Told by `system_info(machine)`, and by whether Elixir is there.
+    /// The kind of node, derived from `system_info(machine)` and the presence of Elixir.
     pub kind: Kind,
-    /// Of Beamline, Elixir or OTP, with its name: `Elixir 1.14.0`.
+    /// The name and version of Beamline, Elixir or OTP, such as `Elixir 1.14.0`.
     pub version: String,
-    /// The release of OTP, for BEAM nodes.
+    /// The OTP release of a BEAM node.
     pub otp: Option<String>,
-    /// Of the runtime itself.
+    /// The ERTS version of a BEAM node.
     pub erts: Option<String>,
-    /// As `x86_64-pc-linux-gnu`; of a Rust node only `x86_64`. `None` if the node does not tell.
+    /// The architecture, if reported: `x86_64-pc-linux-gnu` on a BEAM node, or just `x86_64` on a Rust node.
     pub architecture: Option<String>,
-    /// Tells this run of the node from others.
+    /// The number that distinguishes this run of the node from other runs.
     pub creation: u32,
-    /// Schedulers, or worker threads, that are online.
+    /// The number of online schedulers or worker threads.
     pub schedulers: u64,
-    /// Whether `observer_backend` is there, which most pages need.
+    /// Whether `observer_backend` is available. Most views need it.
     pub has_observer: bool,
-    /// When it was started, as far as it tells.
+    /// The time at which the node started, if reported.
     #[serde(skip)]
     pub started: Option<Instant>,
 }
 
 impl Identity {
-    /// Asks the node.
+    /// Queries a node for its identity.
     pub async fn read(ask: &Ask<'_>) -> Result<Identity, Trouble> {
         let (machine, otp, version, architecture, creation, schedulers, elixir, observer, uptime) = tokio::join!(
             ask.system_info("machine"),
@@ -73,14 +73,14 @@ impl Identity {
             uptime(ask),
         );
         let machine = text(&machine?);
-        let said = |answer: Result<Term, Trouble>| optional(answer).map(|term| term.as_ref().map(text));
-        let (otp, version, elixir) = (said(otp)?, said(version)?, said(elixir)?);
+        let optional_text = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.as_ref().map(text));
+        let (otp, version, elixir) = (optional_text(otp)?, optional_text(version)?, optional_text(elixir)?);
         let kind = match (machine.as_str(), &elixir) {
             ("BEAMLINE", _) => Kind::Rust,
             (_, Some(_)) => Kind::Elixir,
             (_, None) => Kind::Erlang,
         };
-        let number = |answer: Result<Term, Trouble>| optional(answer).map(|term| term.and_then(|term| term.as_u64()));
+        let number = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
         let observer = optional(observer)?;
         let has_observer = observer.as_ref().and_then(Term::as_tuple).is_some_and(|pair| pair[0].is_atom("module"));
         let unknown = || "?".to_owned();
@@ -93,7 +93,7 @@ impl Identity {
             },
             otp: otp.filter(|_| kind != Kind::Rust),
             erts: version.filter(|_| kind != Kind::Rust),
-            architecture: said(architecture)?,
+            architecture: optional_text(architecture)?,
             creation: number(creation)?.and_then(|creation| u32::try_from(creation).ok()).unwrap_or_default(),
             schedulers: number(schedulers)?.unwrap_or(1).max(1),
             has_observer,
@@ -101,33 +101,33 @@ impl Identity {
         })
     }
 
-    /// How long the node had run at that time.
+    /// Returns the node's uptime at the given instant.
     pub fn uptime(&self, at: Instant) -> Option<Duration> {
         Some(at.saturating_duration_since(self.started?))
     }
 
-    /// What its own pids carry.
+    /// Returns the origin that the node's pids carry.
     pub fn origin(&self, node: &NodeName) -> Origin {
         Origin::new(node.to_atom(), Creation::new(self.creation))
     }
 
-    /// How to get what only `observer_backend` tells.
+    /// Returns advice on enabling `observer_backend`, or `None` if it is available.
     pub fn without_observer(&self) -> Option<&'static str> {
         match (self.has_observer, self.kind) {
             (true, _) => None,
-            (false, Kind::Rust) => Some(NOT_SWITCHED_ON),
+            (false, Kind::Rust) => Some(BACKEND_DISABLED),
             (false, _) => Some(NO_RUNTIME_TOOLS),
         }
     }
 }
 
-const NOT_SWITCHED_ON: &str = "This node does not tell tools about its processes: switch `observer_backend` on where the \
-                               program starts its node.";
+const BACKEND_DISABLED: &str =
+    "This node does not expose process details. Enable `observer_backend` where the program starts its node.";
 
-const NO_RUNTIME_TOOLS: &str = "This node lacks Erlang's application runtime_tools, so that some figures are missing: add \
-                                :runtime_tools to extra_applications in mix.exs, or to the release.";
+const NO_RUNTIME_TOOLS: &str = "Some metrics are missing because this node lacks the runtime_tools application. Add :runtime_tools to \
+     extra_applications in mix.exs, or to the release.";
 
-/// Since when it runs: by the clocks of the node, which are asked without changing anything.
+/// Reads the uptime from the node's clocks, using only calls without side effects.
 async fn uptime(ask: &Ask<'_>) -> Result<Option<Duration>, Trouble> {
     let unit = beamline_term::atom("millisecond");
     let (now, start, wall) = tokio::join!(
@@ -137,7 +137,7 @@ async fn uptime(ask: &Ask<'_>) -> Result<Option<Duration>, Trouble> {
             ask.call("erlang", "convert_time_unit", (start, beamline_term::atom("native"), unit.clone())).await
         },
         async {
-            // Where a node has no such clocks, Beamline's own way of telling it.
+            // Rust nodes lack those clocks and report their uptime here.
             let info = ask.call("observer_backend", "sys_info", ()).await?;
             Ok(Props::of(&info).and_then(|info| info.number("uptime")))
         }

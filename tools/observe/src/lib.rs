@@ -1,18 +1,20 @@
-//! What the nodes of a cluster say of themselves, for who looks at them: the dashboard, the observer.
+//! Collects the cluster data that the dashboard and the observer show.
 //!
-//! [`Sources`] reads every node again and again, in one task each for all who look, and knows who is in the cluster. What is shown
-//! of a single node is asked when somebody looks at it, through a [`Subject`]: once for all who ask within a moment, and never
-//! so often that a node is busy with it. Nothing is loaded into a node. Nothing here knows of pages or terminals.
+//! [`Sources`] polls each node in a separate task, tracks cluster membership and shares the results between all
+//! viewers. Details of a single node are queried on demand through [`Subject`]. Those queries are cached and
+//! rate-limited, so that viewers cannot overload a node. No code is loaded into any node, and this crate does not
+//! depend on HTTP or terminals.
 //!
-//! | module | what it asks |
+//! | Module | Contents |
 //! | --- | --- |
-//! | [`identity`], [`figures`], [`topology`] | what is read of every node |
-//! | [`process`], [`application`] | processes: the top of many, one in detail, the tree of an application |
-//! | [`system`], [`port`], [`table`], [`module`], [`distribution`] | what a node has |
-//! | [`name`] | names of the whole cluster |
-//! | [`clinic`] | what the doctor finds |
-//! | [`state`], [`mesh`], [`history`], [`event`], [`seen`] | nothing: they decide and remember |
-//! | [`pick`], [`mod@unit`] | nothing: the first of many, and figures with their units |
+//! | [`identity`], [`metrics`], [`topology`] | Data polled from every node |
+//! | [`process`], [`application`] | Process lists, process details and supervision trees |
+//! | [`system`], [`port`], [`table`], [`module`], [`distribution`] | The resources of one node |
+//! | [`name`] | Cluster-wide names |
+//! | [`diagnosis`] | Doctor results |
+//! | [`state`], [`mesh`], [`history`], [`event`], [`snapshot`] | Membership and history, without I/O |
+//! | [`client`], [`query_cache`], [`error`] | Remote calls, their cache and their errors |
+//! | [`selection`], [`mod@unit`] | Top-N selection and number formatting |
 
 pub mod application;
 pub mod ask;

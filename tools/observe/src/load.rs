@@ -1,5 +1,5 @@
-//! How busy a node's schedulers are. Only the node itself can count that, and only while it is told to: `observer_backend`
-//! there has a process for it, which runs while somebody looks.
+//! Measures scheduler utilisation. A node only collects it on request, so an `observer_backend` process runs on the
+//! node while a viewer is active.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,10 +7,9 @@ use beamline_node::{Node, NodeName, Process};
 use beamline_term::{Term, atom};
 use tokio::sync::oneshot;
 
-/// Between two of its messages, in milliseconds.
-const EVERY: u32 = 1000;
+const INTERVAL_MS: u32 = 1000;
 
-/// The node's process ends with this.
+/// A running measurement. Dropping it stops the remote process.
 #[derive(Debug)]
 pub(super) struct Load {
     latest: Arc<Mutex<Option<f32>>>,
@@ -18,16 +17,16 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Begins to count. A node that cannot gives no figures, and that is all.
+    /// Starts measuring. A node that does not support it produces no values and no error.
     pub(super) fn follow(node: &Node, peer: &NodeName, schedulers: u64) -> Load {
         let latest = Arc::new(Mutex::new(None));
         let (stop, stopped) = oneshot::channel();
-        let (peer, told) = (peer.clone(), Arc::clone(&latest));
-        node.spawn(move |me| follow(me, peer, schedulers, told, stopped));
+        let (peer, shared) = (peer.clone(), Arc::clone(&latest));
+        node.spawn(move |me| follow(me, peer, schedulers, shared, stopped));
         Load { latest, _stop: stop }
     }
 
-    /// Of all schedulers in the last second, 0 to 1.
+    /// Returns the utilisation of all schedulers over the last second, from 0 to 1.
     pub(super) fn latest(&self) -> Option<f32> {
         *self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -41,9 +40,9 @@ async fn follow(
     mut stopped: oneshot::Receiver<()>,
 ) {
     me.set_mailbox_limit(4 << 20);
-    // It ends with us, if this node dies; if it ends first, there is nothing to follow.
+    // The link stops the remote process if this node dies. If the remote process exits first, the loop ends.
     me.trap_exit(true);
-    let arguments = (me.pid().clone(), EVERY);
+    let arguments = (me.pid().clone(), INTERVAL_MS);
     let Ok(counter) = me.spawn_link_on(&peer, ("observer_backend", "fetch_stats"), arguments).await else { return };
     let set = |value| *latest.lock().unwrap_or_else(PoisonError::into_inner) = value;
     let mut before = None;
@@ -54,19 +53,19 @@ async fn follow(
         };
         let Some(message) = message.filter(|message| message.as_exit().is_none()) else { break };
         let Ok(message) = message.term() else { continue };
-        let now = times(&message, schedulers);
-        if let Some(value) = before.zip(now).and_then(|(before, now)| share(before, now)) {
+        let now = scheduler_times(&message, schedulers);
+        if let Some(value) = before.zip(now).and_then(|(before, now)| utilisation(before, now)) {
             set(Some(value));
         }
         before = now.or(before);
     }
     set(None);
-    // Any message ends it.
+    // The remote process exits on any message.
     let _ = me.send(&counter.pid, &atom("stop")).await;
 }
 
-/// Of `{stats, 1, [{Id, Active, Total}], _, _}` the sums of the normal schedulers.
-fn times(message: &Term, schedulers: u64) -> Option<(u64, u64)> {
+/// Sums the active and total times of the normal schedulers in `{stats, 1, [{Id, Active, Total}], _, _}`.
+fn scheduler_times(message: &Term, schedulers: u64) -> Option<(u64, u64)> {
     let [tag, _, list, _, _] = message.as_tuple()? else { return None };
     if !tag.is_atom("stats") {
         return None;
@@ -82,7 +81,7 @@ fn times(message: &Term, schedulers: u64) -> Option<(u64, u64)> {
     Some((active, total))
 }
 
-fn share(before: (u64, u64), now: (u64, u64)) -> Option<f32> {
+fn utilisation(before: (u64, u64), now: (u64, u64)) -> Option<f32> {
     let (active, total) = (now.0.checked_sub(before.0)?, now.1.checked_sub(before.1)?);
     (total > 0).then(|| (active as f64 / total as f64).min(1.0) as f32)
 }
@@ -94,14 +93,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_share_of_the_normal_schedulers() {
+    fn measures_only_normal_schedulers() {
         let stats = |active: u64| {
             let list = Term::list([(1, active, 100 * active).into(), (2, 0, 0).into(), (3, 999, 999).into()]);
             Term::tuple([atom("stats").into(), 1.into(), list, Term::nil(), Term::nil()])
         };
-        let (before, now) = (times(&stats(1), 2).unwrap(), times(&stats(3), 2).unwrap());
-        assert_eq!(share(before, now), Some(0.01));
-        assert_eq!(share(now, before), None);
-        assert_eq!(times(&term!({:stats, 1, :junk, 0, 0}), 2), None);
+        let (before, now) = (scheduler_times(&stats(1), 2).unwrap(), scheduler_times(&stats(3), 2).unwrap());
+        assert_eq!(utilisation(before, now), Some(0.01));
+        assert_eq!(utilisation(now, before), None);
+        assert_eq!(scheduler_times(&term!({:stats, 1, :junk, 0, 0}), 2), None);
     }
 }

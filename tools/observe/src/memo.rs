@@ -1,4 +1,4 @@
-//! One look for all who look: what many open pages ask for is asked of the node once, and is as old as it may be.
+//! Caches query results, so that many viewers cause only one query to a node.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -6,127 +6,125 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use beamline_node::NodeName;
-use tokio::sync::Mutex as Turn;
+use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, timeout};
 
 use super::trouble::Trouble;
 
-/// An answer is given to all who ask within this time, as a rule.
-pub(super) const FRESH: Duration = Duration::from_millis(900);
+/// The default time for which a result is cached.
+pub(super) const MIN_TTL: Duration = Duration::from_millis(900);
 
-/// An answer that took long to get is given for so many times that long, so that asking takes a fifth of the node's time at
-/// most. Why there is none is not: it may be over.
-const WORTH: u32 = 5;
+/// A slow result is cached for this multiple of its query time, so that queries use at most a fifth of the node's time.
+/// This does not apply to errors, which may be temporary.
+const TTL_FACTOR: u32 = 5;
 
-/// So long a question waits for its turn: a node that hangs lets each before it wait until it gives up.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a scan waits for earlier scans. On a hung node, each of them runs until it times out.
+const SCAN_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// So many answers are kept.
-const MOST: usize = 128;
+const MAX_ENTRIES: usize = 128;
 
-/// Answers by what was asked.
+/// Query results by key.
 #[derive(Default)]
 pub(crate) struct Memo {
-    places: Mutex<HashMap<String, Arc<Turn<Option<Kept>>>>>,
-    turns: Mutex<HashMap<NodeName, Arc<Turn<()>>>>,
+    slots: Mutex<HashMap<String, Arc<AsyncMutex<Option<Entry>>>>>,
+    scan_locks: Mutex<HashMap<NodeName, Arc<AsyncMutex<()>>>>,
 }
 
-struct Kept {
+struct Entry {
     value: Result<Arc<dyn Any + Send + Sync>, Trouble>,
     at: Instant,
     took: Duration,
-    /// How long it is given to all who ask.
-    worth: Duration,
+    ttl: Duration,
 }
 
-/// On which terms a question is asked.
+/// The caching and scheduling rules for a query.
 #[derive(Debug, Clone, Copy)]
 pub enum Terms<'a> {
-    /// Again after a moment, or later if it took long.
+    /// Cache the result briefly, or for longer if the query was slow.
     Usual,
-    /// The same, and only one such question at a time of this node: each makes it go through all that it has.
+    /// Like `Usual`, but run only one such query at a time on this node. Use it for queries that scan the whole node.
     InTurn(&'a NodeName),
-    /// Again after so long.
+    /// Cache the result for a fixed time.
     For(Duration),
 }
 
-/// An answer, how old it is, and what it cost.
+/// A query result, with its age and cost.
 #[derive(Debug)]
 pub struct Looked<T> {
-    /// What the node told, shared by all who asked.
+    /// The result, shared by all callers.
     pub value: Arc<T>,
-    /// Time since the answer came.
+    /// The time since the reply arrived.
     pub age: Duration,
-    /// How long the node took for it, without the wait for a turn.
+    /// The duration of the query, excluding time spent waiting for other queries.
     pub took: Duration,
 }
 
 impl Memo {
-    /// The answer to a question, which is asked if the last answer is too old. The key names the question and all of its
-    /// arguments.
+    /// Returns the cached result, or runs the query if the result has expired. The key must identify the query and all
+    /// its arguments.
     pub(crate) async fn get<T: Send + Sync + 'static>(
         &self,
         terms: Terms<'_>,
         key: String,
-        ask: impl AsyncAsk<T>,
+        fetch: impl AsyncAsk<T>,
     ) -> Result<Looked<T>, Trouble> {
-        let place = self.place(key);
-        let mut kept = place.lock().await;
-        if kept.as_ref().is_none_or(|kept| kept.at.elapsed() > kept.worth) {
-            let _turn = match terms {
-                Terms::InTurn(node) => match timeout(PATIENCE, self.turn(node).lock_owned()).await {
-                    Ok(turn) => Some(turn),
+        let slot = self.slot(key);
+        let mut entry = slot.lock().await;
+        if entry.as_ref().is_none_or(|entry| entry.at.elapsed() > entry.ttl) {
+            let _scan_guard = match terms {
+                Terms::InTurn(node) => match timeout(SCAN_LOCK_TIMEOUT, self.scan_lock(node).lock_owned()).await {
+                    Ok(scan_lock) => Some(scan_lock),
                     Err(_) => {
-                        let question = "what others ask".to_owned();
-                        let late = Trouble::Late { node: node.clone(), question, after: PATIENCE };
-                        let value = Err(late.clone());
-                        *kept = Some(Kept { value, at: Instant::now(), took: Duration::ZERO, worth: FRESH });
-                        return Err(late);
+                        let question = "earlier queries".to_owned();
+                        let timed_out = Trouble::Late { node: node.clone(), question, after: SCAN_LOCK_TIMEOUT };
+                        let value = Err(timed_out.clone());
+                        *entry = Some(Entry { value, at: Instant::now(), took: Duration::ZERO, ttl: MIN_TTL });
+                        return Err(timed_out);
                     }
                 },
                 _ => None,
             };
-            let begun = Instant::now();
-            let value = ask.ask().await.map(|value| Arc::new(value) as Arc<dyn Any + Send + Sync>);
-            let took = begun.elapsed();
-            let worth = match (&value, terms) {
-                (Err(_), _) => FRESH,
-                (_, Terms::For(worth)) => worth,
-                _ => FRESH.max(took * WORTH),
+            let start = Instant::now();
+            let value = fetch.ask().await.map(|value| Arc::new(value) as Arc<dyn Any + Send + Sync>);
+            let took = start.elapsed();
+            let ttl = match (&value, terms) {
+                (Err(_), _) => MIN_TTL,
+                (_, Terms::For(ttl)) => ttl,
+                _ => MIN_TTL.max(took * TTL_FACTOR),
             };
-            *kept = Some(Kept { value, at: Instant::now(), took, worth });
+            *entry = Some(Entry { value, at: Instant::now(), took, ttl });
         }
-        let absent = || Trouble::Absent { what: "The answer is of another kind than the question.".to_owned() };
-        let Kept { value, at, took, .. } = kept.as_ref().ok_or_else(absent)?;
-        let value = Arc::clone(value.as_ref().map_err(Trouble::clone)?).downcast().map_err(|_| absent())?;
+        let wrong_type = || Trouble::Absent { what: "The cached result has the wrong type for this query.".to_owned() };
+        let Entry { value, at, took, .. } = entry.as_ref().ok_or_else(wrong_type)?;
+        let value = Arc::clone(value.as_ref().map_err(Trouble::clone)?).downcast().map_err(|_| wrong_type())?;
         Ok(Looked { value, age: at.elapsed(), took: *took })
     }
 
-    fn turn(&self, node: &NodeName) -> Arc<Turn<()>> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        Arc::clone(turns.entry(node.clone()).or_default())
+    fn scan_lock(&self, node: &NodeName) -> Arc<AsyncMutex<()>> {
+        let mut scan_locks = self.scan_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        scan_locks.retain(|_, scan_lock| Arc::strong_count(scan_lock) > 1);
+        Arc::clone(scan_locks.entry(node.clone()).or_default())
     }
 
-    fn place(&self, key: String) -> Arc<Turn<Option<Kept>>> {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        if places.len() >= MOST && !places.contains_key(&key) {
-            // Those that nobody waits for and that are no longer fresh; if there are none, any.
-            places.retain(|_, place| match place.try_lock() {
-                Ok(kept) => kept.as_ref().is_some_and(|kept| kept.at.elapsed() <= kept.worth),
+    fn slot(&self, key: String) -> Arc<AsyncMutex<Option<Entry>>> {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        if slots.len() >= MAX_ENTRIES && !slots.contains_key(&key) {
+            // Evict expired entries that are not in use. If that frees nothing, evict everything.
+            slots.retain(|_, slot| match slot.try_lock() {
+                Ok(entry) => entry.as_ref().is_some_and(|entry| entry.at.elapsed() <= entry.ttl),
                 Err(_) => true,
             });
-            if places.len() >= MOST {
-                places.clear();
+            if slots.len() >= MAX_ENTRIES {
+                slots.clear();
             }
         }
-        Arc::clone(places.entry(key).or_default())
+        Arc::clone(slots.entry(key).or_default())
     }
 }
 
-/// A question that is asked if need be.
+/// A query that runs on a cache miss.
 pub trait AsyncAsk<T> {
-    /// Asks the node. It is called only when there is no answer that is fresh enough.
+    /// Queries the node. This is only called if the cache has no fresh result.
     fn ask(self) -> impl Future<Output = Result<T, Trouble>> + Send;
 }
 
@@ -146,74 +144,74 @@ mod tests {
 
     use super::*;
 
-    async fn asked(memo: &Memo, key: &str, count: &AtomicUsize) -> usize {
-        let ask = || async {
+    async fn query(memo: &Memo, key: &str, count: &AtomicUsize) -> usize {
+        let fetch = || async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             Ok(count.fetch_add(1, Ordering::Relaxed))
         };
-        *memo.get(Terms::Usual, key.to_owned(), ask).await.unwrap().value
+        *memo.get(Terms::Usual, key.to_owned(), fetch).await.unwrap().value
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_viewers_are_one_question() {
+    async fn concurrent_callers_share_one_query() {
         let (memo, count) = (Memo::default(), AtomicUsize::new(0));
-        let (a, b, c) = tokio::join!(asked(&memo, "a", &count), asked(&memo, "a", &count), asked(&memo, "b", &count));
+        let (a, b, c) = tokio::join!(query(&memo, "a", &count), query(&memo, "a", &count), query(&memo, "b", &count));
         assert_eq!((a, b), (a, a));
         assert_ne!(a, c);
         assert_eq!(count.load(Ordering::Relaxed), 2);
-        tokio::time::advance(FRESH + Duration::from_millis(1)).await;
-        assert_eq!(asked(&memo, "a", &count).await, 2);
+        tokio::time::advance(MIN_TTL + Duration::from_millis(1)).await;
+        assert_eq!(query(&memo, "a", &count).await, 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_dear_is_asked_for_less_often() {
+    async fn caches_slow_queries_for_longer() {
         let memo = Memo::default();
-        let dear = || async {
+        let slow = || async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(Instant::now())
         };
-        let first = memo.get(Terms::Usual, "x".to_owned(), dear).await.unwrap();
+        let first = memo.get(Terms::Usual, "x".to_owned(), slow).await.unwrap();
         tokio::time::advance(Duration::from_secs(4)).await;
-        let second = memo.get(Terms::Usual, "x".to_owned(), dear).await.unwrap();
+        let second = memo.get(Terms::Usual, "x".to_owned(), slow).await.unwrap();
         assert_eq!((first.value, second.age), (second.value, Duration::from_secs(4)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn why_there_is_no_answer_is_not_kept_for_long_though_it_took_long() {
+    async fn caches_slow_errors_only_briefly() {
         let memo = Memo::default();
         let node: NodeName = "a@b".parse().unwrap();
-        let late = Trouble::Late { node, question: "x".to_owned(), after: Duration::from_secs(10) };
+        let timed_out = Trouble::Late { node, question: "x".to_owned(), after: Duration::from_secs(10) };
         let fails = || async {
             tokio::time::sleep(Duration::from_secs(10)).await;
-            Err::<(), _>(late)
+            Err::<(), _>(timed_out)
         };
         memo.get(Terms::Usual, "x".to_owned(), fails).await.unwrap_err();
         tokio::time::advance(Duration::from_secs(1)).await;
-        memo.get(Terms::Usual, "x".to_owned(), || async { Ok(()) }).await.expect("it is asked again");
+        memo.get(Terms::Usual, "x".to_owned(), || async { Ok(()) }).await.expect("the query should run again");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_goes_through_all_that_it_has_for_one_at_a_time() {
+    async fn runs_one_scan_per_node_at_a_time() {
         let memo = Memo::default();
         let (one, other): (NodeName, NodeName) = ("a@b".parse().unwrap(), "c@b".parse().unwrap());
-        let dear = || async {
+        let slow = || async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(())
         };
-        let ask = |node, key: &str| memo.get(Terms::InTurn(node), key.to_owned(), dear);
-        let begun = Instant::now();
-        let (first, second, third) = tokio::join!(ask(&one, "1"), ask(&one, "2"), ask(&other, "3"));
-        assert_eq!(begun.elapsed(), Duration::from_secs(2));
-        // To wait for a turn costs the node nothing.
+        let scan = |node, key: &str| memo.get(Terms::InTurn(node), key.to_owned(), slow);
+        let start = Instant::now();
+        let (first, second, third) = tokio::join!(scan(&one, "1"), scan(&one, "2"), scan(&other, "3"));
+        assert_eq!(start.elapsed(), Duration::from_secs(2));
+        // Time spent waiting for the lock does not count as cost.
         assert!([first, second, third].into_iter().all(|looked| looked.unwrap().took == Duration::from_secs(1)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_does_not_grow() {
+    async fn size_is_bounded() {
         let (memo, count) = (Memo::default(), AtomicUsize::new(0));
         for key in 0..1000 {
-            asked(&memo, &key.to_string(), &count).await;
+            query(&memo, &key.to_string(), &count).await;
         }
-        assert!(memo.places.lock().unwrap().len() <= MOST);
+        assert!(memo.slots.lock().unwrap().len() <= MAX_ENTRIES);
     }
 }

@@ -1,56 +1,57 @@
-//! Who sees whom: the links between the members of a cluster, each seen from both of its ends.
+//! The connections between cluster members, combining the reports from both ends.
 
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::state::{Member, Reach};
 
-/// A link between two members, by their places in the list.
+/// The connection between two members, identified by their indices in the member list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// The one that comes first in the list.
+    /// The lower index.
     pub from: usize,
-    /// The other, which comes later.
+    /// The higher index.
     pub to: usize,
-    /// What the two ends tell, taken together.
+    /// The combined state reported by both ends.
     pub state: LinkState,
 }
 
-/// How it is with a link.
+/// The state of the connection between two members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkState {
-    /// Both ends see each other, or the one that could be asked sees the other.
+    /// Both ends report the connection, or the only reachable end does.
     Up,
-    /// Only `from` sees the other.
+    /// Only `from` reports the connection.
     OnlyFrom,
-    /// Only `to` sees the other.
+    /// Only `to` reports the connection.
     OnlyTo,
-    /// Neither sees the other.
+    /// Neither end reports the connection.
     Missing,
-    /// They have just met, or neither could be asked.
+    /// The nodes may still be connecting, or neither could be queried.
     Unknown,
 }
 
 impl LinkState {
-    /// Whether one of the ends is known not to see the other.
+    /// Returns whether at least one end is known to lack the connection.
     pub fn is_missing(self) -> bool {
         matches!(self, LinkState::OnlyFrom | LinkState::OnlyTo | LinkState::Missing)
     }
 }
 
-/// The links of all pairs of members that are not hidden: those have no mesh to be in.
+/// Returns a link for every pair of visible members. Hidden nodes are not part of the mesh.
 pub fn links(members: &[Member], now: Instant) -> Vec<Link> {
     let visible: Vec<(usize, &Member)> = members.iter().enumerate().filter(|(_, member)| !member.is_hidden).collect();
     let mut links = Vec::with_capacity(visible.len() * visible.len() / 2);
-    for (place, (from, one)) in visible.iter().enumerate() {
-        for (to, other) in &visible[place + 1..] {
-            let state = match (view(one, other, now), view(other, one, now)) {
-                (View::Lacks, View::Lacks | View::Unknown) | (View::Unknown, View::Lacks) => LinkState::Missing,
-                (View::Sees, View::Lacks) => LinkState::OnlyFrom,
-                (View::Lacks, View::Sees) => LinkState::OnlyTo,
-                (View::Sees, _) | (_, View::Sees) => LinkState::Up,
-                (View::Unknown, View::Unknown) => LinkState::Unknown,
+    for (index, (from, one)) in visible.iter().enumerate() {
+        for (to, other) in &visible[index + 1..] {
+            let state = match (report(one, other, now), report(other, one, now)) {
+                (Report::Disconnected, Report::Disconnected | Report::Unknown)
+                | (Report::Unknown, Report::Disconnected) => LinkState::Missing,
+                (Report::Connected, Report::Disconnected) => LinkState::OnlyFrom,
+                (Report::Disconnected, Report::Connected) => LinkState::OnlyTo,
+                (Report::Connected, _) | (_, Report::Connected) => LinkState::Up,
+                (Report::Unknown, Report::Unknown) => LinkState::Unknown,
             };
             links.push(Link { from: *from, to: *to, state });
         }
@@ -58,19 +59,19 @@ pub fn links(members: &[Member], now: Instant) -> Vec<Link> {
     links
 }
 
-enum View {
-    Sees,
-    Lacks,
+enum Report {
+    Connected,
+    Disconnected,
     Unknown,
 }
 
-fn view(from: &Member, to: &Member, now: Instant) -> View {
+fn report(from: &Member, to: &Member, now: Instant) -> Report {
     match from.visible() {
-        Some(seen) if from.reach == Reach::Up => match seen.binary_search(&to.name) {
-            Ok(_) => View::Sees,
-            Err(_) if from.lacks(&to.name, now) => View::Lacks,
-            Err(_) => View::Unknown,
+        Some(peers) if from.reach == Reach::Up => match peers.binary_search(&to.name) {
+            Ok(_) => Report::Connected,
+            Err(_) if from.lacks(&to.name, now) => Report::Disconnected,
+            Err(_) => Report::Unknown,
         },
-        _ => View::Unknown,
+        _ => Report::Unknown,
     }
 }

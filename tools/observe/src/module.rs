@@ -1,4 +1,4 @@
-//! The modules of a node and what they export.
+//! The modules on a node and their exported functions.
 
 use beamline_term::{Atom, Term, atom};
 use serde::Serialize;
@@ -7,31 +7,31 @@ use super::ask::Ask;
 use super::read::{cut, module};
 use super::trouble::Trouble;
 
-/// So many modules, and so many functions of each, are shown.
+/// The maximum number of modules to show, and of functions per module.
 pub const MOST: usize = 5000;
 
-/// A module that is loaded.
+/// A loaded module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Module {
-    /// As its language writes it.
+    /// The name as written in source code, such as `Enum`.
     pub name: String,
-    /// As the node knows it.
+    /// The module's atom, such as `Elixir.Enum`.
     pub atom: String,
 }
 
-/// A function, `hello/0`.
+/// An exported function, such as `hello/0`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Function {
-    /// As the module exports it, without the arity.
+    /// The name, without the arity.
     pub name: String,
-    /// How many arguments it takes.
+    /// The number of arguments.
     pub arity: u64,
 }
 
-/// The modules that are loaded.
+/// Returns the loaded modules, sorted by name.
 pub async fn modules(ask: &Ask<'_>) -> Result<Vec<Module>, Trouble> {
-    let answer = ask.call("code", "all_loaded", ()).await?;
-    let list = answer.as_list().ok_or_else(|| ask.strange("code:all_loaded"))?;
+    let reply = ask.call("code", "all_loaded", ()).await?;
+    let list = reply.as_list().ok_or_else(|| ask.strange("code:all_loaded"))?;
     let names = list.iter().take(4 * MOST).filter_map(|it| Some(it.as_tuple()?.first()?.as_atom()?.clone()));
     let mut all: Vec<Module> =
         names.map(|name| Module { name: module(&name), atom: name.as_str().to_owned() }).collect();
@@ -39,15 +39,15 @@ pub async fn modules(ask: &Ask<'_>) -> Result<Vec<Module>, Trouble> {
     Ok(all)
 }
 
-/// What a module exports.
+/// Returns the functions that a module exports, sorted by name and arity.
 pub async fn functions(ask: &Ask<'_>, module: &str) -> Result<Vec<Function>, Trouble> {
     let absent = || Trouble::Absent { what: format!("{} has no module {}.", ask.peer(), cut(module.to_owned(), 100)) };
     let name = Atom::new(module).map_err(|_| absent())?;
-    let answer = match ask.call("erlang", "get_module_info", (name, atom("exports"))).await {
+    let reply = match ask.call("erlang", "get_module_info", (name, atom("exports"))).await {
         Err(Trouble::Failed { .. }) => return Err(absent()),
-        answer => answer?,
+        reply => reply?,
     };
-    let list = answer.as_list().ok_or_else(|| ask.strange("erlang:get_module_info"))?;
+    let list = reply.as_list().ok_or_else(|| ask.strange("erlang:get_module_info"))?;
     let mut all: Vec<Function> = list.iter().take(MOST).filter_map(|it| Function::of(&it)).collect();
     all.sort();
     Ok(all)

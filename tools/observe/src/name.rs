@@ -1,4 +1,4 @@
-//! The cluster's names, as one of its nodes has them: those of `global`, and the registry's services.
+//! Cluster-wide names as one node sees them: `global` names and NodeRegistry services.
 
 use beamline_term::{ExportFun, Term, atom};
 use serde::Serialize;
@@ -7,41 +7,41 @@ use super::ask::{Ask, optional};
 use super::read::{local, text};
 use super::trouble::Trouble;
 
-/// So many names are shown.
+/// The maximum number of names, and of services, that are read.
 pub const MOST: usize = 5000;
 
-/// A name of the whole cluster.
+/// A globally registered name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Name {
-    /// As it was registered with `global`.
+    /// The name registered with `global`.
     pub name: String,
-    /// Who has it, as its own node prints it.
+    /// The pid of the owner, in local form.
     pub pid: Option<String>,
-    /// Where that process runs. Both are `None` if nobody has the name any more.
+    /// The owner's node. This and `pid` are `None` if the name is no longer registered.
     pub node: Option<String>,
 }
 
-/// A service of the registry.
+/// A NodeRegistry service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Service {
-    /// As NodeRegistry has it.
+    /// The name of the service.
     pub name: String,
-    /// Who offers it, as `app@host`.
+    /// The node that provides it, as `app@host`.
     pub node: String,
 }
 
-/// What one node knows.
+/// The names known to one node.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Names {
-    /// What `global:registered_names/0` tells, sorted, [`MOST`] at most.
+    /// Up to [`MOST`] names from `global:registered_names/0`, sorted.
     pub global: Vec<Name>,
-    /// `None` if the node has no NodeRegistry.
+    /// The services, or `None` if the node has no NodeRegistry.
     pub registry: Option<Vec<Service>>,
-    /// Whether there are more than are shown.
+    /// Whether either list was truncated.
     pub is_cut: bool,
 }
 
-/// Asks a node.
+/// Returns the names known to a node.
 pub async fn names(ask: &Ask<'_>) -> Result<Names, Trouble> {
     let (names, registry) =
         tokio::join!(ask.call("global", "registered_names", ()), ask.call("Elixir.NodeRegistry", "all", ()),);
@@ -70,12 +70,12 @@ pub async fn names(ask: &Ask<'_>) -> Result<Names, Trouble> {
     Ok(Names { global, registry, is_cut })
 }
 
-/// Who has each of the names: in one call where the node can apply a function to a list, else one by one.
+/// Looks up the owner of each name: in one call if the node has `lists:map/2`, otherwise one by one.
 async fn owners(ask: &Ask<'_>, names: &[Term]) -> Result<Vec<Term>, Trouble> {
     let whereis = ExportFun { module: atom("global"), function: atom("whereis_name"), arity: 1 };
     let list = Term::list(names.iter().cloned());
-    if let Some(answer) = optional(ask.call("lists", "map", (Term::from(whereis), list)).await)? {
-        let owners = answer.as_list().map(|owners| owners.to_vec()).unwrap_or_default();
+    if let Some(reply) = optional(ask.call("lists", "map", (Term::from(whereis), list)).await)? {
+        let owners = reply.as_list().map(|owners| owners.to_vec()).unwrap_or_default();
         return if owners.len() == names.len() { Ok(owners) } else { Err(ask.strange("lists:map")) };
     }
     let mut owners = Vec::with_capacity(names.len());

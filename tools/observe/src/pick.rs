@@ -1,13 +1,13 @@
-//! The first few of many by an order that the page gives, and how many there were. What is not kept is gone at once.
+//! Selects the first rows of a large list in a given order, without keeping the whole list in memory.
 
-/// Those that come first.
+/// The selected rows, with counts of the input.
 #[derive(Debug, Clone)]
 pub struct Picked<T> {
-    /// In the order that was wanted, and no more than were wanted.
+    /// The first rows in the requested order, up to the limit.
     pub rows: Vec<T>,
-    /// How many there were in all.
+    /// The total number of input rows.
     pub total: usize,
-    /// How many of them fit.
+    /// The number of rows that matched the filter.
     pub matched: usize,
 }
 
@@ -17,43 +17,43 @@ impl<T> Default for Picked<T> {
     }
 }
 
-/// Which of many are wanted: those that fit, in an order that leaves alike ones as they are, and so many.
+/// A filter, a stable sort order and a row limit.
 #[derive(Debug, Clone, Copy)]
 pub struct Wanted<F, O> {
-    /// Says of each whether it is wanted at all.
+    /// Returns whether a row matches.
     pub fits: F,
-    /// Sorts those that are kept so far. It is called now and then, and once at the end.
+    /// Sorts the rows kept so far. It is called periodically and once at the end.
     pub order: O,
-    /// So many are kept at the end.
+    /// The maximum number of rows to select.
     pub most: usize,
 }
 
 impl<F, O> Wanted<F, O> {
-    /// Looks at all of them, and tells of each that fits.
-    pub fn pick<T>(&self, all: impl Iterator<Item = T>, mut tell: impl FnMut(&T)) -> Picked<T>
+    /// Selects rows from `all`, and calls `on_match` for every row that matches the filter.
+    pub fn pick<T>(&self, all: impl Iterator<Item = T>, mut on_match: impl FnMut(&T)) -> Picked<T>
     where
         F: Fn(&T) -> bool,
         O: Fn(&mut Vec<T>),
     {
-        let mut picked = Picked::default();
-        let cut = |rows: &mut Vec<T>| {
+        let mut selection = Picked::default();
+        let trim = |rows: &mut Vec<T>| {
             (self.order)(rows);
             rows.truncate(self.most);
         };
-        for it in all {
-            picked.total += 1;
-            if (self.fits)(&it) {
-                picked.matched += 1;
-                tell(&it);
-                picked.rows.push(it);
+        for row in all {
+            selection.total += 1;
+            if (self.fits)(&row) {
+                selection.matched += 1;
+                on_match(&row);
+                selection.rows.push(row);
             }
-            // Now and then, so that ordering costs little and few are held.
-            if picked.rows.len() > 4 * self.most.max(50) {
-                cut(&mut picked.rows);
+            // Trimming in batches keeps both the sorting cost and the memory use low.
+            if selection.rows.len() > 4 * self.most.max(50) {
+                trim(&mut selection.rows);
             }
         }
-        cut(&mut picked.rows);
-        picked
+        trim(&mut selection.rows);
+        selection
     }
 }
 
@@ -62,15 +62,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_of_many_are_those_of_the_whole_list() {
+    fn matches_sorting_the_whole_list() {
         let wanted = Wanted {
-            fits: |it: &(u32, u32)| it.0.is_multiple_of(2),
+            fits: |row: &(u32, u32)| row.0.is_multiple_of(2),
             order: |rows: &mut Vec<(u32, u32)>| rows.sort_by_key(|row| std::cmp::Reverse(row.1)),
             most: 3,
         };
-        // The largest comes last, and those that are alike stay in their order.
-        let picked = wanted.pick((0..100_001).map(|number| (number, number / 10)), |_| {});
-        assert_eq!(picked.rows, [(100_000, 10_000), (99_990, 9999), (99_992, 9999)]);
-        assert_eq!((picked.total, picked.matched), (100_001, 50_001));
+        // The largest row arrives last, and equal rows keep their order.
+        let selection = wanted.pick((0..100_001).map(|number| (number, number / 10)), |_| {});
+        assert_eq!(selection.rows, [(100_000, 10_000), (99_990, 9999), (99_992, 9999)]);
+        assert_eq!((selection.total, selection.matched), (100_001, 50_001));
     }
 }

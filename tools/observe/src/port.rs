@@ -1,4 +1,4 @@
-//! Ports and sockets of a BEAM node: the ways by which it speaks with the world.
+//! The ports and sockets of a node.
 
 use beamline_term::Term;
 use serde::Serialize;
@@ -8,60 +8,60 @@ use super::pick::{Picked, Wanted};
 use super::read::{Props, address, text};
 use super::trouble::Trouble;
 
-/// A port: a driver, a file, a program, a TCP or UDP socket of the old kind.
+/// A port: a driver, a file, an external program, or an `inet` TCP or UDP socket.
 #[derive(Debug, Clone, Serialize)]
 pub struct Port {
-    /// As its own node prints it.
+    /// The port id in local form, such as `#Port<0.5>`.
     pub id: String,
-    /// `tcp_inet`, or the command of a program.
+    /// The driver name, such as `tcp_inet`, or the command of an external program.
     pub name: String,
-    /// The process that it belongs to.
+    /// The pid of the owning process.
     pub owner: Option<String>,
-    /// The operating system's process behind it; `None` if it is no program.
+    /// The OS process id, if the port runs an external program.
     pub os_pid: Option<u64>,
-    /// Bytes; of a network socket, as the socket counts them.
+    /// Bytes received. For a network socket, this is the socket's counter.
     pub received: u64,
-    /// Bytes too, counted in the same way.
+    /// Bytes sent. For a network socket, this is the socket's counter.
     pub sent: u64,
-    /// Bytes that wait to be sent.
+    /// Bytes queued for sending.
     pub queue: u64,
-    /// Address and port of this end, as `127.0.0.1:4369`; `None` if it is no network socket.
+    /// The local address of a network socket, such as `127.0.0.1:4369`.
     pub local: Option<String>,
-    /// The same of the other end; `None` if there is none.
+    /// The remote address of a connected socket.
     pub remote: Option<String>,
 }
 
-/// A socket of the new kind, of the module `socket`.
+/// A socket opened with the `socket` module.
 #[derive(Debug, Clone, Serialize)]
 pub struct Socket {
-    /// As its own node prints it: `#Socket<0.1.2.3>`.
+    /// The socket id, such as `#Socket<0.1.2.3>`.
     pub id: String,
-    /// Its domain, type and protocol: `inet stream tcp`.
+    /// The domain, type and protocol, such as `inet stream tcp`.
     pub kind: String,
-    /// The states of its reading side (`rstates`), as `[:bound, :listening]`.
+    /// The read states (`rstates`), such as `[:bound, :listening]`.
     pub state: String,
-    /// Pid of the process that it belongs to, as its own node prints it.
+    /// The pid of the owning process, in local form.
     pub owner: Option<String>,
-    /// Bytes that were read from it.
+    /// Bytes received.
     pub received: u64,
-    /// Bytes that were written to it.
+    /// Bytes sent.
     pub sent: u64,
-    /// Address and port of this end, as `127.0.0.1:4369`.
+    /// The local address, such as `127.0.0.1:4369`.
     pub local: Option<String>,
-    /// The same of the other end; `None` if it is not connected.
+    /// The remote address, if the socket is connected.
     pub remote: Option<String>,
 }
 
-/// The first of a node's ports, and of its sockets.
+/// A selection of a node's ports and sockets.
 #[derive(Debug, Clone, Default)]
 pub struct Ports {
-    /// Those that were wanted; of a Rust node, its connections.
+    /// The selected ports. On a Rust node, these are its connections.
     pub ports: Picked<Port>,
-    /// Those that have received most, whatever ports are wanted; none if the node does not tell.
+    /// The sockets that received the most data, regardless of the port filter. Empty if the node does not report them.
     pub sockets: Picked<Socket>,
 }
 
-/// Asks the node. Sockets are ordered by what they have received.
+/// Returns the selected ports of a node, and its sockets sorted by bytes received.
 pub async fn ports<F, O>(ask: &Ask<'_>, wanted: Wanted<F, O>) -> Result<Ports, Trouble>
 where
     F: Fn(&Port) -> bool,
@@ -85,7 +85,7 @@ where
 impl Port {
     pub(super) fn of(props: &Props) -> Port {
         let inet = props.props("inet");
-        let counted = inet.props("statistics");
+        let stats = inet.props("statistics");
         let number = |props: &Props, key| props.number(key).unwrap_or_default();
         let end = |address_key, port_key| {
             let address = inet.get(address_key).and_then(address)?;
@@ -96,16 +96,16 @@ impl Port {
             name: props.text("name").unwrap_or_default(),
             owner: props.pid("connected"),
             os_pid: props.number("os_pid"),
-            received: counted.number("recv_oct").unwrap_or_else(|| number(props, "input")),
-            sent: counted.number("send_oct").unwrap_or_else(|| number(props, "output")),
-            queue: counted.number("send_pend").unwrap_or_default().max(number(props, "queue_size")),
+            received: stats.number("recv_oct").unwrap_or_else(|| number(props, "input")),
+            sent: stats.number("send_oct").unwrap_or_else(|| number(props, "output")),
+            queue: stats.number("send_pend").unwrap_or_default().max(number(props, "queue_size")),
             local: end("local_address", "local_port"),
             remote: end("remote_address", "remote_port"),
         }
     }
 }
 
-/// As its own node prints it: `#Port<0.5>`.
+/// Formats a port id in local form, such as `#Port<0.5>`.
 pub(super) fn id(term: &Term) -> String {
     match term {
         Term::Port(port) => format!("#Port<0.{}>", port.id()),
@@ -119,8 +119,8 @@ pub(super) fn endpoint(address: &str, port: u64) -> String {
 
 impl Socket {
     fn of(props: &Props) -> Socket {
-        let counted = props.props("statistics");
-        // `127.0.0.1 : 4369`
+        let stats = props.props("statistics");
+        // The node formats addresses as `127.0.0.1 : 4369`.
         let end = |key| Some(text(props.get(key)?).replace(" : ", ":"));
         let kind = [props.text("domain"), props.text("type"), props.text("protocol")];
         Socket {
@@ -128,8 +128,8 @@ impl Socket {
             kind: kind.into_iter().flatten().collect::<Vec<_>>().join(" "),
             state: props.get("rstates").map(text).unwrap_or_default(),
             owner: props.pid("owner"),
-            received: counted.number("read_byte").unwrap_or_default(),
-            sent: counted.number("write_byte").unwrap_or_default(),
+            received: stats.number("read_byte").unwrap_or_default(),
+            sent: stats.number("write_byte").unwrap_or_default(),
             local: end("laddress"),
             remote: end("raddress"),
         }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_socket_of_the_old_kind() {
+    fn parses_inet_port() {
         let props = term!([
             {:name, "tcp_inet"},
             {:input, 0},

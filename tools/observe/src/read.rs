@@ -1,18 +1,18 @@
-//! Reading what nodes answer: property lists, texts, names of functions. Every text is cut to a length that a page can show.
+//! Parses property lists, text and function names from replies. All text is truncated to a displayable length.
 
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Term};
 
-/// The longest text of a peer that is kept, in characters.
+/// The maximum length of text from a peer, in characters.
 pub(crate) const TEXT: usize = 200;
 
-/// A property list `[{key, value}, ..]`, as nodes tell of processes, ports and tables, or a map, as of sockets. The first of
-/// several values counts.
+/// A property list `[{key, value}, ..]` (used for processes, ports and tables) or a map (used for sockets). If a key
+/// occurs more than once, the first value wins.
 #[derive(Debug, Default)]
 pub(crate) struct Props(Vec<(Atom, Term)>);
 
 impl Props {
-    /// `None` if the term is neither. What in it is no property is left out.
+    /// Returns `None` if the term is neither a list nor a map. Entries that are not properties are skipped.
     pub(crate) fn of(term: &Term) -> Option<Props> {
         if let Some(map) = term.as_map() {
             let pairs = map.iter().filter_map(|(key, value)| Some((key.as_atom()?.clone(), value.clone())));
@@ -34,7 +34,7 @@ impl Props {
         self.get(key).is_some_and(|value| value.is_atom("true"))
     }
 
-    /// A text, or any other value as it is printed; `None` for what Erlang calls nothing.
+    /// Returns a value as text, or `None` if it is missing or a placeholder such as `undefined`.
     pub(crate) fn text(&self, key: &str) -> Option<String> {
         self.get(key).and_then(present).map(text)
     }
@@ -43,7 +43,7 @@ impl Props {
         self.get(key)?.as_pid().map(local)
     }
 
-    /// The property list that is the value of a key.
+    /// Returns a nested property list.
     pub(crate) fn props(&self, key: &str) -> Props {
         self.get(key).and_then(Props::of).unwrap_or_default()
     }
@@ -60,17 +60,17 @@ fn property(term: &Term) -> Option<(Atom, Term)> {
     }
 }
 
-/// `None` for `undefined`, `nil`, `none`, `ignore` and the empty list.
+/// Returns `None` for `undefined`, `nil`, `none`, `ignore` and the empty list.
 pub(crate) fn present(term: &Term) -> Option<&Term> {
     let nothing = ["undefined", "nil", "none", "ignore"].iter().any(|nothing| term.is_atom(nothing));
     let empty = term.as_list().is_some_and(|list| list.is_empty());
     (!nothing && !empty).then_some(term)
 }
 
-/// A term as a page shows it: text as itself, atoms without their colon, pids as on their own node, all else as Elixir
-/// prints it.
+/// Formats a term for display: text without quotes, atoms without a colon, pids in local form, and everything else like
+/// Elixir's `inspect`.
 pub(crate) fn text(term: &Term) -> String {
-    let whole = match term {
+    let full = match term {
         Term::Atom(atom) => return module(atom),
         Term::Pid(pid) => return local(pid),
         _ => match (term.as_str(), term.as_list().and_then(|list| list.to_text())) {
@@ -79,57 +79,57 @@ pub(crate) fn text(term: &Term) -> String {
             _ => Inspect::new(term).limit(16).printable_limit(TEXT).to_string(),
         },
     };
-    cut(whole, TEXT)
+    cut(full, TEXT)
 }
 
-/// Whether a list of numbers is meant as text.
+/// Returns whether a list of integers is likely to be a charlist.
 fn is_printable(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|character| !character.is_control() || character.is_whitespace())
 }
 
-/// The text, or its beginning with an ellipsis. Control characters become spaces.
-pub(crate) fn cut(text: String, most: usize) -> String {
+/// Truncates text with an ellipsis, and replaces control characters with spaces.
+pub(crate) fn cut(text: String, limit: usize) -> String {
     let clean = |character: char| if character.is_control() { ' ' } else { character };
-    match text.char_indices().nth(most) {
+    match text.char_indices().nth(limit) {
         Some((end, _)) => text[..end].chars().map(clean).chain(['…']).collect(),
         None if text.contains(char::is_control) => text.chars().map(clean).collect(),
         None => text,
     }
 }
 
-/// The pid as its own node prints it: `<0.100.0>`.
+/// Formats a pid the way its node prints it, such as `<0.100.0>`.
 pub(crate) fn local(pid: &Pid) -> String {
     format!("<0.{}.{}>", pid.id(), pid.serial())
 }
 
-/// The name of a module as its language writes it.
+/// Formats a module name without the `Elixir.` prefix.
 pub(crate) fn module(atom: &Atom) -> String {
     let name = atom.as_str();
     cut(name.strip_prefix("Elixir.").unwrap_or(name).to_owned(), TEXT)
 }
 
-/// `{Module, Function, Arity}` as its language writes it: `gen_server:loop/7`, `AppB.hello/0`.
+/// Formats `{Module, Function, Arity}` in the syntax of its language: `gen_server:loop/7` or `AppB.hello/0`.
 pub(crate) fn function(term: &Term) -> Option<String> {
     match term.as_tuple()? {
         [Term::Atom(name), Term::Atom(function), arity, ..] => {
             let arity = arity.as_u64().or_else(|| Some(arity.as_list()?.len() as u64))?;
-            let between = if name.as_str().starts_with("Elixir.") { '.' } else { ':' };
-            Some(format!("{}{between}{}/{arity}", module(name), cut(function.as_str().to_owned(), TEXT)))
+            let separator = if name.as_str().starts_with("Elixir.") { '.' } else { ':' };
+            Some(format!("{}{separator}{}/{arity}", module(name), cut(function.as_str().to_owned(), TEXT)))
         }
         _ => None,
     }
 }
 
-/// At most so many names of nodes; what is no name is left out.
-pub(crate) fn nodes(term: &Term, most: usize) -> Option<Vec<NodeName>> {
+/// Returns up to `limit` node names, sorted. Invalid names are skipped.
+pub(crate) fn nodes(term: &Term, limit: usize) -> Option<Vec<NodeName>> {
     let list = term.as_list()?;
     let names = list.iter().filter_map(|name| NodeName::from_atom(name.as_atom()?).ok());
-    let mut names: Vec<NodeName> = names.take(most).collect();
+    let mut names: Vec<NodeName> = names.take(limit).collect();
     names.sort();
     Some(names)
 }
 
-/// `{127,0,0,1}` or an IPv6 address, as people write them.
+/// Formats an IPv4 or IPv6 address tuple, such as `{127,0,0,1}`.
 pub(crate) fn address(term: &Term) -> Option<String> {
     let numbers: Vec<u64> = term.as_tuple()?.iter().map(Term::as_u64).collect::<Option<_>>()?;
     match numbers.as_slice() {
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn properties() {
+    fn parses_property_lists_and_maps() {
         let props = Props::of(&term!([{:name, "x"}, :junk, {:size, 3}, {:id, :ignore}, {:fixed, true}])).unwrap();
         assert_eq!((props.text("name").as_deref(), props.number("size")), (Some("x"), Some(3)));
         assert_eq!((props.text("id"), props.flag("fixed")), (None, true));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_cut_and_have_no_control_characters() {
+    fn truncates_text_and_removes_control_characters() {
         assert_eq!(text(&Term::charlist("tcp_inet")), "tcp_inet");
         assert_eq!(text(&term!(:"Elixir.AppB")), "AppB");
         assert_eq!(text(&term!("a\n\u{1b}[31m")), "a  [31m");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_as_their_languages_write_them() {
+    fn formats_erlang_and_elixir_functions() {
         assert_eq!(function(&term!({:gen_server, :loop, 7})).as_deref(), Some("gen_server:loop/7"));
         assert_eq!(function(&term!({:"Elixir.AppB", :hello, 0})).as_deref(), Some("AppB.hello/0"));
         assert_eq!(function(&term!({:a, :b, [1, 2], []})).as_deref(), Some("a:b/2"));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses() {
+    fn formats_ip_addresses() {
         assert_eq!(address(&term!({127, 0, 0, 1})).as_deref(), Some("127.0.0.1"));
         assert_eq!(address(&term!({0, 0, 0, 0, 0, 0, 0, 1})).as_deref(), Some("::1"));
         assert_eq!(address(&term!({1, 2})), None);

@@ -1,4 +1,4 @@
-//! What one node has, asked of real nodes of three releases.
+//! Tests the per-node queries against real nodes of three OTP releases.
 
 use std::time::{Duration, Instant};
 
@@ -12,8 +12,8 @@ use super::process::{self, Query, Reveals, Sort};
 use super::real_tests::{Desk, beam};
 use super::{application, distribution, module, name, port, system, table};
 
-/// A node, and a desk that looks at it.
-struct Look {
+/// A BEAM node and a sampler that polls it.
+struct Fixture {
     beam: Beam,
     desk: Desk,
     work: process::Work,
@@ -21,14 +21,16 @@ struct Look {
     _epmd: Epmd,
 }
 
-impl Look {
-    fn at(otp: Otp) -> Look {
+impl Fixture {
+    fn start(otp: Otp) -> Fixture {
         let epmd = Epmd::erlang(otp);
         let beam = beam(otp, "a", &epmd);
         let desk = Desk::of(&[beam.name()], &epmd);
         let name: NodeName = beam.name().parse().expect("a name");
-        desk.until("it answers", DEADLINE, |cluster| cluster.members.iter().any(|member| member.identity.is_some()));
-        Look { beam, desk, work: process::Work::default(), name, _epmd: epmd }
+        desk.until("the node replies", DEADLINE, |cluster| {
+            cluster.members.iter().any(|member| member.identity.is_some())
+        });
+        Fixture { beam, desk, work: process::Work::default(), name, _epmd: epmd }
     }
 
     fn ask(&self) -> Ask<'_> {
@@ -36,7 +38,7 @@ impl Look {
     }
 
     fn identity(&self) -> Identity {
-        self.run(Identity::read(&self.ask())).expect("it tells")
+        self.run(Identity::read(&self.ask())).expect("the query should succeed")
     }
 
     fn run<T>(&self, future: impl Future<Output = T>) -> T {
@@ -44,13 +46,13 @@ impl Look {
     }
 
     fn list(&self, identity: &Identity, query: &Query) -> process::Listing {
-        self.run(process::list(&self.ask(), identity, query, &self.work)).expect("it lists")
+        self.run(process::list(&self.ask(), identity, query, &self.work)).expect("listing should succeed")
     }
 }
 
 type All<T> = Wanted<fn(&T) -> bool, fn(&mut Vec<T>)>;
 
-/// The first of all, as they come.
+/// Selects the first 1000 rows, unfiltered and unsorted.
 fn all<T>() -> All<T> {
     Wanted { fits: |_| true, order: |_| {}, most: 1000 }
 }
@@ -59,147 +61,151 @@ fn query(sort: Sort, search: &str, limit: usize) -> Query {
     Query { sort, descending: true, search: search.to_owned(), limit }
 }
 
-fn a_hundred_thousand_processes_within_a_second(otp: Otp) {
-    let mut look = Look::at(otp);
-    look.beam.eval(
+fn lists_100_000_processes_within_a_second(otp: Otp) {
+    let mut fixture = Fixture::start(otp);
+    fixture.beam.eval(
         "Enum.each(1..100_000, fn _ -> spawn(fn -> Process.sleep(:infinity) end) end); \
          big = spawn(fn -> Process.register(self(), :the_big_one); x = Enum.to_list(1..500_000); \
          receive do _ -> x end end); send(self(), big); :ok",
     );
-    look.beam.eval_until("Process.whereis(:the_big_one) != nil", "true");
-    let limit = look.beam.time_to_list();
-    let identity = look.identity();
+    fixture.beam.eval_until("Process.whereis(:the_big_one) != nil", "true");
+    let limit = fixture.beam.time_to_list();
+    let identity = fixture.identity();
     let mut times: Vec<Duration> = (0..5)
         .map(|_| {
-            let begun = Instant::now();
-            let listing = look.list(&identity, &query(Sort::Memory, "", 50));
+            let start = Instant::now();
+            let listing = fixture.list(&identity, &query(Sort::Memory, "", 50));
             assert!(listing.total > 100_000 && listing.rows.len() == 50, "{}", listing.total);
             assert_eq!(listing.rows[0].name, "the_big_one");
             assert!(listing.rows.is_sorted_by(|a, b| a.memory >= b.memory));
-            begun.elapsed()
+            start.elapsed()
         })
         .collect();
     times.sort();
     println!("100 000 processes: {times:?}");
     assert!(times[2] < limit, "{times:?} of {limit:?}");
-    let found = look.list(&identity, &query(Sort::Queue, "THE_BIG", 50));
+    let found = fixture.list(&identity, &query(Sort::Queue, "THE_BIG", 50));
     assert_eq!((found.matched, found.rows[0].name.as_str()), (1, "the_big_one"));
-    // A node without runtime_tools is asked by what every node has.
+    // A node without runtime_tools is queried through standard functions.
     let plain = Identity { has_observer: false, ..identity };
-    let listing = look.list(&plain, &query(Sort::Memory, "", 3));
+    let listing = fixture.list(&plain, &query(Sort::Memory, "", 3));
     assert_eq!((listing.rows.len(), listing.total), (3, listing.matched + listing.unasked));
     assert!(listing.unasked > 50_000 && listing.total > 100_000, "{} of {}", listing.unasked, listing.total);
-    assert!(listing.note.expect("it says what is missing").contains("runtime_tools"));
+    assert!(listing.note.expect("a note about missing data").contains("runtime_tools"));
 }
 
-fn who_works_now_comes_first(otp: Otp) {
-    let mut look = Look::at(otp);
-    look.beam.eval(
+fn sorts_busy_processes_first(otp: Otp) {
+    let mut fixture = Fixture::start(otp);
+    fixture.beam.eval(
         "busy = spawn(fn -> Process.register(self(), :busy); Enum.each(Stream.cycle([1]), fn _ -> Process.sleep(1) end) end); \
          old = spawn(fn -> Process.register(self(), :old); Enum.reduce(1..10_000_000, 0, &+/2); Process.sleep(:infinity) end); \
          Enum.find(Stream.cycle([1]), fn _ -> Process.info(old, :status) == {:status, :waiting} end); is_pid(busy)",
     );
-    let identity = look.identity();
-    let first = look.list(&identity, &query(Sort::Reductions, "", 50));
+    let identity = fixture.identity();
+    let first = fixture.list(&identity, &query(Sort::Reductions, "", 50));
     assert!(first.rows.iter().all(|row| row.reductions_per_second.is_none()));
     std::thread::sleep(Duration::from_secs(1));
-    let place = |sort| {
-        let rows = look.list(&identity, &query(sort, "", 1000)).rows;
-        let place = |name: &str| rows.iter().position(|row| row.name == name).expect("it is listed");
-        (place("busy"), place("old"), rows[place("old")].reductions_per_second)
+    let index = |sort| {
+        let rows = fixture.list(&identity, &query(sort, "", 1000)).rows;
+        let index = |name: &str| rows.iter().position(|row| row.name == name).expect("the process should be listed");
+        (index("busy"), index("old"), rows[index("old")].reductions_per_second)
     };
-    let (busy, old, rate) = place(Sort::Reductions);
+    let (busy, old, rate) = index(Sort::Reductions);
     assert!(busy < old && rate == Some(0), "{busy} {old} {rate:?}");
-    let (busy, old, _) = place(Sort::Total);
+    let (busy, old, _) = index(Sort::Total);
     assert!(old < busy, "{busy} {old}");
 }
 
-fn a_process_in_detail_and_what_it_holds(otp: Otp) {
-    let mut look = Look::at(otp);
-    let pid = look.beam.eval(
+fn reads_process_details_and_state(otp: Otp) {
+    let mut fixture = Fixture::start(otp);
+    let pid = fixture.beam.eval(
         "{:ok, pid} = Agent.start(fn -> %{secret: 42} end, name: :keeper); Process.link(pid); \
          :erlang.pid_to_list(pid) |> to_string()",
     );
-    let identity = look.identity();
-    let pid = process::parse(pid.trim_matches('"'), &look.name, &identity).expect("a pid");
-    let ask = look.ask();
-    let detail = look.run(process::detail(&ask, &pid)).expect("it tells").expect("it runs");
-    // It is woken to tell of itself.
+    let identity = fixture.identity();
+    let pid = process::parse(pid.trim_matches('"'), &fixture.name, &identity).expect("a pid");
+    let ask = fixture.ask();
+    let detail = fixture
+        .run(process::detail(&ask, &pid))
+        .expect("the query should succeed")
+        .expect("the process should be alive");
+    // The query itself can wake the process.
     assert!(matches!(detail.status.as_deref(), Some("waiting" | "running")), "{detail:?}");
     assert_eq!(detail.name.as_deref(), Some("keeper"));
-    assert!(detail.current.expect("it is somewhere").starts_with("gen_server:loop"));
+    assert!(detail.current.expect("a current function").starts_with("gen_server:loop"));
     assert_eq!((detail.links.len(), detail.queue), (1, Some(0)));
     assert!(detail.stack_trace[0].contains("gen_server.erl"), "{:?}", detail.stack_trace);
     assert!(detail.memory > Some(1000) && detail.group_leader.is_some() && !detail.garbage_collection.is_empty());
-    let state = look.run(process::reveal(&ask, &pid, Reveals::State)).expect("it tells");
+    let state = fixture.run(process::reveal(&ask, &pid, Reveals::State)).expect("the query should succeed");
     assert!(state.contains("secret: 42"), "{state}");
-    let dictionary = look.run(process::reveal(&ask, &pid, Reveals::Dictionary)).expect("it tells");
+    let dictionary = fixture.run(process::reveal(&ask, &pid, Reveals::Dictionary)).expect("the query should succeed");
     assert!(dictionary.contains("$initial_call"), "{dictionary}");
-    assert_eq!(look.run(process::reveal(&ask, &pid, Reveals::Messages)).expect("it tells"), "[]");
-    look.beam.eval("Process.unlink(Process.whereis(:keeper)); Agent.stop(:keeper)");
-    assert!(look.run(process::detail(&look.ask(), &pid)).expect("it tells").is_none());
+    assert_eq!(fixture.run(process::reveal(&ask, &pid, Reveals::Messages)).expect("the query should succeed"), "[]");
+    fixture.beam.eval("Process.unlink(Process.whereis(:keeper)); Agent.stop(:keeper)");
+    assert!(fixture.run(process::detail(&fixture.ask(), &pid)).expect("the query should succeed").is_none());
 }
 
-fn what_a_node_has(otp: Otp) {
-    let mut look = Look::at(otp);
-    look.beam.eval(":ets.new(:my_table, [:named_table, :public]); :ets.insert(:my_table, {1, 2})");
-    look.beam.eval(":global.register_name(:the_name, spawn(fn -> Process.sleep(:infinity) end))");
-    look.beam.eval(
+fn reads_node_resources(otp: Otp) {
+    let mut fixture = Fixture::start(otp);
+    fixture.beam.eval(":ets.new(:my_table, [:named_table, :public]); :ets.insert(:my_table, {1, 2})");
+    fixture.beam.eval(":global.register_name(:the_name, spawn(fn -> Process.sleep(:infinity) end))");
+    fixture.beam.eval(
         "{:ok, s} = :socket.open(:inet, :stream, :tcp); :ok = :socket.bind(s, %{family: :inet, port: 0, addr: {127, 0, 0, 1}}); \
          Process.put(:kept, s); :ok",
     );
-    let (ask, identity) = (look.ask(), look.identity());
-    let system = look.run(system::system(&ask)).expect("it tells");
-    let processes = system.limits.iter().find(|limit| limit.what == "processes").expect("it is limited");
+    let (ask, identity) = (fixture.ask(), fixture.identity());
+    let system = fixture.run(system::system(&ask)).expect("the query should succeed");
+    let processes = system.limits.iter().find(|limit| limit.what == "processes").expect("a process limit");
     assert!(processes.used > 10 && processes.used < processes.limit / 10);
-    let heap = system.allocators.iter().find(|it| it.name == "eheap_alloc").expect("it allocates");
+    let heap = system.allocators.iter().find(|it| it.name == "eheap_alloc").expect("a heap allocator");
     assert!(heap.blocks > 0 && heap.carriers >= heap.blocks && heap.most_carriers >= heap.carriers);
     assert_eq!(system.word, Some(8));
 
-    let tables = look.run(table::tables(&ask, false, all())).expect("it tells").tables.rows;
-    let mine = tables.iter().find(|table| table.name == "my_table").expect("it is there");
+    let tables = fixture.run(table::tables(&ask, false, all())).expect("the query should succeed").tables.rows;
+    let mine = tables.iter().find(|table| table.name == "my_table").expect("the table should be listed");
     assert_eq!((mine.size, mine.protection.as_str(), mine.kind.as_str()), (1, "public", "set"));
-    let more = look.run(table::tables(&ask, true, all())).expect("it tells");
+    let more = fixture.run(table::tables(&ask, true, all())).expect("the query should succeed");
     assert!(more.tables.total > tables.len() && mine.memory > 1000 && more.memory > mine.memory);
 
-    let ports = look.run(port::ports(&ask, all())).expect("it tells");
+    let ports = fixture.run(port::ports(&ask, all())).expect("the query should succeed");
     assert!(ports.ports.rows.iter().any(|port| port.name == "tcp_inet" && port.remote.is_some()));
     let [socket] = ports.sockets.rows.as_slice() else { panic!("{:?}", ports.sockets) };
     assert_eq!((socket.kind.as_str(), ports.sockets.total), ("inet stream tcp", 1));
     assert!(socket.id.starts_with("#Socket<") && socket.owner.is_some(), "{socket:?}");
     assert!(socket.local.as_deref().is_some_and(|end| end.starts_with("127.0.0.1:")), "{socket:?}");
 
-    let applications = look.run(application::applications(&ask)).expect("it tells");
+    let applications = fixture.run(application::applications(&ask)).expect("the query should succeed");
     assert!(applications.iter().any(|it| it.name == "elixir" && it.version.starts_with("1.")));
-    let tree = look.run(application::tree(&ask, "kernel")).expect("it tells").expect("it has processes");
+    let tree =
+        fixture.run(application::tree(&ask, "kernel")).expect("the query should succeed").expect("a supervision tree");
     assert!(tree.count() > 20, "{tree:?}");
     for without_processes in ["stdlib", "nothing_of_the_kind"] {
-        assert_eq!(look.run(application::tree(&ask, without_processes)).expect("it tells"), None);
+        assert_eq!(fixture.run(application::tree(&ask, without_processes)).expect("the query should succeed"), None);
     }
 
-    let modules = look.run(module::modules(&ask)).expect("it tells");
+    let modules = fixture.run(module::modules(&ask)).expect("the query should succeed");
     assert!(modules.iter().any(|module| module.name == "Enum" && module.atom == "Elixir.Enum"));
-    let functions = look.run(module::functions(&ask, "Elixir.Enum")).expect("it tells");
+    let functions = fixture.run(module::functions(&ask, "Elixir.Enum")).expect("the query should succeed");
     assert!(functions.iter().any(|function| function.name == "map" && function.arity == 2));
-    assert!(look.run(module::functions(&ask, "Elixir.Nothing")).is_err());
+    assert!(fixture.run(module::functions(&ask, "Elixir.Nothing")).is_err());
 
-    let names = look.run(name::names(&ask)).expect("it tells");
+    let names = fixture.run(name::names(&ask)).expect("the query should succeed");
     let [name] = names.global.as_slice() else { panic!("{names:?}") };
-    assert_eq!((name.name.as_str(), name.node.as_deref()), ("the_name", Some(look.name.as_str())));
+    assert_eq!((name.name.as_str(), name.node.as_deref()), ("the_name", Some(fixture.name.as_str())));
     assert_eq!(names.registry, None);
 
-    let distribution = look.run(distribution::distribution(&ask, &identity)).expect("it tells");
+    let distribution = fixture.run(distribution::distribution(&ask, &identity)).expect("the query should succeed");
     let [connection] = distribution.connections.as_slice() else { panic!("{distribution:?}") };
-    assert_eq!((connection.peer.as_str(), connection.is_hidden), (look.desk.node.name().as_str(), true));
+    assert_eq!((connection.peer.as_str(), connection.is_hidden), (fixture.desk.node.name().as_str(), true));
     assert!(connection.bytes_in > Some(100) && connection.frames_out > Some(0), "{connection:?}");
     assert!(connection.queue.is_some() && connection.remote.as_deref().is_some_and(|end| end.contains(':')));
     assert_eq!((distribution.note, distribution.tick_time), (None, Some(60)));
 }
 
 for_each_otp!(
-    a_process_in_detail_and_what_it_holds,
-    what_a_node_has;
+    reads_process_details_and_state,
+    reads_node_resources;
     long:
-    a_hundred_thousand_processes_within_a_second,
-    who_works_now_comes_first,
+    lists_100_000_processes_within_a_second,
+    sorts_busy_processes_first,
 );

@@ -1,4 +1,4 @@
-//! The sources with real nodes of three releases.
+//! Tests the sampler against real nodes of three OTP releases.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use super::{Cluster, Sources};
 
 const COOKIE: &str = "secret";
 
-/// A dashboard's node and its sources.
+/// A hidden node with a sampler, like the dashboard's.
 pub(super) struct Desk {
     pub(super) runtime: Runtime,
     pub(super) sources: Sources,
@@ -23,8 +23,9 @@ pub(super) struct Desk {
 impl Desk {
     pub(super) fn of(targets: &[&str], epmd: &Epmd) -> Desk {
         let runtime = Runtime::new().expect("a runtime");
-        let builder = Node::builder(unique("desk")).cookie(COOKIE).hidden(true).listen(Listen::Off);
-        let node = runtime.block_on(builder.epmd(UsedEpmd::on_port(epmd.port())).start()).expect("it starts");
+        let builder = Node::builder(unique("sampler")).cookie(COOKIE).hidden(true).listen(Listen::Off);
+        let node =
+            runtime.block_on(builder.epmd(UsedEpmd::on_port(epmd.port())).start()).expect("the node should start");
         let targets = targets.iter().map(|target| target.parse().expect("a name")).collect();
         let sources = runtime.block_on(async { Sources::new(&node, targets, None) });
         Desk { runtime, sources, node }
@@ -35,10 +36,10 @@ impl Desk {
     }
 
     #[track_caller]
-    pub(super) fn until(&self, what: &str, limit: Duration, wanted: impl Fn(&Cluster) -> bool) -> Cluster {
+    pub(super) fn until(&self, what: &str, limit: Duration, condition: impl Fn(&Cluster) -> bool) -> Cluster {
         wait_until(what, limit, || {
             let cluster = self.cluster();
-            if wanted(&cluster) { Ok(()) } else { Err(format!("{cluster:?}")) }
+            if condition(&cluster) { Ok(()) } else { Err(format!("{cluster:?}")) }
         });
         self.cluster()
     }
@@ -50,70 +51,70 @@ pub(super) fn beam(otp: Otp, name: &str, epmd: &Epmd) -> Beam {
 
 fn rust(runtime: &Runtime, name: &str, epmd: &Epmd) -> Node {
     let builder = Node::builder(unique(name)).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    runtime.block_on(builder.start()).expect("it starts")
+    runtime.block_on(builder.start()).expect("the node should start")
 }
 
 fn names(cluster: &Cluster) -> Vec<&str> {
     cluster.members.iter().map(|member| member.name.as_str()).collect()
 }
 
-/// All members have answered, and see each other.
-fn whole(cluster: &Cluster, count: usize) -> bool {
+/// Returns whether `count` members have replied and are all connected to each other.
+fn is_fully_connected(cluster: &Cluster, count: usize) -> bool {
     let sees_all = |member: &Member| member.visible().is_some_and(|seen| seen.len() == count - 1);
     cluster.members.len() == count && cluster.members.iter().all(sees_all)
 }
 
-fn a_cluster_is_found_through_one_node_and_a_node_that_stops_leaves_at_once(otp: Otp) {
+fn discovers_cluster_and_removes_stopped_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (mut a, mut b) = (beam(otp, "a", &epmd), beam(otp, "b", &epmd));
     let runtime = Runtime::new().expect("a runtime");
     let c = rust(&runtime, "c", &epmd);
     assert_eq!(a.eval(&format!("Node.connect({})", b.atom())), "true");
-    runtime.block_on(c.connect(&a.name().parse().expect("a name"))).expect("they connect");
+    runtime.block_on(c.connect(&a.name().parse().expect("a name"))).expect("the nodes should connect");
     a.eval_until("length(Node.list())", "2");
 
     let desk = Desk::of(&[a.name()], &epmd);
-    let cluster = desk.until("all answer", DEADLINE, |cluster| whole(cluster, 3));
+    let cluster = desk.until("all nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 3));
     assert_eq!(names(&cluster), [a.name(), b.name(), c.name().as_str()]);
     for member in &cluster.members {
-        let identity = member.identity.as_ref().expect("it has answered");
-        let (sample, _) = member.sample.as_ref().expect("it has answered");
+        let identity = member.identity.as_ref().expect("an identity");
+        let (sample, _) = member.sample.as_ref().expect("a sample");
         assert_eq!(member.reach, Reach::Up);
         assert!(!member.is_hidden);
         assert_eq!(sample.visible.len(), 2, "{}", member.name);
-        assert!(sample.hidden.contains(desk.node.name()), "the desk is hidden");
+        assert!(sample.hidden.contains(desk.node.name()), "the sampler's node should be hidden");
         match identity.kind {
             Kind::Rust => assert!(identity.version.starts_with("Beamline ")),
             kind => {
                 assert_eq!(kind, Kind::Elixir);
                 assert!(identity.version.starts_with("Elixir 1."), "{}", identity.version);
-                assert!(member.uptime().expect("known") < Duration::from_secs(600));
-                let memory = sample.figures.memory.expect("BEAM nodes tell it");
+                assert!(member.uptime().expect("an uptime") < Duration::from_secs(600));
+                let memory = sample.figures.memory.expect("BEAM nodes report memory");
                 assert!(memory.total > memory.processes && memory.processes > 0);
                 assert!(sample.figures.processes > Some(10) && sample.figures.io.is_some());
             }
         }
     }
     assert!(links(&cluster.members, cluster.at).iter().all(|link| link.state == LinkState::Up));
-    // Whoever looks joins nothing.
+    // The sampler does not join the cluster.
     assert_eq!(a.eval("length(Node.list())"), "2");
 
-    // Only while somebody looks, and only on nodes that can, schedulers are counted.
+    // Utilisation is only measured while a viewer is active, and only on nodes that support it.
     let counted = |cluster: &Cluster| cluster.members.iter().filter(|member| member.utilisation.is_some()).count() >= 2;
-    desk.until("schedulers are counted", DEADLINE, counted);
+    desk.until("utilisation is measured", DEADLINE, counted);
 
-    let begun = Instant::now();
+    let start = Instant::now();
     b.kill();
-    desk.until("it is gone", Duration::from_secs(2), |cluster| !names(cluster).contains(&b.name()));
-    println!("a killed node left after {:?}", begun.elapsed());
+    desk.until("the killed node is removed", Duration::from_secs(2), |cluster| !names(cluster).contains(&b.name()));
+    println!("a killed node left after {:?}", start.elapsed());
     let gone: NodeName = b.name().parse().expect("a name");
-    assert!(desk.sources.departed(&gone).expect("remembered").member.sample.is_some());
-    assert!(desk.sources.history(&gone).expect("remembered").points().len() > 0);
+    assert!(desk.sources.departed(&gone).expect("a departed node").member.sample.is_some());
+    assert!(desk.sources.history(&gone).expect("a history").points().len() > 0);
     let (events, _) = desk.sources.events(10);
     assert_eq!((events[0].node.clone(), events[0].what.name()), (gone, "node_down"));
 }
 
-fn a_missing_link_is_seen(otp: Otp) {
+fn detects_missing_connection(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let flags = "-start_epmd false -connect_all false -kernel prevent_overlapping_partitions false";
     let start = |name: &str| Beam::start_with(otp, &unique(name), epmd.port(), COOKIE, flags);
@@ -126,46 +127,46 @@ fn a_missing_link_is_seen(otp: Otp) {
         let links = links(&cluster.members, cluster.at);
         links.into_iter().filter(|link| link.state == LinkState::Missing).collect::<Vec<_>>()
     };
-    let cluster = desk.until("b and c lack each other", DEADLINE, |cluster| !missing(cluster).is_empty());
-    let [link] = missing(&cluster).try_into().expect("one");
+    let cluster =
+        desk.until("the connection between b and c is missing", DEADLINE, |cluster| !missing(cluster).is_empty());
+    let [link] = missing(&cluster).try_into().expect("one missing connection");
     assert_eq!((names(&cluster)[link.from], names(&cluster)[link.to]), (b.name(), c.name()));
-    let is_told = |_: &Cluster| desk.sources.events(50).0.iter().any(|event| event.what.name() == "link_missing");
-    desk.until("an event tells of it", DEADLINE, is_told);
+    let is_logged = |_: &Cluster| desk.sources.events(50).0.iter().any(|event| event.what.name() == "link_missing");
+    desk.until("an event is logged", DEADLINE, is_logged);
 }
 
-fn a_node_that_hangs_delays_nobody(otp: Otp) {
+fn hung_node_does_not_delay_others(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (mut a, mut b) = (beam(otp, "a", &epmd), beam(otp, "b", &epmd));
     assert_eq!(a.eval(&format!("Node.connect({})", b.atom())), "true");
     let desk = Desk::of(&[a.name()], &epmd);
-    desk.until("both answer", DEADLINE, |cluster| whole(cluster, 2));
+    desk.until("both nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 2));
     let os_pid = b.eval("System.pid()").trim_matches('"').to_owned();
     let signal = |signal: &str| {
-        let done = std::process::Command::new("kill").args([signal, &os_pid]).status();
-        assert!(done.expect("kill runs").success());
+        let status = std::process::Command::new("kill").args([signal, &os_pid]).status();
+        assert!(status.expect("kill runs").success());
     };
     signal("-STOP");
     let age = |cluster: &Cluster, name: &str| {
         let member = cluster.members.iter().find(|member| member.name.as_str() == name).expect("still a member");
-        cluster.at.duration_since(member.sample.as_ref().expect("it answered once").1)
+        cluster.at.duration_since(member.sample.as_ref().expect("an earlier sample").1)
     };
     let is_late = |cluster: &Cluster| {
         let late = |member: &Member| member.name.as_str() == b.name() && matches!(member.reach, Reach::Down { .. });
         cluster.members.iter().any(late)
     };
     let is_fresh = |cluster: &Cluster| age(cluster, a.name()) < Duration::from_secs(2);
-    let cluster =
-        desk.until("it is late, and the other one as fresh as ever", DEADLINE, |it| is_late(it) && is_fresh(it));
-    assert!(age(&cluster, b.name()) >= Duration::from_secs(2), "what it said last is kept");
+    let cluster = desk.until("b times out while a stays up to date", DEADLINE, |it| is_late(it) && is_fresh(it));
+    assert!(age(&cluster, b.name()) >= Duration::from_secs(2), "the last sample should be kept");
     signal("-CONT");
-    // It is asked again soon, however long it was waited for.
-    desk.until("it is back", Duration::from_secs(10), |cluster| !is_late(cluster));
+    // A node that timed out is retried soon, however long the timeout was.
+    desk.until("the node recovers", Duration::from_secs(10), |cluster| !is_late(cluster));
 }
 
 for_each_otp!(
     ;
     long:
-    a_cluster_is_found_through_one_node_and_a_node_that_stops_leaves_at_once,
-    a_missing_link_is_seen,
-    a_node_that_hangs_delays_nobody,
+    discovers_cluster_and_removes_stopped_node,
+    detects_missing_connection,
+    hung_node_does_not_delay_others,
 );

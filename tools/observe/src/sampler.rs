@@ -1,4 +1,4 @@
-//! The readers: one task a node, so that one that is slow or dead delays nobody else.
+//! Polls the cluster with one task per node, so that a slow or dead node does not delay the others.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
@@ -24,39 +24,40 @@ use super::seen::Seen;
 use super::state::{Departed, Member, Outcome, Reach, Reading, SETTLING, State};
 use super::trouble::Trouble;
 
-/// Between two samples of a node while somebody looks.
-const LOOKED_AT: Duration = Duration::from_secs(1);
+/// The polling interval while a viewer is active.
+const ACTIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// And while nobody does: often enough for a history.
-const UNSEEN: Duration = Duration::from_secs(5);
+/// The polling interval without viewers, which is still enough for the history.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Somebody looks who has looked within this time: an open page that is shown anew every few seconds.
-const GAZE: Duration = Duration::from_secs(10);
+/// A viewer counts as active for this long after its last request. An open page refreshes every few seconds.
+const VIEWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A sample is given up after so long.
-const PATIENCE: Duration = Duration::from_secs(3);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A sample takes a fifth of the time at most: the pause is so many times as long.
-const SHARE: u32 = 4;
+/// The pause after a sample is at least this multiple of its duration, so that polling takes at most a fifth of the
+/// time.
+const PAUSE_FACTOR: u32 = 4;
 
-/// One that was late is asked again after this, however long it was waited for: it may have been busy for a moment.
-const LATE: Duration = Duration::from_secs(2);
+/// The fixed delay after a timeout. The node may only have been busy for a moment.
+const TIMEOUT_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// The longest pause that follows from that.
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What a node is does not change, but what it exports may.
-const IDENTITY_AGE: Duration = Duration::from_secs(30);
+/// A node's identity does not change, but its exports can.
+const IDENTITY_TTL: Duration = Duration::from_secs(30);
 
-/// When a connection is lost, the others are asked at once whether they still see the node, and again after these times:
-/// they may hear of it later than we do.
-const ASK_AGAIN: [Duration; 4] =
+/// When a connection closes, the other nodes are polled after each of these delays, because they may notice the loss
+/// later than this node does.
+const REPOLL_DELAYS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(150), Duration::from_millis(400), Duration::from_millis(700)];
 
-/// How long the first page waits for the first answers.
-const FIRST: Duration = Duration::from_millis(1500);
+/// How long the first request waits for the first samples.
+const FIRST_SAMPLE_WAIT: Duration = Duration::from_millis(1500);
 
-/// What is known of the cluster; a cheap clone. The readers end with the last one.
+/// A handle to the tasks that poll a cluster, and to their results.
+///
+/// Cloning is cheap. Polling stops when the last clone is dropped.
 #[derive(Clone)]
 pub struct Sources {
     handle: Arc<Handle>,
@@ -70,39 +71,39 @@ struct Handle {
 struct Shared {
     node: Node,
     state: Mutex<State>,
-    readers: Mutex<HashMap<NodeName, AbortHandle>>,
-    watching: Mutex<Option<AbortHandle>>,
-    news: watch::Sender<u64>,
-    hurry: watch::Sender<u64>,
-    looked: Mutex<Option<Instant>>,
+    pollers: Mutex<HashMap<NodeName, AbortHandle>>,
+    event_task: Mutex<Option<AbortHandle>>,
+    changes: watch::Sender<u64>,
+    poll_now: watch::Sender<u64>,
+    last_viewed: Mutex<Option<Instant>>,
     memo: Memo,
     seen: Seen,
     work: Work,
     clinic: Option<Clinic>,
 }
 
-/// The cluster at one moment.
+/// A snapshot of the cluster.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// Nodes that answer, or that one that answers sees; by name.
+    /// The nodes that respond or are connected to a node that responds, sorted by name.
     pub members: Vec<Member>,
-    /// Targets that are no members at this moment.
+    /// The targets that are not currently members.
     pub absent: Vec<Member>,
-    /// Hidden nodes, such as tools, that members are connected with, and with how many each.
+    /// Hidden nodes, such as tools, with the number of members connected to each.
     pub hidden: BTreeMap<NodeName, usize>,
-    /// Nodes that have left, as far as they are remembered, and when.
+    /// The nodes that left recently, with the time at which each left.
     pub departed: Vec<(NodeName, SystemTime)>,
-    /// How many more nodes there are than are read.
+    /// The number of nodes that are not polled because the member limit was reached.
     pub unread: usize,
-    /// When it was so: ages are counted up to this moment.
+    /// The time of the snapshot. Ages are relative to it.
     pub at: Instant,
 }
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        lock(&self.shared.readers).drain().for_each(|(_, reader)| reader.abort());
-        if let Some(watching) = lock(&self.shared.watching).take() {
-            watching.abort();
+        lock(&self.shared.pollers).drain().for_each(|(_, poller)| poller.abort());
+        if let Some(event_task) = lock(&self.shared.event_task).take() {
+            event_task.abort();
         }
     }
 }
@@ -112,19 +113,21 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Sources {
-    /// Looks at the cluster of `targets`, and, unless it is hidden, at that of the node itself. Begins at once in a runtime,
-    /// else with the first look. The doctor examines nodes if it is told how.
+    /// Creates a sampler for the cluster of `targets`, or for the cluster of `node` if `targets` is empty.
+    ///
+    /// Polling starts immediately inside a Tokio runtime, otherwise on first use. Pass `doctor` options to enable
+    /// diagnostics.
     pub fn new(node: &Node, targets: Vec<NodeName>, doctor: Option<Options>) -> Sources {
         let is_member = targets.is_empty();
         let roots = targets.into_iter().chain(is_member.then(|| node.name().clone()));
         let shared = Shared {
             node: node.clone(),
             state: Mutex::new(State::new(roots)),
-            readers: Mutex::default(),
-            watching: Mutex::default(),
-            news: watch::Sender::new(0),
-            hurry: watch::Sender::new(0),
-            looked: Mutex::default(),
+            pollers: Mutex::default(),
+            event_task: Mutex::default(),
+            changes: watch::Sender::new(0),
+            poll_now: watch::Sender::new(0),
+            last_viewed: Mutex::default(),
             memo: Memo::default(),
             seen: Seen::default(),
             work: Work::default(),
@@ -140,8 +143,8 @@ impl Sources {
         self.handle.started.call_once(|| {
             let shared = &self.handle.shared;
             let roots: Vec<NodeName> = lock(&shared.state).roots().cloned().collect();
-            *lock(&shared.watching) = Some(runtime.spawn(follow_events(Arc::clone(shared))).abort_handle());
-            shared.carry_out(Outcome { start: roots, ..Outcome::default() });
+            *lock(&shared.event_task) = Some(runtime.spawn(follow_events(Arc::clone(shared))).abort_handle());
+            shared.apply(Outcome { start: roots, ..Outcome::default() });
         });
     }
 
@@ -149,39 +152,39 @@ impl Sources {
         &self.handle.shared
     }
 
-    /// The node that asks.
+    /// Returns the local node.
     pub fn node(&self) -> &Node {
         &self.shared().node
     }
 
-    /// Somebody looks: samples are taken often for a while.
+    /// Records that a viewer is active, which raises the polling rate for a while.
     pub fn look(&self) {
         self.start();
         let shared = self.shared();
-        let before = lock(&shared.looked).replace(Instant::now());
-        if before.is_none_or(|before| before.elapsed() > GAZE) {
-            shared.hurry.send_modify(|count| *count += 1);
+        let before = lock(&shared.last_viewed).replace(Instant::now());
+        if before.is_none_or(|before| before.elapsed() > VIEWER_TIMEOUT) {
+            shared.poll_now.send_modify(|count| *count += 1);
         }
     }
 
-    /// The cluster now. The first who asks may wait a moment for the first answers.
+    /// Returns a snapshot of the cluster. The first call may wait briefly for the first samples.
     pub async fn cluster(&self) -> Cluster {
         self.look();
         self.known().await
     }
 
-    /// The same for who asks again and again without anybody looking: nodes are not asked more often for it.
+    /// Returns a snapshot like [`Self::cluster`], but does not raise the polling rate. Use it for automated clients.
     pub async fn known(&self) -> Cluster {
         self.start();
-        let mut news = self.shared().news.subscribe();
-        let known = async {
+        let mut changes = self.shared().changes.subscribe();
+        let first_sample = async {
             while lock(&self.shared().state).members().all(|member| member.sample.is_none()) {
-                if news.changed().await.is_err() {
+                if changes.changed().await.is_err() {
                     break;
                 }
             }
         };
-        let _ = timeout(FIRST, known).await;
+        let _ = timeout(FIRST_SAMPLE_WAIT, first_sample).await;
         let state = lock(&self.shared().state);
         let members: Vec<Member> = state.members().cloned().collect();
         let mut hidden: BTreeMap<NodeName, usize> = BTreeMap::new();
@@ -194,198 +197,200 @@ impl Sources {
         Cluster { members, absent, hidden, departed, unread, at: Instant::now() }
     }
 
-    /// Ends when every node has answered once, or was given up, and it is known whom they do not see: for who looks only once.
+    /// Waits until every node has replied or failed once, and missing connections are confirmed. Use it for one-off
+    /// reports.
     pub async fn settled(&self) {
         self.look();
-        let mut news = self.shared().news.subscribe();
-        let is_open = || {
+        let mut changes = self.shared().changes.subscribe();
+        let is_pending = || {
             let state = lock(&self.shared().state);
             state.members().chain(state.absent()).any(|member| member.reach == Reach::New)
         };
-        while is_open() && news.changed().await.is_ok() {}
-        // Two that have only just met may not have told the others.
+        while is_pending() && changes.changed().await.is_ok() {}
+        // Nodes that have just joined may still be connecting to the others.
         if lock(&self.shared().state).look_for_all_gaps(Instant::now()) {
             sleep(SETTLING).await;
         }
     }
 
-    /// The nodes that a picker offers.
+    /// Returns the names of the cluster members.
     pub fn names(&self) -> Vec<NodeName> {
         lock(&self.shared().state).members().map(|member| member.name.clone()).collect()
     }
 
-    /// What is known of one node; of others than members of the cluster nothing is asked.
+    /// Returns the state of one member. Nodes outside the cluster are never queried.
     pub async fn member(&self, name: &NodeName) -> Result<Member, Trouble> {
         self.cluster().await;
         let found = || lock(&self.shared().state).member(name).cloned();
-        let mut news = self.shared().news.subscribe();
+        let mut changes = self.shared().changes.subscribe();
         let first = async {
             while found().is_some_and(|member| member.identity.is_none() && member.reach == Reach::New) {
-                if news.changed().await.is_err() {
+                if changes.changed().await.is_err() {
                     break;
                 }
             }
         };
-        let _ = timeout(FIRST, first).await;
-        found().ok_or_else(|| Trouble::Absent { what: format!("{name} is no member of this cluster.") })
+        let _ = timeout(FIRST_SAMPLE_WAIT, first).await;
+        found().ok_or_else(|| Trouble::Absent { what: format!("{name} is not a member of this cluster.") })
     }
 
-    /// Which run of a node this is, if it is known.
+    /// Returns the creation of a node, if known.
     pub fn creation(&self, name: &NodeName) -> Option<u32> {
         Some(lock(&self.shared().state).member(name)?.identity.as_ref()?.creation)
     }
 
-    /// A node that has left.
+    /// Returns the last known state of a node that left the cluster.
     pub fn departed(&self, name: &NodeName) -> Option<Departed> {
         lock(&self.shared().state).departed(name).cloned()
     }
 
-    /// The last 15 minutes of a node, also of one that has left.
+    /// Returns the last 15 minutes of a node's metrics, even if the node has left.
     pub fn history(&self, name: &NodeName) -> Option<History> {
         self.look();
         lock(&self.shared().state).history(name).cloned()
     }
 
-    /// What happened, the newest first, and how much happened in all.
-    pub fn events(&self, most: usize) -> (Vec<Event>, u64) {
+    /// Returns up to `limit` events, newest first, and the total number of events.
+    pub fn events(&self, limit: usize) -> (Vec<Event>, u64) {
         let state = lock(&self.shared().state);
-        (state.events.newest().take(most).cloned().collect(), state.events.count())
+        (state.events.newest().take(limit).cloned().collect(), state.events.count())
     }
 
-    /// Ends with the next news: a node, a link or a strategy has changed. What happens from the call on counts.
+    /// Returns a future that completes when a node, connection or strategy changes. It covers every change after this
+    /// call.
     pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut news = self.shared().news.subscribe();
-        let kept = self.clone();
+        let mut changes = self.shared().changes.subscribe();
+        let keep_alive = self.clone();
         async move {
-            let _ = news.changed().await;
-            drop(kept);
+            let _ = changes.changed().await;
+            drop(keep_alive);
         }
     }
 
-    /// The answer to a question that is asked once for all who look.
+    /// Returns the cached result for `key`, or runs the query and shares its result with all callers.
     pub async fn once<T: Send + Sync + 'static>(
         &self,
         terms: Terms<'_>,
         key: String,
-        ask: impl AsyncAsk<T>,
+        fetch: impl AsyncAsk<T>,
     ) -> Result<Looked<T>, Trouble> {
         self.look();
-        self.shared().memo.get(terms, key, ask).await
+        self.shared().memo.get(terms, key, fetch).await
     }
 
-    /// What was seen of processes.
+    /// Returns the snapshots of recently inspected processes.
     pub fn seen(&self) -> &Seen {
         &self.shared().seen
     }
 
-    /// What processes had done when they were listed last.
+    /// Returns the reduction counts of recent process listings.
     pub fn work(&self) -> &Work {
         &self.shared().work
     }
 
-    /// Where nodes are examined, if the doctor was given what it needs.
+    /// Returns the doctor, if the sampler was created with doctor options.
     pub fn clinic(&self) -> Option<&Clinic> {
         self.shared().clinic.as_ref()
     }
 }
 
 impl Shared {
-    fn is_looked_at(&self) -> bool {
-        lock(&self.looked).is_some_and(|looked| looked.elapsed() <= GAZE)
+    fn has_viewer(&self) -> bool {
+        lock(&self.last_viewed).is_some_and(|last_viewed| last_viewed.elapsed() <= VIEWER_TIMEOUT)
     }
 
-    fn carry_out(self: &Arc<Shared>, outcome: Outcome) {
+    fn apply(self: &Arc<Shared>, outcome: Outcome) {
         {
-            let mut readers = lock(&self.readers);
+            let mut pollers = lock(&self.pollers);
             for name in outcome.stop {
-                if let Some(reader) = readers.remove(&name) {
-                    reader.abort();
+                if let Some(poller) = pollers.remove(&name) {
+                    poller.abort();
                 }
             }
             for name in outcome.start {
-                let reader = tokio::spawn(read_on(Arc::clone(self), name.clone()));
-                if let Some(before) = readers.insert(name, reader.abort_handle()) {
+                let poller = tokio::spawn(poll_node(Arc::clone(self), name.clone()));
+                if let Some(before) = pollers.insert(name, poller.abort_handle()) {
                     before.abort();
                 }
             }
         }
         if outcome.is_news {
-            self.news.send_modify(|count| *count += 1);
+            self.changes.send_modify(|count| *count += 1);
         }
     }
 }
 
-/// Hears of connections that end, which is sooner than the next sample.
+/// Watches for closed connections, which detects a lost node sooner than the next sample would.
 async fn follow_events(shared: Arc<Shared>) {
     let mut events = shared.node.events();
     while let Some(event) = events.next().await {
         let NodeEvent::Down { node, reason, .. } = event else { continue };
         let outcome = lock(&shared.state).lost(&node, &reason.to_string(), Instant::now());
         let is_known = outcome.is_news;
-        shared.carry_out(outcome);
+        shared.apply(outcome);
         if is_known {
             let shared = Arc::clone(&shared);
             tokio::spawn(async move {
-                for pause in ASK_AGAIN {
+                for pause in REPOLL_DELAYS {
                     sleep(pause).await;
-                    shared.hurry.send_modify(|count| *count += 1);
+                    shared.poll_now.send_modify(|count| *count += 1);
                 }
             });
         }
     }
 }
 
-/// Reads one node, again and again.
-async fn read_on(shared: Arc<Shared>, name: NodeName) {
-    let mut hurry = shared.hurry.subscribe();
+/// Polls one node until the task is aborted.
+async fn poll_node(shared: Arc<Shared>, name: NodeName) {
+    let mut poll_now = shared.poll_now.subscribe();
     let mut identity: Option<(Arc<Identity>, Instant)> = None;
     let mut load: Option<Load> = None;
     loop {
-        let begun = Instant::now();
+        let start = Instant::now();
         let reading = read(&shared, &name, &mut identity, load.as_ref()).await;
-        let cost = begun.elapsed();
+        let cost = start.elapsed();
         load = match (&reading, load) {
-            (Ok(reading), load) if reading.identity.has_observer && shared.is_looked_at() => {
+            (Ok(reading), load) if reading.identity.has_observer && shared.has_viewer() => {
                 Some(load.unwrap_or_else(|| Load::follow(&shared.node, &name, reading.identity.schedulers)))
             }
             _ => None,
         };
-        let is_late = matches!(reading, Err(Trouble::Late { .. }));
+        let timed_out = matches!(reading, Err(Trouble::Late { .. }));
         let outcome = lock(&shared.state).took(&name, reading, cost, Instant::now());
-        shared.carry_out(outcome);
-        let pause = if shared.is_looked_at() { LOOKED_AT } else { UNSEEN };
-        let pause = if is_late { LATE } else { pause.max(cost * SHARE).min(LONGEST) };
+        shared.apply(outcome);
+        let pause = if shared.has_viewer() { ACTIVE_INTERVAL } else { IDLE_INTERVAL };
+        let pause = if timed_out { TIMEOUT_RETRY_DELAY } else { pause.max(cost * PAUSE_FACTOR).min(MAX_INTERVAL) };
         tokio::select! {
             () = sleep(pause) => {}
-            // A failed dial is not made again at once, whatever hurry there is.
-            _ = hurry.changed(), if identity.is_some() => {}
+            // After a failed connection attempt, wait for the full pause.
+            _ = poll_now.changed(), if identity.is_some() => {}
         }
-        hurry.mark_unchanged();
+        poll_now.mark_unchanged();
     }
 }
 
 async fn read(
     shared: &Shared,
     name: &NodeName,
-    known: &mut Option<(Arc<Identity>, Instant)>,
+    cached: &mut Option<(Arc<Identity>, Instant)>,
     load: Option<&Load>,
 ) -> Result<Reading, Trouble> {
-    let ask = Ask::new(&shared.node, name).within(PATIENCE);
-    let fresh = known.take().filter(|(_, at)| at.elapsed() < IDENTITY_AGE);
+    let ask = Ask::new(&shared.node, name).within(SAMPLE_TIMEOUT);
+    let fresh = cached.take().filter(|(_, at)| at.elapsed() < IDENTITY_TTL);
     let read = async || Ok::<_, Trouble>((Arc::new(Identity::read(&ask).await?), Instant::now()));
     let (mut identity, mut at) = match fresh {
         Some(fresh) => fresh,
         None => read().await?,
     };
     let (sample, creation) = tokio::join!(sample(&ask, identity.kind == Kind::Rust), ask.system_info("creation"));
-    let is_other = creation.is_ok_and(|it| it.as_u64().is_some_and(|it| it != u64::from(identity.creation)));
-    if is_other {
-        // It was restarted so fast that no question has failed.
+    let has_restarted = creation.is_ok_and(|it| it.as_u64().is_some_and(|it| it != u64::from(identity.creation)));
+    if has_restarted {
+        // The node restarted so quickly that no query failed.
         (identity, at) = read().await?;
     }
-    // One that is late is who it was.
+    // A timeout does not invalidate the identity.
     if matches!(sample, Ok(_) | Err(Trouble::Late { .. })) {
-        *known = Some((Arc::clone(&identity), at));
+        *cached = Some((Arc::clone(&identity), at));
     }
     Ok(Reading { identity, sample: sample?, utilisation: load.and_then(Load::latest) })
 }

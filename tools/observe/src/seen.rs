@@ -1,4 +1,4 @@
-//! What was seen of processes that may have ended since, so that an address of one stays good. Bounded.
+//! A bounded store of process snapshots, so that the URL of a process still works after it exits.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -10,71 +10,71 @@ use serde::Serialize;
 use super::identity::Kind;
 use super::process::Detail;
 
-/// So many processes, each of some kilobytes.
-const MOST: usize = 256;
+/// Each snapshot takes a few kilobytes.
+const MAX_SNAPSHOTS: usize = 256;
 
-/// The last that were looked at.
+/// Snapshots of the most recently inspected processes.
 #[derive(Debug, Default)]
 pub struct Seen(Mutex<VecDeque<Sight>>);
 
-/// A process as it was.
+/// The state of a process when it was last inspected.
 #[derive(Debug, Clone)]
 pub struct Sight {
-    /// Where it ran.
+    /// The node that the process ran on.
     pub node: NodeName,
-    /// Of which run of the node it was.
+    /// The creation of that node.
     pub creation: u32,
-    /// What its node was, which may be gone by now.
+    /// The kind of that node, which may have stopped since.
     pub kind: Kind,
-    /// What was told of it, without its messages, dictionary and state.
+    /// The details of the process, excluding its messages, dictionary and state.
     pub detail: Detail,
-    /// When it was looked at, by the clock of this machine.
+    /// The local time of the snapshot.
     pub at: SystemTime,
 }
 
-/// That a process was seen.
+/// The pid and name of a process that has a snapshot.
 #[derive(Debug, Clone, Serialize)]
 pub struct Glimpse {
-    /// As its own node prints it.
+    /// The pid in local form, such as `<0.100.0>`.
     pub pid: String,
-    /// Its registered name, or else its label; `None` if it had neither.
+    /// The registered name, or else the label, if the process had either.
     pub name: Option<String>,
-    /// Of which run of the node it was.
+    /// The creation of the process's node.
     pub creation: u32,
 }
 
 impl Sight {
-    fn is(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> bool {
+    fn matches(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> bool {
         self.node == *node && self.detail.pid == pid && creation.is_none_or(|creation| creation == self.creation)
     }
 }
 
 impl Seen {
-    /// Remembers a process as it is now.
-    pub fn note(&self, sight: Sight) {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.retain(|before| !before.is(&sight.node, &sight.detail.pid, Some(sight.creation)));
-        if seen.len() == MOST {
-            seen.pop_front();
+    /// Stores a snapshot, replacing any earlier one of the same process.
+    pub fn note(&self, snapshot: Sight) {
+        let mut snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        snapshots.retain(|before| !before.matches(&snapshot.node, &snapshot.detail.pid, Some(snapshot.creation)));
+        if snapshots.len() == MAX_SNAPSHOTS {
+            snapshots.pop_front();
         }
-        seen.push_back(sight);
+        snapshots.push_back(snapshot);
     }
 
-    /// The processes of a node that were seen, the last first.
+    /// Returns the processes on `node` that have a snapshot, newest first.
     pub fn of(&self, node: &NodeName) -> Vec<Glimpse> {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_node = seen.iter().rev().filter(|sight| sight.node == *node);
-        let glimpse = |Sight { detail, creation, .. }: &Sight| Glimpse {
+        let snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let on_node = snapshots.iter().rev().filter(|snapshot| snapshot.node == *node);
+        let summarise = |Sight { detail, creation, .. }: &Sight| Glimpse {
             pid: detail.pid.clone(),
             name: detail.name.clone().or_else(|| detail.label.clone()),
             creation: *creation,
         };
-        of_node.map(glimpse).collect()
+        on_node.map(summarise).collect()
     }
 
-    /// What was seen last of a process, as its node prints it, in that run of the node or in any.
+    /// Returns the latest snapshot for a pid in local form. If `creation` is `None`, any run of the node matches.
     pub fn last(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> Option<Sight> {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.iter().rev().find(|sight| sight.is(node, pid, creation)).cloned()
+        let snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        snapshots.iter().rev().find(|snapshot| snapshot.matches(node, pid, creation)).cloned()
     }
 }

@@ -1,7 +1,8 @@
-//! Who is in the cluster, as the members themselves tell it. Decides with time as an argument, and asks nobody.
+//! Derives cluster membership from the members' reports. This module does no I/O and takes the time as an argument.
 //!
-//! A node is listed while it answers, or while one that answers sees it. A target that is neither is kept apart, and asked
-//! on. What has left is remembered for a while, so that its pages can show what was last seen.
+//! A node is a member while it responds or is connected to a node that responds. A target that is not a member is
+//! tracked separately and still polled. Departed nodes are remembered for a while, so that their pages can show their
+//! last state.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,64 +18,65 @@ use super::identity::Identity;
 use super::topology::Topology;
 use super::trouble::Trouble;
 
-/// So many nodes are read; more are named only. With their histories they take less than 16 MB.
+/// The maximum number of nodes that are polled; further nodes are only counted. With their histories, this many nodes
+/// take less than 16 MB.
 pub const MEMBERS: usize = 256;
 
-/// So many that have left are remembered.
-const DEPARTED: usize = 64;
+const MAX_DEPARTED: usize = 64;
 
-/// A link is called missing when it was not there for so long: nodes that have just met connect one after another.
+/// A connection is only reported as missing after this long, because new nodes connect to their peers one by one.
 pub(crate) const SETTLING: Duration = Duration::from_millis(1500);
 
-/// What is known of a node. A cheap clone.
+/// The known state of a node. Cloning it is cheap.
 #[derive(Debug, Clone)]
 pub struct Member {
-    /// As its peers call it: `app@host`.
+    /// The node's name, such as `app@host`.
     pub name: NodeName,
-    /// Whether we can ask it, which says nothing of whether its peers see it.
+    /// Whether the local node can query it. This is independent of its connections to other peers.
     pub reach: Reach,
-    /// Whether others see it as hidden, and nobody as visible. To a dashboard that is hidden itself every node seems so.
+    /// Whether other members list it as hidden and none lists it as visible. The local view is not used, because every
+    /// peer looks hidden to a hidden node.
     pub is_hidden: bool,
-    /// What it is; `None` until it has answered for the first time.
+    /// The node's identity, or `None` until its first reply.
     pub identity: Option<Arc<Identity>>,
     /// The last sample, and when it was taken.
     pub sample: Option<(Arc<Sample>, Instant)>,
-    /// Of all its schedulers, 0 to 1, while somebody looks.
+    /// Scheduler utilisation from 0 to 1. It is only measured while a viewer is active.
     pub utilisation: Option<f32>,
     /// How long the last sample took.
     pub cost: Duration,
-    /// Whom of the cluster it does not see, and since when.
+    /// The members that it is not connected to, with the time at which each was first found missing.
     pub missing: BTreeMap<NodeName, Instant>,
 }
 
-/// Whether the dashboard can ask a node.
+/// The result of the latest attempt to poll a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reach {
-    /// It has not answered yet.
+    /// The node has not replied yet.
     New,
-    /// It answers.
+    /// The node responds.
     Up,
-    /// It does not, since when and why.
+    /// The node does not respond.
     Down {
-        /// The first failure since it answered last.
+        /// The time of the first failure since the last reply.
         since: Instant,
-        /// What the latest failure was.
+        /// The latest error.
         why: Trouble,
     },
 }
 
-/// A node that has left.
+/// A node that has left the cluster.
 #[derive(Debug, Clone)]
 pub struct Departed {
-    /// What was known of it last.
+    /// The last known state.
     pub member: Member,
-    /// When it left the list, by the clock of this machine.
+    /// The local time at which the node left.
     pub at: SystemTime,
-    /// Its figures of the last 15 minutes before that.
+    /// The metrics of its last 15 minutes.
     pub history: History,
 }
 
-/// What came of asking a node.
+/// The result of a successful poll.
 #[derive(Debug)]
 pub(crate) struct Reading {
     pub(crate) identity: Arc<Identity>,
@@ -82,25 +84,25 @@ pub(crate) struct Reading {
     pub(crate) utilisation: Option<f32>,
 }
 
-/// What follows from a change.
+/// The actions that a state change requires.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// Who is to be read from now on.
+    /// Nodes to start polling.
     pub(crate) start: Vec<NodeName>,
-    /// Who no longer.
+    /// Nodes to stop polling.
     pub(crate) stop: Vec<NodeName>,
-    /// Whether pages that are open should be shown anew.
+    /// Whether open pages should refresh.
     pub(crate) is_news: bool,
 }
 
-/// All that is known.
+/// The membership, histories and events of a cluster.
 #[derive(Debug)]
 pub(crate) struct State {
     roots: BTreeSet<NodeName>,
     entries: BTreeMap<NodeName, Entry>,
     departed: VecDeque<Departed>,
     pub(crate) events: Events,
-    /// Nodes past [`MEMBERS`].
+    /// The number of nodes beyond [`MEMBERS`].
     pub(crate) unread: usize,
 }
 
@@ -109,10 +111,10 @@ struct Entry {
     member: Member,
     is_listed: bool,
     history: History,
-    /// Missing links of which an event tells.
-    told: BTreeSet<NodeName>,
-    /// How its last connection ended, if it did.
-    ended: Option<String>,
+    /// The missing connections that have already been logged as events.
+    reported_missing: BTreeSet<NodeName>,
+    /// The reason why the last connection to the node closed, if it did.
+    close_reason: Option<String>,
 }
 
 impl Entry {
@@ -127,44 +129,43 @@ impl Entry {
             cost: Duration::ZERO,
             missing: BTreeMap::new(),
         };
-        Entry { member, is_listed, history: History::default(), told: BTreeSet::new(), ended: None }
+        Entry { member, is_listed, history: History::default(), reported_missing: BTreeSet::new(), close_reason: None }
     }
 }
 
 impl State {
-    /// Begins with the nodes that are asked whatever others say of them.
+    /// Creates a state with the root nodes, which are polled whether or not they are members.
     pub(crate) fn new(roots: impl IntoIterator<Item = NodeName>) -> State {
         let roots: BTreeSet<NodeName> = roots.into_iter().collect();
         let entries = roots.iter().map(|name| (name.clone(), Entry::new(name.clone(), false))).collect();
         State { roots, entries, departed: VecDeque::new(), events: Events::default(), unread: 0 }
     }
 
-    /// Who is to be read at the beginning.
     pub(crate) fn roots(&self) -> impl Iterator<Item = &NodeName> {
         self.roots.iter()
     }
 
-    /// The members of the cluster, by name.
+    /// Returns the members, sorted by name.
     pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
         self.entries.values().filter(|entry| entry.is_listed).map(|entry| &entry.member)
     }
 
-    /// Targets that are no members at this moment.
+    /// Returns the targets that are not currently members.
     pub(crate) fn absent(&self) -> impl Iterator<Item = &Member> {
         self.entries.values().filter(|entry| !entry.is_listed).map(|entry| &entry.member)
     }
 
-    /// A node that is being read.
+    /// Returns a node that is being polled.
     pub(crate) fn member(&self, name: &NodeName) -> Option<&Member> {
         Some(&self.entries.get(name)?.member)
     }
 
-    /// A node that has left, and not come back.
+    /// Returns a node that left and has not rejoined.
     pub(crate) fn departed(&self, name: &NodeName) -> Option<&Departed> {
         self.departed.iter().rev().find(|departed| departed.member.name == *name)
     }
 
-    /// All that have left and are remembered, and when they did.
+    /// Returns the remembered departed nodes, with the time at which each left.
     pub(crate) fn left(&self) -> impl Iterator<Item = (&NodeName, SystemTime)> {
         self.departed.iter().map(|departed| (&departed.member.name, departed.at))
     }
@@ -176,7 +177,7 @@ impl State {
         }
     }
 
-    /// A node has answered, or failed to.
+    /// Records the result of polling a node.
     pub(crate) fn took(
         &mut self,
         name: &NodeName,
@@ -187,55 +188,56 @@ impl State {
         let before = self.events.count();
         let Some(entry) = self.entries.get_mut(name) else { return Outcome::default() };
         entry.member.cost = cost;
-        let is_moved = match reading {
-            Ok(reading) => entry.answered(reading, now, &mut self.events),
-            Err(why) => entry.failed(why, now, &mut self.events),
+        let has_changed = match reading {
+            Ok(reading) => entry.record_success(reading, now, &mut self.events),
+            Err(why) => entry.record_failure(why, now, &mut self.events),
         };
-        let mut outcome = if is_moved { self.settle() } else { Outcome::default() };
-        self.look_for_gaps(name, now);
-        outcome.is_news |= is_moved || self.events.count() != before;
+        let mut outcome = if has_changed { self.update_membership() } else { Outcome::default() };
+        self.update_missing(name, now);
+        outcome.is_news |= has_changed || self.events.count() != before;
         outcome
     }
 
-    /// The dashboard's own connection with a node has ended.
+    /// Records that the local connection to a node closed.
     pub(crate) fn lost(&mut self, name: &NodeName, reason: &str, now: Instant) -> Outcome {
         let Some(entry) = self.entries.get_mut(name) else { return Outcome::default() };
-        entry.ended = Some(reason.to_owned());
-        let why = Trouble::Lost { node: name.clone(), question: "anything".to_owned() };
-        if !entry.failed(why, now, &mut self.events) {
+        entry.close_reason = Some(reason.to_owned());
+        let why = Trouble::Lost { node: name.clone(), question: "the next sample".to_owned() };
+        if !entry.record_failure(why, now, &mut self.events) {
             return Outcome::default();
         }
-        let outcome = self.settle();
+        let outcome = self.update_membership();
         Outcome { is_news: true, ..outcome }
     }
 
-    /// Who is listed, after somebody's answer has changed.
-    fn settle(&mut self) -> Outcome {
-        let (mut seen, mut hidden, mut listed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    /// Recomputes the member list after a node's report changed.
+    fn update_membership(&mut self) -> Outcome {
+        let (mut peers, mut hidden, mut listed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for entry in self.entries.values().filter(|entry| entry.member.reach == Reach::Up) {
             listed.insert(entry.member.name.clone());
             if let Some((sample, _)) = &entry.member.sample {
-                seen.extend(sample.visible.iter().cloned());
+                peers.extend(sample.visible.iter().cloned());
                 hidden.extend(sample.hidden.iter().cloned());
             }
         }
-        listed.extend(seen.iter().cloned());
+        listed.extend(peers.iter().cloned());
         let mut outcome = Outcome::default();
         let gone = |name: &NodeName| !listed.contains(name);
         for (name, entry) in &mut self.entries {
             if entry.is_listed && gone(name) {
-                let why = entry.ended.take().unwrap_or_else(|| "its peers do not see it any more".to_owned());
+                let why =
+                    entry.close_reason.take().unwrap_or_else(|| "its peers are no longer connected to it".to_owned());
                 self.events.add(name, What::NodeDown(why));
             } else if !entry.is_listed && listed.contains(name) {
                 self.events.add(name, What::NodeUp);
             }
             entry.is_listed = listed.contains(name);
-            entry.member.is_hidden = hidden.contains(name) && !seen.contains(name);
+            entry.member.is_hidden = hidden.contains(name) && !peers.contains(name);
         }
         let leaving = self.entries.extract_if(.., |name, _| gone(name) && !self.roots.contains(name));
         for (name, entry) in leaving {
             outcome.stop.push(name);
-            if self.departed.len() == DEPARTED {
+            if self.departed.len() == MAX_DEPARTED {
                 self.departed.pop_front();
             }
             let (member, history) = (entry.member, entry.history);
@@ -258,15 +260,15 @@ impl State {
         outcome
     }
 
-    /// The same for all nodes, and whether there is any that does not see another.
+    /// Updates the missing connections of all members, and returns whether there are any.
     pub(crate) fn look_for_all_gaps(&mut self, now: Instant) -> bool {
         let names: Vec<NodeName> = self.members().map(|member| member.name.clone()).collect();
-        names.iter().for_each(|name| self.look_for_gaps(name, now));
+        names.iter().for_each(|name| self.update_missing(name, now));
         self.members().any(|member| !member.missing.is_empty())
     }
 
-    /// Whom of the cluster a node does not see.
-    fn look_for_gaps(&mut self, name: &NodeName, now: Instant) {
+    /// Updates the set of members that a node is not connected to.
+    fn update_missing(&mut self, name: &NodeName, now: Instant) {
         let others: BTreeSet<NodeName> = self
             .members()
             .filter(|other| other.name != *name && !other.is_hidden)
@@ -274,25 +276,25 @@ impl State {
             .collect();
         let Some(entry) = self.entries.get_mut(name) else { return };
         let Member { reach, is_hidden, sample, missing, .. } = &mut entry.member;
-        let seen = match sample {
+        let peers = match sample {
             Some((sample, _)) if entry.is_listed && *reach == Reach::Up && !*is_hidden => &sample.visible,
-            // What it sees is not known any more.
+            // The node's connections are no longer known.
             _ => return missing.clear(),
         };
-        missing.retain(|other, _| others.contains(other) && seen.binary_search(other).is_err());
+        missing.retain(|other, _| others.contains(other) && peers.binary_search(other).is_err());
         for other in &others {
-            if seen.binary_search(other).is_err() {
+            if peers.binary_search(other).is_err() {
                 missing.entry(other.clone()).or_insert(now);
             }
         }
         let is_due = |since: &Instant| now.duration_since(*since) >= SETTLING;
         for (other, _) in missing.iter().filter(|(_, since)| is_due(since)) {
-            if entry.told.insert(other.clone()) {
+            if entry.reported_missing.insert(other.clone()) {
                 self.events.add(name, What::LinkMissing(other.clone()));
             }
         }
         let events = &mut self.events;
-        entry.told.retain(|other| {
+        entry.reported_missing.retain(|other| {
             let is_missing = missing.contains_key(other);
             if !is_missing && others.contains(other) {
                 events.add(name, What::LinkBack(other.clone()));
@@ -303,30 +305,30 @@ impl State {
 }
 
 impl Member {
-    /// Whether a link that should be there has been missing for long enough to be called so.
+    /// Returns whether the connection to `other` has been missing long enough to report.
     pub fn lacks(&self, other: &NodeName, now: Instant) -> bool {
         self.missing.get(other).is_some_and(|since| now.duration_since(*since) >= SETTLING)
     }
 
-    /// How long it had run when it answered last: one that is dead grows no older.
+    /// Returns the uptime at the last sample, so that it stops increasing when the node is down.
     pub fn uptime(&self) -> Option<Duration> {
         self.identity.as_ref()?.uptime(self.sample.as_ref()?.1)
     }
 
-    /// What its own topologies tell.
+    /// Returns the node's discovery topologies.
     pub fn topologies(&self) -> &[Topology] {
         self.sample.as_ref().map_or(&[], |(sample, _)| &sample.topologies)
     }
 
-    /// Whom it sees; `None` if it could not be asked.
+    /// Returns the node's visible peers, or `None` if it has never replied.
     pub fn visible(&self) -> Option<&[NodeName]> {
         self.sample.as_ref().map(|(sample, _)| sample.visible.as_slice())
     }
 }
 
 impl Entry {
-    /// Whether who is listed may have changed.
-    fn answered(&mut self, reading: Reading, now: Instant, events: &mut Events) -> bool {
+    /// Records a sample, and returns whether the membership may have changed.
+    fn record_success(&mut self, reading: Reading, now: Instant, events: &mut Events) -> bool {
         let Reading { identity, sample, utilisation } = reading;
         let member = &mut self.member;
         self.history.add(now, &sample.figures, utilisation);
@@ -334,22 +336,22 @@ impl Entry {
             events.add(&member.name, What::Restarted);
         }
         let before = member.sample.as_ref();
-        tell_of_topologies(&member.name, before.map_or(&[], |(sample, _)| &sample.topologies), &sample, events);
-        let is_other = |before: &Sample| (&before.visible, &before.hidden) != (&sample.visible, &sample.hidden);
-        let is_moved = member.reach != Reach::Up || before.is_none_or(|(before, _)| is_other(before));
-        (member.reach, self.ended) = (Reach::Up, None);
+        log_topology_changes(&member.name, before.map_or(&[], |(sample, _)| &sample.topologies), &sample, events);
+        let peers_differ = |before: &Sample| (&before.visible, &before.hidden) != (&sample.visible, &sample.hidden);
+        let has_changed = member.reach != Reach::Up || before.is_none_or(|(before, _)| peers_differ(before));
+        (member.reach, self.close_reason) = (Reach::Up, None);
         (member.identity, member.utilisation) = (Some(identity), utilisation);
         member.sample = Some((Arc::new(sample), now));
-        is_moved
+        has_changed
     }
 
-    fn failed(&mut self, why: Trouble, now: Instant, events: &mut Events) -> bool {
+    fn record_failure(&mut self, why: Trouble, now: Instant, events: &mut Events) -> bool {
         let member = &mut self.member;
         let since = match &member.reach {
             Reach::Down { since, .. } => *since,
             _ => now,
         };
-        let is_moved = !matches!(member.reach, Reach::Down { .. });
+        let has_changed = !matches!(member.reach, Reach::Down { .. });
         let is_new = matches!(&why, Trouble::Unreachable { .. } | Trouble::Late { .. })
             && !matches!(&member.reach, Reach::Down { why: before, .. } if std::mem::discriminant(before) == std::mem::discriminant(&why));
         if is_new && self.is_listed {
@@ -357,12 +359,12 @@ impl Entry {
         }
         member.reach = Reach::Down { since, why };
         member.utilisation = None;
-        is_moved
+        has_changed
     }
 }
 
-/// What has changed between two answers of `Beamline.Cluster.status/0`.
-fn tell_of_topologies(node: &NodeName, before: &[Topology], now: &Sample, events: &mut Events) {
+/// Logs the differences between two results of `Beamline.Cluster.status/0`.
+fn log_topology_changes(node: &NodeName, before: &[Topology], now: &Sample, events: &mut Events) {
     for topology in &now.topologies {
         let before = before.iter().find(|before| before.name == topology.name);
         let error_before = before.and_then(|before| before.last_error.as_ref());

@@ -1,4 +1,4 @@
-//! One node that is looked at, and questions to it.
+//! Cached queries to one cluster member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::memo::{AsyncAsk, Looked, Terms};
 use super::state::Reach;
 use super::trouble::Trouble;
 
-/// A node of the cluster that answers.
+/// A cluster member that can be queried.
 pub struct Subject<'a> {
     sources: &'a Sources,
     name: &'a NodeName,
@@ -20,69 +20,69 @@ pub struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// A member of the cluster; [`Trouble`] if it is none, or does not answer.
+    /// Looks up a cluster member. Fails if the node is not a member or does not respond.
     pub async fn of(sources: &'a Sources, name: &'a NodeName) -> Result<Subject<'a>, Trouble> {
         let member = sources.member(name).await?;
         match (member.reach, member.identity) {
-            // One that was late once may answer by now, and if not, the question itself tells it.
+            // A node that timed out may have recovered. If it has not, the next query reports that.
             (Reach::Down { why, .. }, identity) if identity.is_none() || !matches!(why, Trouble::Late { .. }) => {
                 Err(why)
             }
             (_, Some(identity)) => Ok(Subject { sources, name, identity }),
             (_, None) => {
-                let (node, question) = (name.clone(), "who it is".to_owned());
+                let (node, question) = (name.clone(), "the first query".to_owned());
                 Err(Trouble::Late { node, question, after: Duration::from_secs(3) })
             }
         }
     }
 
-    /// The node.
+    /// Returns the node's name.
     pub fn name(&self) -> &'a NodeName {
         self.name
     }
 
-    /// What it is.
+    /// Returns the node's identity.
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
 
-    /// For the questions of this crate's modules.
+    /// Returns a client to pass to the query functions of this crate.
     pub fn ask(&self) -> Ask<'a> {
         Ask::new(self.sources.node(), self.name)
     }
 
-    /// The answer to a question to this node, which is asked once for all who look. `what` tells it from other questions.
+    /// Runs a query through the cache that all viewers share. `key` must identify the query and its arguments.
     pub async fn once<T: Send + Sync + 'static>(
         &self,
-        what: &str,
-        ask: impl AsyncAsk<T>,
+        key: &str,
+        fetch: impl AsyncAsk<T>,
     ) -> Result<Looked<T>, Trouble> {
-        self.sources.once(Terms::Usual, self.key(what), ask).await
+        self.sources.once(Terms::Usual, self.key(key), fetch).await
     }
 
-    /// The same for a question for which the node goes through all its processes, ports or tables.
+    /// Runs a cached query that scans all processes, ports or tables. Only one scan runs on a node at a time.
     pub async fn once_in_turn<T: Send + Sync + 'static>(
         &self,
-        what: &str,
-        ask: impl AsyncAsk<T>,
+        key: &str,
+        fetch: impl AsyncAsk<T>,
     ) -> Result<Looked<T>, Trouble> {
-        self.sources.once(Terms::InTurn(self.name), self.key(what), ask).await
+        self.sources.once(Terms::InTurn(self.name), self.key(key), fetch).await
     }
 
-    /// The same of a node that may not tell: then it is nothing, and what the node lacks.
+    /// Runs a scan that the node may lack support for. In that case, returns an empty result and advice on enabling it.
     pub async fn once_if_told<T: Clone + Default + Send + Sync + 'static>(
         &self,
-        what: &str,
-        ask: impl AsyncAsk<T>,
+        key: &str,
+        fetch: impl AsyncAsk<T>,
     ) -> Result<(T, Option<&'static str>), Trouble> {
-        match self.once_in_turn(what, ask).await {
+        match self.once_in_turn(key, fetch).await {
             Ok(looked) => Ok((T::clone(&looked.value), None)),
             Err(trouble) if trouble.is_missing() => Ok((T::default(), self.identity.without_observer())),
             Err(trouble) => Err(trouble),
         }
     }
 
-    /// The key of a question to this run of the node.
+    /// Returns a cache key that is specific to this run of the node.
     fn key(&self, question: &str) -> String {
         format!("{} {} {question}", self.name, self.identity.creation)
     }

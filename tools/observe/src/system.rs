@@ -1,4 +1,4 @@
-//! What a node says of itself as a whole: limits, memory, schedulers, allocators.
+//! Node-wide statistics: limits, memory, schedulers and allocators.
 
 use std::collections::BTreeMap;
 
@@ -10,66 +10,66 @@ use super::figures::Memory;
 use super::read::Props;
 use super::trouble::Trouble;
 
-/// Something that a node has only so much of.
+/// The usage and limit of a resource.
 #[derive(Debug, Clone, Serialize)]
 pub struct Limited {
     /// `processes`, `ports`, `atoms` or `tables`.
     pub what: &'static str,
-    /// How many there are now.
+    /// The current count.
     pub used: u64,
-    /// How many there may be, which is settled when the node starts.
+    /// The maximum, which is fixed when the node starts.
     pub limit: u64,
 }
 
-/// A node as a whole.
+/// Node-wide statistics.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct System {
-    /// Those of which the node tells both numbers.
+    /// The resources for which the node reports both usage and limit.
     pub limits: Vec<Limited>,
-    /// By class, as `erlang:memory/0` has it.
+    /// Memory use by category, from `erlang:memory/0`.
     pub memory: Option<Memory>,
-    /// Processes that are ready and wait for a scheduler.
+    /// The number of runnable processes waiting for a scheduler.
     pub run_queue: Option<u64>,
-    /// Bytes since the start.
+    /// Bytes received since the node started.
     pub io_in: Option<u64>,
-    /// Bytes that went out in that time.
+    /// Bytes sent since the node started.
     pub io_out: Option<u64>,
-    /// Processors of its machine; `None` if the runtime cannot count them.
+    /// The number of logical processors, if the runtime can detect it.
     pub logical_processors: Option<u64>,
-    /// Schedulers that are in use; of a Rust node, worker threads.
+    /// The number of online schedulers, or of worker threads on a Rust node.
     pub schedulers_online: Option<u64>,
-    /// Threads by which drivers do slow work (`thread_pool_size`).
+    /// The number of async threads that drivers use for slow work (`thread_pool_size`).
     pub threads_for_io: Option<u64>,
-    /// Bytes in a word.
+    /// The word size in bytes.
     pub word: Option<u64>,
-    /// Bytes that may wait for a peer before senders to it are suspended.
+    /// Senders are suspended when this many bytes are queued for one peer.
     pub distribution_buffer: Option<u64>,
-    /// Those with the most bytes in carriers first; none without `observer_backend`.
+    /// The allocators, sorted by descending carrier size. Empty without `observer_backend`.
     pub allocators: Vec<Allocator>,
 }
 
-/// An allocator of a BEAM node. Blocks are what is in use; carriers are what was taken from the system for them.
+/// A BEAM memory allocator. Blocks are memory in use. Carriers are memory reserved from the OS.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Allocator {
-    /// Its type, as `eheap_alloc` for the heaps of processes.
+    /// The allocator type, such as `eheap_alloc` for process heaps.
     pub name: String,
-    /// Bytes.
+    /// Bytes in blocks.
     pub blocks: u64,
-    /// Bytes too, with those in the pool that its instances share.
+    /// Bytes in carriers, including the pool that the instances share.
     pub carriers: u64,
-    /// The most that carriers of its instances have taken, each by itself, since the node's start.
+    /// The sum of each instance's peak carrier size since the node started.
     pub most_carriers: u64,
 }
 
-/// Asks the node; by single questions where it lacks `observer_backend`.
+/// Returns node-wide statistics. Falls back to individual calls if the node lacks `observer_backend`.
 pub async fn system(ask: &Ask<'_>) -> Result<System, Trouble> {
     match optional(ask.call("observer_backend", "sys_info", ()).await)?.as_ref().and_then(Props::of) {
-        Some(info) => Ok(of(&info)),
-        None => plainly(ask).await,
+        Some(info) => Ok(from_sys_info(&info)),
+        None => query_individually(ask).await,
     }
 }
 
-fn of(info: &Props) -> System {
+fn from_sys_info(info: &Props) -> System {
     let kinds = [
         ("processes", "process_count", "process_limit"),
         ("ports", "port_count", "port_limit"),
@@ -94,17 +94,17 @@ fn of(info: &Props) -> System {
     }
 }
 
-async fn plainly(ask: &Ask<'_>) -> Result<System, Trouble> {
+async fn query_individually(ask: &Ask<'_>) -> Result<System, Trouble> {
     let number = async |item| Ok(optional(ask.system_info(item).await)?.and_then(|term| term.as_u64()));
-    let limited = async |what, used, limit| {
+    let usage = async |what, used, limit| {
         let (used, limit) = tokio::join!(number(used), number(limit));
         Ok(used?.zip(limit?).map(|(used, limit)| Limited { what, used, limit }))
     };
     let (processes, ports, atoms, tables, memory, processors, online, word, buffer) = tokio::join!(
-        limited("processes", "process_count", "process_limit"),
-        limited("ports", "port_count", "port_limit"),
-        limited("atoms", "atom_count", "atom_limit"),
-        limited("tables", "ets_count", "ets_limit"),
+        usage("processes", "process_count", "process_limit"),
+        usage("ports", "port_count", "port_limit"),
+        usage("atoms", "atom_count", "atom_limit"),
+        usage("tables", "ets_count", "ets_limit"),
         ask.call("erlang", "memory", ()),
         number("logical_processors"),
         number("schedulers_online"),
@@ -122,7 +122,7 @@ async fn plainly(ask: &Ask<'_>) -> Result<System, Trouble> {
     })
 }
 
-/// `[{Type, [{instance, N, [{mbcs, [{blocks, _}, {carriers_size, ..}]}, ..]}]}]`, summed by type.
+/// Sums `[{Type, [{instance, N, [{mbcs, [{blocks, _}, {carriers_size, ..}]}, ..]}]}]` by type.
 fn allocators(info: &Props) -> Vec<Allocator> {
     let mut sums: BTreeMap<&str, Allocator> = BTreeMap::new();
     for (name, instances) in info.iter() {
@@ -137,13 +137,13 @@ fn allocators(info: &Props) -> Vec<Allocator> {
             let Some([_, _, carriers]) = instance.as_tuple() else { continue };
             let Some(carriers) = Props::of(carriers) else { continue };
             for kind in ["mbcs", "mbcs_pool", "sbcs"] {
-                let of = carriers.props(kind);
-                for (_, sizes) in of.props("blocks").iter() {
+                let stats = carriers.props(kind);
+                for (_, sizes) in stats.props("blocks").iter() {
                     sum.blocks = sum.blocks.saturating_add(size(sizes));
                 }
-                if let Some((now, most)) = whole(carriers.get(kind)) {
+                if let Some((now, peak)) = carriers_size(carriers.get(kind)) {
                     sum.carriers = sum.carriers.saturating_add(now);
-                    sum.most_carriers = sum.most_carriers.saturating_add(most);
+                    sum.most_carriers = sum.most_carriers.saturating_add(peak);
                 }
             }
         }
@@ -153,14 +153,15 @@ fn allocators(info: &Props) -> Vec<Allocator> {
     all
 }
 
-/// `[{size, Current, _, _}]`
+/// Returns the current size from `[{size, Current, _, _}]`.
 fn size(sizes: &Term) -> u64 {
     let list = sizes.as_list().into_iter().flat_map(|list| list.iter());
     list.filter_map(|it| it.as_tuple().filter(|it| it[0].is_atom("size"))?.get(1)?.as_u64()).sum()
 }
 
-/// `{carriers_size, Current, Max, MaxEver}`, or in a pool `{carriers_size, Current}`.
-fn whole(carriers: Option<&Term>) -> Option<(u64, u64)> {
+/// Returns the current and peak size from `{carriers_size, Current, Max, MaxEver}`, or from a pool's
+/// `{carriers_size, Current}`.
+fn carriers_size(carriers: Option<&Term>) -> Option<(u64, u64)> {
     let list = carriers?.as_list()?;
     list.iter().find_map(|it| {
         let parts = it.as_tuple().filter(|it| it[0].is_atom("carriers_size"))?;

@@ -1,4 +1,4 @@
-//! The ETS tables of a BEAM node. What is in them is not asked for.
+//! The ETS tables of a BEAM node. Table contents are never read.
 
 use beamline_term::{Term, atom};
 use serde::Serialize;
@@ -8,39 +8,39 @@ use super::pick::{Picked, Wanted};
 use super::read::Props;
 use super::trouble::Trouble;
 
-/// A table.
+/// An ETS table.
 #[derive(Debug, Clone, Serialize)]
 pub struct Table {
-    /// As `ets:new/2` was given it; several tables may have the same if they are not `named_table`.
+    /// The name given to `ets:new/2`. It is only unique for a `named_table`.
     pub name: String,
-    /// Of a table without a name.
+    /// The reference of an unnamed table.
     pub id: Option<String>,
     /// `public`, `protected` or `private`.
     pub protection: String,
     /// `set`, `ordered_set`, `bag` or `duplicate_bag`.
     pub kind: String,
-    /// How many objects it has.
+    /// The number of objects.
     pub size: u64,
-    /// Bytes.
+    /// Memory use in bytes.
     pub memory: u64,
-    /// Pid of the process that it belongs to, as its own node prints it.
+    /// The pid of the owning process, in local form.
     pub owner: Option<String>,
-    /// As that process is registered; `None` if it is not.
+    /// The owner's registered name, if any.
     pub owner_name: Option<String>,
-    /// Whether its objects are packed (`compressed`): they take less memory and more time.
+    /// Whether the table is `compressed`, which saves memory but slows access.
     pub is_compressed: bool,
 }
 
-/// The first of a node's tables.
+/// A selection of a node's ETS tables.
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
-    /// Those that were wanted, and how many there were.
+    /// The selected tables.
     pub tables: Picked<Table>,
-    /// Bytes of all that fit.
+    /// The memory of all tables that match the filter, in bytes.
     pub memory: u64,
 }
 
-/// Asks the node. Tables of Erlang's own, and those that only their owner may read, are left out unless `all` are wanted.
+/// Returns the selected ETS tables of a node. System and private tables are only included if `all` is true.
 pub async fn tables<F, O>(ask: &Ask<'_>, all: bool, wanted: Wanted<F, O>) -> Result<Tables, Trouble>
 where
     F: Fn(&Table) -> bool,
@@ -48,8 +48,8 @@ where
 {
     let option = |name, is_hidden: bool| Term::tuple([atom(name).into(), is_hidden.into()]);
     let options = Term::list([option("sys_hidden", !all), option("unread_hidden", !all)]);
-    let answer = ask.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;
-    let list = answer.as_list().ok_or_else(|| ask.strange("observer_backend:get_table_list"))?;
+    let reply = ask.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;
+    let list = reply.as_list().ok_or_else(|| ask.strange("observer_backend:get_table_list"))?;
     let mut memory = 0_u64;
     let found = list.iter().filter_map(|it| Some(Table::of(&Props::of(&it)?)));
     let tables = wanted.pick(found, |table| memory = memory.saturating_add(table.memory));

@@ -1,77 +1,81 @@
-//! How a Rust node finds its peers: what `Beamline.Cluster.status/0` there tells.
+//! The peer discovery state of a Rust node, from `Beamline.Cluster.status/0`.
 
 use beamline_term::Term;
 use serde::Serialize;
 
 use super::read::{cut, text};
 
-/// So many topologies, and so many peers of each, are shown.
-const MOST: usize = 256;
+/// The maximum number of topologies, and of peers per topology.
+const MAX_ENTRIES: usize = 256;
 
-/// The longest reason that is shown.
-const REASON: usize = 300;
+const MAX_REASON_CHARS: usize = 300;
 
 /// The state of one topology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Topology {
-    /// As the node's program calls it.
+    /// The name of the topology.
     pub name: String,
-    /// By libcluster's name for it: `Cluster.Strategy.Epmd`.
+    /// The libcluster name of the strategy, such as `Cluster.Strategy.Epmd`.
     pub strategy: String,
-    /// How many nodes its last answer had, and how old that is, in milliseconds.
+    /// The number of nodes in the last discovery result, and the age of that result in milliseconds.
     pub last_answer: Option<(usize, u64)>,
-    /// Why the strategy could not find out, if it could not since.
+    /// The discovery error, if the strategy has failed since its last result.
     pub last_error: Option<String>,
-    /// Everybody whom it knows, 256 at most.
+    /// Up to 256 known peers.
     pub peers: Vec<Peer>,
 }
 
-/// A node as a topology sees it.
+/// The state of one peer in a topology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Peer {
-    /// Its name, as `app@host`.
+    /// The peer's name, as `app@host`.
     pub node: String,
     /// `connected`, `connected_hidden`, `connecting`, `waiting`, `heard` or `leaving`.
     pub state: String,
-    /// When the next try is due, or the disconnect, in milliseconds.
+    /// Milliseconds until the next connection attempt or the scheduled disconnect.
     pub next: Option<u64>,
-    /// Why the last dial failed, if it did.
+    /// The error of the last connection attempt, if it failed.
     pub last_failure: Option<String>,
 }
 
 impl Topology {
-    /// All that an answer has; what is of another shape is left out.
-    pub fn all(answer: &Term) -> Vec<Topology> {
-        let list = answer.as_list().into_iter().flat_map(|list| list.iter());
-        list.take(MOST).filter_map(|topology| Topology::of(&topology)).collect()
+    /// Parses the topologies in a status reply. Malformed entries are skipped.
+    pub fn all(reply: &Term) -> Vec<Topology> {
+        let list = reply.as_list().into_iter().flat_map(|list| list.iter());
+        list.take(MAX_ENTRIES).filter_map(|topology| Topology::of(&topology)).collect()
     }
 
     fn of(term: &Term) -> Option<Topology> {
-        let answer = get(term, "last_answer").map(|answer| {
-            let nodes = get(answer, "nodes").and_then(Term::as_list).map_or(0, |nodes| nodes.len());
-            (nodes, number(answer, "age").unwrap_or_default())
+        let reply = get(term, "last_answer").map(|reply| {
+            let nodes = get(reply, "nodes").and_then(Term::as_list).map_or(0, |nodes| nodes.len());
+            (nodes, number(reply, "age").unwrap_or_default())
         });
         let peers = get(term, "peers").and_then(Term::as_list);
         Some(Topology {
             name: text(get(term, "topology")?),
             strategy: text(get(term, "strategy")?),
-            last_answer: answer,
+            last_answer: reply,
             last_error: get(term, "last_error").and_then(|error| reason(error, "reason")),
             peers: peers
                 .into_iter()
                 .flat_map(|peers| peers.iter())
-                .take(MOST)
+                .take(MAX_ENTRIES)
                 .filter_map(|peer| Peer::of(&peer))
                 .collect(),
         })
     }
 
-    /// Its strategy without libcluster's prefix.
+    /// Returns the strategy name without the `Cluster.Strategy.` prefix.
     pub fn short(&self) -> &str {
         self.strategy.strip_prefix("Cluster.Strategy.").unwrap_or(&self.strategy)
     }
 
-    /// In a word: what a table shows.
+    /// Returns a short description of the state, for display.
+    pub fn state_label(&self) -> &'static str {
+        if self.last_error.is_some() { "discovery failed" } else { self.state() }
+    }
+
+    /// Returns the state as a stable value for JSON output. Use [`Self::state_label`] for display.
     pub fn state(&self) -> &'static str {
         match (&self.last_error, self.peers.iter().any(|peer| peer.last_failure.is_some())) {
             (Some(_), _) => "cannot find out",
@@ -92,7 +96,7 @@ impl Peer {
     }
 }
 
-/// A value that is there and not nil.
+/// Returns the value of a key, unless it is missing or `nil`.
 fn get<'t>(term: &'t Term, key: &str) -> Option<&'t Term> {
     term.as_map()?.get_atom(key).filter(|value| !value.is_atom("nil"))
 }
@@ -102,7 +106,7 @@ fn number(term: &Term, key: &str) -> Option<u64> {
 }
 
 fn reason(term: &Term, key: &str) -> Option<String> {
-    Some(cut(get(term, key)?.as_str()?.to_owned(), REASON))
+    Some(cut(get(term, key)?.as_str()?.to_owned(), MAX_REASON_CHARS))
 }
 
 #[cfg(test)]
@@ -112,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topology_as_a_rust_node_tells_it() {
+    fn parses_cluster_status() {
         let status = term!([
             %{
                 topology: "fixed",

@@ -1,81 +1,80 @@
-//! Why a node did not tell what it was asked.
+//! The error type for queries to a node.
 
 use std::time::Duration;
 
-use beamline_node::CallError;
+use beamline_node::{CallError, ErrorChain};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
 
-/// Why a node did not tell what it was asked. The question is a function's name, as `erlang:memory`.
+/// An error from querying a node. The `question` fields name the query, usually a function such as `erlang:memory`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
-    /// No connection could be made from here.
-    #[error("{node} cannot be reached from here: {reason} ({code})")]
+    /// The local node could not connect.
+    #[error("cannot connect to {node}: {reason} ({code})")]
     Unreachable {
-        /// Whom we could not connect with.
+        /// The unreachable node.
         node: NodeName,
-        /// The doctor's code of the cause.
+        /// The diagnostic code of the cause.
         code: &'static str,
-        /// The same cause in words.
+        /// A description of the cause.
         reason: String,
     },
-    /// The connection was lost while it was asked.
-    #[error("the connection with {node} was lost while it was asked for {question}")]
+    /// The connection closed.
+    #[error("lost the connection to {node} while waiting for {question}")]
     Lost {
-        /// The other end of the connection.
+        /// The queried node.
         node: NodeName,
-        /// What it was asked; `anything` if no question was open.
+        /// The pending query, or `the next sample` if no query was pending.
         question: String,
     },
-    /// It took too long.
-    #[error("{node} did not answer {question} within {} ms", .after.as_millis())]
+    /// The query timed out.
+    #[error("{node} did not reply to {question} within {} ms", .after.as_millis())]
     Late {
-        /// Who was waited for.
+        /// The queried node.
         node: NodeName,
-        /// What it was asked; `what others ask` if the question did not get its turn.
+        /// The query, or `earlier queries` if it timed out while queued behind others.
         question: String,
-        /// How long it was waited for.
+        /// The time waited.
         after: Duration,
     },
-    /// It has no such function.
+    /// The node does not export the function.
     #[error("{node} has no function {question}")]
     Missing {
-        /// Who lacks it.
+        /// The queried node.
         node: NodeName,
-        /// The function, as `observer_backend:sys_info`.
+        /// The function, such as `observer_backend:sys_info`.
         question: String,
     },
     /// The function failed.
-    #[error("{question} failed at {node}: {reason}")]
+    #[error("{question} failed on {node}: {reason}")]
     Failed {
-        /// Where it was called.
+        /// The queried node.
         node: NodeName,
-        /// The function, as `erlang:memory`.
+        /// The function, such as `erlang:memory`.
         question: String,
-        /// What it raised, threw or exited with, as Elixir prints it.
+        /// The raised error, thrown value or exit reason, in Elixir syntax.
         reason: String,
     },
-    /// The answer has a shape that is not known.
-    #[error("{node} answered {question} with something else than a node does")]
+    /// The reply has an unexpected shape.
+    #[error("{node} sent an unexpected reply to {question}")]
     Strange {
-        /// Who gave the answer.
+        /// The queried node.
         node: NodeName,
-        /// The function that gave it, as `erlang:memory`.
+        /// The function, such as `erlang:memory`.
         question: String,
     },
-    /// The thing that was asked for is not there.
+    /// The requested item was not found.
     #[error("{what}")]
     Absent {
-        /// The whole message: a sentence for who looks.
+        /// The complete message to show to the user.
         what: String,
     },
 }
 
-/// So much of a reason is shown.
-const SHOWN: usize = 300;
+const MAX_REASON_CHARS: usize = 300;
 
 impl Trouble {
-    /// Why a call has failed: `undef` is [`Trouble::Missing`], a timeout is [`Trouble::Late`].
+    /// Converts a call error. `undef` becomes [`Trouble::Missing`], and a timeout becomes [`Trouble::Late`].
     pub fn of(node: &NodeName, question: &str, error: CallError) -> Trouble {
         let (node, question) = (node.clone(), question.to_owned());
         match error {
@@ -88,21 +87,23 @@ impl Trouble {
             }
             CallError::Raised { reason, .. } if reason.is_atom("undef") => Trouble::Missing { node, question },
             CallError::Raised { reason, .. } | CallError::Exited { reason, .. } => {
-                Trouble::Failed { node, question, reason: shown(&reason) }
+                Trouble::Failed { node, question, reason: format_reason(&reason) }
             }
-            CallError::Thrown { value, .. } => Trouble::Failed { node, question, reason: shown(&value) },
-            CallError::Refused { reason, .. } => Trouble::Failed { node, question, reason: shown(&reason.into()) },
+            CallError::Thrown { value, .. } => Trouble::Failed { node, question, reason: format_reason(&value) },
+            CallError::Refused { reason, .. } => {
+                Trouble::Failed { node, question, reason: format_reason(&reason.into()) }
+            }
             CallError::Answer { .. } => Trouble::Strange { node, question },
-            error => Trouble::Failed { node, question, reason: error.to_string() },
+            error => Trouble::Failed { node, question, reason: ErrorChain(&error).to_string() },
         }
     }
 
-    /// What was asked ended with that reason.
+    /// Creates the error for a query whose process exited with `reason`.
     pub(super) fn failed(node: &NodeName, question: &str, reason: &Term) -> Trouble {
-        Trouble::Failed { node: node.clone(), question: question.to_owned(), reason: shown(reason) }
+        Trouble::Failed { node: node.clone(), question: question.to_owned(), reason: format_reason(reason) }
     }
 
-    /// What to try, if there is something.
+    /// Returns a command that helps to diagnose the error, if one applies.
     pub fn advice(&self) -> Option<String> {
         match self {
             Trouble::Unreachable { node, .. } | Trouble::Lost { node, .. } | Trouble::Late { node, .. } => {
@@ -112,15 +113,15 @@ impl Trouble {
         }
     }
 
-    /// Whether the node is there, and just does not have what it was asked for.
+    /// Returns whether the node is reachable but does not export the function.
     pub fn is_missing(&self) -> bool {
         matches!(self, Trouble::Missing { .. })
     }
 }
 
-fn shown(reason: &Term) -> String {
-    let text = Inspect::new(reason).limit(20).printable_limit(SHOWN).to_string();
-    super::read::cut(text, SHOWN)
+fn format_reason(reason: &Term) -> String {
+    let text = Inspect::new(reason).limit(20).printable_limit(MAX_REASON_CHARS).to_string();
+    super::read::cut(text, MAX_REASON_CHARS)
 }
 
 #[cfg(test)]
@@ -130,14 +131,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_function_that_is_not_there_is_told_from_one_that_fails() {
+    fn distinguishes_undefined_from_failing_function() {
         let node: NodeName = "a@b".parse().unwrap();
         let of = |reason: Term| {
             let error = CallError::Raised { node: node.clone(), reason, stack: Term::nil() };
             Trouble::of(&node, "erlang:memory", error)
         };
         assert!(of(term!(:undef)).is_missing());
-        assert_eq!(of(term!({:badmatch, 1})).to_string(), "erlang:memory failed at a@b: {:badmatch, 1}");
+        assert_eq!(of(term!({:badmatch, 1})).to_string(), "erlang:memory failed on a@b: {:badmatch, 1}");
         let long = of(Term::binary(vec![b'a'; 100_000])).to_string();
         assert!(long.len() < 400, "{}", long.len());
     }

@@ -1,30 +1,30 @@
-//! Figures with their units, and how full something is.
+//! Formats numbers with their units, and classifies resource usage.
 
 use std::time::Duration;
 
-/// `3.2 MiB`
+/// Formats a size, such as `3.2 MiB`.
 pub fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
     if bytes < 1024 {
         return format!("{bytes} B");
     }
     let mut value = bytes as f64 / 1024.0;
-    let mut place = 0;
-    // What would be rounded to 1024 is one of the next unit.
-    while value >= 1023.95 && place + 1 < UNITS.len() {
+    let mut index = 0;
+    // Switch to the next unit if the value would round to 1024.
+    while value >= 1023.95 && index + 1 < UNITS.len() {
         value /= 1024.0;
-        place += 1;
+        index += 1;
     }
     let digits = usize::from(value < 100.0);
-    format!("{value:.digits$} {}", UNITS[place])
+    format!("{value:.digits$} {}", UNITS[index])
 }
 
-/// `100 057`, with narrow spaces that do not break.
+/// Formats a count with narrow no-break spaces between digit groups, such as `100 057`.
 pub fn count(count: u64) -> String {
     let digits = count.to_string();
     let mut out = String::with_capacity(digits.len() + digits.len() / 3 * 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             out.push('\u{202f}');
         }
         out.push(digit);
@@ -32,7 +32,7 @@ pub fn count(count: u64) -> String {
     out
 }
 
-/// The two largest units: `3 d 4 h`, `12 min`, `8 s`.
+/// Formats a duration with at most two units, such as `3 d 4 h`, `12 min` or `8 s`.
 pub fn duration(time: Duration) -> String {
     let seconds = time.as_secs();
     let (days, hours, minutes) = (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60);
@@ -44,12 +44,12 @@ pub fn duration(time: Duration) -> String {
     }
 }
 
-/// As JSON has times.
+/// Converts a duration to whole milliseconds, for JSON output.
 pub fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// `14 ms`, `1.2 s`
+/// Formats a short duration, such as `14 ms` or `1.2 s`.
 pub fn short(time: Duration) -> String {
     match time.as_millis() {
         0 => "under 1 ms".to_owned(),
@@ -58,26 +58,26 @@ pub fn short(time: Duration) -> String {
     }
 }
 
-/// `12 %`, of a share from 0 to 1.
+/// Formats a fraction from 0 to 1 as a percentage, such as `12 %`.
 pub fn percent(share: f64) -> String {
     let percent = share * 100.0;
     let digits = usize::from(percent < 10.0 && percent > 0.0);
     format!("{percent:.digits$} %")
 }
 
-/// How much of a limit is too much: from 70 % on a warning, from 85 % on bad.
+/// The usage level of a limited resource: a warning at 70 %, and critical at 85 %.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fullness {
     /// Under 70 %.
     Fine,
-    /// From 70 % on.
+    /// At least 70 %.
     Filling,
-    /// From 85 % on.
+    /// At least 85 %.
     Full,
 }
 
 impl Fullness {
-    /// How full it is by the share that is used, from 0 to 1.
+    /// Returns the level for a used fraction from 0 to 1.
     pub fn of(share: f64) -> Fullness {
         match share {
             share if share >= 0.85 => Fullness::Full,
@@ -86,7 +86,7 @@ impl Fullness {
         }
     }
 
-    /// Beside the colour, so that it is not told by colour alone.
+    /// Returns a label, so that the level is not conveyed by colour alone.
     pub fn word(self) -> &'static str {
         match self {
             Fullness::Fine => "",
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_have_units() {
+    fn formats_numbers_with_units() {
         assert_eq!([0, 1023, 1024, 1536, 104_857_600].map(bytes), ["0 B", "1023 B", "1.0 KiB", "1.5 KiB", "100 MiB"]);
         assert_eq!(bytes(1024 * 1024 - 1), "1.0 MiB");
         assert_eq!(bytes(u64::MAX), "16384 PiB");

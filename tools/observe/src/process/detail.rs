@@ -1,4 +1,4 @@
-//! One process in detail, and, for who may see it, what it holds: its messages, its dictionary, its state.
+//! The details of one process and, for authorised viewers, its messages, dictionary and state.
 
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Term};
@@ -9,20 +9,18 @@ use super::super::identity::Identity;
 use super::super::read::{Props, cut, function, local, present, text};
 use super::super::trouble::Trouble;
 
-/// So many links and monitors are shown.
-const RELATED: usize = 200;
+/// The maximum length of each list of links or monitors.
+const MAX_RELATED: usize = 200;
 
-/// So many calls of a stack.
-const CALLS: usize = 50;
+const MAX_STACK_FRAMES: usize = 50;
 
-/// A queue that is longer is not fetched.
-const MESSAGES: u64 = 200;
+/// Longer message queues are not fetched.
+const MAX_MESSAGES: u64 = 200;
 
-/// The longest text of what is revealed.
-const REVEALED: usize = 20_000;
+const MAX_REVEALED_CHARS: usize = 20_000;
 
-/// How long a process may take to tell its state, in milliseconds, as Erlang's observer waits.
-const STATUS_TIME: u32 = 200;
+/// How long to wait for the state of a process. Erlang's observer uses the same value.
+const STATUS_TIMEOUT_MS: u32 = 200;
 
 const ITEMS: &[&str] = &[
     "registered_name",
@@ -48,8 +46,8 @@ const ITEMS: &[&str] = &[
     "current_stacktrace",
 ];
 
-/// Those that a node that is no BEAM tells too.
-const FEW: &[&str] = &[
+/// The `process_info` items that non-BEAM nodes also support.
+const BASIC_ITEMS: &[&str] = &[
     "registered_name",
     "initial_call",
     "current_function",
@@ -64,79 +62,79 @@ const FEW: &[&str] = &[
     "reductions",
 ];
 
-/// What a process is tied to.
+/// A process, port or name that a process refers to, for example through a link or monitor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Related {
-    /// As it is shown.
+    /// The display text.
     pub text: String,
-    /// The process and its node, if it is one that can be looked at.
+    /// The pid in local form, if this is a process that can be inspected.
     pub pid: Option<String>,
-    /// Where that process runs, as `app@host`.
+    /// The node of that process, as `app@host`.
     pub node: Option<String>,
 }
 
-/// A process. Sizes are in words of its node, unless they say bytes.
+/// The details of a process. Sizes are in machine words unless stated otherwise.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Detail {
-    /// As its own node prints it: `<0.100.0>`.
+    /// The pid in local form, such as `<0.100.0>`.
     pub pid: String,
-    /// As it is registered on its node; `None` if it is not.
+    /// The locally registered name, if any.
     pub name: Option<String>,
-    /// What it was labelled with by `proc_lib:set_label/1`, which OTP has since 27.
+    /// The label set with `proc_lib:set_label/1` (OTP 27 and later).
     pub label: Option<String>,
-    /// The function that it began with, as `proc_lib` translates it: `AppB.init/1`.
+    /// The initial call as translated by `proc_lib`, such as `AppB.init/1`.
     pub initial_call: Option<String>,
-    /// The function that it is in: `gen_server:loop/7`. Of a Rust process, the one that it began with.
+    /// The current function, such as `gen_server:loop/7`. For a Rust process, this is the initial call.
     pub current: Option<String>,
     /// `waiting`, `running`, `runnable`, `garbage_collecting`, `suspended` or `exiting`.
     pub status: Option<String>,
-    /// Messages that wait for it (`message_queue_len`).
+    /// The number of queued messages (`message_queue_len`).
     pub queue: Option<u64>,
-    /// Bytes.
+    /// Memory use in bytes.
     pub memory: Option<u64>,
-    /// What it has done since its start; of a Rust process, messages that it has handled.
+    /// Reductions since the process started. For a Rust process, the number of messages handled.
     pub reductions: Option<u64>,
-    /// Whether it gets a message when a linked process ends, and does not end with it.
+    /// Whether exit signals from linked processes arrive as messages.
     pub trap_exit: Option<bool>,
     /// `low`, `normal`, `high` or `max`.
     pub priority: Option<String>,
-    /// The process that does its input and output.
+    /// The process that handles this process's I/O.
     pub group_leader: Option<Related>,
-    /// The process that started it; `None` for the node's first, and before OTP 25.
+    /// The process that spawned this one. `None` for the node's first process, and before OTP 25.
     pub parent: Option<Related>,
-    /// Its youngest generation (`heap_size`).
+    /// The size of the youngest heap generation (`heap_size`).
     pub heap: Option<u64>,
-    /// All of its heap, with the stack and the messages in it (`total_heap_size`).
+    /// The total heap size, including the stack and on-heap messages (`total_heap_size`).
     pub total_heap: Option<u64>,
-    /// Its stack alone (`stack_size`).
+    /// The stack size (`stack_size`).
     pub stack: Option<u64>,
-    /// Processes and ports that it is linked with.
+    /// The linked processes and ports.
     pub links: Vec<Related>,
-    /// Processes, ports and names whose end it is told.
+    /// The processes, ports and names that this process monitors.
     pub monitors: Vec<Related>,
-    /// Who is told of its end.
+    /// The processes that monitor this one.
     pub monitored_by: Vec<Related>,
-    /// How many more of the three there are than are shown.
+    /// The number of entries omitted from `links`, `monitors` and `monitored_by`.
     pub more: usize,
-    /// How its garbage is collected: names, as `minor_gcs`, and their values.
+    /// Garbage collection settings and statistics, such as `minor_gcs`, as name and value.
     pub garbage_collection: Vec<(String, String)>,
-    /// How many processes it has suspended.
+    /// The number of processes that this process has suspended.
     pub suspending: usize,
-    /// The module that is called when a function is not there, as a rule `error_handler`.
+    /// The module that handles calls to undefined functions, usually `error_handler`.
     pub error_handler: Option<String>,
-    /// The calls that it is in, the innermost first, 50 at most, with file and line where they are known.
+    /// Up to 50 stack frames, innermost first, with file and line where known.
     pub stack_trace: Vec<String>,
 }
 
-/// The pid that an address names: `0.100.0` or `<0.100.0>`, as its own node prints it.
+/// Parses a pid on `node` in local form: `0.100.0` or `<0.100.0>`.
 pub fn parse(text: &str, node: &NodeName, identity: &Identity) -> Result<Pid, Trouble> {
     let inner = text.trim_start_matches('<').trim_end_matches('>');
-    let whole = format!("<{inner}>");
-    Pid::parse_local(&whole, &identity.origin(node))
-        .map_err(|_| Trouble::Absent { what: format!("{} is no pid of {node}.", cut(text.to_owned(), 40)) })
+    let bracketed = format!("<{inner}>");
+    Pid::parse_local(&bracketed, &identity.origin(node))
+        .map_err(|_| Trouble::Absent { what: format!("{} is not a valid pid on {node}.", cut(text.to_owned(), 40)) })
 }
 
-/// Asks about a process; `None` if it does not run.
+/// Returns the details of a process, or `None` if it is not alive.
 pub async fn detail(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Detail>, Trouble> {
     let (info, label, initial) = tokio::join!(
         info(ask, pid),
@@ -149,8 +147,8 @@ pub async fn detail(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Detail>, Trouble>
     let mut more = 0;
     let mut related = |key: &str| {
         let list = props.get(key).and_then(Term::as_list);
-        more += list.map_or(0, |list| list.len().saturating_sub(RELATED));
-        let list = list.into_iter().flat_map(|list| list.iter()).take(RELATED);
+        more += list.map_or(0, |list| list.len().saturating_sub(MAX_RELATED));
+        let list = list.into_iter().flat_map(|list| list.iter()).take(MAX_RELATED);
         list.map(|term| Related::of(&term, node)).collect::<Vec<_>>()
     };
     let (links, monitors, monitored_by) = (related("links"), related("monitors"), related("monitored_by"));
@@ -190,12 +188,12 @@ pub async fn detail(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Detail>, Trouble>
 
 async fn info(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Props>, Trouble> {
     let items = |items: &[&'static str]| Term::list(items.iter().map(|item| Term::atom(item)));
-    let answer = match ask.call("erlang", "process_info", (pid, items(ITEMS))).await {
-        // An item that it does not know.
-        Err(Trouble::Failed { .. }) => ask.call("erlang", "process_info", (pid, items(FEW))).await?,
-        answer => answer?,
+    let reply = match ask.call("erlang", "process_info", (pid, items(ITEMS))).await {
+        // The node does not support one of the items.
+        Err(Trouble::Failed { .. }) => ask.call("erlang", "process_info", (pid, items(BASIC_ITEMS))).await?,
+        reply => reply?,
     };
-    match Props::of(&answer) {
+    match Props::of(&reply) {
         Some(props) if props.iter().next().is_some() => Ok(Some(props)),
         Some(_) => Err(ask.strange("erlang:process_info")),
         None => Ok(None),
@@ -203,19 +201,21 @@ async fn info(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Props>, Trouble> {
 }
 
 impl Related {
-    /// A pid, a port, a name, `{process, Pid | {Name, Node}}`.
+    /// Converts a pid, a port, a name or `{process, Pid | {Name, Node}}`.
     fn of(term: &Term, node: &NodeName) -> Related {
         match term {
             Term::Pid(pid) => {
-                let is_there = pid.node() == node.as_atom();
-                let text = if is_there { local(pid) } else { format!("{} at {}", local(pid), pid.node().as_str()) };
+                let is_local = pid.node() == node.as_atom();
+                let text = if is_local { local(pid) } else { format!("{} on {}", local(pid), pid.node().as_str()) };
                 Related { text, pid: Some(local(pid)), node: Some(pid.node().as_str().to_owned()) }
             }
             Term::Tuple(_) => match term.as_tuple() {
-                Some([kind, what]) if kind.as_atom().is_some() && what.as_pid().is_some() => Related::of(what, node),
-                Some([_, what]) => match what.as_tuple() {
-                    Some([name, at]) => Related::plain(format!("{} at {}", text(name), text(at))),
-                    _ => Related::plain(text(what)),
+                Some([kind, target]) if kind.as_atom().is_some() && target.as_pid().is_some() => {
+                    Related::of(target, node)
+                }
+                Some([_, target]) => match target.as_tuple() {
+                    Some([name, at]) => Related::plain(format!("{} on {}", text(name), text(at))),
+                    _ => Related::plain(text(target)),
                 },
                 _ => Related::plain(text(term)),
             },
@@ -228,34 +228,34 @@ impl Related {
     }
 }
 
-/// `[{M, F, A, [{file, File}, {line, Line}]}]`
+/// Formats a stack trace of the form `[{M, F, A, [{file, File}, {line, Line}]}]`.
 fn stack(term: Option<&Term>) -> Vec<String> {
     let calls = term.and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
     let call = |call: &Term| {
-        let place = call.as_tuple().and_then(|parts| parts.get(3)).and_then(Props::of).unwrap_or_default();
+        let location = call.as_tuple().and_then(|parts| parts.get(3)).and_then(Props::of).unwrap_or_default();
         let function = function(call)?;
-        Some(match (place.text("file"), place.number("line")) {
+        Some(match (location.text("file"), location.number("line")) {
             (Some(file), Some(line)) => format!("{function} ({file}:{line})"),
             _ => function,
         })
     };
-    calls.take(CALLS).filter_map(|it| call(&it)).collect()
+    calls.take(MAX_STACK_FRAMES).filter_map(|it| call(&it)).collect()
 }
 
-/// Which secrets are wanted.
+/// A part of a process that may contain secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reveals {
-    /// The messages that wait for it, if they are no more than 200.
+    /// The queued messages. Only queues of up to 200 messages are fetched.
     Messages,
-    /// Its process dictionary: what it has kept by `put/2`.
+    /// The process dictionary.
     Dictionary,
-    /// What `sys:get_status/2` tells, which only processes like a `gen_server` answer.
+    /// The result of `sys:get_status/2`, which only OTP processes such as a `gen_server` support.
     State,
 }
 
 impl Reveals {
-    /// As it stands in an address.
+    /// Returns the name used in URLs.
     pub fn name(self) -> &'static str {
         match self {
             Reveals::Messages => "messages",
@@ -265,28 +265,31 @@ impl Reveals {
     }
 }
 
-/// What a process holds, printed. Whoever calls this has checked that the visitor may see it.
+/// Returns the formatted messages, dictionary or state of a process. The caller must check the viewer's permission
+/// first.
 pub async fn reveal(ask: &Ask<'_>, pid: &Pid, what: Reveals) -> Result<String, Trouble> {
     let info = async |item: &'static str| ask.call("erlang", "process_info", (pid, Atom::from_static(item))).await;
-    let answer = match what {
+    let reply = match what {
         Reveals::Messages => {
             let length = info("message_queue_len").await?;
             let length = length.as_tuple().and_then(|pair| pair.get(1)?.as_u64()).unwrap_or_default();
-            if length > MESSAGES {
-                let what = format!("{length} messages wait: more than {MESSAGES} are not fetched.");
+            if length > MAX_MESSAGES {
+                let what = format!(
+                    "{length} messages are queued. Messages are only shown for queues of up to {MAX_MESSAGES}."
+                );
                 return Err(Trouble::Absent { what });
             }
             info("messages").await?
         }
         Reveals::Dictionary => info("dictionary").await?,
-        Reveals::State => ask.call("sys", "get_status", (pid, STATUS_TIME)).await?,
+        Reveals::State => ask.call("sys", "get_status", (pid, STATUS_TIMEOUT_MS)).await?,
     };
-    let value = match (what, answer.as_tuple()) {
-        (Reveals::State, _) | (_, None) => &answer,
-        (_, Some(pair)) => pair.last().unwrap_or(&answer),
+    let value = match (what, reply.as_tuple()) {
+        (Reveals::State, _) | (_, None) => &reply,
+        (_, Some(pair)) => pair.last().unwrap_or(&reply),
     };
     let text = Inspect::new(value).width(98).limit(500).printable_limit(4096).to_string();
-    Ok(match text.char_indices().nth(REVEALED) {
+    Ok(match text.char_indices().nth(MAX_REVEALED_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     })

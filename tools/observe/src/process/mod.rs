@@ -1,7 +1,9 @@
-//! The processes of a node: the first of many by some order, and one in detail.
+//! Sorted process lists and process details.
 //!
-//! A node with a hundred thousand processes streams all of them, as it does to Erlang's own observer: `stream` receives,
-//! `top` keeps the few that are wanted while they pass.
+//! A node streams all its processes, as it does for Erlang's observer. The `stream` module receives them, and `top`
+//! keeps only the rows that will be shown.
+//!
+//! Pids are given in *local form*, the way their own node prints them: `<0.100.0>`.
 
 mod detail;
 mod plain;
@@ -21,32 +23,32 @@ use super::trouble::Trouble;
 pub use detail::{Detail, Related, Reveals, detail, parse, reveal};
 pub use work::Work;
 
-/// The longest list of processes that is given.
+/// The maximum number of rows in a process list.
 pub const MOST: usize = 1000;
 
-/// What a list is ordered by.
+/// The sort key of a process list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sort {
-    /// By the bytes that they take.
+    /// Memory use.
     #[default]
     Memory,
-    /// Those of now; of all processes since their start, before there is a look to compare with.
+    /// Reductions per second, or total reductions if there is no earlier listing to compare with.
     Reductions,
-    /// Those since the start.
+    /// Total reductions since the process started.
     Total,
-    /// By the messages that wait for them.
+    /// Message queue length.
     Queue,
-    /// By the numbers in their pids, which is about the order in which they were started.
+    /// The numbers in the pid, which roughly follow spawn order.
     Pid,
-    /// By what the list shows as their name, whatever the case.
+    /// The displayed name, ignoring case.
     Name,
-    /// By the function that they are in, whatever the case.
+    /// The current function, ignoring case.
     Current,
 }
 
 impl Sort {
-    /// As it stands in addresses.
+    /// Returns the name used in URLs.
     pub fn key(self) -> &'static str {
         match self {
             Sort::Memory => "memory",
@@ -60,57 +62,57 @@ impl Sort {
     }
 }
 
-/// Which processes are wanted.
+/// The order, filter and limit of a process list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query {
-    /// What decides who comes first.
+    /// The sort key.
     pub sort: Sort,
-    /// Whether the largest comes first, or the last of the alphabet.
+    /// Whether to sort in descending order.
     pub descending: bool,
-    /// Only those whose pid, name or current function has this in it, whatever the case; empty for all.
+    /// Text that the pid, name or current function must contain, ignoring case. An empty string matches everything.
     pub search: String,
-    /// How many rows are wanted: at least 1 and at most [`MOST`] are given.
+    /// The number of rows to return, clamped to between 1 and [`MOST`].
     pub limit: usize,
 }
 
 /// A process in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Row {
-    /// As its own node prints it.
+    /// The pid in local form.
     pub pid: String,
-    /// Its registered name, its label, or the function that it began with.
+    /// The registered name, the label or the initial call.
     pub name: String,
-    /// Bytes.
+    /// Memory use in bytes.
     pub memory: u64,
-    /// Of a Rust process: messages that it has handled.
+    /// Total reductions. For a Rust process, the number of messages handled.
     pub reductions: u64,
-    /// Those a second since the node's processes were listed before, if they were lately.
+    /// Reductions per second since the previous listing, if there was a recent one.
     pub reductions_per_second: Option<u64>,
-    /// Messages that wait for it.
+    /// The number of queued messages.
     pub queue: u64,
-    /// Where it is.
+    /// The current function.
     pub current: String,
 }
 
-/// The processes that were found.
+/// The result of listing processes.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Listing {
-    /// Those that come first, in the order that was asked for.
+    /// The first rows in the requested order.
     pub rows: Vec<Row>,
-    /// How many the node has.
+    /// The number of processes on the node.
     pub total: usize,
-    /// How many of them the search fits, as far as they were asked about.
+    /// The number of queried processes that match the search.
     pub matched: usize,
-    /// How many of them were not asked about, since there are too many for a node that has to be asked about each.
+    /// The number of processes skipped because the node has too many to query individually.
     pub unasked: usize,
-    /// What is missing, and how to get it.
+    /// An explanation of any missing data and how to enable it.
     pub note: Option<&'static str>,
 }
 
-/// Lists the processes of a node, and remembers what they have done for the next list.
+/// Lists the processes on a node, and records their reductions so that the next listing can compute rates.
 pub async fn list(ask: &Ask<'_>, identity: &Identity, query: &Query, work: &Work) -> Result<Listing, Trouble> {
-    let before = work.last(ask.peer(), identity.creation, query.sort == Sort::Reductions);
-    let new = || top::Top::new(query, before.clone());
+    let previous = work.last(ask.peer(), identity.creation, query.sort == Sort::Reductions);
+    let new = || top::Top::new(query, previous.clone());
     let mut top = new();
     let streamed = match identity.has_observer {
         true => stream::all(ask, top).await,
@@ -120,15 +122,15 @@ pub async fn list(ask: &Ask<'_>, identity: &Identity, query: &Query, work: &Work
     match (streamed, identity.kind) {
         (Err(Trouble::Missing { .. }), Kind::Rust) => {
             top = new();
-            plain::one_by_one(ask, &mut top, plain::MOST).await?;
+            plain::one_by_one(ask, &mut top, plain::MAX_PROCESSES).await?;
         }
         (Err(Trouble::Missing { .. }), _) => {
             top = new();
-            plain::all(ask, &mut top, plain::MOST).await?;
+            plain::all(ask, &mut top, plain::MAX_PROCESSES).await?;
         }
         (streamed, _) => (top, note) = (streamed?, None),
     }
-    let (listing, done) = top.finish(note);
-    work.keep(ask.peer(), identity.creation, done);
+    let (listing, counts) = top.finish(note);
+    work.keep(ask.peer(), identity.creation, counts);
     Ok(listing)
 }

@@ -1,4 +1,4 @@
-//! Processes of nodes that lack `observer_backend`, by the plain functions that every node has.
+//! Lists processes on nodes without `observer_backend`, using only functions that every node has.
 
 use beamline_term::codec::encode;
 use beamline_term::{ExportFun, Pid, Term, atom};
@@ -10,39 +10,38 @@ use super::super::read::Props;
 use super::super::trouble::Trouble;
 use super::top::{Raw, Top};
 
-/// So many processes are asked about in one call.
-const CHUNK: usize = 1000;
+/// The number of processes queried per call.
+const BATCH_SIZE: usize = 1000;
 
-/// So many at most: each costs its node some microseconds, and some hundred bytes to ask.
-pub(super) const MOST: usize = 50_000;
+/// Each process costs the node a few microseconds and a few hundred bytes of traffic.
+pub(super) const MAX_PROCESSES: usize = 50_000;
 
-/// So many questions are under way at a time.
-const TOGETHER: usize = 100;
+const MAX_CONCURRENT_CALLS: usize = 100;
 
 const ITEMS: [&str; 6] =
     ["registered_name", "initial_call", "memory", "reductions", "message_queue_len", "current_function"];
 
-/// The processes of a node, `most` at most; the top hears how many more there are.
-async fn first(ask: &Ask<'_>, top: &mut Top, most: usize) -> Result<Vec<Term>, Trouble> {
+/// Returns up to `limit` pids, and records in `top` how many were skipped.
+async fn list_pids(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<Vec<Term>, Trouble> {
     let processes = ask.call("erlang", "processes", ()).await?;
     let mut processes = processes.as_list().ok_or_else(|| ask.strange("erlang:processes"))?.to_vec();
-    top.leave_out(processes.len().saturating_sub(most));
-    processes.truncate(most);
+    top.leave_out(processes.len().saturating_sub(limit));
+    processes.truncate(limit);
     Ok(processes)
 }
 
-/// The first processes of a BEAM node: `lists:zipwith(fun erlang:process_info/2, Pids, Items)` asks about many in one call.
-pub(super) async fn all(ask: &Ask<'_>, top: &mut Top, most: usize) -> Result<(), Trouble> {
-    let processes = first(ask, top, most).await?;
+/// Queries the processes of a BEAM node in batches, with `lists:zipwith(fun erlang:process_info/2, Pids, Items)`.
+pub(super) async fn all(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<(), Trouble> {
+    let processes = list_pids(ask, top, limit).await?;
     let items = Term::list(ITEMS.map(Term::atom));
     let info = Term::from(ExportFun { module: atom("erlang"), function: atom("process_info"), arity: 2 });
-    for pids in processes.chunks(CHUNK) {
+    for pids in processes.chunks(BATCH_SIZE) {
         let items = Term::list(std::iter::repeat_n(items.clone(), pids.len()));
         let arguments = (info.clone(), Term::list(pids.iter().cloned()), items);
-        let answer = ask.call("lists", "zipwith", arguments).await?;
-        let answers = answer.as_list().ok_or_else(|| ask.strange("lists:zipwith"))?;
-        for (pid, answer) in pids.iter().zip(answers.iter()) {
-            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&answer)) {
+        let reply = ask.call("lists", "zipwith", arguments).await?;
+        let replies = reply.as_list().ok_or_else(|| ask.strange("lists:zipwith"))?;
+        for (pid, reply) in pids.iter().zip(replies.iter()) {
+            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&reply)) {
                 top.offer(raw(pid, &props));
             }
         }
@@ -63,14 +62,14 @@ fn raw(pid: &Pid, props: &Props) -> Raw {
     }
 }
 
-/// The first processes of a Rust node, which has no `lists`: one question each, many at a time.
-pub(super) async fn one_by_one(ask: &Ask<'_>, top: &mut Top, most: usize) -> Result<(), Trouble> {
-    let processes = first(ask, top, most).await?;
+/// Queries the processes of a Rust node, which has no `lists` module, with one concurrent call per process.
+pub(super) async fn one_by_one(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<(), Trouble> {
+    let processes = list_pids(ask, top, limit).await?;
     let items = Term::list(ITEMS.map(Term::atom));
-    for pids in processes.chunks(TOGETHER) {
-        let questions = pids.iter().map(|pid| ask.call("erlang", "process_info", (pid, &items)));
-        for (pid, answer) in pids.iter().zip(join_all(questions).await) {
-            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&answer?)) {
+    for pids in processes.chunks(MAX_CONCURRENT_CALLS) {
+        let calls = pids.iter().map(|pid| ask.call("erlang", "process_info", (pid, &items)));
+        for (pid, reply) in pids.iter().zip(join_all(calls).await) {
+            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&reply?)) {
                 top.offer(raw(pid, &props));
             }
         }

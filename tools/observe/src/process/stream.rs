@@ -1,4 +1,4 @@
-//! All processes of a node, streamed by `observer_backend:procs_info/1` to a process of ours: ten thousand a message.
+//! Receives all processes of a node from `observer_backend:procs_info/1`, which sends 10,000 per message.
 
 use std::time::Duration;
 
@@ -14,33 +14,33 @@ use super::top::Top;
 
 pub(super) const QUESTION: &str = "observer_backend:procs_info";
 
-/// A node of a million processes needs some seconds.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Listing a million processes takes a few seconds.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A million processes that come faster than they are read fit.
-const MAILBOX: usize = 256 << 20;
+/// Large enough to buffer a million processes if they arrive faster than they are read.
+const MAILBOX_LIMIT: usize = 256 << 20;
 
-/// Lets all pass the top.
+/// Feeds every process of the node into `top`.
 pub(super) async fn all(ask: &Ask<'_>, top: Top) -> Result<Top, Trouble> {
     let (node, peer): (&Node, NodeName) = (ask.node(), ask.peer().clone());
-    let (tell, told) = oneshot::channel();
-    let of = peer.clone();
-    // It ends when nobody waits for it any more.
+    let (sender, receiver) = oneshot::channel();
+    let target = peer.clone();
+    // The receiving process is killed on timeout.
     let pid = node.spawn(move |me| async move {
-        let _ = tell.send(receive(me, of, top).await);
+        let _ = sender.send(receive(me, target, top).await);
     });
-    match timeout(PATIENCE, told).await {
-        Ok(Ok(done)) => done,
+    match timeout(TIMEOUT, receiver).await {
+        Ok(Ok(result)) => result,
         Ok(Err(_)) => Err(Trouble::Lost { node: peer, question: QUESTION.to_owned() }),
         Err(_) => {
             node.exit(&pid, beamline_term::atom("kill"));
-            Err(Trouble::Late { node: peer, question: QUESTION.to_owned(), after: PATIENCE })
+            Err(Trouble::Late { node: peer, question: QUESTION.to_owned(), after: TIMEOUT })
         }
     }
 }
 
 async fn receive(mut me: Process, peer: NodeName, mut top: Top) -> Result<Top, Trouble> {
-    me.set_mailbox_limit(MAILBOX);
+    me.set_mailbox_limit(MAILBOX_LIMIT);
     let arguments = (me.pid().clone(),);
     let started = me.spawn_monitor_on(&peer, ("observer_backend", "procs_info"), arguments).await;
     let started = started.map_err(|error| match error {
@@ -49,7 +49,7 @@ async fn receive(mut me: Process, peer: NodeName, mut top: Top) -> Result<Top, T
     })?;
     let strange = |_: DecodeError| Trouble::Strange { node: peer.clone(), question: QUESTION.to_owned() };
     while let Some(message) = me.receive().await {
-        if let Some(reason) = ended(&message, started.monitor.as_ref()) {
+        if let Some(reason) = exit_reason(&message, started.monitor.as_ref()) {
             return match reason {
                 reason if reason.is_atom("normal") => Ok(top),
                 reason if is_undef(&reason) => Err(missing(&peer)),
@@ -62,7 +62,7 @@ async fn receive(mut me: Process, peer: NodeName, mut top: Top) -> Result<Top, T
                 }
             };
         }
-        chunk(&message, &mut top).map_err(strange)?;
+        read_chunk(&message, &mut top).map_err(strange)?;
     }
     Err(Trouble::Lost { node: peer, question: QUESTION.to_owned() })
 }
@@ -71,7 +71,7 @@ fn missing(peer: &NodeName) -> Trouble {
     Trouble::Missing { node: peer.clone(), question: QUESTION.to_owned() }
 }
 
-fn ended(message: &Message, monitor: Option<&Reference>) -> Option<Term> {
+fn exit_reason(message: &Message, monitor: Option<&Reference>) -> Option<Term> {
     let down = message.as_down()?;
     (Some(&down.reference) == monitor).then_some(down.reason)
 }
@@ -81,8 +81,8 @@ fn is_undef(reason: &Term) -> bool {
         || reason.as_tuple().is_some_and(|parts| parts.first().is_some_and(|it| it.is_atom("undef")))
 }
 
-/// `{procs_info, Pid, [Record]}`
-fn chunk(message: &Message, top: &mut Top) -> Result<(), DecodeError> {
+/// Reads `{procs_info, Pid, [Record]}`.
+fn read_chunk(message: &Message, top: &mut Top) -> Result<(), DecodeError> {
     let mut decoder = Decoder::new(message.encoded());
     if decoder.tuple_header()? != 3 || decoder.atom()? != "procs_info" {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Nodes that have to be asked about each process.
+//! Tests for nodes whose processes must be queried individually.
 
 use beamline_node::{Epmd, Listen, Node, NodeName};
 
@@ -6,7 +6,7 @@ use super::super::ask::Ask;
 use super::*;
 
 #[tokio::test]
-async fn processes_that_are_too_many_to_ask_about_are_counted() {
+async fn counts_processes_beyond_the_limit() {
     let node = Node::builder("many@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
     let node = node.start().await.expect("a node");
     for _ in 0..5 {
@@ -16,12 +16,12 @@ async fn processes_that_are_too_many_to_ask_about_are_counted() {
     let ask = Ask::new(&node, &name);
     let query = Query { sort: Sort::Pid, descending: false, search: String::new(), limit: 100 };
     let mut top = top::Top::new(&query, None);
-    plain::one_by_one(&ask, &mut top, 3).await.expect("it tells");
+    plain::one_by_one(&ask, &mut top, 3).await.expect("the query should succeed");
     let listing = top.finish(None).0;
     assert_eq!((listing.rows.len(), listing.matched), (3, 3));
     assert!(listing.unasked >= 2 && listing.total == listing.unasked + 3, "{listing:?}");
     let mut top = top::Top::new(&query, None);
-    plain::one_by_one(&ask, &mut top, plain::MOST).await.expect("it tells");
+    plain::one_by_one(&ask, &mut top, plain::MAX_PROCESSES).await.expect("the query should succeed");
     let listing = top.finish(None).0;
     assert!(listing.unasked == 0 && listing.total == listing.rows.len(), "{listing:?}");
 }

@@ -1,4 +1,4 @@
-//! The first few of many processes, kept while they pass. What is not kept is looked at no further than its order needs.
+//! Keeps the top N processes of a stream. Other processes are decoded only as far as their sort key.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -12,52 +12,52 @@ use super::super::read::{function, local, text};
 use super::work::Done;
 use super::{Listing, MOST, Query, Row, Sort};
 
-/// The processes that come first so far.
+/// The highest-ranked processes seen so far.
 #[derive(Debug)]
 pub(super) struct Top {
     sort: Sort,
     descending: bool,
     search: String,
     limit: usize,
-    /// The last of those that are kept is on top.
-    kept: BinaryHeap<Kept>,
+    /// The lowest-ranked entry is at the top of the heap.
+    kept: BinaryHeap<Ranked>,
     total: usize,
     matched: usize,
     unasked: usize,
-    /// What all had done when they were listed last, and what they have done now.
-    before: Option<Arc<Done>>,
-    done: Done,
+    /// Reduction counts from the previous listing and from this one.
+    previous: Option<Arc<Done>>,
+    counts: Done,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Kept {
-    key: Key,
+struct Ranked {
+    key: SortKey,
     row: Raw,
     descending: bool,
 }
 
-/// What decides about the order. Pids decide where all else is the same, so that a list does not jump.
+/// The sort key of a process. The pid breaks ties, so that the order is stable between refreshes.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
+struct SortKey {
     number: u64,
     text: String,
     pid: (u32, u32),
 }
 
-/// A process as it came: names are decoded of those that are shown.
+/// A process with its names still encoded. They are only decoded when needed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Raw {
     pub(super) pid: Pid,
     pub(super) memory: u64,
     pub(super) reductions: u64,
     pub(super) queue: u64,
-    /// The encoded terms of its name and its current function.
+    /// The encoded terms of the name and the current function.
     pub(super) name: Bytes,
     pub(super) current: Bytes,
 }
 
 impl Raw {
-    /// A record whose shape is known.
+    /// Decodes a record whose shape has already been checked.
     fn read(record: &Bytes) -> Result<Raw, DecodeError> {
         let mut decoder = Decoder::new(record);
         decoder.tuple_header()?;
@@ -71,22 +71,22 @@ impl Raw {
     }
 }
 
-impl Ord for Kept {
-    fn cmp(&self, other: &Kept) -> Ordering {
+impl Ord for Ranked {
+    fn cmp(&self, other: &Ranked) -> Ordering {
         let order = (self.key.number, &self.key.text).cmp(&(other.key.number, &other.key.text));
         let order = if self.descending { order.reverse() } else { order };
         order.then_with(|| self.key.pid.cmp(&other.key.pid))
     }
 }
 
-impl PartialOrd for Kept {
-    fn partial_cmp(&self, other: &Kept) -> Option<Ordering> {
+impl PartialOrd for Ranked {
+    fn partial_cmp(&self, other: &Ranked) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
 impl Top {
-    pub(super) fn new(query: &Query, before: Option<Arc<Done>>) -> Top {
+    pub(super) fn new(query: &Query, previous: Option<Arc<Done>>) -> Top {
         Top {
             sort: query.sort,
             descending: query.descending,
@@ -96,12 +96,13 @@ impl Top {
             total: 0,
             matched: 0,
             unasked: 0,
-            before,
-            done: Done::new(query.sort == Sort::Reductions),
+            previous,
+            counts: Done::new(query.sort == Sort::Reductions),
         }
     }
 
-    /// Takes the next `{etop_proc_info, Pid, Memory, Reductions, NameOrMfa, Runtime, CurrentMfa, Queue}` of a message.
+    /// Reads the next `{etop_proc_info, Pid, Memory, Reductions, NameOrMfa, Runtime, CurrentMfa, Queue}` from a
+    /// message.
     pub(super) fn read(&mut self, message: &Bytes, decoder: &mut Decoder<'_>) -> Result<(), DecodeError> {
         let start = decoder.position();
         let arity = decoder.tuple_header()?;
@@ -115,17 +116,17 @@ impl Top {
         let queue = decoder.unsigned()?;
         let number = match self.sort {
             Sort::Memory => Some(memory),
-            Sort::Reductions => Some(self.work_of(&pid, reductions)),
+            Sort::Reductions => Some(self.reduction_rate(&pid, reductions)),
             Sort::Total => Some(reductions),
             Sort::Queue => Some(queue),
             _ => None,
         };
-        // Most of many are behind those that are kept, and need not be read.
-        if self.search.is_empty() && number.is_some_and(|number| self.is_behind(number, &pid)) {
+        // Most processes rank too low to be kept and need no further decoding.
+        if self.search.is_empty() && number.is_some_and(|number| self.ranks_below_kept(number, &pid)) {
             self.total += 1;
             self.matched += 1;
-            if self.done.is_of_all {
-                self.done.note(&pid, reductions);
+            if self.counts.is_of_all {
+                self.counts.note(&pid, reductions);
             }
             return Ok(());
         }
@@ -133,8 +134,8 @@ impl Top {
         Ok(())
     }
 
-    /// Whether it comes behind all that are kept. Many processes have the same figures, so the pid counts too.
-    fn is_behind(&self, number: u64, pid: &Pid) -> bool {
+    /// Returns whether a process ranks below all kept ones. Equal values are common, so the pid is compared too.
+    fn ranks_below_kept(&self, number: u64, pid: &Pid) -> bool {
         let Some(last) = self.kept.peek().filter(|_| self.kept.len() >= self.limit) else { return false };
         let order = number.cmp(&last.key.number);
         let order = if self.descending { order.reverse() } else { order };
@@ -143,32 +144,32 @@ impl Top {
 
     pub(super) fn offer(&mut self, row: Raw) {
         self.total += 1;
-        if self.done.is_of_all {
-            self.done.note(&row.pid, row.reductions);
+        if self.counts.is_of_all {
+            self.counts.note(&row.pid, row.reductions);
         }
-        if !self.search.is_empty() && !self.is_wanted(&row) {
+        if !self.search.is_empty() && !self.matches_search(&row) {
             return;
         }
         self.matched += 1;
         let number = match self.sort {
             Sort::Memory => row.memory,
-            Sort::Reductions => self.work_of(&row.pid, row.reductions),
+            Sort::Reductions => self.reduction_rate(&row.pid, row.reductions),
             Sort::Total => row.reductions,
             Sort::Queue => row.queue,
             Sort::Pid => (u64::from(row.pid.serial()) << 32) | u64::from(row.pid.id()),
             Sort::Name | Sort::Current => 0,
         };
         let text = match self.sort {
-            Sort::Name => shown(&row.name).to_lowercase(),
-            Sort::Current => shown(&row.current).to_lowercase(),
+            Sort::Name => display_name(&row.name).to_lowercase(),
+            Sort::Current => display_name(&row.current).to_lowercase(),
             _ => String::new(),
         };
-        let key = Key { number, text, pid: (row.pid.serial(), row.pid.id()) };
-        let mut new = Kept { key, row, descending: self.descending };
+        let key = SortKey { number, text, pid: (row.pid.serial(), row.pid.id()) };
+        let mut new = Ranked { key, row, descending: self.descending };
         if self.kept.len() >= self.limit && self.kept.peek().is_some_and(|last| new > *last) {
             return;
         }
-        // What is kept does not keep the whole message that it came in.
+        // Copy the slices so that they do not keep the whole message alive.
         new.row.name = Bytes::copy_from_slice(&new.row.name);
         new.row.current = Bytes::copy_from_slice(&new.row.current);
         self.kept.push(new);
@@ -177,46 +178,46 @@ impl Top {
         }
     }
 
-    /// Reductions a second since the last list; without one, all.
-    fn work_of(&self, pid: &Pid, reductions: u64) -> u64 {
-        match &self.before {
-            Some(before) => before.rate(pid, reductions, &self.done).unwrap_or_default(),
+    /// Returns reductions per second since the previous listing, or the total if this is the first listing.
+    fn reduction_rate(&self, pid: &Pid, reductions: u64) -> u64 {
+        match &self.previous {
+            Some(previous) => previous.rate(pid, reductions, &self.counts).unwrap_or_default(),
             None => reductions,
         }
     }
 
-    fn is_wanted(&self, row: &Raw) -> bool {
+    fn matches_search(&self, row: &Raw) -> bool {
         let has = |text: String| text.to_lowercase().contains(&self.search);
-        has(local(&row.pid)) || has(shown(&row.name)) || has(shown(&row.current))
+        has(local(&row.pid)) || has(display_name(&row.name)) || has(display_name(&row.current))
     }
 
-    /// So many more are there, and were not asked about.
+    /// Records that `count` more processes exist but were not queried.
     pub(super) fn leave_out(&mut self, count: usize) {
         self.total += count;
         self.unasked += count;
-        self.done.lacks_some |= count > 0;
+        self.counts.lacks_some |= count > 0;
     }
 
-    /// Those that were kept, in their order, and what all have done.
+    /// Returns the sorted listing and the reduction counts for the next one.
     pub(super) fn finish(self, note: Option<&'static str>) -> (Listing, Done) {
-        let Top { kept, before, mut done, total, matched, unasked, .. } = self;
-        kept.iter().for_each(|kept| done.note(&kept.row.pid, kept.row.reductions));
-        let rate = |row: &Raw| before.as_ref()?.rate(&row.pid, row.reductions, &done);
+        let Top { kept, previous, mut counts, total, matched, unasked, .. } = self;
+        kept.iter().for_each(|kept| counts.note(&kept.row.pid, kept.row.reductions));
+        let rate = |row: &Raw| previous.as_ref()?.rate(&row.pid, row.reductions, &counts);
         let rows = kept.into_sorted_vec().into_iter().map(|kept| kept.row).map(|row| Row {
             reductions_per_second: rate(&row),
             pid: local(&row.pid),
-            name: shown(&row.name),
+            name: display_name(&row.name),
             memory: row.memory,
             reductions: row.reductions,
             queue: row.queue,
-            current: shown(&row.current),
+            current: display_name(&row.current),
         });
-        (Listing { rows: rows.collect(), total, matched, unasked, note }, done)
+        (Listing { rows: rows.collect(), total, matched, unasked, note }, counts)
     }
 }
 
-/// A name, a label or a function.
-fn shown(encoded: &Bytes) -> String {
+/// Formats an encoded name, label or function.
+fn display_name(encoded: &Bytes) -> String {
     match Decoder::new(encoded).term() {
         Ok(Term::List(list)) if list.is_empty() => String::new(),
         Ok(term) => function(&term).unwrap_or_else(|| text(&term)),
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn search_and_order_by_name() {
+    fn searches_and_sorts_by_name() {
         let mut top = Top::new(&query(Sort::Name, false, "WORK", 2), None);
         for (id, name) in [(1, "Worker c"), (2, "other"), (3, "worker a"), (4, "worker b")] {
             top.offer(raw(id, 1, name));
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_as_it_comes() {
+    fn decodes_etop_record() {
         let pid = Pid::at(&Origin::new(atom("a@b"), Creation::new(1)), 9, 0);
         let record: Term = Term::tuple([
             atom("etop_proc_info").into(),
@@ -289,9 +290,8 @@ mod tests {
     }
 
     proptest! {
-        /// The same as sorting all.
         #[test]
-        fn it_keeps_what_comes_first(
+        fn matches_sorting_all_processes(
             sizes in prop::collection::vec(0..50_u64, 0..200),
             descending in any::<bool>(),
             limit in 1..40_usize,

@@ -1,4 +1,4 @@
-//! What the processes of a node had done when they were listed last: the difference tells who works now. Bounded.
+//! A bounded history of reduction counts. The difference between two listings shows which processes are busy.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,69 +8,74 @@ use beamline_node::NodeName;
 use beamline_term::Pid;
 use tokio::time::Instant;
 
-/// So many looks at all processes.
-const LOOKS: usize = 8;
+/// The number of listings kept that cover all processes.
+const MAX_FULL_LISTINGS: usize = 8;
 
-/// So many at those that were shown, which are few.
-const SHOWN: usize = 256;
+/// The number of listings kept that cover only the displayed rows.
+const MAX_PARTIAL_LISTINGS: usize = 256;
 
-/// So many processes of each, which take 9 MB at most. Of others it is not known.
-const MOST: usize = 250_000;
+/// The number of processes tracked per listing, which takes at most 9 MB. Other processes have no rate.
+const MAX_PROCESSES: usize = 250_000;
 
-/// What happens in less time says little: several people may list one node at the same time.
-const LEAST: Duration = Duration::from_millis(800);
+/// Rates over shorter intervals are unreliable. Such intervals occur when several viewers list the same node.
+const MIN_AGE: Duration = Duration::from_millis(800);
 
-/// What is older tells nothing of now.
-const OLD: Duration = Duration::from_secs(60);
+/// Older counts do not reflect current activity.
+const MAX_AGE: Duration = Duration::from_secs(60);
 
-/// The last looks at nodes, each with its run.
+/// The reduction counts of recent process listings, by node and creation.
 #[derive(Debug, Default)]
-pub struct Work(Mutex<VecDeque<Look>>);
+pub struct Work(Mutex<VecDeque<Entry>>);
 
-type Look = (NodeName, u32, Arc<Done>);
+type Entry = (NodeName, u32, Arc<Done>);
 
-/// Leaves so many of those that are meant, the latest.
-fn keep(looks: &mut VecDeque<Look>, most: usize, is_meant: impl Fn(&Look) -> bool) {
-    let mut surplus = looks.iter().filter(|look| is_meant(look)).count().saturating_sub(most);
-    looks.retain(|look| {
-        let goes = surplus > 0 && is_meant(look);
-        surplus -= usize::from(goes);
-        !goes
+/// Removes all but the newest `limit` matching entries.
+fn retain_newest(entries: &mut VecDeque<Entry>, limit: usize, matches: impl Fn(&Entry) -> bool) {
+    let mut surplus = entries.iter().filter(|entry| matches(entry)).count().saturating_sub(limit);
+    entries.retain(|entry| {
+        let evict = surplus > 0 && matches(entry);
+        surplus -= usize::from(evict);
+        !evict
     });
 }
 
 impl Work {
-    /// The last look at a node, if there was one lately; only one at all of its processes, if that is needed.
-    pub(super) fn last(&self, node: &NodeName, creation: u32, of_all: bool) -> Option<Arc<Done>> {
-        let mut looks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        looks.retain(|(.., done)| done.at.elapsed() < OLD);
-        let fits = |(of, run, done): &&(NodeName, u32, Arc<Done>)| {
-            (of, *run) == (node, creation) && (done.is_of_all || !of_all) && done.at.elapsed() >= LEAST
+    /// Returns the newest usable counts for a node. If `needs_all` is set, they must cover all processes.
+    pub(super) fn last(&self, node: &NodeName, creation: u32, needs_all: bool) -> Option<Arc<Done>> {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        entries.retain(|(.., counts)| counts.at.elapsed() < MAX_AGE);
+        let is_usable = |(name, run, counts): &&(NodeName, u32, Arc<Done>)| {
+            (name, *run) == (node, creation) && (counts.is_of_all || !needs_all) && counts.at.elapsed() >= MIN_AGE
         };
-        looks.iter().rev().find(fits).map(|(.., done)| Arc::clone(done))
+        entries.iter().rev().find(is_usable).map(|(.., counts)| Arc::clone(counts))
     }
 
-    /// Remembers a look for the next one.
-    pub(super) fn keep(&self, node: &NodeName, creation: u32, done: Done) {
-        let mut looks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_like = |look: &Look| look.2.is_of_all == done.is_of_all;
-        let is_same = |look: &Look| (&look.0, look.1) == (node, creation) && is_like(look);
-        if looks.iter().any(|look| is_same(look) && done.at < look.2.at + LEAST) {
+    /// Stores counts for later listings to compare with.
+    pub(super) fn keep(&self, node: &NodeName, creation: u32, counts: Done) {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_same_kind = |entry: &Entry| entry.2.is_of_all == counts.is_of_all;
+        let is_same = |entry: &Entry| (&entry.0, entry.1) == (node, creation) && is_same_kind(entry);
+        if entries.iter().any(|entry| is_same(entry) && counts.at < entry.2.at + MIN_AGE) {
             return;
         }
-        // The one before stays: this one is too new to compare with at first.
-        keep(&mut looks, 1, is_same);
-        keep(&mut looks, if done.is_of_all { LOOKS } else { SHOWN } - 1, is_like);
-        looks.push_back((node.clone(), creation, Arc::new(done)));
+        // Keep the previous entry, because the new one is too recent to compare with at first.
+        retain_newest(&mut entries, 1, is_same);
+        retain_newest(
+            &mut entries,
+            if counts.is_of_all { MAX_FULL_LISTINGS } else { MAX_PARTIAL_LISTINGS } - 1,
+            is_same_kind,
+        );
+        entries.push_back((node.clone(), creation, Arc::new(counts)));
     }
 }
 
-/// How many reductions processes had at that time: all of them, if they are ordered by that, else those that were shown.
+/// The reduction counts of one listing. They cover all processes if the listing is sorted by reduction rate, otherwise
+/// only the displayed rows.
 #[derive(Debug)]
 pub(super) struct Done {
     at: Instant,
     pub(super) is_of_all: bool,
-    /// Some were not asked about.
+    /// Whether some processes were not queried.
     pub(super) lacks_some: bool,
     reductions: HashMap<(u32, u32), u64>,
 }
@@ -81,17 +86,17 @@ impl Done {
     }
 
     pub(super) fn note(&mut self, pid: &Pid, reductions: u64) {
-        if self.reductions.len() < MOST {
+        if self.reductions.len() < MAX_PROCESSES {
             self.reductions.insert((pid.id(), pid.serial()), reductions);
         }
     }
 
-    /// Reductions a second since this look until that one. Of a process that was not there it is not known,
-    /// unless it must have begun since.
+    /// Returns reductions per second between this listing and `now`. A process missing from this listing has no rate,
+    /// unless it must have been spawned since.
     pub(super) fn rate(&self, pid: &Pid, reductions: u64, now: &Done) -> Option<u64> {
         let before = match self.reductions.get(&(pid.id(), pid.serial())) {
             Some(before) => *before,
-            None if self.is_of_all && !self.lacks_some && self.reductions.len() < MOST => 0,
+            None if self.is_of_all && !self.lacks_some && self.reductions.len() < MAX_PROCESSES => 0,
             None => return None,
         };
         let time = now.at.saturating_duration_since(self.at).as_millis().max(1);
@@ -107,7 +112,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn who_works_now_is_told_from_who_has_worked() {
+    async fn computes_rates_between_listings() {
         let pid = |id| Pid::at(&Origin::new(atom("a@b"), Creation::new(1)), id, 0);
         let (work, node) = (Work::default(), "a@b".parse().unwrap());
         let mut first = Done::new(true);
@@ -115,17 +120,17 @@ mod tests {
         first.note(&pid(2), 10);
         work.keep(&node, 1, first);
         tokio::time::advance(Duration::from_secs(2)).await;
-        let (before, now) = (work.last(&node, 1, true).expect("it was looked at"), Done::new(false));
+        let (before, now) = (work.last(&node, 1, true).expect("the first listing"), Done::new(false));
         assert_eq!(before.rate(&pid(1), 1_000_000, &now), Some(0));
         assert_eq!(before.rate(&pid(2), 2010, &now), Some(1000));
         assert_eq!(before.rate(&pid(3), 500, &now), Some(250));
-        assert!(work.last(&node, 2, false).is_none(), "another run has other processes");
+        assert!(work.last(&node, 2, false).is_none(), "counts must not survive a restart");
         work.keep(&node, 1, now);
-        assert!(work.last(&node, 1, false).expect("the one before").is_of_all, "this one is too new to compare with");
-        tokio::time::advance(LEAST).await;
-        assert_eq!(work.last(&node, 1, false).expect("the last").rate(&pid(3), 500, &before), None);
-        assert!(work.last(&node, 1, true).expect("the one before").is_of_all);
-        tokio::time::advance(OLD).await;
+        assert!(work.last(&node, 1, false).expect("the previous listing").is_of_all, "the latest is too recent");
+        tokio::time::advance(MIN_AGE).await;
+        assert_eq!(work.last(&node, 1, false).expect("the latest listing").rate(&pid(3), 500, &before), None);
+        assert!(work.last(&node, 1, true).expect("the previous listing").is_of_all);
+        tokio::time::advance(MAX_AGE).await;
         assert!(work.last(&node, 1, false).is_none());
     }
 }
