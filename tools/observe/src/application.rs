@@ -10,14 +10,14 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::ask::Ask;
-use super::read::{local, present, text};
-use super::trouble::Trouble;
+use super::client::NodeClient;
+use super::error::QueryError;
+use super::terms::{local, present, text};
 
 const MAX_APPLICATIONS: usize = 500;
 
 /// The maximum number of processes in a tree.
-pub const MOST: usize = 2000;
+pub const MAX_TREE_SIZE: usize = 2000;
 
 const MAX_DEPTH: usize = 64;
 
@@ -53,9 +53,9 @@ pub struct Branch {
 }
 
 /// Returns the running applications, sorted by name.
-pub async fn applications(ask: &Ask<'_>) -> Result<Vec<Application>, Trouble> {
-    let reply = ask.call("application", "which_applications", ()).await?;
-    let list = reply.as_list().ok_or_else(|| ask.strange("application:which_applications"))?;
+pub async fn applications(client: &NodeClient<'_>) -> Result<Vec<Application>, QueryError> {
+    let reply = client.call("application", "which_applications", ()).await?;
+    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("application:which_applications"))?;
     let mut all: Vec<Application> = list.iter().take(MAX_APPLICATIONS).filter_map(|it| Application::of(&it)).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
@@ -69,20 +69,21 @@ impl Application {
 }
 
 /// Returns the supervision tree of an application, or `None` if it has no processes.
-pub async fn tree(ask: &Ask<'_>, application: &str) -> Result<Option<Branch>, Trouble> {
-    let peer = ask.peer().clone();
-    let name = Atom::new(application).map_err(|_| Trouble::Absent { what: "Invalid application name.".to_owned() })?;
-    let (node, target): (&Node, NodeName) = (ask.node(), peer.clone());
+pub async fn tree(client: &NodeClient<'_>, application: &str) -> Result<Option<Branch>, QueryError> {
+    let peer = client.peer().clone();
+    let name =
+        Atom::new(application).map_err(|_| QueryError::Absent { what: "Invalid application name.".to_owned() })?;
+    let (node, target): (&Node, NodeName) = (client.node(), peer.clone());
     let (sender, receiver) = oneshot::channel();
     let pid = node.spawn(move |me| async move {
         let _ = sender.send(fetch_tree(me, target, name).await);
     });
     match timeout(TREE_TIMEOUT, receiver).await {
         Ok(Ok(result)) => Ok(Branch::of(&result?)),
-        Ok(Err(_)) => Err(Trouble::Lost { node: peer, question: TREE_QUERY.to_owned() }),
+        Ok(Err(_)) => Err(QueryError::Lost { node: peer, question: TREE_QUERY.to_owned() }),
         Err(_) => {
             node.exit(&pid, atom("kill"));
-            Err(Trouble::Late { node: peer, question: TREE_QUERY.to_owned(), after: TREE_TIMEOUT })
+            Err(QueryError::Late { node: peer, question: TREE_QUERY.to_owned(), after: TREE_TIMEOUT })
         }
     }
 }
@@ -91,12 +92,12 @@ pub async fn tree(ask: &Ask<'_>, application: &str) -> Result<Option<Branch>, Tr
 ///
 /// All clients share one server. It exits after its last client does, which can race with this request, and it crashes
 /// if a process exits while it walks the tree. A retry starts a new server.
-async fn fetch_tree(mut me: Process, peer: NodeName, application: Atom) -> Result<Term, Trouble> {
+async fn fetch_tree(mut me: Process, peer: NodeName, application: Atom) -> Result<Term, QueryError> {
     me.trap_exit(true);
     let mut tries = 3;
     loop {
         match request_tree(&mut me, &peer, &application).await {
-            Err(Trouble::Failed { .. }) if tries > 1 => sleep(RETRY_DELAY).await,
+            Err(QueryError::Failed { .. }) if tries > 1 => sleep(RETRY_DELAY).await,
             result => return result,
         }
         tries -= 1;
@@ -105,10 +106,10 @@ async fn fetch_tree(mut me: Process, peer: NodeName, application: Atom) -> Resul
 
 /// Starts the remote server, or joins the running one, and waits for one delivery. The link lets the server clean up
 /// when this process exits.
-async fn request_tree(me: &mut Process, peer: &NodeName, application: &Atom) -> Result<Term, Trouble> {
+async fn request_tree(me: &mut Process, peer: &NodeName, application: &Atom) -> Result<Term, QueryError> {
     let own = me.pid().clone();
-    let strange = || Trouble::Strange { node: peer.clone(), question: TREE_QUERY.to_owned() };
-    let lost = || Trouble::Lost { node: peer.clone(), question: TREE_QUERY.to_owned() };
+    let unexpected_reply = || QueryError::Strange { node: peer.clone(), question: TREE_QUERY.to_owned() };
+    let lost = || QueryError::Lost { node: peer.clone(), question: TREE_QUERY.to_owned() };
     let server = start_server(me, peer).await?;
     me.link(&server);
     let request = Term::tuple([own.into(), atom("app").into(), application.clone().into(), true.into(), Term::nil()]);
@@ -119,23 +120,23 @@ async fn request_tree(me: &mut Process, peer: &NodeName, application: &Atom) -> 
     let message = me.receive_matching(is_reply_or_exit).await.ok_or_else(lost)?;
     match server_exit(&message) {
         Some(exit) if exit.reason.is_atom("noconnection") => return Err(lost()),
-        Some(exit) => return Err(Trouble::failed(peer, TREE_QUERY, &exit.reason)),
+        Some(exit) => return Err(QueryError::failed(peer, TREE_QUERY, &exit.reason)),
         None => {}
     }
-    match message.term().map_err(|_| strange())?.as_tuple() {
+    match message.term().map_err(|_| unexpected_reply())?.as_tuple() {
         Some([_, _, _, _, result]) => Ok(result.clone()),
-        _ => Err(strange()),
+        _ => Err(unexpected_reply()),
     }
 }
 
-async fn start_server(me: &Process, peer: &NodeName) -> Result<Pid, Trouble> {
-    const QUESTION: &str = "appmon_info:start_link2";
+async fn start_server(me: &Process, peer: &NodeName) -> Result<Pid, QueryError> {
+    const QUERY: &str = "appmon_info:start_link2";
     let arguments = (me.pid().clone(), me.pid().clone(), Term::nil());
     let call = me.call::<Term>(peer, ("appmon_info", "start_link2"), arguments);
-    let started = call.await.map_err(|error| Trouble::of(peer, QUESTION, error))?;
+    let started = call.await.map_err(|error| QueryError::of(peer, QUERY, error))?;
     match started.as_tuple() {
         Some([_, Term::Pid(server)]) => Ok(server.clone()),
-        _ => Err(Trouble::Strange { node: peer.clone(), question: QUESTION.to_owned() }),
+        _ => Err(QueryError::Strange { node: peer.clone(), question: QUERY.to_owned() }),
     }
 }
 
@@ -172,8 +173,8 @@ impl Branch {
     }
 
     /// Returns the number of omitted entries whose parent is in this subtree.
-    pub fn left_out(&self) -> usize {
-        self.more + self.below.iter().map(Branch::left_out).sum::<usize>()
+    pub fn omitted(&self) -> usize {
+        self.more + self.below.iter().map(Branch::omitted).sum::<usize>()
     }
 }
 
@@ -196,7 +197,7 @@ fn flatten(root: String, mut links: HashMap<String, Vec<String>>) -> Vec<FlatBra
         children.retain(|child| !shown.contains(child));
         children.sort();
         children.dedup();
-        let capacity = if depth > MAX_DEPTH { 0 } else { MOST - all.len() };
+        let capacity = if depth > MAX_DEPTH { 0 } else { MAX_TREE_SIZE - all.len() };
         all[index].more = children.len().saturating_sub(capacity);
         children.truncate(capacity);
         let first = all.len();
@@ -213,6 +214,10 @@ fn nest(all: &[FlatBranch], index: usize, pids: &HashMap<String, String>) -> Bra
     let below = below.clone().map(|index| nest(all, index, pids)).collect();
     Branch { name: name.clone(), pid: pids.get(name).cloned(), below, more: *more }
 }
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MAX_TREE_SIZE`")]
+pub const MOST: usize = MAX_TREE_SIZE;
 
 #[cfg(test)]
 mod tests {
@@ -245,7 +250,7 @@ mod tests {
         assert_eq!(tree(&chain).count(), MAX_DEPTH + 1);
         let names: Vec<String> = (0..10_000).map(|number| format!("p{number}")).collect();
         let wide: Vec<_> = names.iter().map(|name| ("root", name.as_str())).collect();
-        assert_eq!(tree(&wide).count(), MOST);
+        assert_eq!(tree(&wide).count(), MAX_TREE_SIZE);
     }
 
     #[test]
@@ -257,7 +262,7 @@ mod tests {
         let [few, many] = branch.below.as_slice() else { panic!("{:?}", branch.below.len()) };
         assert_eq!((few.name.as_str(), few.below[0].name.as_str(), few.more), ("few", "one", 0));
         assert_eq!(many.below.len() + many.more, 10_000);
-        assert_eq!((branch.count(), branch.left_out()), (MOST, many.more));
+        assert_eq!((branch.count(), branch.omitted()), (MAX_TREE_SIZE, many.more));
     }
 
     #[test]

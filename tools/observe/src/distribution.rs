@@ -5,12 +5,12 @@ use std::time::Duration;
 use beamline_term::{ExportFun, Term, atom};
 use serde::Serialize;
 
-use super::apply_inet_stats::{Props, address, text};
-use super::ask::{Ask, optional};
-use super::figures::PEERS;
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
 use super::identity::{Identity, Kind};
+use super::metrics::MAX_PEERS;
 use super::port::{self, Port};
-use super::trouble::Trouble;
+use super::terms::{Props, address, text};
 
 /// A connection to a peer. A field is `None` if the node does not report it.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -51,16 +51,16 @@ pub struct Distribution {
 }
 
 /// Returns the connections of a node.
-pub async fn distribution(ask: &Ask<'_>, identity: &Identity) -> Result<Distribution, Trouble> {
+pub async fn distribution(client: &NodeClient<'_>, identity: &Identity) -> Result<Distribution, QueryError> {
     let (connections, limit, tick_time) = tokio::join!(
         async {
             match identity.kind {
-                Kind::Rust => rust_connections(ask, identity).await,
-                _ => beam_connections(ask).await,
+                Kind::Rust => rust_connections(client, identity).await,
+                _ => beam_connections(client).await,
             }
         },
-        ask.system_info("dist_buf_busy_limit"),
-        ask.call("net_kernel", "get_net_ticktime", ()),
+        client.system_info("dist_buf_busy_limit"),
+        client.call("net_kernel", "get_net_ticktime", ()),
     );
     let (mut connections, note) = connections?;
     connections.sort_by(|a, b| a.peer.cmp(&b.peer));
@@ -71,24 +71,24 @@ pub async fn distribution(ask: &Ask<'_>, identity: &Identity) -> Result<Distribu
 type Connections = (Vec<Connection>, Option<String>);
 
 /// Returns one connection per peer, without statistics.
-async fn names(ask: &Ask<'_>) -> Result<Vec<Connection>, Trouble> {
+async fn names(client: &NodeClient<'_>) -> Result<Vec<Connection>, QueryError> {
     let (visible, hidden) =
-        tokio::join!(ask.call("erlang", "nodes", ()), ask.call("erlang", "nodes", (atom("hidden"),)));
+        tokio::join!(client.call("erlang", "nodes", ()), client.call("erlang", "nodes", (atom("hidden"),)));
     let all = |reply: Term, is_hidden: bool| {
-        let list = reply.as_list().map(|list| list.to_vec()).unwrap_or_default().into_iter().take(PEERS);
+        let list = reply.as_list().map(|list| list.to_vec()).unwrap_or_default().into_iter().take(MAX_PEERS);
         list.map(move |peer| Connection { peer: text(&peer), is_hidden, ..Connection::default() })
     };
     Ok(all(visible?, false).chain(all(hidden?, true)).collect())
 }
 
 /// Reads the connections of a Rust node, where each port is named after its peer.
-async fn rust_connections(ask: &Ask<'_>, identity: &Identity) -> Result<Connections, Trouble> {
-    let stats_client = ask.clone().within(STATS_TIMEOUT);
-    let (names, ports) = tokio::join!(names(ask), ports(&stats_client));
+async fn rust_connections(client: &NodeClient<'_>, identity: &Identity) -> Result<Connections, QueryError> {
+    let stats_client = client.clone().with_timeout(STATS_TIMEOUT);
+    let (names, ports) = tokio::join!(names(client), ports(&stats_client));
     let mut connections = names?;
     let (ports, note) = match ports {
-        Err(Trouble::Late { .. }) => (Vec::new(), Some(STATS_TIMED_OUT)),
-        ports => (ports?, identity.without_observer()),
+        Err(QueryError::Late { .. }) => (Vec::new(), Some(STATS_TIMED_OUT)),
+        ports => (ports?, identity.backend_advice()),
     };
     let port_of = |peer: &str| ports.iter().find(|props| props.text("registered_name").as_deref() == Some(peer));
     for connection in &mut connections {
@@ -100,10 +100,10 @@ async fn rust_connections(ask: &Ask<'_>, identity: &Identity) -> Result<Connecti
 }
 
 /// Returns the ports of a Rust node, one per connection. The list is empty if the node does not report them.
-async fn ports(ask: &Ask<'_>) -> Result<Vec<Props>, Trouble> {
-    let reply = optional(ask.call("observer_backend", "get_port_list", ()).await)?;
+async fn ports(client: &NodeClient<'_>) -> Result<Vec<Props>, QueryError> {
+    let reply = optional(client.call("observer_backend", "get_port_list", ()).await)?;
     let list = reply.as_ref().and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
-    Ok(list.take(2 * PEERS).filter_map(|it| Props::of(&it)).collect())
+    Ok(list.take(2 * MAX_PEERS).filter_map(|it| Props::parse(&it)).collect())
 }
 
 impl Connection {
@@ -117,7 +117,7 @@ impl Connection {
 
     /// Applies the results of `inet:getstat/1` and `inet:peername/1`. Returns whether statistics were available.
     fn apply_inet_stats(&mut self, stats: &Term, peername: Option<&Term>) -> bool {
-        let Some(stats) = ok(stats).and_then(Props::of) else { return false };
+        let Some(stats) = ok(stats).and_then(Props::parse) else { return false };
         (self.bytes_in, self.bytes_out) = (stats.number("recv_oct"), stats.number("send_oct"));
         (self.frames_in, self.frames_out) = (stats.number("recv_cnt"), stats.number("send_cnt"));
         self.queue = stats.number("send_pend");
@@ -139,9 +139,9 @@ fn ok(term: &Term) -> Option<&Term> {
 
 /// Reads the connections of a BEAM node. Only the distribution ports are queried, because a node can have a very large
 /// number of ports.
-async fn beam_connections(ask: &Ask<'_>) -> Result<Connections, Trouble> {
-    let (names, controllers) = tokio::join!(names(ask), ask.system_info("dist_ctrl"));
-    let controllers = optional(controllers)?.as_ref().and_then(Props::of).unwrap_or_default();
+async fn beam_connections(client: &NodeClient<'_>) -> Result<Connections, QueryError> {
+    let (names, controllers) = tokio::join!(names(client), client.system_info("dist_ctrl"));
+    let controllers = optional(controllers)?.as_ref().and_then(Props::parse).unwrap_or_default();
     let mut connections = names?;
     let mut with_ports: Vec<(&mut Connection, Term)> = Vec::new();
     let mut without_stats = 0;
@@ -157,8 +157,8 @@ async fn beam_connections(ask: &Ask<'_>) -> Result<Connections, Trouble> {
     let ports = Term::list(with_ports.iter().map(|(_, port)| port.clone()));
     let map_ports = async |function| {
         let function = ExportFun { module: atom("inet"), function: atom(function), arity: 1 };
-        match ask.clone().within(STATS_TIMEOUT).call("lists", "map", (Term::from(function), &ports)).await {
-            Err(Trouble::Late { .. }) => Ok(None),
+        match client.clone().with_timeout(STATS_TIMEOUT).call("lists", "map", (Term::from(function), &ports)).await {
+            Err(QueryError::Late { .. }) => Ok(None),
             reply => Ok(optional(reply)?.and_then(|reply| Some(reply.as_list()?.to_vec()))),
         }
     };

@@ -9,7 +9,7 @@ const MAX_EVENTS: usize = 1000;
 
 /// The kind of an event, with its details.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum EventKind {
     /// A node joined or rejoined the cluster.
     NodeUp,
     /// A node left the cluster. Contains the reason, as far as it is known.
@@ -43,43 +43,45 @@ pub enum What {
     Restarted,
 }
 
-impl What {
+impl EventKind {
     /// Returns a stable, machine-readable name.
     pub fn name(&self) -> &'static str {
         match self {
-            What::NodeUp => "node_up",
-            What::NodeDown(_) => "node_down",
-            What::Unreachable(_) => "unreachable",
-            What::LinkMissing(_) => "link_missing",
-            What::LinkBack(_) => "link_back",
-            What::StrategyFailed { .. } => "strategy_failed",
-            What::StrategyBack { .. } => "strategy_back",
-            What::DialFailed { .. } => "dial_failed",
-            What::Restarted => "restarted",
+            EventKind::NodeUp => "node_up",
+            EventKind::NodeDown(_) => "node_down",
+            EventKind::Unreachable(_) => "unreachable",
+            EventKind::LinkMissing(_) => "link_missing",
+            EventKind::LinkBack(_) => "link_back",
+            EventKind::StrategyFailed { .. } => "strategy_failed",
+            EventKind::StrategyBack { .. } => "strategy_back",
+            EventKind::DialFailed { .. } => "dial_failed",
+            EventKind::Restarted => "restarted",
         }
     }
 
     /// Returns whether the event indicates a problem.
     pub fn is_bad(&self) -> bool {
-        !matches!(self, What::NodeUp | What::LinkBack(_) | What::StrategyBack { .. })
+        !matches!(self, EventKind::NodeUp | EventKind::LinkBack(_) | EventKind::StrategyBack { .. })
     }
 
     /// Returns a description to show next to the node's name.
     pub fn text(&self) -> String {
         match self {
-            What::NodeUp => "The node is up".to_owned(),
-            What::NodeDown(reason) => format!("The node is down: {reason}"),
-            What::Unreachable(reason) => format!("Lost contact: {reason}"),
-            What::LinkMissing(peer) => format!("Not connected to {peer}"),
-            What::LinkBack(peer) => format!("Reconnected to {peer}"),
-            What::StrategyFailed { topology, reason } => format!("Discovery failed for topology {topology}: {reason}"),
-            What::StrategyBack { topology } => format!("Discovery recovered for topology {topology}"),
-            What::DialFailed { peer, reason } => {
+            EventKind::NodeUp => "The node is up".to_owned(),
+            EventKind::NodeDown(reason) => format!("The node is down: {reason}"),
+            EventKind::Unreachable(reason) => format!("Lost contact: {reason}"),
+            EventKind::LinkMissing(peer) => format!("Not connected to {peer}"),
+            EventKind::LinkBack(peer) => format!("Reconnected to {peer}"),
+            EventKind::StrategyFailed { topology, reason } => {
+                format!("Discovery failed for topology {topology}: {reason}")
+            }
+            EventKind::StrategyBack { topology } => format!("Discovery recovered for topology {topology}"),
+            EventKind::DialFailed { peer, reason } => {
                 // A connection error already starts with the peer's name.
                 let cause = reason.strip_prefix(&format!("cannot connect to {peer}: ")).unwrap_or(reason);
                 format!("Could not connect to {peer}: {cause}")
             }
-            What::Restarted => "The node restarted".to_owned(),
+            EventKind::Restarted => "The node restarted".to_owned(),
         }
     }
 }
@@ -94,7 +96,7 @@ pub struct Event {
     /// The affected node. For connection and discovery events, this is the node that reported the event.
     pub node: NodeName,
     /// The kind of event, with the peer or reason if it has one.
-    pub what: What,
+    pub what: EventKind,
 }
 
 /// A ring buffer of the most recent events.
@@ -105,7 +107,7 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    pub(crate) fn add(&mut self, node: &NodeName, what: What) {
+    pub(crate) fn add(&mut self, node: &NodeName, what: EventKind) {
         if self.ring.len() == MAX_EVENTS {
             self.ring.pop_front();
         }
@@ -124,6 +126,10 @@ impl Events {
     }
 }
 
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `EventKind`")]
+pub use self::EventKind as What;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -131,7 +137,7 @@ mod tests {
     #[test]
     fn failed_connection_names_the_peer_once() {
         for reason in ["cannot connect to a@h: refused", "refused"] {
-            let kind = What::DialFailed { peer: "a@h".to_owned(), reason: reason.to_owned() };
+            let kind = EventKind::DialFailed { peer: "a@h".to_owned(), reason: reason.to_owned() };
             assert_eq!(kind.text(), "Could not connect to a@h: refused");
         }
     }
@@ -140,7 +146,7 @@ mod tests {
     fn drops_oldest_events() {
         let mut events = Events::default();
         let node: NodeName = "a@b".parse().unwrap();
-        (0..MAX_EVENTS + 5).for_each(|_| events.add(&node, What::NodeUp));
+        (0..MAX_EVENTS + 5).for_each(|_| events.add(&node, EventKind::NodeUp));
         assert_eq!((events.newest().len(), events.count()), (MAX_EVENTS, MAX_EVENTS as u64 + 5));
         assert_eq!(events.newest().next().unwrap().number, MAX_EVENTS as u64 + 4);
     }

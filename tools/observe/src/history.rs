@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::figures::Figures;
+use super::metrics::Metrics;
 
 /// The time span that a history covers.
 pub const SPAN: Duration = Duration::from_secs(15 * 60);
@@ -89,7 +89,7 @@ pub struct History {
 
 impl History {
     /// Adds a sample, unless the previous one is less than half a second old.
-    pub(crate) fn add(&mut self, at: Instant, metrics: &Figures, utilisation: Option<f32>) {
+    pub(crate) fn add(&mut self, at: Instant, metrics: &Metrics, utilisation: Option<f32>) {
         if self.points.back().is_some_and(|last| at.duration_since(last.at) < Duration::from_millis(500)) {
             return;
         }
@@ -130,7 +130,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::figures::Memory;
+    use crate::metrics::Memory;
 
     #[tokio::test(start_paused = true)]
     async fn keeps_fifteen_minutes() {
@@ -138,7 +138,7 @@ mod tests {
         let mut history = History::default();
         for second in 0..2000_u64 {
             let memory = Some(Memory { total: second * 1024, ..Memory::default() });
-            let metrics = Figures { memory, io: Some((second * 10, 0)), ..Figures::default() };
+            let metrics = Metrics { memory, io: Some((second * 10, 0)), ..Metrics::default() };
             history.add(begin + Duration::from_secs(second), &metrics, None);
             history.add(begin + Duration::from_millis(second * 1000 + 100), &metrics, None);
         }

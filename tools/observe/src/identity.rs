@@ -7,9 +7,9 @@ use beamline_term::{Creation, Origin, Term};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::ask::{Ask, optional};
-use super::read::{Props, text};
-use super::trouble::Trouble;
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
+use super::terms::{Props, text};
 
 /// The language that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -60,27 +60,27 @@ pub struct Identity {
 
 impl Identity {
     /// Queries a node for its identity.
-    pub async fn read(ask: &Ask<'_>) -> Result<Identity, Trouble> {
+    pub async fn read(client: &NodeClient<'_>) -> Result<Identity, QueryError> {
         let (machine, otp, version, architecture, creation, schedulers, elixir, observer, uptime) = tokio::join!(
-            ask.system_info("machine"),
-            ask.system_info("otp_release"),
-            ask.system_info("version"),
-            ask.system_info("system_architecture"),
-            ask.system_info("creation"),
-            ask.system_info("schedulers_online"),
-            ask.call("Elixir.System", "version", ()),
-            ask.call("code", "ensure_loaded", (beamline_term::atom("observer_backend"),)),
-            uptime(ask),
+            client.system_info("machine"),
+            client.system_info("otp_release"),
+            client.system_info("version"),
+            client.system_info("system_architecture"),
+            client.system_info("creation"),
+            client.system_info("schedulers_online"),
+            client.call("Elixir.System", "version", ()),
+            client.call("code", "ensure_loaded", (beamline_term::atom("observer_backend"),)),
+            uptime(client),
         );
         let machine = text(&machine?);
-        let optional_text = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.as_ref().map(text));
+        let optional_text = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.as_ref().map(text));
         let (otp, version, elixir) = (optional_text(otp)?, optional_text(version)?, optional_text(elixir)?);
         let kind = match (machine.as_str(), &elixir) {
             ("BEAMLINE", _) => Kind::Rust,
             (_, Some(_)) => Kind::Elixir,
             (_, None) => Kind::Erlang,
         };
-        let number = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
+        let number = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
         let observer = optional(observer)?;
         let has_observer = observer.as_ref().and_then(Term::as_tuple).is_some_and(|pair| pair[0].is_atom("module"));
         let unknown = || "?".to_owned();
@@ -112,7 +112,7 @@ impl Identity {
     }
 
     /// Returns advice on enabling `observer_backend`, or `None` if it is available.
-    pub fn without_observer(&self) -> Option<&'static str> {
+    pub fn backend_advice(&self) -> Option<&'static str> {
         match (self.has_observer, self.kind) {
             (true, _) => None,
             (false, Kind::Rust) => Some(BACKEND_DISABLED),
@@ -124,22 +124,22 @@ impl Identity {
 const BACKEND_DISABLED: &str =
     "This node does not expose process details. Enable `observer_backend` where the program starts its node.";
 
-const NO_RUNTIME_TOOLS: &str = "Some metrics are missing because this node lacks the runtime_tools application. Add :runtime_tools to \
-     extra_applications in mix.exs, or to the release.";
+const NO_RUNTIME_TOOLS: &str = "Some metrics are missing because this node lacks the runtime_tools application. \
+                                Add :runtime_tools to extra_applications in mix.exs, or to the release.";
 
 /// Reads the uptime from the node's clocks, using only calls without side effects.
-async fn uptime(ask: &Ask<'_>) -> Result<Option<Duration>, Trouble> {
+async fn uptime(client: &NodeClient<'_>) -> Result<Option<Duration>, QueryError> {
     let unit = beamline_term::atom("millisecond");
     let (now, start, wall) = tokio::join!(
-        ask.call("erlang", "monotonic_time", (unit.clone(),)),
+        client.call("erlang", "monotonic_time", (unit.clone(),)),
         async {
-            let start = ask.system_info("start_time").await?;
-            ask.call("erlang", "convert_time_unit", (start, beamline_term::atom("native"), unit.clone())).await
+            let start = client.system_info("start_time").await?;
+            client.call("erlang", "convert_time_unit", (start, beamline_term::atom("native"), unit.clone())).await
         },
         async {
             // Rust nodes lack those clocks and report their uptime here.
-            let info = ask.call("observer_backend", "sys_info", ()).await?;
-            Ok(Props::of(&info).and_then(|info| info.number("uptime")))
+            let info = client.call("observer_backend", "sys_info", ()).await?;
+            Ok(Props::parse(&info).and_then(|info| info.number("uptime")))
         }
     );
     if let (Some(now), Some(start)) = (optional(now)?, optional(start)?) {

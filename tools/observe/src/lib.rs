@@ -1,7 +1,7 @@
 //! Collects the cluster data that the dashboard and the observer show.
 //!
-//! [`Sources`] polls each node in a separate task, tracks cluster membership and shares the results between all
-//! viewers. Details of a single node are queried on demand through [`Subject`]. Those queries are cached and
+//! [`Sampler`] polls each node in a separate task, tracks cluster membership and shares the results between all
+//! viewers. Details of a single node are queried on demand through [`ObservedNode`]. Those queries are cached and
 //! rate-limited, so that viewers cannot overload a node. No code is loaded into any node, and this crate does not
 //! depend on HTTP or terminals.
 //!
@@ -17,36 +17,38 @@
 //! | [`selection`], [`mod@unit`] | Top-N selection and number formatting |
 
 pub mod application;
-pub mod ask;
-pub mod clinic;
+pub mod client;
+mod deprecated;
+pub mod diagnosis;
 pub mod distribution;
+pub mod error;
 pub mod event;
-pub mod figures;
 pub mod history;
 pub mod identity;
-mod load;
-pub mod memo;
 pub mod mesh;
+pub mod metrics;
 pub mod module;
 pub mod name;
-pub mod pick;
+mod observed_node;
 pub mod port;
 pub mod process;
-mod read;
+pub mod query_cache;
 mod sampler;
-pub mod seen;
+pub mod selection;
+pub mod snapshot;
 pub mod state;
-mod subject;
 pub mod system;
 pub mod table;
+mod terms;
 pub mod topology;
-pub mod trouble;
 pub mod unit;
+mod utilisation;
 
-pub use sampler::{Cluster, Sources};
-pub use subject::Subject;
+pub use deprecated::*;
+pub use observed_node::ObservedNode;
+pub use sampler::{Cluster, Sampler};
 
+#[cfg(test)]
+mod real_cluster_tests;
 #[cfg(test)]
 mod real_node_tests;
-#[cfg(test)]
-mod real_tests;

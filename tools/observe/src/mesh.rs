@@ -3,7 +3,7 @@
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::state::{Member, Reach};
+use super::state::{Member, Reachability};
 
 /// The connection between two members, identified by their indices in the member list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -67,7 +67,7 @@ enum Report {
 
 fn report(from: &Member, to: &Member, now: Instant) -> Report {
     match from.visible() {
-        Some(peers) if from.reach == Reach::Up => match peers.binary_search(&to.name) {
+        Some(peers) if from.reach == Reachability::Up => match peers.binary_search(&to.name) {
             Ok(_) => Report::Connected,
             Err(_) if from.lacks(&to.name, now) => Report::Disconnected,
             Err(_) => Report::Unknown,

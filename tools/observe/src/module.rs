@@ -3,12 +3,12 @@
 use beamline_term::{Atom, Term, atom};
 use serde::Serialize;
 
-use super::ask::Ask;
-use super::read::{cut, module};
-use super::trouble::Trouble;
+use super::client::NodeClient;
+use super::error::QueryError;
+use super::terms::{module, truncate};
 
 /// The maximum number of modules to show, and of functions per module.
-pub const MOST: usize = 5000;
+pub const MAX_ENTRIES: usize = 5000;
 
 /// A loaded module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -29,10 +29,10 @@ pub struct Function {
 }
 
 /// Returns the loaded modules, sorted by name.
-pub async fn modules(ask: &Ask<'_>) -> Result<Vec<Module>, Trouble> {
-    let reply = ask.call("code", "all_loaded", ()).await?;
-    let list = reply.as_list().ok_or_else(|| ask.strange("code:all_loaded"))?;
-    let names = list.iter().take(4 * MOST).filter_map(|it| Some(it.as_tuple()?.first()?.as_atom()?.clone()));
+pub async fn modules(client: &NodeClient<'_>) -> Result<Vec<Module>, QueryError> {
+    let reply = client.call("code", "all_loaded", ()).await?;
+    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("code:all_loaded"))?;
+    let names = list.iter().take(4 * MAX_ENTRIES).filter_map(|it| Some(it.as_tuple()?.first()?.as_atom()?.clone()));
     let mut all: Vec<Module> =
         names.map(|name| Module { name: module(&name), atom: name.as_str().to_owned() }).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
@@ -40,15 +40,17 @@ pub async fn modules(ask: &Ask<'_>) -> Result<Vec<Module>, Trouble> {
 }
 
 /// Returns the functions that a module exports, sorted by name and arity.
-pub async fn functions(ask: &Ask<'_>, module: &str) -> Result<Vec<Function>, Trouble> {
-    let absent = || Trouble::Absent { what: format!("{} has no module {}.", ask.peer(), cut(module.to_owned(), 100)) };
+pub async fn functions(client: &NodeClient<'_>, module: &str) -> Result<Vec<Function>, QueryError> {
+    let absent = || QueryError::Absent {
+        what: format!("{} has no module {}.", client.peer(), truncate(module.to_owned(), 100)),
+    };
     let name = Atom::new(module).map_err(|_| absent())?;
-    let reply = match ask.call("erlang", "get_module_info", (name, atom("exports"))).await {
-        Err(Trouble::Failed { .. }) => return Err(absent()),
+    let reply = match client.call("erlang", "get_module_info", (name, atom("exports"))).await {
+        Err(QueryError::Failed { .. }) => return Err(absent()),
         reply => reply?,
     };
-    let list = reply.as_list().ok_or_else(|| ask.strange("erlang:get_module_info"))?;
-    let mut all: Vec<Function> = list.iter().take(MOST).filter_map(|it| Function::of(&it)).collect();
+    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("erlang:get_module_info"))?;
+    let mut all: Vec<Function> = list.iter().take(MAX_ENTRIES).filter_map(|it| Function::of(&it)).collect();
     all.sort();
     Ok(all)
 }
@@ -56,6 +58,10 @@ pub async fn functions(ask: &Ask<'_>, module: &str) -> Result<Vec<Function>, Tro
 impl Function {
     fn of(term: &Term) -> Option<Function> {
         let [name, arity] = term.as_tuple()? else { return None };
-        Some(Function { name: cut(name.as_atom()?.as_str().to_owned(), 100), arity: arity.as_u64()? })
+        Some(Function { name: truncate(name.as_atom()?.as_str().to_owned(), 100), arity: arity.as_u64()? })
     }
 }
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MAX_ENTRIES`")]
+pub const MOST: usize = MAX_ENTRIES;

@@ -3,12 +3,12 @@
 use beamline_term::{ExportFun, Term, atom};
 use serde::Serialize;
 
-use super::ask::{Ask, optional};
-use super::read::{local, text};
-use super::trouble::Trouble;
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
+use super::terms::{local, text};
 
 /// The maximum number of names, and of services, that are read.
-pub const MOST: usize = 5000;
+pub const MAX_NAMES: usize = 5000;
 
 /// A globally registered name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -33,7 +33,7 @@ pub struct Service {
 /// The names known to one node.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Names {
-    /// Up to [`MOST`] names from `global:registered_names/0`, sorted.
+    /// Up to [`MAX_NAMES`] names from `global:registered_names/0`, sorted.
     pub global: Vec<Name>,
     /// The services, or `None` if the node has no NodeRegistry.
     pub registry: Option<Vec<Service>>,
@@ -42,15 +42,15 @@ pub struct Names {
 }
 
 /// Returns the names known to a node.
-pub async fn names(ask: &Ask<'_>) -> Result<Names, Trouble> {
+pub async fn names(client: &NodeClient<'_>) -> Result<Names, QueryError> {
     let (names, registry) =
-        tokio::join!(ask.call("global", "registered_names", ()), ask.call("Elixir.NodeRegistry", "all", ()),);
+        tokio::join!(client.call("global", "registered_names", ()), client.call("Elixir.NodeRegistry", "all", ()),);
     let names = names?;
-    let names = names.as_list().ok_or_else(|| ask.strange("global:registered_names"))?;
-    let mut is_cut = names.len() > MOST;
-    let names: Vec<Term> = names.iter().take(MOST).map(|name| name.into_owned()).collect();
+    let names = names.as_list().ok_or_else(|| client.unexpected_reply("global:registered_names"))?;
+    let mut is_cut = names.len() > MAX_NAMES;
+    let names: Vec<Term> = names.iter().take(MAX_NAMES).map(|name| name.into_owned()).collect();
     let mut global: Vec<Name> = Vec::new();
-    for (name, owner) in names.iter().zip(owners(ask, &names).await?) {
+    for (name, owner) in names.iter().zip(owners(client, &names).await?) {
         let pid = owner.as_pid();
         global.push(Name {
             name: text(name),
@@ -61,9 +61,9 @@ pub async fn names(ask: &Ask<'_>) -> Result<Names, Trouble> {
     global.sort_by(|a, b| a.name.cmp(&b.name));
     let registry = optional(registry)?;
     let registry = registry.as_ref().and_then(Term::as_map).map(|map| {
-        is_cut |= map.len() > MOST;
+        is_cut |= map.len() > MAX_NAMES;
         let service = |(name, node): (&Term, &Term)| Service { name: text(name), node: text(node) };
-        let mut services: Vec<Service> = map.iter().take(MOST).map(service).collect();
+        let mut services: Vec<Service> = map.iter().take(MAX_NAMES).map(service).collect();
         services.sort_by(|a, b| a.name.cmp(&b.name));
         services
     });
@@ -71,16 +71,20 @@ pub async fn names(ask: &Ask<'_>) -> Result<Names, Trouble> {
 }
 
 /// Looks up the owner of each name: in one call if the node has `lists:map/2`, otherwise one by one.
-async fn owners(ask: &Ask<'_>, names: &[Term]) -> Result<Vec<Term>, Trouble> {
+async fn owners(client: &NodeClient<'_>, names: &[Term]) -> Result<Vec<Term>, QueryError> {
     let whereis = ExportFun { module: atom("global"), function: atom("whereis_name"), arity: 1 };
     let list = Term::list(names.iter().cloned());
-    if let Some(reply) = optional(ask.call("lists", "map", (Term::from(whereis), list)).await)? {
+    if let Some(reply) = optional(client.call("lists", "map", (Term::from(whereis), list)).await)? {
         let owners = reply.as_list().map(|owners| owners.to_vec()).unwrap_or_default();
-        return if owners.len() == names.len() { Ok(owners) } else { Err(ask.strange("lists:map")) };
+        return if owners.len() == names.len() { Ok(owners) } else { Err(client.unexpected_reply("lists:map")) };
     }
     let mut owners = Vec::with_capacity(names.len());
     for name in names {
-        owners.push(ask.call("global", "whereis_name", (name,)).await?);
+        owners.push(client.call("global", "whereis_name", (name,)).await?);
     }
     Ok(owners)
 }
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MAX_NAMES`")]
+pub const MOST: usize = MAX_NAMES;

@@ -3,10 +3,10 @@
 use beamline_term::Term;
 use serde::Serialize;
 
-use super::ask::{Ask, optional};
-use super::pick::{Picked, Wanted};
-use super::read::{Props, address, text};
-use super::trouble::Trouble;
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
+use super::selection::{Selection, Selector};
+use super::terms::{Props, address, text};
 
 /// A port: a driver, a file, an external program, or an `inet` TCP or UDP socket.
 #[derive(Debug, Clone, Serialize)]
@@ -56,30 +56,30 @@ pub struct Socket {
 #[derive(Debug, Clone, Default)]
 pub struct Ports {
     /// The selected ports. On a Rust node, these are its connections.
-    pub ports: Picked<Port>,
+    pub ports: Selection<Port>,
     /// The sockets that received the most data, regardless of the port filter. Empty if the node does not report them.
-    pub sockets: Picked<Socket>,
+    pub sockets: Selection<Socket>,
 }
 
 /// Returns the selected ports of a node, and its sockets sorted by bytes received.
-pub async fn ports<F, O>(ask: &Ask<'_>, wanted: Wanted<F, O>) -> Result<Ports, Trouble>
+pub async fn ports<F, O>(client: &NodeClient<'_>, selector: Selector<F, O>) -> Result<Ports, QueryError>
 where
     F: Fn(&Port) -> bool,
     O: Fn(&mut Vec<Port>),
 {
     let (ports, sockets) = tokio::join!(
-        ask.call("observer_backend", "get_port_list", ()),
-        ask.call("observer_backend", "get_socket_list", ()),
+        client.call("observer_backend", "get_port_list", ()),
+        client.call("observer_backend", "get_socket_list", ()),
     );
     let ports = ports?;
-    let ports = ports.as_list().ok_or_else(|| ask.strange("observer_backend:get_port_list"))?;
-    let ports = ports.iter().filter_map(|it| Some(Port::of(&Props::of(&it)?)));
+    let ports = ports.as_list().ok_or_else(|| client.unexpected_reply("observer_backend:get_port_list"))?;
+    let ports = ports.iter().filter_map(|it| Some(Port::of(&Props::parse(&it)?)));
     let sockets = optional(sockets)?;
     let sockets = sockets.as_ref().and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
-    let sockets = sockets.filter_map(|it| Some(Socket::of(&Props::of(&it)?)));
+    let sockets = sockets.filter_map(|it| Some(Socket::of(&Props::parse(&it)?)));
     let by_traffic = |rows: &mut Vec<Socket>| rows.sort_by_key(|socket| std::cmp::Reverse(socket.received));
-    let all = Wanted { fits: |_: &Socket| true, order: by_traffic, most: wanted.most };
-    Ok(Ports { ports: wanted.pick(ports, |_| {}), sockets: all.pick(sockets, |_| {}) })
+    let all = Selector { fits: |_: &Socket| true, order: by_traffic, most: selector.most };
+    Ok(Ports { ports: selector.select(ports, |_| {}), sockets: all.select(sockets, |_| {}) })
 }
 
 impl Port {
@@ -156,7 +156,7 @@ mod tests {
                 {:remote_port, 4369}
             ]}
         ]);
-        let port = Port::of(&Props::of(&props).unwrap());
+        let port = Port::of(&Props::parse(&props).unwrap());
         assert_eq!((port.received, port.sent, port.queue), (6, 20, 3));
         assert_eq!((port.remote.as_deref(), port.local, port.os_pid), (Some("127.0.0.1:4369"), None, None));
     }

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 use beamline_node::NodeName;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp};
 
-use super::ask::Ask;
+use super::client::NodeClient;
 use super::identity::Identity;
-use super::pick::Wanted;
-use super::process::{self, Query, Reveals, Sort};
-use super::real_tests::{Desk, beam};
+use super::process::{self, Query, SensitiveData, Sort};
+use super::real_cluster_tests::{TestSampler, beam};
+use super::selection::Selector;
 use super::{application, distribution, module, name, port, system, table};
 
 /// A BEAM node and a sampler that polls it.
 struct Fixture {
     beam: Beam,
-    desk: Desk,
-    work: process::Work,
+    observer: TestSampler,
+    reduction_history: process::ReductionHistory,
     name: NodeName,
     _epmd: Epmd,
 }
@@ -25,36 +25,37 @@ impl Fixture {
     fn start(otp: Otp) -> Fixture {
         let epmd = Epmd::erlang(otp);
         let beam = beam(otp, "a", &epmd);
-        let desk = Desk::of(&[beam.name()], &epmd);
+        let observer = TestSampler::of(&[beam.name()], &epmd);
         let name: NodeName = beam.name().parse().expect("a name");
-        desk.until("the node replies", DEADLINE, |cluster| {
+        observer.until("the node replies", DEADLINE, |cluster| {
             cluster.members.iter().any(|member| member.identity.is_some())
         });
-        Fixture { beam, desk, work: process::Work::default(), name, _epmd: epmd }
+        Fixture { beam, observer, reduction_history: process::ReductionHistory::default(), name, _epmd: epmd }
     }
 
-    fn ask(&self) -> Ask<'_> {
-        Ask::new(&self.desk.node, &self.name)
+    fn client(&self) -> NodeClient<'_> {
+        NodeClient::new(&self.observer.node, &self.name)
     }
 
     fn identity(&self) -> Identity {
-        self.run(Identity::read(&self.ask())).expect("the query should succeed")
+        self.run(Identity::read(&self.client())).expect("the query should succeed")
     }
 
     fn run<T>(&self, future: impl Future<Output = T>) -> T {
-        self.desk.runtime.block_on(future)
+        self.observer.runtime.block_on(future)
     }
 
     fn list(&self, identity: &Identity, query: &Query) -> process::Listing {
-        self.run(process::list(&self.ask(), identity, query, &self.work)).expect("listing should succeed")
+        self.run(process::list(&self.client(), identity, query, &self.reduction_history))
+            .expect("listing should succeed")
     }
 }
 
-type All<T> = Wanted<fn(&T) -> bool, fn(&mut Vec<T>)>;
+type All<T> = Selector<fn(&T) -> bool, fn(&mut Vec<T>)>;
 
 /// Selects the first 1000 rows, unfiltered and unsorted.
 fn all<T>() -> All<T> {
-    Wanted { fits: |_| true, order: |_| {}, most: 1000 }
+    Selector { fits: |_| true, order: |_| {}, most: 1000 }
 }
 
 fn query(sort: Sort, search: &str, limit: usize) -> Query {
@@ -124,9 +125,9 @@ fn reads_process_details_and_state(otp: Otp) {
     );
     let identity = fixture.identity();
     let pid = process::parse(pid.trim_matches('"'), &fixture.name, &identity).expect("a pid");
-    let ask = fixture.ask();
+    let client = fixture.client();
     let detail = fixture
-        .run(process::detail(&ask, &pid))
+        .run(process::detail(&client, &pid))
         .expect("the query should succeed")
         .expect("the process should be alive");
     // The query itself can wake the process.
@@ -136,13 +137,17 @@ fn reads_process_details_and_state(otp: Otp) {
     assert_eq!((detail.links.len(), detail.queue), (1, Some(0)));
     assert!(detail.stack_trace[0].contains("gen_server.erl"), "{:?}", detail.stack_trace);
     assert!(detail.memory > Some(1000) && detail.group_leader.is_some() && !detail.garbage_collection.is_empty());
-    let state = fixture.run(process::reveal(&ask, &pid, Reveals::State)).expect("the query should succeed");
+    let state = fixture.run(process::reveal(&client, &pid, SensitiveData::State)).expect("the query should succeed");
     assert!(state.contains("secret: 42"), "{state}");
-    let dictionary = fixture.run(process::reveal(&ask, &pid, Reveals::Dictionary)).expect("the query should succeed");
+    let dictionary =
+        fixture.run(process::reveal(&client, &pid, SensitiveData::Dictionary)).expect("the query should succeed");
     assert!(dictionary.contains("$initial_call"), "{dictionary}");
-    assert_eq!(fixture.run(process::reveal(&ask, &pid, Reveals::Messages)).expect("the query should succeed"), "[]");
+    assert_eq!(
+        fixture.run(process::reveal(&client, &pid, SensitiveData::Messages)).expect("the query should succeed"),
+        "[]"
+    );
     fixture.beam.eval("Process.unlink(Process.whereis(:keeper)); Agent.stop(:keeper)");
-    assert!(fixture.run(process::detail(&fixture.ask(), &pid)).expect("the query should succeed").is_none());
+    assert!(fixture.run(process::detail(&fixture.client(), &pid)).expect("the query should succeed").is_none());
 }
 
 fn reads_node_resources(otp: Otp) {
@@ -153,50 +158,52 @@ fn reads_node_resources(otp: Otp) {
         "{:ok, s} = :socket.open(:inet, :stream, :tcp); :ok = :socket.bind(s, %{family: :inet, port: 0, addr: {127, 0, 0, 1}}); \
          Process.put(:kept, s); :ok",
     );
-    let (ask, identity) = (fixture.ask(), fixture.identity());
-    let system = fixture.run(system::system(&ask)).expect("the query should succeed");
+    let (client, identity) = (fixture.client(), fixture.identity());
+    let system = fixture.run(system::system(&client)).expect("the query should succeed");
     let processes = system.limits.iter().find(|limit| limit.what == "processes").expect("a process limit");
     assert!(processes.used > 10 && processes.used < processes.limit / 10);
     let heap = system.allocators.iter().find(|it| it.name == "eheap_alloc").expect("a heap allocator");
     assert!(heap.blocks > 0 && heap.carriers >= heap.blocks && heap.most_carriers >= heap.carriers);
     assert_eq!(system.word, Some(8));
 
-    let tables = fixture.run(table::tables(&ask, false, all())).expect("the query should succeed").tables.rows;
+    let tables = fixture.run(table::tables(&client, false, all())).expect("the query should succeed").tables.rows;
     let mine = tables.iter().find(|table| table.name == "my_table").expect("the table should be listed");
     assert_eq!((mine.size, mine.protection.as_str(), mine.kind.as_str()), (1, "public", "set"));
-    let more = fixture.run(table::tables(&ask, true, all())).expect("the query should succeed");
+    let more = fixture.run(table::tables(&client, true, all())).expect("the query should succeed");
     assert!(more.tables.total > tables.len() && mine.memory > 1000 && more.memory > mine.memory);
 
-    let ports = fixture.run(port::ports(&ask, all())).expect("the query should succeed");
+    let ports = fixture.run(port::ports(&client, all())).expect("the query should succeed");
     assert!(ports.ports.rows.iter().any(|port| port.name == "tcp_inet" && port.remote.is_some()));
     let [socket] = ports.sockets.rows.as_slice() else { panic!("{:?}", ports.sockets) };
     assert_eq!((socket.kind.as_str(), ports.sockets.total), ("inet stream tcp", 1));
     assert!(socket.id.starts_with("#Socket<") && socket.owner.is_some(), "{socket:?}");
     assert!(socket.local.as_deref().is_some_and(|end| end.starts_with("127.0.0.1:")), "{socket:?}");
 
-    let applications = fixture.run(application::applications(&ask)).expect("the query should succeed");
+    let applications = fixture.run(application::applications(&client)).expect("the query should succeed");
     assert!(applications.iter().any(|it| it.name == "elixir" && it.version.starts_with("1.")));
-    let tree =
-        fixture.run(application::tree(&ask, "kernel")).expect("the query should succeed").expect("a supervision tree");
+    let tree = fixture
+        .run(application::tree(&client, "kernel"))
+        .expect("the query should succeed")
+        .expect("a supervision tree");
     assert!(tree.count() > 20, "{tree:?}");
     for without_processes in ["stdlib", "nothing_of_the_kind"] {
-        assert_eq!(fixture.run(application::tree(&ask, without_processes)).expect("the query should succeed"), None);
+        assert_eq!(fixture.run(application::tree(&client, without_processes)).expect("the query should succeed"), None);
     }
 
-    let modules = fixture.run(module::modules(&ask)).expect("the query should succeed");
+    let modules = fixture.run(module::modules(&client)).expect("the query should succeed");
     assert!(modules.iter().any(|module| module.name == "Enum" && module.atom == "Elixir.Enum"));
-    let functions = fixture.run(module::functions(&ask, "Elixir.Enum")).expect("the query should succeed");
+    let functions = fixture.run(module::functions(&client, "Elixir.Enum")).expect("the query should succeed");
     assert!(functions.iter().any(|function| function.name == "map" && function.arity == 2));
-    assert!(fixture.run(module::functions(&ask, "Elixir.Nothing")).is_err());
+    assert!(fixture.run(module::functions(&client, "Elixir.Nothing")).is_err());
 
-    let names = fixture.run(name::names(&ask)).expect("the query should succeed");
+    let names = fixture.run(name::names(&client)).expect("the query should succeed");
     let [name] = names.global.as_slice() else { panic!("{names:?}") };
     assert_eq!((name.name.as_str(), name.node.as_deref()), ("the_name", Some(fixture.name.as_str())));
     assert_eq!(names.registry, None);
 
-    let distribution = fixture.run(distribution::distribution(&ask, &identity)).expect("the query should succeed");
+    let distribution = fixture.run(distribution::distribution(&client, &identity)).expect("the query should succeed");
     let [connection] = distribution.connections.as_slice() else { panic!("{distribution:?}") };
-    assert_eq!((connection.peer.as_str(), connection.is_hidden), (fixture.desk.node.name().as_str(), true));
+    assert_eq!((connection.peer.as_str(), connection.is_hidden), (fixture.observer.node.name().as_str(), true));
     assert!(connection.bytes_in > Some(100) && connection.frames_out > Some(0), "{connection:?}");
     assert!(connection.queue.is_some() && connection.remote.as_deref().is_some_and(|end| end.contains(':')));
     assert_eq!((distribution.note, distribution.tick_time), (None, Some(60)));

@@ -11,18 +11,18 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ask::Ask;
-use super::clinic::Clinic;
+use super::client::NodeClient;
+use super::diagnosis::DoctorRunner;
+use super::error::QueryError;
 use super::event::Event;
-use super::figures::sample;
 use super::history::History;
 use super::identity::{Identity, Kind};
-use super::load::Load;
-use super::memo::{AsyncAsk, Looked, Memo, Terms};
-use super::process::Work;
-use super::seen::Seen;
-use super::state::{Departed, Member, Outcome, Reach, Reading, SETTLING, State};
-use super::trouble::Trouble;
+use super::metrics::sample;
+use super::process::ReductionHistory;
+use super::query_cache::{CachePolicy, Cached, Fetch, QueryCache};
+use super::snapshot::SnapshotStore;
+use super::state::{CONNECT_GRACE, Departed, Effects, Member, Reachability, Reading, State};
+use super::utilisation::UtilisationProbe;
 
 /// The polling interval while a viewer is active.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ const FIRST_SAMPLE_WAIT: Duration = Duration::from_millis(1500);
 ///
 /// Cloning is cheap. Polling stops when the last clone is dropped.
 #[derive(Clone)]
-pub struct Sources {
+pub struct Sampler {
     handle: Arc<Handle>,
 }
 
@@ -76,10 +76,10 @@ struct Shared {
     changes: watch::Sender<u64>,
     poll_now: watch::Sender<u64>,
     last_viewed: Mutex<Option<Instant>>,
-    memo: Memo,
-    seen: Seen,
-    work: Work,
-    clinic: Option<Clinic>,
+    cache: QueryCache,
+    snapshots: SnapshotStore,
+    reduction_history: ReductionHistory,
+    doctor: Option<DoctorRunner>,
 }
 
 /// A snapshot of the cluster.
@@ -112,12 +112,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Sources {
+impl Sampler {
     /// Creates a sampler for the cluster of `targets`, or for the cluster of `node` if `targets` is empty.
     ///
     /// Polling starts immediately inside a Tokio runtime, otherwise on first use. Pass `doctor` options to enable
     /// diagnostics.
-    pub fn new(node: &Node, targets: Vec<NodeName>, doctor: Option<Options>) -> Sources {
+    pub fn new(node: &Node, targets: Vec<NodeName>, doctor: Option<Options>) -> Sampler {
         let is_member = targets.is_empty();
         let roots = targets.into_iter().chain(is_member.then(|| node.name().clone()));
         let shared = Shared {
@@ -128,14 +128,14 @@ impl Sources {
             changes: watch::Sender::new(0),
             poll_now: watch::Sender::new(0),
             last_viewed: Mutex::default(),
-            memo: Memo::default(),
-            seen: Seen::default(),
-            work: Work::default(),
-            clinic: doctor.map(Clinic::new),
+            cache: QueryCache::default(),
+            snapshots: SnapshotStore::default(),
+            reduction_history: ReductionHistory::default(),
+            doctor: doctor.map(DoctorRunner::new),
         };
-        let sources = Sources { handle: Arc::new(Handle { shared: Arc::new(shared), started: Once::new() }) };
-        sources.start();
-        sources
+        let sampler = Sampler { handle: Arc::new(Handle { shared: Arc::new(shared), started: Once::new() }) };
+        sampler.start();
+        sampler
     }
 
     fn start(&self) {
@@ -144,7 +144,7 @@ impl Sources {
             let shared = &self.handle.shared;
             let roots: Vec<NodeName> = lock(&shared.state).roots().cloned().collect();
             *lock(&shared.event_task) = Some(runtime.spawn(follow_events(Arc::clone(shared))).abort_handle());
-            shared.apply(Outcome { start: roots, ..Outcome::default() });
+            shared.apply(Effects { start: roots, ..Effects::default() });
         });
     }
 
@@ -158,7 +158,7 @@ impl Sources {
     }
 
     /// Records that a viewer is active, which raises the polling rate for a while.
-    pub fn look(&self) {
+    pub fn mark_viewed(&self) {
         self.start();
         let shared = self.shared();
         let before = lock(&shared.last_viewed).replace(Instant::now());
@@ -169,12 +169,12 @@ impl Sources {
 
     /// Returns a snapshot of the cluster. The first call may wait briefly for the first samples.
     pub async fn cluster(&self) -> Cluster {
-        self.look();
-        self.known().await
+        self.mark_viewed();
+        self.peek_cluster().await
     }
 
     /// Returns a snapshot like [`Self::cluster`], but does not raise the polling rate. Use it for automated clients.
-    pub async fn known(&self) -> Cluster {
+    pub async fn peek_cluster(&self) -> Cluster {
         self.start();
         let mut changes = self.shared().changes.subscribe();
         let first_sample = async {
@@ -193,23 +193,23 @@ impl Sources {
         }
         hidden.remove(self.shared().node.name());
         let (absent, unread) = (state.absent().cloned().collect(), state.unread);
-        let departed = state.left().map(|(name, at)| (name.clone(), at)).collect();
+        let departed = state.all_departed().map(|(name, at)| (name.clone(), at)).collect();
         Cluster { members, absent, hidden, departed, unread, at: Instant::now() }
     }
 
     /// Waits until every node has replied or failed once, and missing connections are confirmed. Use it for one-off
     /// reports.
     pub async fn settled(&self) {
-        self.look();
+        self.mark_viewed();
         let mut changes = self.shared().changes.subscribe();
         let is_pending = || {
             let state = lock(&self.shared().state);
-            state.members().chain(state.absent()).any(|member| member.reach == Reach::New)
+            state.members().chain(state.absent()).any(|member| member.reach == Reachability::New)
         };
         while is_pending() && changes.changed().await.is_ok() {}
         // Nodes that have just joined may still be connecting to the others.
-        if lock(&self.shared().state).look_for_all_gaps(Instant::now()) {
-            sleep(SETTLING).await;
+        if lock(&self.shared().state).update_all_missing(Instant::now()) {
+            sleep(CONNECT_GRACE).await;
         }
     }
 
@@ -219,19 +219,19 @@ impl Sources {
     }
 
     /// Returns the state of one member. Nodes outside the cluster are never queried.
-    pub async fn member(&self, name: &NodeName) -> Result<Member, Trouble> {
+    pub async fn member(&self, name: &NodeName) -> Result<Member, QueryError> {
         self.cluster().await;
         let found = || lock(&self.shared().state).member(name).cloned();
         let mut changes = self.shared().changes.subscribe();
         let first = async {
-            while found().is_some_and(|member| member.identity.is_none() && member.reach == Reach::New) {
+            while found().is_some_and(|member| member.identity.is_none() && member.reach == Reachability::New) {
                 if changes.changed().await.is_err() {
                     break;
                 }
             }
         };
         let _ = timeout(FIRST_SAMPLE_WAIT, first).await;
-        found().ok_or_else(|| Trouble::Absent { what: format!("{name} is not a member of this cluster.") })
+        found().ok_or_else(|| QueryError::Absent { what: format!("{name} is not a member of this cluster.") })
     }
 
     /// Returns the creation of a node, if known.
@@ -246,7 +246,7 @@ impl Sources {
 
     /// Returns the last 15 minutes of a node's metrics, even if the node has left.
     pub fn history(&self, name: &NodeName) -> Option<History> {
-        self.look();
+        self.mark_viewed();
         lock(&self.shared().state).history(name).cloned()
     }
 
@@ -268,29 +268,29 @@ impl Sources {
     }
 
     /// Returns the cached result for `key`, or runs the query and shares its result with all callers.
-    pub async fn once<T: Send + Sync + 'static>(
+    pub async fn query<T: Send + Sync + 'static>(
         &self,
-        terms: Terms<'_>,
+        policy: CachePolicy<'_>,
         key: String,
-        fetch: impl AsyncAsk<T>,
-    ) -> Result<Looked<T>, Trouble> {
-        self.look();
-        self.shared().memo.get(terms, key, fetch).await
+        fetch: impl Fetch<T>,
+    ) -> Result<Cached<T>, QueryError> {
+        self.mark_viewed();
+        self.shared().cache.get(policy, key, fetch).await
     }
 
     /// Returns the snapshots of recently inspected processes.
-    pub fn seen(&self) -> &Seen {
-        &self.shared().seen
+    pub fn snapshots(&self) -> &SnapshotStore {
+        &self.shared().snapshots
     }
 
     /// Returns the reduction counts of recent process listings.
-    pub fn work(&self) -> &Work {
-        &self.shared().work
+    pub fn reduction_history(&self) -> &ReductionHistory {
+        &self.shared().reduction_history
     }
 
     /// Returns the doctor, if the sampler was created with doctor options.
-    pub fn clinic(&self) -> Option<&Clinic> {
-        self.shared().clinic.as_ref()
+    pub fn doctor(&self) -> Option<&DoctorRunner> {
+        self.shared().doctor.as_ref()
     }
 }
 
@@ -299,22 +299,22 @@ impl Shared {
         lock(&self.last_viewed).is_some_and(|last_viewed| last_viewed.elapsed() <= VIEWER_TIMEOUT)
     }
 
-    fn apply(self: &Arc<Shared>, outcome: Outcome) {
+    fn apply(self: &Arc<Shared>, effects: Effects) {
         {
             let mut pollers = lock(&self.pollers);
-            for name in outcome.stop {
+            for name in effects.stop {
                 if let Some(poller) = pollers.remove(&name) {
                     poller.abort();
                 }
             }
-            for name in outcome.start {
+            for name in effects.start {
                 let poller = tokio::spawn(poll_node(Arc::clone(self), name.clone()));
                 if let Some(before) = pollers.insert(name, poller.abort_handle()) {
                     before.abort();
                 }
             }
         }
-        if outcome.is_news {
+        if effects.notify {
             self.changes.send_modify(|count| *count += 1);
         }
     }
@@ -325,9 +325,9 @@ async fn follow_events(shared: Arc<Shared>) {
     let mut events = shared.node.events();
     while let Some(event) = events.next().await {
         let NodeEvent::Down { node, reason, .. } = event else { continue };
-        let outcome = lock(&shared.state).lost(&node, &reason.to_string(), Instant::now());
-        let is_known = outcome.is_news;
-        shared.apply(outcome);
+        let effects = lock(&shared.state).record_disconnect(&node, &reason.to_string(), Instant::now());
+        let is_known = effects.notify;
+        shared.apply(effects);
         if is_known {
             let shared = Arc::clone(&shared);
             tokio::spawn(async move {
@@ -344,20 +344,20 @@ async fn follow_events(shared: Arc<Shared>) {
 async fn poll_node(shared: Arc<Shared>, name: NodeName) {
     let mut poll_now = shared.poll_now.subscribe();
     let mut identity: Option<(Arc<Identity>, Instant)> = None;
-    let mut load: Option<Load> = None;
+    let mut probe: Option<UtilisationProbe> = None;
     loop {
         let start = Instant::now();
-        let reading = read(&shared, &name, &mut identity, load.as_ref()).await;
+        let reading = read(&shared, &name, &mut identity, probe.as_ref()).await;
         let cost = start.elapsed();
-        load = match (&reading, load) {
-            (Ok(reading), load) if reading.identity.has_observer && shared.has_viewer() => {
-                Some(load.unwrap_or_else(|| Load::follow(&shared.node, &name, reading.identity.schedulers)))
-            }
+        probe = match (&reading, probe) {
+            (Ok(reading), probe) if reading.identity.has_observer && shared.has_viewer() => Some(
+                probe.unwrap_or_else(|| UtilisationProbe::follow(&shared.node, &name, reading.identity.schedulers)),
+            ),
             _ => None,
         };
-        let timed_out = matches!(reading, Err(Trouble::Late { .. }));
-        let outcome = lock(&shared.state).took(&name, reading, cost, Instant::now());
-        shared.apply(outcome);
+        let timed_out = matches!(reading, Err(QueryError::Late { .. }));
+        let effects = lock(&shared.state).record_poll(&name, reading, cost, Instant::now());
+        shared.apply(effects);
         let pause = if shared.has_viewer() { ACTIVE_INTERVAL } else { IDLE_INTERVAL };
         let pause = if timed_out { TIMEOUT_RETRY_DELAY } else { pause.max(cost * PAUSE_FACTOR).min(MAX_INTERVAL) };
         tokio::select! {
@@ -373,24 +373,24 @@ async fn read(
     shared: &Shared,
     name: &NodeName,
     cached: &mut Option<(Arc<Identity>, Instant)>,
-    load: Option<&Load>,
-) -> Result<Reading, Trouble> {
-    let ask = Ask::new(&shared.node, name).within(SAMPLE_TIMEOUT);
+    probe: Option<&UtilisationProbe>,
+) -> Result<Reading, QueryError> {
+    let client = NodeClient::new(&shared.node, name).with_timeout(SAMPLE_TIMEOUT);
     let fresh = cached.take().filter(|(_, at)| at.elapsed() < IDENTITY_TTL);
-    let read = async || Ok::<_, Trouble>((Arc::new(Identity::read(&ask).await?), Instant::now()));
+    let read = async || Ok::<_, QueryError>((Arc::new(Identity::read(&client).await?), Instant::now()));
     let (mut identity, mut at) = match fresh {
         Some(fresh) => fresh,
         None => read().await?,
     };
-    let (sample, creation) = tokio::join!(sample(&ask, identity.kind == Kind::Rust), ask.system_info("creation"));
+    let (sample, creation) = tokio::join!(sample(&client, identity.kind == Kind::Rust), client.system_info("creation"));
     let has_restarted = creation.is_ok_and(|it| it.as_u64().is_some_and(|it| it != u64::from(identity.creation)));
     if has_restarted {
         // The node restarted so quickly that no query failed.
         (identity, at) = read().await?;
     }
     // A timeout does not invalidate the identity.
-    if matches!(sample, Ok(_) | Err(Trouble::Late { .. })) {
+    if matches!(sample, Ok(_) | Err(QueryError::Late { .. })) {
         *cached = Some((Arc::clone(&identity), at));
     }
-    Ok(Reading { identity, sample: sample?, utilisation: load.and_then(Load::latest) })
+    Ok(Reading { identity, sample: sample?, utilisation: probe.and_then(UtilisationProbe::latest) })
 }

@@ -11,21 +11,21 @@ use std::time::{Duration, SystemTime};
 use beamline_proto::NodeName;
 use tokio::time::Instant;
 
-use super::event::{Events, What};
-use super::figures::Sample;
+use super::error::QueryError;
+use super::event::{EventKind, Events};
 use super::history::History;
 use super::identity::Identity;
+use super::metrics::Sample;
 use super::topology::Topology;
-use super::trouble::Trouble;
 
 /// The maximum number of nodes that are polled; further nodes are only counted. With their histories, this many nodes
 /// take less than 16 MB.
-pub const MEMBERS: usize = 256;
+pub const MAX_MEMBERS: usize = 256;
 
 const MAX_DEPARTED: usize = 64;
 
 /// A connection is only reported as missing after this long, because new nodes connect to their peers one by one.
-pub(crate) const SETTLING: Duration = Duration::from_millis(1500);
+pub(crate) const CONNECT_GRACE: Duration = Duration::from_millis(1500);
 
 /// The known state of a node. Cloning it is cheap.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ pub struct Member {
     /// The node's name, such as `app@host`.
     pub name: NodeName,
     /// Whether the local node can query it. This is independent of its connections to other peers.
-    pub reach: Reach,
+    pub reach: Reachability,
     /// Whether other members list it as hidden and none lists it as visible. The local view is not used, because every
     /// peer looks hidden to a hidden node.
     pub is_hidden: bool,
@@ -51,7 +51,7 @@ pub struct Member {
 
 /// The result of the latest attempt to poll a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reach {
+pub enum Reachability {
     /// The node has not replied yet.
     New,
     /// The node responds.
@@ -61,7 +61,7 @@ pub enum Reach {
         /// The time of the first failure since the last reply.
         since: Instant,
         /// The latest error.
-        why: Trouble,
+        why: QueryError,
     },
 }
 
@@ -86,13 +86,13 @@ pub(crate) struct Reading {
 
 /// The actions that a state change requires.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct Effects {
     /// Nodes to start polling.
     pub(crate) start: Vec<NodeName>,
     /// Nodes to stop polling.
     pub(crate) stop: Vec<NodeName>,
     /// Whether open pages should refresh.
-    pub(crate) is_news: bool,
+    pub(crate) notify: bool,
 }
 
 /// The membership, histories and events of a cluster.
@@ -102,7 +102,7 @@ pub(crate) struct State {
     entries: BTreeMap<NodeName, Entry>,
     departed: VecDeque<Departed>,
     pub(crate) events: Events,
-    /// The number of nodes beyond [`MEMBERS`].
+    /// The number of nodes beyond [`MAX_MEMBERS`].
     pub(crate) unread: usize,
 }
 
@@ -121,7 +121,7 @@ impl Entry {
     fn new(name: NodeName, is_listed: bool) -> Entry {
         let member = Member {
             name,
-            reach: Reach::New,
+            reach: Reachability::New,
             is_hidden: false,
             identity: None,
             sample: None,
@@ -166,7 +166,7 @@ impl State {
     }
 
     /// Returns the remembered departed nodes, with the time at which each left.
-    pub(crate) fn left(&self) -> impl Iterator<Item = (&NodeName, SystemTime)> {
+    pub(crate) fn all_departed(&self) -> impl Iterator<Item = (&NodeName, SystemTime)> {
         self.departed.iter().map(|departed| (&departed.member.name, departed.at))
     }
 
@@ -178,42 +178,42 @@ impl State {
     }
 
     /// Records the result of polling a node.
-    pub(crate) fn took(
+    pub(crate) fn record_poll(
         &mut self,
         name: &NodeName,
-        reading: Result<Reading, Trouble>,
+        reading: Result<Reading, QueryError>,
         cost: Duration,
         now: Instant,
-    ) -> Outcome {
+    ) -> Effects {
         let before = self.events.count();
-        let Some(entry) = self.entries.get_mut(name) else { return Outcome::default() };
+        let Some(entry) = self.entries.get_mut(name) else { return Effects::default() };
         entry.member.cost = cost;
         let has_changed = match reading {
             Ok(reading) => entry.record_success(reading, now, &mut self.events),
             Err(why) => entry.record_failure(why, now, &mut self.events),
         };
-        let mut outcome = if has_changed { self.update_membership() } else { Outcome::default() };
+        let mut effects = if has_changed { self.update_membership() } else { Effects::default() };
         self.update_missing(name, now);
-        outcome.is_news |= has_changed || self.events.count() != before;
-        outcome
+        effects.notify |= has_changed || self.events.count() != before;
+        effects
     }
 
     /// Records that the local connection to a node closed.
-    pub(crate) fn lost(&mut self, name: &NodeName, reason: &str, now: Instant) -> Outcome {
-        let Some(entry) = self.entries.get_mut(name) else { return Outcome::default() };
+    pub(crate) fn record_disconnect(&mut self, name: &NodeName, reason: &str, now: Instant) -> Effects {
+        let Some(entry) = self.entries.get_mut(name) else { return Effects::default() };
         entry.close_reason = Some(reason.to_owned());
-        let why = Trouble::Lost { node: name.clone(), question: "the next sample".to_owned() };
+        let why = QueryError::Lost { node: name.clone(), question: "the next sample".to_owned() };
         if !entry.record_failure(why, now, &mut self.events) {
-            return Outcome::default();
+            return Effects::default();
         }
-        let outcome = self.update_membership();
-        Outcome { is_news: true, ..outcome }
+        let effects = self.update_membership();
+        Effects { notify: true, ..effects }
     }
 
     /// Recomputes the member list after a node's report changed.
-    fn update_membership(&mut self) -> Outcome {
+    fn update_membership(&mut self) -> Effects {
         let (mut peers, mut hidden, mut listed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        for entry in self.entries.values().filter(|entry| entry.member.reach == Reach::Up) {
+        for entry in self.entries.values().filter(|entry| entry.member.reach == Reachability::Up) {
             listed.insert(entry.member.name.clone());
             if let Some((sample, _)) = &entry.member.sample {
                 peers.extend(sample.visible.iter().cloned());
@@ -221,22 +221,22 @@ impl State {
             }
         }
         listed.extend(peers.iter().cloned());
-        let mut outcome = Outcome::default();
+        let mut effects = Effects::default();
         let gone = |name: &NodeName| !listed.contains(name);
         for (name, entry) in &mut self.entries {
             if entry.is_listed && gone(name) {
                 let why =
                     entry.close_reason.take().unwrap_or_else(|| "its peers are no longer connected to it".to_owned());
-                self.events.add(name, What::NodeDown(why));
+                self.events.add(name, EventKind::NodeDown(why));
             } else if !entry.is_listed && listed.contains(name) {
-                self.events.add(name, What::NodeUp);
+                self.events.add(name, EventKind::NodeUp);
             }
             entry.is_listed = listed.contains(name);
             entry.member.is_hidden = hidden.contains(name) && !peers.contains(name);
         }
         let leaving = self.entries.extract_if(.., |name, _| gone(name) && !self.roots.contains(name));
         for (name, entry) in leaving {
-            outcome.stop.push(name);
+            effects.stop.push(name);
             if self.departed.len() == MAX_DEPARTED {
                 self.departed.pop_front();
             }
@@ -248,20 +248,20 @@ impl State {
             if self.entries.contains_key(&name) {
                 continue;
             }
-            if self.entries.len() >= MEMBERS {
+            if self.entries.len() >= MAX_MEMBERS {
                 self.unread += 1;
                 continue;
             }
-            self.events.add(&name, What::NodeUp);
+            self.events.add(&name, EventKind::NodeUp);
             self.departed.retain(|departed| departed.member.name != name);
             self.entries.insert(name.clone(), Entry::new(name.clone(), true));
-            outcome.start.push(name);
+            effects.start.push(name);
         }
-        outcome
+        effects
     }
 
     /// Updates the missing connections of all members, and returns whether there are any.
-    pub(crate) fn look_for_all_gaps(&mut self, now: Instant) -> bool {
+    pub(crate) fn update_all_missing(&mut self, now: Instant) -> bool {
         let names: Vec<NodeName> = self.members().map(|member| member.name.clone()).collect();
         names.iter().for_each(|name| self.update_missing(name, now));
         self.members().any(|member| !member.missing.is_empty())
@@ -277,7 +277,7 @@ impl State {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let Member { reach, is_hidden, sample, missing, .. } = &mut entry.member;
         let peers = match sample {
-            Some((sample, _)) if entry.is_listed && *reach == Reach::Up && !*is_hidden => &sample.visible,
+            Some((sample, _)) if entry.is_listed && *reach == Reachability::Up && !*is_hidden => &sample.visible,
             // The node's connections are no longer known.
             _ => return missing.clear(),
         };
@@ -287,17 +287,17 @@ impl State {
                 missing.entry(other.clone()).or_insert(now);
             }
         }
-        let is_due = |since: &Instant| now.duration_since(*since) >= SETTLING;
+        let is_due = |since: &Instant| now.duration_since(*since) >= CONNECT_GRACE;
         for (other, _) in missing.iter().filter(|(_, since)| is_due(since)) {
             if entry.reported_missing.insert(other.clone()) {
-                self.events.add(name, What::LinkMissing(other.clone()));
+                self.events.add(name, EventKind::LinkMissing(other.clone()));
             }
         }
         let events = &mut self.events;
         entry.reported_missing.retain(|other| {
             let is_missing = missing.contains_key(other);
             if !is_missing && others.contains(other) {
-                events.add(name, What::LinkBack(other.clone()));
+                events.add(name, EventKind::LinkBack(other.clone()));
             }
             is_missing
         });
@@ -307,7 +307,7 @@ impl State {
 impl Member {
     /// Returns whether the connection to `other` has been missing long enough to report.
     pub fn lacks(&self, other: &NodeName, now: Instant) -> bool {
-        self.missing.get(other).is_some_and(|since| now.duration_since(*since) >= SETTLING)
+        self.missing.get(other).is_some_and(|since| now.duration_since(*since) >= CONNECT_GRACE)
     }
 
     /// Returns the uptime at the last sample, so that it stops increasing when the node is down.
@@ -333,31 +333,31 @@ impl Entry {
         let member = &mut self.member;
         self.history.add(now, &sample.figures, utilisation);
         if member.identity.as_ref().is_some_and(|before| before.creation != identity.creation) {
-            events.add(&member.name, What::Restarted);
+            events.add(&member.name, EventKind::Restarted);
         }
         let before = member.sample.as_ref();
         log_topology_changes(&member.name, before.map_or(&[], |(sample, _)| &sample.topologies), &sample, events);
         let peers_differ = |before: &Sample| (&before.visible, &before.hidden) != (&sample.visible, &sample.hidden);
-        let has_changed = member.reach != Reach::Up || before.is_none_or(|(before, _)| peers_differ(before));
-        (member.reach, self.close_reason) = (Reach::Up, None);
+        let has_changed = member.reach != Reachability::Up || before.is_none_or(|(before, _)| peers_differ(before));
+        (member.reach, self.close_reason) = (Reachability::Up, None);
         (member.identity, member.utilisation) = (Some(identity), utilisation);
         member.sample = Some((Arc::new(sample), now));
         has_changed
     }
 
-    fn record_failure(&mut self, why: Trouble, now: Instant, events: &mut Events) -> bool {
+    fn record_failure(&mut self, why: QueryError, now: Instant, events: &mut Events) -> bool {
         let member = &mut self.member;
         let since = match &member.reach {
-            Reach::Down { since, .. } => *since,
+            Reachability::Down { since, .. } => *since,
             _ => now,
         };
-        let has_changed = !matches!(member.reach, Reach::Down { .. });
-        let is_new = matches!(&why, Trouble::Unreachable { .. } | Trouble::Late { .. })
-            && !matches!(&member.reach, Reach::Down { why: before, .. } if std::mem::discriminant(before) == std::mem::discriminant(&why));
+        let has_changed = !matches!(member.reach, Reachability::Down { .. });
+        let is_new = matches!(&why, QueryError::Unreachable { .. } | QueryError::Late { .. })
+            && !matches!(&member.reach, Reachability::Down { why: before, .. } if std::mem::discriminant(before) == std::mem::discriminant(&why));
         if is_new && self.is_listed {
-            events.add(&member.name, What::Unreachable(why.to_string()));
+            events.add(&member.name, EventKind::Unreachable(why.to_string()));
         }
-        member.reach = Reach::Down { since, why };
+        member.reach = Reachability::Down { since, why };
         member.utilisation = None;
         has_changed
     }
@@ -371,20 +371,28 @@ fn log_topology_changes(node: &NodeName, before: &[Topology], now: &Sample, even
         match (error_before, &topology.last_error) {
             (before, Some(reason)) if before != Some(reason) => {
                 let (topology, reason) = (topology.name.clone(), reason.clone());
-                events.add(node, What::StrategyFailed { topology, reason });
+                events.add(node, EventKind::StrategyFailed { topology, reason });
             }
-            (Some(_), None) => events.add(node, What::StrategyBack { topology: topology.name.clone() }),
+            (Some(_), None) => events.add(node, EventKind::StrategyBack { topology: topology.name.clone() }),
             _ => {}
         }
         for peer in &topology.peers {
             let known = before.and_then(|before| before.peers.iter().find(|known| known.node == peer.node));
             let failure_before = known.and_then(|known| known.last_failure.as_ref());
             if let Some(reason) = peer.last_failure.as_ref().filter(|reason| failure_before != Some(reason)) {
-                events.add(node, What::DialFailed { peer: peer.node.clone(), reason: reason.clone() });
+                events.add(node, EventKind::DialFailed { peer: peer.node.clone(), reason: reason.clone() });
             }
         }
     }
 }
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MAX_MEMBERS`")]
+pub const MEMBERS: usize = MAX_MEMBERS;
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `Reachability`")]
+pub use self::Reachability as Reach;
 
 #[cfg(test)]
 #[path = "state_tests.rs"]

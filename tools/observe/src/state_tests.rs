@@ -1,8 +1,8 @@
 //! Tests for cluster membership.
 
 use super::*;
-use crate::figures::Figures;
 use crate::identity::Kind;
+use crate::metrics::Metrics;
 
 fn name(text: &str) -> NodeName {
     text.parse().unwrap()
@@ -22,15 +22,15 @@ fn identity(creation: u32) -> Arc<Identity> {
     })
 }
 
-fn connected_to(peers: &[&str]) -> Result<Reading, Trouble> {
+fn connected_to(peers: &[&str]) -> Result<Reading, QueryError> {
     let mut visible: Vec<NodeName> = peers.iter().map(|peer| name(peer)).collect();
     visible.sort();
-    let sample = Sample { figures: Figures::default(), visible, hidden: Vec::new(), topologies: Vec::new() };
+    let sample = Sample { figures: Metrics::default(), visible, hidden: Vec::new(), topologies: Vec::new() };
     Ok(Reading { identity: identity(1), sample, utilisation: None })
 }
 
-fn fails(node: &str) -> Result<Reading, Trouble> {
-    Err(Trouble::Unreachable { node: name(node), code: "BL302", reason: "not registered".to_owned() })
+fn fails(node: &str) -> Result<Reading, QueryError> {
+    Err(QueryError::Unreachable { node: name(node), code: "BL302", reason: "not registered".to_owned() })
 }
 
 /// A state with a manual clock.
@@ -44,8 +44,8 @@ impl Scenario {
         Scenario { state: State::new(targets.iter().map(|target| name(target))), now: Instant::now() }
     }
 
-    fn took(&mut self, node: &str, reading: Result<Reading, Trouble>) -> Outcome {
-        self.state.took(&name(node), reading, Duration::ZERO, self.now)
+    fn record_poll(&mut self, node: &str, reading: Result<Reading, QueryError>) -> Effects {
+        self.state.record_poll(&name(node), reading, Duration::ZERO, self.now)
     }
 
     fn members(&self) -> Vec<&str> {
@@ -61,24 +61,24 @@ impl Scenario {
 async fn discovers_members_and_removes_disconnected_ones() {
     let mut scenario = Scenario::of(&["a@h"]);
     assert!(scenario.members().is_empty());
-    let found = scenario.took("a@h", connected_to(&["b@h", "c@h"]));
-    assert_eq!((found.start, found.is_news), (vec![name("b@h"), name("c@h")], true));
-    scenario.took("b@h", connected_to(&["a@h", "c@h"]));
-    scenario.took("c@h", connected_to(&["a@h", "b@h"]));
+    let found = scenario.record_poll("a@h", connected_to(&["b@h", "c@h"]));
+    assert_eq!((found.start, found.notify), (vec![name("b@h"), name("c@h")], true));
+    scenario.record_poll("b@h", connected_to(&["a@h", "c@h"]));
+    scenario.record_poll("c@h", connected_to(&["a@h", "b@h"]));
     assert_eq!(scenario.members(), ["a@h", "b@h", "c@h"]);
 
     // Node c stops. The local connection closes first, then the other nodes report the loss.
-    assert!(scenario.state.lost(&name("c@h"), "connection_closed", scenario.now).is_news);
+    assert!(scenario.state.record_disconnect(&name("c@h"), "connection_closed", scenario.now).notify);
     assert_eq!(scenario.members(), ["a@h", "b@h", "c@h"], "the others are still connected to c");
-    assert!(scenario.took("a@h", connected_to(&["b@h"])).stop.is_empty());
-    assert_eq!(scenario.took("b@h", connected_to(&["a@h"])).stop, [name("c@h")]);
+    assert!(scenario.record_poll("a@h", connected_to(&["b@h"])).stop.is_empty());
+    assert_eq!(scenario.record_poll("b@h", connected_to(&["a@h"])).stop, [name("c@h")]);
     assert_eq!(scenario.members(), ["a@h", "b@h"]);
     assert_eq!(scenario.events()[0], "c@h node_down");
     let departed = scenario.state.departed(&name("c@h")).unwrap();
     assert!(departed.member.sample.is_some());
 
     // Node c rejoins.
-    let found = scenario.took("a@h", connected_to(&["b@h", "c@h"]));
+    let found = scenario.record_poll("a@h", connected_to(&["b@h", "c@h"]));
     assert_eq!(found.start, [name("c@h")]);
     assert!(scenario.state.departed(&name("c@h")).is_none());
 }
@@ -86,23 +86,23 @@ async fn discovers_members_and_removes_disconnected_ones() {
 #[tokio::test(start_paused = true)]
 async fn keeps_polling_absent_target() {
     let mut scenario = Scenario::of(&["a@h", "b@h"]);
-    scenario.took("a@h", connected_to(&["b@h"]));
-    scenario.took("b@h", connected_to(&["a@h"]));
-    scenario.state.lost(&name("b@h"), "connection_closed", scenario.now);
-    assert!(scenario.took("a@h", connected_to(&[])).stop.is_empty());
+    scenario.record_poll("a@h", connected_to(&["b@h"]));
+    scenario.record_poll("b@h", connected_to(&["a@h"]));
+    scenario.state.record_disconnect(&name("b@h"), "connection_closed", scenario.now);
+    assert!(scenario.record_poll("a@h", connected_to(&[])).stop.is_empty());
     assert_eq!(scenario.members(), ["a@h"]);
     let absent: Vec<_> = scenario.state.absent().map(|member| member.name.as_str()).collect();
     assert_eq!(absent, ["b@h"]);
-    scenario.took("b@h", connected_to(&["a@h"]));
+    scenario.record_poll("b@h", connected_to(&["a@h"]));
     assert_eq!(scenario.members(), ["a@h", "b@h"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn unreachable_node_stays_while_peers_are_connected() {
     let mut scenario = Scenario::of(&["a@h"]);
-    scenario.took("a@h", connected_to(&["b@h"]));
-    scenario.took("b@h", fails("b@h"));
-    scenario.took("b@h", fails("b@h"));
+    scenario.record_poll("a@h", connected_to(&["b@h"]));
+    scenario.record_poll("b@h", fails("b@h"));
+    scenario.record_poll("b@h", fails("b@h"));
     assert_eq!(scenario.members(), ["a@h", "b@h"]);
     let count = scenario.events().into_iter().filter(|event| event == "b@h unreachable").count();
     assert_eq!(count, 1, "the event should be logged once");
@@ -111,15 +111,15 @@ async fn unreachable_node_stays_while_peers_are_connected() {
 #[tokio::test(start_paused = true)]
 async fn logs_missing_connection_after_grace_period_and_on_recovery() {
     let mut scenario = Scenario::of(&["a@h"]);
-    scenario.took("a@h", connected_to(&["b@h", "c@h"]));
-    scenario.took("b@h", connected_to(&["a@h"]));
+    scenario.record_poll("a@h", connected_to(&["b@h", "c@h"]));
+    scenario.record_poll("b@h", connected_to(&["a@h"]));
     assert!(scenario.events().iter().all(|event| !event.contains("link")), "the nodes may still be connecting");
-    scenario.now += SETTLING;
-    assert!(scenario.took("b@h", connected_to(&["a@h"])).is_news);
+    scenario.now += CONNECT_GRACE;
+    assert!(scenario.record_poll("b@h", connected_to(&["a@h"])).notify);
     assert_eq!(scenario.events()[0], "b@h link_missing");
     assert!(scenario.state.member(&name("b@h")).unwrap().lacks(&name("c@h"), scenario.now));
     assert!(!scenario.state.member(&name("a@h")).unwrap().lacks(&name("c@h"), scenario.now));
-    scenario.took("b@h", connected_to(&["a@h", "c@h"]));
+    scenario.record_poll("b@h", connected_to(&["a@h", "c@h"]));
     assert_eq!(scenario.events()[0], "b@h link_back");
 }
 
@@ -138,10 +138,10 @@ async fn logs_restarts_and_strategy_failures() {
         }];
         Ok(reading)
     };
-    scenario.took("a@h", with(None, 1));
-    scenario.took("a@h", with(Some("no DNS"), 1));
-    scenario.took("a@h", with(Some("no DNS"), 1));
-    scenario.took("a@h", with(None, 2));
+    scenario.record_poll("a@h", with(None, 1));
+    scenario.record_poll("a@h", with(Some("no DNS"), 1));
+    scenario.record_poll("a@h", with(Some("no DNS"), 1));
+    scenario.record_poll("a@h", with(None, 2));
     assert_eq!(scenario.events(), ["a@h strategy_back", "a@h restarted", "a@h strategy_failed", "a@h node_up"]);
 }
 
@@ -150,8 +150,8 @@ async fn limits_member_count() {
     let mut scenario = Scenario::of(&["a@h"]);
     let many: Vec<String> = (0..1000).map(|number| format!("n{number}@h")).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
-    assert_eq!(scenario.took("a@h", connected_to(&many)).start.len(), MEMBERS - 1);
-    assert_eq!((scenario.members().len(), scenario.state.unread), (MEMBERS, 1000 - (MEMBERS - 1)));
+    assert_eq!(scenario.record_poll("a@h", connected_to(&many)).start.len(), MAX_MEMBERS - 1);
+    assert_eq!((scenario.members().len(), scenario.state.unread), (MAX_MEMBERS, 1000 - (MAX_MEMBERS - 1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -162,9 +162,9 @@ async fn uptime_stops_when_node_is_down() {
     known.started = Some(scenario.now);
     reading.identity = Arc::new(known);
     scenario.now += Duration::from_secs(60);
-    scenario.took("a@h", Ok(reading));
+    scenario.record_poll("a@h", Ok(reading));
     scenario.now += Duration::from_secs(60);
-    scenario.took("a@h", fails("a@h"));
+    scenario.record_poll("a@h", fails("a@h"));
     tokio::time::advance(Duration::from_secs(600)).await;
     assert_eq!(scenario.state.member(&name("a@h")).unwrap().uptime(), Some(Duration::from_secs(60)));
 }

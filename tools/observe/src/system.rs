@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use beamline_term::Term;
 use serde::Serialize;
 
-use super::ask::{Ask, optional};
-use super::figures::Memory;
-use super::read::Props;
-use super::trouble::Trouble;
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
+use super::metrics::Memory;
+use super::terms::Props;
 
 /// The usage and limit of a resource.
 #[derive(Debug, Clone, Serialize)]
-pub struct Limited {
+pub struct ResourceUsage {
     /// `processes`, `ports`, `atoms` or `tables`.
     pub what: &'static str,
     /// The current count.
@@ -25,7 +25,7 @@ pub struct Limited {
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct System {
     /// The resources for which the node reports both usage and limit.
-    pub limits: Vec<Limited>,
+    pub limits: Vec<ResourceUsage>,
     /// Memory use by category, from `erlang:memory/0`.
     pub memory: Option<Memory>,
     /// The number of runnable processes waiting for a scheduler.
@@ -62,10 +62,10 @@ pub struct Allocator {
 }
 
 /// Returns node-wide statistics. Falls back to individual calls if the node lacks `observer_backend`.
-pub async fn system(ask: &Ask<'_>) -> Result<System, Trouble> {
-    match optional(ask.call("observer_backend", "sys_info", ()).await)?.as_ref().and_then(Props::of) {
+pub async fn system(client: &NodeClient<'_>) -> Result<System, QueryError> {
+    match optional(client.call("observer_backend", "sys_info", ()).await)?.as_ref().and_then(Props::parse) {
         Some(info) => Ok(from_sys_info(&info)),
-        None => query_individually(ask).await,
+        None => query_individually(client).await,
     }
 }
 
@@ -76,12 +76,12 @@ fn from_sys_info(info: &Props) -> System {
         ("atoms", "atom_count", "atom_limit"),
         ("tables", "ets_count", "ets_limit"),
     ];
-    let limits = kinds
-        .into_iter()
-        .filter_map(|(what, used, limit)| Some(Limited { what, used: info.number(used)?, limit: info.number(limit)? }));
+    let limits = kinds.into_iter().filter_map(|(what, used, limit)| {
+        Some(ResourceUsage { what, used: info.number(used)?, limit: info.number(limit)? })
+    });
     System {
         limits: limits.collect(),
-        memory: Memory::of_props(info),
+        memory: Memory::from_props(info),
         run_queue: info.number("run_queue"),
         io_in: info.number("io_input"),
         io_out: info.number("io_output"),
@@ -94,18 +94,18 @@ fn from_sys_info(info: &Props) -> System {
     }
 }
 
-async fn query_individually(ask: &Ask<'_>) -> Result<System, Trouble> {
-    let number = async |item| Ok(optional(ask.system_info(item).await)?.and_then(|term| term.as_u64()));
+async fn query_individually(client: &NodeClient<'_>) -> Result<System, QueryError> {
+    let number = async |item| Ok(optional(client.system_info(item).await)?.and_then(|term| term.as_u64()));
     let usage = async |what, used, limit| {
         let (used, limit) = tokio::join!(number(used), number(limit));
-        Ok(used?.zip(limit?).map(|(used, limit)| Limited { what, used, limit }))
+        Ok(used?.zip(limit?).map(|(used, limit)| ResourceUsage { what, used, limit }))
     };
     let (processes, ports, atoms, tables, memory, processors, online, word, buffer) = tokio::join!(
         usage("processes", "process_count", "process_limit"),
         usage("ports", "port_count", "port_limit"),
         usage("atoms", "atom_count", "atom_limit"),
         usage("tables", "ets_count", "ets_limit"),
-        ask.call("erlang", "memory", ()),
+        client.call("erlang", "memory", ()),
         number("logical_processors"),
         number("schedulers_online"),
         number("wordsize"),
@@ -128,14 +128,14 @@ fn allocators(info: &Props) -> Vec<Allocator> {
     for (name, instances) in info.iter() {
         let name = name.as_str();
         let sum = sums.entry(name).or_insert_with(|| Allocator {
-            name: super::read::cut(name.to_owned(), 40),
+            name: super::terms::truncate(name.to_owned(), 40),
             blocks: 0,
             carriers: 0,
             most_carriers: 0,
         });
         for instance in instances.as_list().into_iter().flat_map(|list| list.iter()) {
             let Some([_, _, carriers]) = instance.as_tuple() else { continue };
-            let Some(carriers) = Props::of(carriers) else { continue };
+            let Some(carriers) = Props::parse(carriers) else { continue };
             for kind in ["mbcs", "mbcs_pool", "sbcs"] {
                 let stats = carriers.props(kind);
                 for (_, sizes) in stats.props("blocks").iter() {
@@ -170,6 +170,10 @@ fn carriers_size(carriers: Option<&Term>) -> Option<(u64, u64)> {
     })
 }
 
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `ResourceUsage`")]
+pub type Limited = ResourceUsage;
+
 #[cfg(test)]
 mod tests {
     use beamline_term::term;
@@ -191,7 +195,7 @@ mod tests {
             ]},
             {:junk, :false}
         ]);
-        let all = allocators(&Props::of(&info).unwrap());
+        let all = allocators(&Props::parse(&info).unwrap());
         let heap = Allocator { name: "eheap_alloc".to_owned(), blocks: 150, carriers: 1230, most_carriers: 3730 };
         assert_eq!(all[0], heap);
     }

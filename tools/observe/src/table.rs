@@ -3,10 +3,10 @@
 use beamline_term::{Term, atom};
 use serde::Serialize;
 
-use super::ask::Ask;
-use super::pick::{Picked, Wanted};
-use super::read::Props;
-use super::trouble::Trouble;
+use super::client::NodeClient;
+use super::error::QueryError;
+use super::selection::{Selection, Selector};
+use super::terms::Props;
 
 /// An ETS table.
 #[derive(Debug, Clone, Serialize)]
@@ -35,24 +35,24 @@ pub struct Table {
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
     /// The selected tables.
-    pub tables: Picked<Table>,
+    pub tables: Selection<Table>,
     /// The memory of all tables that match the filter, in bytes.
     pub memory: u64,
 }
 
 /// Returns the selected ETS tables of a node. System and private tables are only included if `all` is true.
-pub async fn tables<F, O>(ask: &Ask<'_>, all: bool, wanted: Wanted<F, O>) -> Result<Tables, Trouble>
+pub async fn tables<F, O>(client: &NodeClient<'_>, all: bool, selector: Selector<F, O>) -> Result<Tables, QueryError>
 where
     F: Fn(&Table) -> bool,
     O: Fn(&mut Vec<Table>),
 {
     let option = |name, is_hidden: bool| Term::tuple([atom(name).into(), is_hidden.into()]);
     let options = Term::list([option("sys_hidden", !all), option("unread_hidden", !all)]);
-    let reply = ask.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;
-    let list = reply.as_list().ok_or_else(|| ask.strange("observer_backend:get_table_list"))?;
+    let reply = client.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;
+    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("observer_backend:get_table_list"))?;
     let mut memory = 0_u64;
-    let found = list.iter().filter_map(|it| Some(Table::of(&Props::of(&it)?)));
-    let tables = wanted.pick(found, |table| memory = memory.saturating_add(table.memory));
+    let found = list.iter().filter_map(|it| Some(Table::of(&Props::parse(&it)?)));
+    let tables = selector.select(found, |table| memory = memory.saturating_add(table.memory));
     Ok(Tables { tables, memory })
 }
 

@@ -3,7 +3,7 @@
 use beamline_term::Term;
 use serde::Serialize;
 
-use super::read::{cut, text};
+use super::terms::{text, truncate};
 
 /// The maximum number of topologies, and of peers per topology.
 const MAX_ENTRIES: usize = 256;
@@ -106,7 +106,7 @@ fn number(term: &Term, key: &str) -> Option<u64> {
 }
 
 fn reason(term: &Term, key: &str) -> Option<String> {
-    Some(cut(get(term, key)?.as_str()?.to_owned(), MAX_REASON_CHARS))
+    Some(truncate(get(term, key)?.as_str()?.to_owned(), MAX_REASON_CHARS))
 }
 
 #[cfg(test)]

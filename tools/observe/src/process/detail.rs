@@ -4,10 +4,10 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Term};
 use serde::{Deserialize, Serialize};
 
-use super::super::ask::{Ask, optional};
+use super::super::client::{NodeClient, optional};
+use super::super::error::QueryError;
 use super::super::identity::Identity;
-use super::super::read::{Props, cut, function, local, present, text};
-use super::super::trouble::Trouble;
+use super::super::terms::{Props, function, local, present, text, truncate};
 
 /// The maximum length of each list of links or monitors.
 const MAX_RELATED: usize = 200;
@@ -127,23 +127,24 @@ pub struct Detail {
 }
 
 /// Parses a pid on `node` in local form: `0.100.0` or `<0.100.0>`.
-pub fn parse(text: &str, node: &NodeName, identity: &Identity) -> Result<Pid, Trouble> {
+pub fn parse(text: &str, node: &NodeName, identity: &Identity) -> Result<Pid, QueryError> {
     let inner = text.trim_start_matches('<').trim_end_matches('>');
     let bracketed = format!("<{inner}>");
-    Pid::parse_local(&bracketed, &identity.origin(node))
-        .map_err(|_| Trouble::Absent { what: format!("{} is not a valid pid on {node}.", cut(text.to_owned(), 40)) })
+    Pid::parse_local(&bracketed, &identity.origin(node)).map_err(|_| QueryError::Absent {
+        what: format!("{} is not a valid pid on {node}.", truncate(text.to_owned(), 40)),
+    })
 }
 
 /// Returns the details of a process, or `None` if it is not alive.
-pub async fn detail(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Detail>, Trouble> {
+pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>, QueryError> {
     let (info, label, initial) = tokio::join!(
-        info(ask, pid),
-        ask.call("proc_lib", "get_label", (pid,)),
-        ask.call("proc_lib", "translate_initial_call", (pid,)),
+        info(client, pid),
+        client.call("proc_lib", "get_label", (pid,)),
+        client.call("proc_lib", "translate_initial_call", (pid,)),
     );
     let Some(props) = info? else { return Ok(None) };
     let (label, initial) = (optional(label)?, optional(initial)?);
-    let node = ask.peer();
+    let node = client.peer();
     let mut more = 0;
     let mut related = |key: &str| {
         let list = props.get(key).and_then(Term::as_list);
@@ -186,16 +187,16 @@ pub async fn detail(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Detail>, Trouble>
     }))
 }
 
-async fn info(ask: &Ask<'_>, pid: &Pid) -> Result<Option<Props>, Trouble> {
+async fn info(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Props>, QueryError> {
     let items = |items: &[&'static str]| Term::list(items.iter().map(|item| Term::atom(item)));
-    let reply = match ask.call("erlang", "process_info", (pid, items(ITEMS))).await {
+    let reply = match client.call("erlang", "process_info", (pid, items(ITEMS))).await {
         // The node does not support one of the items.
-        Err(Trouble::Failed { .. }) => ask.call("erlang", "process_info", (pid, items(BASIC_ITEMS))).await?,
+        Err(QueryError::Failed { .. }) => client.call("erlang", "process_info", (pid, items(BASIC_ITEMS))).await?,
         reply => reply?,
     };
-    match Props::of(&reply) {
+    match Props::parse(&reply) {
         Some(props) if props.iter().next().is_some() => Ok(Some(props)),
-        Some(_) => Err(ask.strange("erlang:process_info")),
+        Some(_) => Err(client.unexpected_reply("erlang:process_info")),
         None => Ok(None),
     }
 }
@@ -232,7 +233,7 @@ impl Related {
 fn stack(term: Option<&Term>) -> Vec<String> {
     let calls = term.and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
     let call = |call: &Term| {
-        let location = call.as_tuple().and_then(|parts| parts.get(3)).and_then(Props::of).unwrap_or_default();
+        let location = call.as_tuple().and_then(|parts| parts.get(3)).and_then(Props::parse).unwrap_or_default();
         let function = function(call)?;
         Some(match (location.text("file"), location.number("line")) {
             (Some(file), Some(line)) => format!("{function} ({file}:{line})"),
@@ -245,7 +246,7 @@ fn stack(term: Option<&Term>) -> Vec<String> {
 /// A part of a process that may contain secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reveals {
+pub enum SensitiveData {
     /// The queued messages. Only queues of up to 200 messages are fetched.
     Messages,
     /// The process dictionary.
@@ -254,38 +255,38 @@ pub enum Reveals {
     State,
 }
 
-impl Reveals {
+impl SensitiveData {
     /// Returns the name used in URLs.
     pub fn name(self) -> &'static str {
         match self {
-            Reveals::Messages => "messages",
-            Reveals::Dictionary => "dictionary",
-            Reveals::State => "state",
+            SensitiveData::Messages => "messages",
+            SensitiveData::Dictionary => "dictionary",
+            SensitiveData::State => "state",
         }
     }
 }
 
 /// Returns the formatted messages, dictionary or state of a process. The caller must check the viewer's permission
 /// first.
-pub async fn reveal(ask: &Ask<'_>, pid: &Pid, what: Reveals) -> Result<String, Trouble> {
-    let info = async |item: &'static str| ask.call("erlang", "process_info", (pid, Atom::from_static(item))).await;
+pub async fn reveal(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData) -> Result<String, QueryError> {
+    let info = async |item: &'static str| client.call("erlang", "process_info", (pid, Atom::from_static(item))).await;
     let reply = match what {
-        Reveals::Messages => {
+        SensitiveData::Messages => {
             let length = info("message_queue_len").await?;
             let length = length.as_tuple().and_then(|pair| pair.get(1)?.as_u64()).unwrap_or_default();
             if length > MAX_MESSAGES {
                 let what = format!(
                     "{length} messages are queued. Messages are only shown for queues of up to {MAX_MESSAGES}."
                 );
-                return Err(Trouble::Absent { what });
+                return Err(QueryError::Absent { what });
             }
             info("messages").await?
         }
-        Reveals::Dictionary => info("dictionary").await?,
-        Reveals::State => ask.call("sys", "get_status", (pid, STATUS_TIMEOUT_MS)).await?,
+        SensitiveData::Dictionary => info("dictionary").await?,
+        SensitiveData::State => client.call("sys", "get_status", (pid, STATUS_TIMEOUT_MS)).await?,
     };
     let value = match (what, reply.as_tuple()) {
-        (Reveals::State, _) | (_, None) => &reply,
+        (SensitiveData::State, _) | (_, None) => &reply,
         (_, Some(pair)) => pair.last().unwrap_or(&reply),
     };
     let text = Inspect::new(value).width(98).limit(500).printable_limit(4096).to_string();

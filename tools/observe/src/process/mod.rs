@@ -6,25 +6,25 @@
 //! Pids are given in *local form*, the way their own node prints them: `<0.100.0>`.
 
 mod detail;
-mod plain;
+mod fallback;
+mod reductions;
 mod stream;
 mod top;
-mod work;
 
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use super::ask::Ask;
+use super::client::NodeClient;
+use super::error::QueryError;
 use super::identity::{Identity, Kind};
-use super::trouble::Trouble;
 
-pub use detail::{Detail, Related, Reveals, detail, parse, reveal};
-pub use work::Work;
+pub use detail::{Detail, Related, SensitiveData, detail, parse, reveal};
+pub use reductions::ReductionHistory;
 
 /// The maximum number of rows in a process list.
-pub const MOST: usize = 1000;
+pub const MAX_ROWS: usize = 1000;
 
 /// The sort key of a process list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -71,7 +71,7 @@ pub struct Query {
     pub descending: bool,
     /// Text that the pid, name or current function must contain, ignoring case. An empty string matches everything.
     pub search: String,
-    /// The number of rows to return, clamped to between 1 and [`MOST`].
+    /// The number of rows to return, clamped to between 1 and [`MAX_ROWS`].
     pub limit: usize,
 }
 
@@ -110,27 +110,44 @@ pub struct Listing {
 }
 
 /// Lists the processes on a node, and records their reductions so that the next listing can compute rates.
-pub async fn list(ask: &Ask<'_>, identity: &Identity, query: &Query, work: &Work) -> Result<Listing, Trouble> {
-    let previous = work.last(ask.peer(), identity.creation, query.sort == Sort::Reductions);
-    let new = || top::Top::new(query, previous.clone());
+pub async fn list(
+    client: &NodeClient<'_>,
+    identity: &Identity,
+    query: &Query,
+    reduction_history: &ReductionHistory,
+) -> Result<Listing, QueryError> {
+    let previous = reduction_history.last(client.peer(), identity.creation, query.sort == Sort::Reductions);
+    let new = || top::TopProcesses::new(query, previous.clone());
     let mut top = new();
     let streamed = match identity.has_observer {
-        true => stream::all(ask, top).await,
-        false => Err(Trouble::Missing { node: ask.peer().clone(), question: stream::QUESTION.to_owned() }),
+        true => stream::collect(client, top).await,
+        false => Err(QueryError::Missing { node: client.peer().clone(), question: stream::QUERY.to_owned() }),
     };
-    let mut note = identity.without_observer();
+    let mut note = identity.backend_advice();
     match (streamed, identity.kind) {
-        (Err(Trouble::Missing { .. }), Kind::Rust) => {
+        (Err(QueryError::Missing { .. }), Kind::Rust) => {
             top = new();
-            plain::one_by_one(ask, &mut top, plain::MAX_PROCESSES).await?;
+            fallback::query_individually(client, &mut top, fallback::MAX_PROCESSES).await?;
         }
-        (Err(Trouble::Missing { .. }), _) => {
+        (Err(QueryError::Missing { .. }), _) => {
             top = new();
-            plain::all(ask, &mut top, plain::MAX_PROCESSES).await?;
+            fallback::query_in_batches(client, &mut top, fallback::MAX_PROCESSES).await?;
         }
         (streamed, _) => (top, note) = (streamed?, None),
     }
     let (listing, counts) = top.finish(note);
-    work.keep(ask.peer(), identity.creation, counts);
+    reduction_history.store(client.peer(), identity.creation, counts);
     Ok(listing)
 }
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MAX_ROWS`")]
+pub const MOST: usize = MAX_ROWS;
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `ReductionHistory`")]
+pub type Work = ReductionHistory;
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `SensitiveData`")]
+pub use self::SensitiveData as Reveals;

@@ -8,11 +8,11 @@ use beamline_term::{DecodeError, Reference, Term};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::super::ask::Ask;
-use super::super::trouble::Trouble;
-use super::top::Top;
+use super::super::client::NodeClient;
+use super::super::error::QueryError;
+use super::top::TopProcesses;
 
-pub(super) const QUESTION: &str = "observer_backend:procs_info";
+pub(super) const QUERY: &str = "observer_backend:procs_info";
 
 /// Listing a million processes takes a few seconds.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,8 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MAILBOX_LIMIT: usize = 256 << 20;
 
 /// Feeds every process of the node into `top`.
-pub(super) async fn all(ask: &Ask<'_>, top: Top) -> Result<Top, Trouble> {
-    let (node, peer): (&Node, NodeName) = (ask.node(), ask.peer().clone());
+pub(super) async fn collect(client: &NodeClient<'_>, top: TopProcesses) -> Result<TopProcesses, QueryError> {
+    let (node, peer): (&Node, NodeName) = (client.node(), client.peer().clone());
     let (sender, receiver) = oneshot::channel();
     let target = peer.clone();
     // The receiving process is killed on timeout.
@@ -31,44 +31,44 @@ pub(super) async fn all(ask: &Ask<'_>, top: Top) -> Result<Top, Trouble> {
     });
     match timeout(TIMEOUT, receiver).await {
         Ok(Ok(result)) => result,
-        Ok(Err(_)) => Err(Trouble::Lost { node: peer, question: QUESTION.to_owned() }),
+        Ok(Err(_)) => Err(QueryError::Lost { node: peer, question: QUERY.to_owned() }),
         Err(_) => {
             node.exit(&pid, beamline_term::atom("kill"));
-            Err(Trouble::Late { node: peer, question: QUESTION.to_owned(), after: TIMEOUT })
+            Err(QueryError::Late { node: peer, question: QUERY.to_owned(), after: TIMEOUT })
         }
     }
 }
 
-async fn receive(mut me: Process, peer: NodeName, mut top: Top) -> Result<Top, Trouble> {
+async fn receive(mut me: Process, peer: NodeName, mut top: TopProcesses) -> Result<TopProcesses, QueryError> {
     me.set_mailbox_limit(MAILBOX_LIMIT);
     let arguments = (me.pid().clone(),);
     let started = me.spawn_monitor_on(&peer, ("observer_backend", "procs_info"), arguments).await;
     let started = started.map_err(|error| match error {
         CallError::Refused { reason, .. } if reason == "undef" => missing(&peer),
-        error => Trouble::of(&peer, QUESTION, error),
+        error => QueryError::of(&peer, QUERY, error),
     })?;
-    let strange = |_: DecodeError| Trouble::Strange { node: peer.clone(), question: QUESTION.to_owned() };
+    let unexpected_reply = |_: DecodeError| QueryError::Strange { node: peer.clone(), question: QUERY.to_owned() };
     while let Some(message) = me.receive().await {
         if let Some(reason) = exit_reason(&message, started.monitor.as_ref()) {
             return match reason {
                 reason if reason.is_atom("normal") => Ok(top),
                 reason if is_undef(&reason) => Err(missing(&peer)),
                 reason if reason.is_atom("noconnection") => {
-                    Err(Trouble::Lost { node: peer.clone(), question: QUESTION.to_owned() })
+                    Err(QueryError::Lost { node: peer.clone(), question: QUERY.to_owned() })
                 }
                 reason => {
                     let error = CallError::Exited { node: peer.clone(), reason };
-                    Err(Trouble::of(&peer, QUESTION, error))
+                    Err(QueryError::of(&peer, QUERY, error))
                 }
             };
         }
-        read_chunk(&message, &mut top).map_err(strange)?;
+        read_chunk(&message, &mut top).map_err(unexpected_reply)?;
     }
-    Err(Trouble::Lost { node: peer, question: QUESTION.to_owned() })
+    Err(QueryError::Lost { node: peer, question: QUERY.to_owned() })
 }
 
-fn missing(peer: &NodeName) -> Trouble {
-    Trouble::Missing { node: peer.clone(), question: QUESTION.to_owned() }
+fn missing(peer: &NodeName) -> QueryError {
+    QueryError::Missing { node: peer.clone(), question: QUERY.to_owned() }
 }
 
 fn exit_reason(message: &Message, monitor: Option<&Reference>) -> Option<Term> {
@@ -82,7 +82,7 @@ fn is_undef(reason: &Term) -> bool {
 }
 
 /// Reads `{procs_info, Pid, [Record]}`.
-fn read_chunk(message: &Message, top: &mut Top) -> Result<(), DecodeError> {
+fn read_chunk(message: &Message, top: &mut TopProcesses) -> Result<(), DecodeError> {
     let mut decoder = Decoder::new(message.encoded());
     if decoder.tuple_header()? != 3 || decoder.atom()? != "procs_info" {
         return Ok(());

@@ -2,7 +2,7 @@
 
 use beamline_node::{Epmd, Listen, Node, NodeName};
 
-use super::super::ask::Ask;
+use super::super::client::NodeClient;
 use super::*;
 
 #[tokio::test]
@@ -13,15 +13,15 @@ async fn counts_processes_beyond_the_limit() {
         node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     }
     let name: NodeName = node.name().clone();
-    let ask = Ask::new(&node, &name);
+    let client = NodeClient::new(&node, &name);
     let query = Query { sort: Sort::Pid, descending: false, search: String::new(), limit: 100 };
-    let mut top = top::Top::new(&query, None);
-    plain::one_by_one(&ask, &mut top, 3).await.expect("the query should succeed");
+    let mut top = top::TopProcesses::new(&query, None);
+    fallback::query_individually(&client, &mut top, 3).await.expect("the query should succeed");
     let listing = top.finish(None).0;
     assert_eq!((listing.rows.len(), listing.matched), (3, 3));
     assert!(listing.unasked >= 2 && listing.total == listing.unasked + 3, "{listing:?}");
-    let mut top = top::Top::new(&query, None);
-    plain::one_by_one(&ask, &mut top, plain::MAX_PROCESSES).await.expect("the query should succeed");
+    let mut top = top::TopProcesses::new(&query, None);
+    fallback::query_individually(&client, &mut top, fallback::MAX_PROCESSES).await.expect("the query should succeed");
     let listing = top.finish(None).0;
     assert!(listing.unasked == 0 && listing.total == listing.rows.len(), "{listing:?}");
 }

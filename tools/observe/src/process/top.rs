@@ -8,13 +8,13 @@ use beamline_term::codec::Decoder;
 use beamline_term::{DecodeError, Pid, Term};
 use bytes::Bytes;
 
-use super::super::read::{function, local, text};
-use super::work::Done;
-use super::{Listing, MOST, Query, Row, Sort};
+use super::super::terms::{function, local, text};
+use super::reductions::ReductionCounts;
+use super::{Listing, MAX_ROWS, Query, Row, Sort};
 
 /// The highest-ranked processes seen so far.
 #[derive(Debug)]
-pub(super) struct Top {
+pub(super) struct TopProcesses {
     sort: Sort,
     descending: bool,
     search: String,
@@ -25,14 +25,14 @@ pub(super) struct Top {
     matched: usize,
     unasked: usize,
     /// Reduction counts from the previous listing and from this one.
-    previous: Option<Arc<Done>>,
-    counts: Done,
+    previous: Option<Arc<ReductionCounts>>,
+    counts: ReductionCounts,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Ranked {
     key: SortKey,
-    row: Raw,
+    row: RawProcess,
     descending: bool,
 }
 
@@ -46,7 +46,7 @@ struct SortKey {
 
 /// A process with its names still encoded. They are only decoded when needed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Raw {
+pub(super) struct RawProcess {
     pub(super) pid: Pid,
     pub(super) memory: u64,
     pub(super) reductions: u64,
@@ -56,9 +56,9 @@ pub(super) struct Raw {
     pub(super) current: Bytes,
 }
 
-impl Raw {
+impl RawProcess {
     /// Decodes a record whose shape has already been checked.
-    fn read(record: &Bytes) -> Result<Raw, DecodeError> {
+    fn read(record: &Bytes) -> Result<RawProcess, DecodeError> {
         let mut decoder = Decoder::new(record);
         decoder.tuple_header()?;
         decoder.pass()?;
@@ -67,7 +67,7 @@ impl Raw {
         let name = decoder.skip()?;
         decoder.pass()?;
         let current = decoder.skip()?;
-        Ok(Raw { pid, memory, reductions, queue: decoder.unsigned()?, name, current })
+        Ok(RawProcess { pid, memory, reductions, queue: decoder.unsigned()?, name, current })
     }
 }
 
@@ -85,19 +85,19 @@ impl PartialOrd for Ranked {
     }
 }
 
-impl Top {
-    pub(super) fn new(query: &Query, previous: Option<Arc<Done>>) -> Top {
-        Top {
+impl TopProcesses {
+    pub(super) fn new(query: &Query, previous: Option<Arc<ReductionCounts>>) -> TopProcesses {
+        TopProcesses {
             sort: query.sort,
             descending: query.descending,
             search: query.search.to_lowercase(),
-            limit: query.limit.clamp(1, MOST),
+            limit: query.limit.clamp(1, MAX_ROWS),
             kept: BinaryHeap::new(),
             total: 0,
             matched: 0,
             unasked: 0,
             previous,
-            counts: Done::new(query.sort == Sort::Reductions),
+            counts: ReductionCounts::new(query.sort == Sort::Reductions),
         }
     }
 
@@ -125,12 +125,12 @@ impl Top {
         if self.search.is_empty() && number.is_some_and(|number| self.ranks_below_kept(number, &pid)) {
             self.total += 1;
             self.matched += 1;
-            if self.counts.is_of_all {
-                self.counts.note(&pid, reductions);
+            if self.counts.covers_all {
+                self.counts.record(&pid, reductions);
             }
             return Ok(());
         }
-        self.offer(Raw::read(&message.slice(start..decoder.position()))?);
+        self.offer(RawProcess::read(&message.slice(start..decoder.position()))?);
         Ok(())
     }
 
@@ -142,10 +142,10 @@ impl Top {
         order.then_with(|| (pid.serial(), pid.id()).cmp(&last.key.pid)).is_gt()
     }
 
-    pub(super) fn offer(&mut self, row: Raw) {
+    pub(super) fn offer(&mut self, row: RawProcess) {
         self.total += 1;
-        if self.counts.is_of_all {
-            self.counts.note(&row.pid, row.reductions);
+        if self.counts.covers_all {
+            self.counts.record(&row.pid, row.reductions);
         }
         if !self.search.is_empty() && !self.matches_search(&row) {
             return;
@@ -186,23 +186,23 @@ impl Top {
         }
     }
 
-    fn matches_search(&self, row: &Raw) -> bool {
+    fn matches_search(&self, row: &RawProcess) -> bool {
         let has = |text: String| text.to_lowercase().contains(&self.search);
         has(local(&row.pid)) || has(display_name(&row.name)) || has(display_name(&row.current))
     }
 
     /// Records that `count` more processes exist but were not queried.
-    pub(super) fn leave_out(&mut self, count: usize) {
+    pub(super) fn skip(&mut self, count: usize) {
         self.total += count;
         self.unasked += count;
-        self.counts.lacks_some |= count > 0;
+        self.counts.skipped_some |= count > 0;
     }
 
     /// Returns the sorted listing and the reduction counts for the next one.
-    pub(super) fn finish(self, note: Option<&'static str>) -> (Listing, Done) {
-        let Top { kept, previous, mut counts, total, matched, unasked, .. } = self;
-        kept.iter().for_each(|kept| counts.note(&kept.row.pid, kept.row.reductions));
-        let rate = |row: &Raw| previous.as_ref()?.rate(&row.pid, row.reductions, &counts);
+    pub(super) fn finish(self, note: Option<&'static str>) -> (Listing, ReductionCounts) {
+        let TopProcesses { kept, previous, mut counts, total, matched, unasked, .. } = self;
+        kept.iter().for_each(|kept| counts.record(&kept.row.pid, kept.row.reductions));
+        let rate = |row: &RawProcess| previous.as_ref()?.rate(&row.pid, row.reductions, &counts);
         let rows = kept.into_sorted_vec().into_iter().map(|kept| kept.row).map(|row| Row {
             reductions_per_second: rate(&row),
             pid: local(&row.pid),
@@ -239,10 +239,10 @@ mod tests {
         out.into()
     }
 
-    fn raw(id: u32, memory: u64, name: &str) -> Raw {
+    fn raw(id: u32, memory: u64, name: &str) -> RawProcess {
         let pid = Pid::at(&Origin::new(atom("a@b"), Creation::new(1)), id, 0);
         let current = encoded(&term!({:gen_server, :loop, 7}));
-        Raw {
+        RawProcess {
             pid,
             memory,
             reductions: memory / 2,
@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn searches_and_sorts_by_name() {
-        let mut top = Top::new(&query(Sort::Name, false, "WORK", 2), None);
+        let mut top = TopProcesses::new(&query(Sort::Name, false, "WORK", 2), None);
         for (id, name) in [(1, "Worker c"), (2, "other"), (3, "worker a"), (4, "worker b")] {
             top.offer(raw(id, 1, name));
         }
@@ -282,7 +282,7 @@ mod tests {
             3.into(),
         ]);
         let bytes = encoded(&record);
-        let mut top = Top::new(&query(Sort::Queue, true, "", 10), None);
+        let mut top = TopProcesses::new(&query(Sort::Queue, true, "", 10), None);
         top.read(&bytes, &mut Decoder::new(&bytes)).unwrap();
         let row = top.finish(None).0.rows.remove(0);
         assert_eq!((row.pid.as_str(), row.name.as_str()), ("<0.9.0>", "AppB.init/1"));
@@ -296,7 +296,7 @@ mod tests {
             descending in any::<bool>(),
             limit in 1..40_usize,
         ) {
-            let mut top = Top::new(&query(Sort::Memory, descending, "", limit), None);
+            let mut top = TopProcesses::new(&query(Sort::Memory, descending, "", limit), None);
             let mut all: Vec<(u64, usize)> = sizes.iter().copied().zip(0..).collect();
             for (size, id) in &all {
                 top.offer(raw(*id as u32, *size, "x"));

@@ -2,7 +2,7 @@
 
 /// The selected rows, with counts of the input.
 #[derive(Debug, Clone)]
-pub struct Picked<T> {
+pub struct Selection<T> {
     /// The first rows in the requested order, up to the limit.
     pub rows: Vec<T>,
     /// The total number of input rows.
@@ -11,15 +11,15 @@ pub struct Picked<T> {
     pub matched: usize,
 }
 
-impl<T> Default for Picked<T> {
-    fn default() -> Picked<T> {
-        Picked { rows: Vec::new(), total: 0, matched: 0 }
+impl<T> Default for Selection<T> {
+    fn default() -> Selection<T> {
+        Selection { rows: Vec::new(), total: 0, matched: 0 }
     }
 }
 
 /// A filter, a stable sort order and a row limit.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted<F, O> {
+pub struct Selector<F, O> {
     /// Returns whether a row matches.
     pub fits: F,
     /// Sorts the rows kept so far. It is called periodically and once at the end.
@@ -28,14 +28,14 @@ pub struct Wanted<F, O> {
     pub most: usize,
 }
 
-impl<F, O> Wanted<F, O> {
+impl<F, O> Selector<F, O> {
     /// Selects rows from `all`, and calls `on_match` for every row that matches the filter.
-    pub fn pick<T>(&self, all: impl Iterator<Item = T>, mut on_match: impl FnMut(&T)) -> Picked<T>
+    pub fn select<T>(&self, all: impl Iterator<Item = T>, mut on_match: impl FnMut(&T)) -> Selection<T>
     where
         F: Fn(&T) -> bool,
         O: Fn(&mut Vec<T>),
     {
-        let mut selection = Picked::default();
+        let mut selection = Selection::default();
         let trim = |rows: &mut Vec<T>| {
             (self.order)(rows);
             rows.truncate(self.most);
@@ -63,13 +63,13 @@ mod tests {
 
     #[test]
     fn matches_sorting_the_whole_list() {
-        let wanted = Wanted {
+        let selector = Selector {
             fits: |row: &(u32, u32)| row.0.is_multiple_of(2),
             order: |rows: &mut Vec<(u32, u32)>| rows.sort_by_key(|row| std::cmp::Reverse(row.1)),
             most: 3,
         };
         // The largest row arrives last, and equal rows keep their order.
-        let selection = wanted.pick((0..100_001).map(|number| (number, number / 10)), |_| {});
+        let selection = selector.select((0..100_001).map(|number| (number, number / 10)), |_| {});
         assert_eq!(selection.rows, [(100_000, 10_000), (99_990, 9999), (99_992, 9999)]);
         assert_eq!((selection.total, selection.matched), (100_001, 50_001));
     }

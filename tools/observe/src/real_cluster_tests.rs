@@ -8,31 +8,31 @@ use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until
 
 use super::identity::Kind;
 use super::mesh::{LinkState, links};
-use super::state::{Member, Reach};
-use super::{Cluster, Sources};
+use super::state::{Member, Reachability};
+use super::{Cluster, Sampler};
 
 const COOKIE: &str = "secret";
 
 /// A hidden node with a sampler, like the dashboard's.
-pub(super) struct Desk {
+pub(super) struct TestSampler {
     pub(super) runtime: Runtime,
-    pub(super) sources: Sources,
+    pub(super) sampler: Sampler,
     pub(super) node: Node,
 }
 
-impl Desk {
-    pub(super) fn of(targets: &[&str], epmd: &Epmd) -> Desk {
+impl TestSampler {
+    pub(super) fn of(targets: &[&str], epmd: &Epmd) -> TestSampler {
         let runtime = Runtime::new().expect("a runtime");
         let builder = Node::builder(unique("sampler")).cookie(COOKIE).hidden(true).listen(Listen::Off);
         let node =
             runtime.block_on(builder.epmd(UsedEpmd::on_port(epmd.port())).start()).expect("the node should start");
         let targets = targets.iter().map(|target| target.parse().expect("a name")).collect();
-        let sources = runtime.block_on(async { Sources::new(&node, targets, None) });
-        Desk { runtime, sources, node }
+        let sampler = runtime.block_on(async { Sampler::new(&node, targets, None) });
+        TestSampler { runtime, sampler, node }
     }
 
     pub(super) fn cluster(&self) -> Cluster {
-        self.runtime.block_on(self.sources.cluster())
+        self.runtime.block_on(self.sampler.cluster())
     }
 
     #[track_caller]
@@ -73,16 +73,16 @@ fn discovers_cluster_and_removes_stopped_node(otp: Otp) {
     runtime.block_on(c.connect(&a.name().parse().expect("a name"))).expect("the nodes should connect");
     a.eval_until("length(Node.list())", "2");
 
-    let desk = Desk::of(&[a.name()], &epmd);
-    let cluster = desk.until("all nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 3));
+    let observer = TestSampler::of(&[a.name()], &epmd);
+    let cluster = observer.until("all nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 3));
     assert_eq!(names(&cluster), [a.name(), b.name(), c.name().as_str()]);
     for member in &cluster.members {
         let identity = member.identity.as_ref().expect("an identity");
         let (sample, _) = member.sample.as_ref().expect("a sample");
-        assert_eq!(member.reach, Reach::Up);
+        assert_eq!(member.reach, Reachability::Up);
         assert!(!member.is_hidden);
         assert_eq!(sample.visible.len(), 2, "{}", member.name);
-        assert!(sample.hidden.contains(desk.node.name()), "the sampler's node should be hidden");
+        assert!(sample.hidden.contains(observer.node.name()), "the sampler's node should be hidden");
         match identity.kind {
             Kind::Rust => assert!(identity.version.starts_with("Beamline ")),
             kind => {
@@ -101,16 +101,16 @@ fn discovers_cluster_and_removes_stopped_node(otp: Otp) {
 
     // Utilisation is only measured while a viewer is active, and only on nodes that support it.
     let counted = |cluster: &Cluster| cluster.members.iter().filter(|member| member.utilisation.is_some()).count() >= 2;
-    desk.until("utilisation is measured", DEADLINE, counted);
+    observer.until("utilisation is measured", DEADLINE, counted);
 
     let start = Instant::now();
     b.kill();
-    desk.until("the killed node is removed", Duration::from_secs(2), |cluster| !names(cluster).contains(&b.name()));
+    observer.until("the killed node is removed", Duration::from_secs(2), |cluster| !names(cluster).contains(&b.name()));
     println!("a killed node left after {:?}", start.elapsed());
     let gone: NodeName = b.name().parse().expect("a name");
-    assert!(desk.sources.departed(&gone).expect("a departed node").member.sample.is_some());
-    assert!(desk.sources.history(&gone).expect("a history").points().len() > 0);
-    let (events, _) = desk.sources.events(10);
+    assert!(observer.sampler.departed(&gone).expect("a departed node").member.sample.is_some());
+    assert!(observer.sampler.history(&gone).expect("a history").points().len() > 0);
+    let (events, _) = observer.sampler.events(10);
     assert_eq!((events[0].node.clone(), events[0].what.name()), (gone, "node_down"));
 }
 
@@ -122,25 +122,25 @@ fn detects_missing_connection(otp: Otp) {
     for other in [&b, &c] {
         assert_eq!(a.eval(&format!("Node.connect({})", other.atom())), "true");
     }
-    let desk = Desk::of(&[a.name()], &epmd);
+    let observer = TestSampler::of(&[a.name()], &epmd);
     let missing = |cluster: &Cluster| {
         let links = links(&cluster.members, cluster.at);
         links.into_iter().filter(|link| link.state == LinkState::Missing).collect::<Vec<_>>()
     };
     let cluster =
-        desk.until("the connection between b and c is missing", DEADLINE, |cluster| !missing(cluster).is_empty());
+        observer.until("the connection between b and c is missing", DEADLINE, |cluster| !missing(cluster).is_empty());
     let [link] = missing(&cluster).try_into().expect("one missing connection");
     assert_eq!((names(&cluster)[link.from], names(&cluster)[link.to]), (b.name(), c.name()));
-    let is_logged = |_: &Cluster| desk.sources.events(50).0.iter().any(|event| event.what.name() == "link_missing");
-    desk.until("an event is logged", DEADLINE, is_logged);
+    let is_logged = |_: &Cluster| observer.sampler.events(50).0.iter().any(|event| event.what.name() == "link_missing");
+    observer.until("an event is logged", DEADLINE, is_logged);
 }
 
 fn hung_node_does_not_delay_others(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (mut a, mut b) = (beam(otp, "a", &epmd), beam(otp, "b", &epmd));
     assert_eq!(a.eval(&format!("Node.connect({})", b.atom())), "true");
-    let desk = Desk::of(&[a.name()], &epmd);
-    desk.until("both nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 2));
+    let observer = TestSampler::of(&[a.name()], &epmd);
+    observer.until("both nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 2));
     let os_pid = b.eval("System.pid()").trim_matches('"').to_owned();
     let signal = |signal: &str| {
         let status = std::process::Command::new("kill").args([signal, &os_pid]).status();
@@ -152,15 +152,16 @@ fn hung_node_does_not_delay_others(otp: Otp) {
         cluster.at.duration_since(member.sample.as_ref().expect("an earlier sample").1)
     };
     let is_late = |cluster: &Cluster| {
-        let late = |member: &Member| member.name.as_str() == b.name() && matches!(member.reach, Reach::Down { .. });
+        let late =
+            |member: &Member| member.name.as_str() == b.name() && matches!(member.reach, Reachability::Down { .. });
         cluster.members.iter().any(late)
     };
     let is_fresh = |cluster: &Cluster| age(cluster, a.name()) < Duration::from_secs(2);
-    let cluster = desk.until("b times out while a stays up to date", DEADLINE, |it| is_late(it) && is_fresh(it));
+    let cluster = observer.until("b times out while a stays up to date", DEADLINE, |it| is_late(it) && is_fresh(it));
     assert!(age(&cluster, b.name()) >= Duration::from_secs(2), "the last sample should be kept");
     signal("-CONT");
     // A node that timed out is retried soon, however long the timeout was.
-    desk.until("the node recovers", Duration::from_secs(10), |cluster| !is_late(cluster));
+    observer.until("the node recovers", Duration::from_secs(10), |cluster| !is_late(cluster));
 }
 
 for_each_otp!(

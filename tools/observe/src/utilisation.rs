@@ -11,19 +11,19 @@ const INTERVAL_MS: u32 = 1000;
 
 /// A running measurement. Dropping it stops the remote process.
 #[derive(Debug)]
-pub(super) struct Load {
+pub(super) struct UtilisationProbe {
     latest: Arc<Mutex<Option<f32>>>,
     _stop: oneshot::Sender<()>,
 }
 
-impl Load {
+impl UtilisationProbe {
     /// Starts measuring. A node that does not support it produces no values and no error.
-    pub(super) fn follow(node: &Node, peer: &NodeName, schedulers: u64) -> Load {
+    pub(super) fn follow(node: &Node, peer: &NodeName, schedulers: u64) -> UtilisationProbe {
         let latest = Arc::new(Mutex::new(None));
         let (stop, stopped) = oneshot::channel();
         let (peer, shared) = (peer.clone(), Arc::clone(&latest));
         node.spawn(move |me| follow(me, peer, schedulers, shared, stopped));
-        Load { latest, _stop: stop }
+        UtilisationProbe { latest, _stop: stop }
     }
 
     /// Returns the utilisation of all schedulers over the last second, from 0 to 1.

@@ -9,7 +9,7 @@ use beamline_node::NodeName;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, timeout};
 
-use super::trouble::Trouble;
+use super::error::QueryError;
 
 /// The default time for which a result is cached.
 pub(super) const MIN_TTL: Duration = Duration::from_millis(900);
@@ -25,13 +25,13 @@ const MAX_ENTRIES: usize = 128;
 
 /// Query results by key.
 #[derive(Default)]
-pub(crate) struct Memo {
+pub(crate) struct QueryCache {
     slots: Mutex<HashMap<String, Arc<AsyncMutex<Option<Entry>>>>>,
     scan_locks: Mutex<HashMap<NodeName, Arc<AsyncMutex<()>>>>,
 }
 
 struct Entry {
-    value: Result<Arc<dyn Any + Send + Sync>, Trouble>,
+    value: Result<Arc<dyn Any + Send + Sync>, QueryError>,
     at: Instant,
     took: Duration,
     ttl: Duration,
@@ -39,7 +39,7 @@ struct Entry {
 
 /// The caching and scheduling rules for a query.
 #[derive(Debug, Clone, Copy)]
-pub enum Terms<'a> {
+pub enum CachePolicy<'a> {
     /// Cache the result briefly, or for longer if the query was slow.
     Usual,
     /// Like `Usual`, but run only one such query at a time on this node. Use it for queries that scan the whole node.
@@ -50,7 +50,7 @@ pub enum Terms<'a> {
 
 /// A query result, with its age and cost.
 #[derive(Debug)]
-pub struct Looked<T> {
+pub struct Cached<T> {
     /// The result, shared by all callers.
     pub value: Arc<T>,
     /// The time since the reply arrived.
@@ -59,45 +59,48 @@ pub struct Looked<T> {
     pub took: Duration,
 }
 
-impl Memo {
+impl QueryCache {
     /// Returns the cached result, or runs the query if the result has expired. The key must identify the query and all
     /// its arguments.
     pub(crate) async fn get<T: Send + Sync + 'static>(
         &self,
-        terms: Terms<'_>,
+        policy: CachePolicy<'_>,
         key: String,
-        fetch: impl AsyncAsk<T>,
-    ) -> Result<Looked<T>, Trouble> {
+        fetch: impl Fetch<T>,
+    ) -> Result<Cached<T>, QueryError> {
         let slot = self.slot(key);
         let mut entry = slot.lock().await;
         if entry.as_ref().is_none_or(|entry| entry.at.elapsed() > entry.ttl) {
-            let _scan_guard = match terms {
-                Terms::InTurn(node) => match timeout(SCAN_LOCK_TIMEOUT, self.scan_lock(node).lock_owned()).await {
-                    Ok(scan_lock) => Some(scan_lock),
-                    Err(_) => {
-                        let question = "earlier queries".to_owned();
-                        let timed_out = Trouble::Late { node: node.clone(), question, after: SCAN_LOCK_TIMEOUT };
-                        let value = Err(timed_out.clone());
-                        *entry = Some(Entry { value, at: Instant::now(), took: Duration::ZERO, ttl: MIN_TTL });
-                        return Err(timed_out);
+            let _scan_guard = match policy {
+                CachePolicy::InTurn(node) => {
+                    match timeout(SCAN_LOCK_TIMEOUT, self.scan_lock(node).lock_owned()).await {
+                        Ok(scan_lock) => Some(scan_lock),
+                        Err(_) => {
+                            let question = "earlier queries".to_owned();
+                            let timed_out = QueryError::Late { node: node.clone(), question, after: SCAN_LOCK_TIMEOUT };
+                            let value = Err(timed_out.clone());
+                            *entry = Some(Entry { value, at: Instant::now(), took: Duration::ZERO, ttl: MIN_TTL });
+                            return Err(timed_out);
+                        }
                     }
-                },
+                }
                 _ => None,
             };
             let start = Instant::now();
             let value = fetch.ask().await.map(|value| Arc::new(value) as Arc<dyn Any + Send + Sync>);
             let took = start.elapsed();
-            let ttl = match (&value, terms) {
+            let ttl = match (&value, policy) {
                 (Err(_), _) => MIN_TTL,
-                (_, Terms::For(ttl)) => ttl,
+                (_, CachePolicy::For(ttl)) => ttl,
                 _ => MIN_TTL.max(took * TTL_FACTOR),
             };
             *entry = Some(Entry { value, at: Instant::now(), took, ttl });
         }
-        let wrong_type = || Trouble::Absent { what: "The cached result has the wrong type for this query.".to_owned() };
+        let wrong_type =
+            || QueryError::Absent { what: "The cached result has the wrong type for this query.".to_owned() };
         let Entry { value, at, took, .. } = entry.as_ref().ok_or_else(wrong_type)?;
-        let value = Arc::clone(value.as_ref().map_err(Trouble::clone)?).downcast().map_err(|_| wrong_type())?;
-        Ok(Looked { value, age: at.elapsed(), took: *took })
+        let value = Arc::clone(value.as_ref().map_err(QueryError::clone)?).downcast().map_err(|_| wrong_type())?;
+        Ok(Cached { value, age: at.elapsed(), took: *took })
     }
 
     fn scan_lock(&self, node: &NodeName) -> Arc<AsyncMutex<()>> {
@@ -123,17 +126,17 @@ impl Memo {
 }
 
 /// A query that runs on a cache miss.
-pub trait AsyncAsk<T> {
+pub trait Fetch<T> {
     /// Queries the node. This is only called if the cache has no fresh result.
-    fn ask(self) -> impl Future<Output = Result<T, Trouble>> + Send;
+    fn ask(self) -> impl Future<Output = Result<T, QueryError>> + Send;
 }
 
-impl<T, F, R> AsyncAsk<T> for F
+impl<T, F, R> Fetch<T> for F
 where
     F: FnOnce() -> R,
-    R: Future<Output = Result<T, Trouble>> + Send,
+    R: Future<Output = Result<T, QueryError>> + Send,
 {
-    fn ask(self) -> impl Future<Output = Result<T, Trouble>> + Send {
+    fn ask(self) -> impl Future<Output = Result<T, QueryError>> + Send {
         self()
     }
 }
@@ -144,74 +147,75 @@ mod tests {
 
     use super::*;
 
-    async fn query(memo: &Memo, key: &str, count: &AtomicUsize) -> usize {
+    async fn query(cache: &QueryCache, key: &str, count: &AtomicUsize) -> usize {
         let fetch = || async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             Ok(count.fetch_add(1, Ordering::Relaxed))
         };
-        *memo.get(Terms::Usual, key.to_owned(), fetch).await.unwrap().value
+        *cache.get(CachePolicy::Usual, key.to_owned(), fetch).await.unwrap().value
     }
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_callers_share_one_query() {
-        let (memo, count) = (Memo::default(), AtomicUsize::new(0));
-        let (a, b, c) = tokio::join!(query(&memo, "a", &count), query(&memo, "a", &count), query(&memo, "b", &count));
+        let (cache, count) = (QueryCache::default(), AtomicUsize::new(0));
+        let (a, b, c) =
+            tokio::join!(query(&cache, "a", &count), query(&cache, "a", &count), query(&cache, "b", &count));
         assert_eq!((a, b), (a, a));
         assert_ne!(a, c);
         assert_eq!(count.load(Ordering::Relaxed), 2);
         tokio::time::advance(MIN_TTL + Duration::from_millis(1)).await;
-        assert_eq!(query(&memo, "a", &count).await, 2);
+        assert_eq!(query(&cache, "a", &count).await, 2);
     }
 
     #[tokio::test(start_paused = true)]
     async fn caches_slow_queries_for_longer() {
-        let memo = Memo::default();
+        let cache = QueryCache::default();
         let slow = || async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(Instant::now())
         };
-        let first = memo.get(Terms::Usual, "x".to_owned(), slow).await.unwrap();
+        let first = cache.get(CachePolicy::Usual, "x".to_owned(), slow).await.unwrap();
         tokio::time::advance(Duration::from_secs(4)).await;
-        let second = memo.get(Terms::Usual, "x".to_owned(), slow).await.unwrap();
+        let second = cache.get(CachePolicy::Usual, "x".to_owned(), slow).await.unwrap();
         assert_eq!((first.value, second.age), (second.value, Duration::from_secs(4)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn caches_slow_errors_only_briefly() {
-        let memo = Memo::default();
+        let cache = QueryCache::default();
         let node: NodeName = "a@b".parse().unwrap();
-        let timed_out = Trouble::Late { node, question: "x".to_owned(), after: Duration::from_secs(10) };
+        let timed_out = QueryError::Late { node, question: "x".to_owned(), after: Duration::from_secs(10) };
         let fails = || async {
             tokio::time::sleep(Duration::from_secs(10)).await;
             Err::<(), _>(timed_out)
         };
-        memo.get(Terms::Usual, "x".to_owned(), fails).await.unwrap_err();
+        cache.get(CachePolicy::Usual, "x".to_owned(), fails).await.unwrap_err();
         tokio::time::advance(Duration::from_secs(1)).await;
-        memo.get(Terms::Usual, "x".to_owned(), || async { Ok(()) }).await.expect("the query should run again");
+        cache.get(CachePolicy::Usual, "x".to_owned(), || async { Ok(()) }).await.expect("the query should run again");
     }
 
     #[tokio::test(start_paused = true)]
     async fn runs_one_scan_per_node_at_a_time() {
-        let memo = Memo::default();
+        let cache = QueryCache::default();
         let (one, other): (NodeName, NodeName) = ("a@b".parse().unwrap(), "c@b".parse().unwrap());
         let slow = || async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(())
         };
-        let scan = |node, key: &str| memo.get(Terms::InTurn(node), key.to_owned(), slow);
+        let scan = |node, key: &str| cache.get(CachePolicy::InTurn(node), key.to_owned(), slow);
         let start = Instant::now();
         let (first, second, third) = tokio::join!(scan(&one, "1"), scan(&one, "2"), scan(&other, "3"));
         assert_eq!(start.elapsed(), Duration::from_secs(2));
         // Time spent waiting for the lock does not count as cost.
-        assert!([first, second, third].into_iter().all(|looked| looked.unwrap().took == Duration::from_secs(1)));
+        assert!([first, second, third].into_iter().all(|cached| cached.unwrap().took == Duration::from_secs(1)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn size_is_bounded() {
-        let (memo, count) = (Memo::default(), AtomicUsize::new(0));
+        let (cache, count) = (QueryCache::default(), AtomicUsize::new(0));
         for key in 0..1000 {
-            query(&memo, &key.to_string(), &count).await;
+            query(&cache, &key.to_string(), &count).await;
         }
-        assert!(memo.slots.lock().unwrap().len() <= MAX_ENTRIES);
+        assert!(cache.slots.lock().unwrap().len() <= MAX_ENTRIES);
     }
 }

@@ -15,11 +15,11 @@ const MAX_SNAPSHOTS: usize = 256;
 
 /// Snapshots of the most recently inspected processes.
 #[derive(Debug, Default)]
-pub struct Seen(Mutex<VecDeque<Sight>>);
+pub struct SnapshotStore(Mutex<VecDeque<ProcessSnapshot>>);
 
 /// The state of a process when it was last inspected.
 #[derive(Debug, Clone)]
-pub struct Sight {
+pub struct ProcessSnapshot {
     /// The node that the process ran on.
     pub node: NodeName,
     /// The creation of that node.
@@ -34,7 +34,7 @@ pub struct Sight {
 
 /// The pid and name of a process that has a snapshot.
 #[derive(Debug, Clone, Serialize)]
-pub struct Glimpse {
+pub struct ProcessSummary {
     /// The pid in local form, such as `<0.100.0>`.
     pub pid: String,
     /// The registered name, or else the label, if the process had either.
@@ -43,15 +43,15 @@ pub struct Glimpse {
     pub creation: u32,
 }
 
-impl Sight {
+impl ProcessSnapshot {
     fn matches(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> bool {
         self.node == *node && self.detail.pid == pid && creation.is_none_or(|creation| creation == self.creation)
     }
 }
 
-impl Seen {
+impl SnapshotStore {
     /// Stores a snapshot, replacing any earlier one of the same process.
-    pub fn note(&self, snapshot: Sight) {
+    pub fn record(&self, snapshot: ProcessSnapshot) {
         let mut snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         snapshots.retain(|before| !before.matches(&snapshot.node, &snapshot.detail.pid, Some(snapshot.creation)));
         if snapshots.len() == MAX_SNAPSHOTS {
@@ -61,10 +61,10 @@ impl Seen {
     }
 
     /// Returns the processes on `node` that have a snapshot, newest first.
-    pub fn of(&self, node: &NodeName) -> Vec<Glimpse> {
+    pub fn for_node(&self, node: &NodeName) -> Vec<ProcessSummary> {
         let snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let on_node = snapshots.iter().rev().filter(|snapshot| snapshot.node == *node);
-        let summarise = |Sight { detail, creation, .. }: &Sight| Glimpse {
+        let summarise = |ProcessSnapshot { detail, creation, .. }: &ProcessSnapshot| ProcessSummary {
             pid: detail.pid.clone(),
             name: detail.name.clone().or_else(|| detail.label.clone()),
             creation: *creation,
@@ -73,7 +73,7 @@ impl Seen {
     }
 
     /// Returns the latest snapshot for a pid in local form. If `creation` is `None`, any run of the node matches.
-    pub fn last(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> Option<Sight> {
+    pub fn last(&self, node: &NodeName, pid: &str, creation: Option<u32>) -> Option<ProcessSnapshot> {
         let snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         snapshots.iter().rev().find(|snapshot| snapshot.matches(node, pid, creation)).cloned()
     }

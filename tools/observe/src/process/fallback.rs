@@ -5,10 +5,10 @@ use beamline_term::{ExportFun, Pid, Term, atom};
 use bytes::Bytes;
 use futures_util::future::join_all;
 
-use super::super::ask::Ask;
-use super::super::read::Props;
-use super::super::trouble::Trouble;
-use super::top::{Raw, Top};
+use super::super::client::NodeClient;
+use super::super::error::QueryError;
+use super::super::terms::Props;
+use super::top::{RawProcess, TopProcesses};
 
 /// The number of processes queried per call.
 const BATCH_SIZE: usize = 1000;
@@ -22,26 +22,30 @@ const ITEMS: [&str; 6] =
     ["registered_name", "initial_call", "memory", "reductions", "message_queue_len", "current_function"];
 
 /// Returns up to `limit` pids, and records in `top` how many were skipped.
-async fn list_pids(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<Vec<Term>, Trouble> {
-    let processes = ask.call("erlang", "processes", ()).await?;
-    let mut processes = processes.as_list().ok_or_else(|| ask.strange("erlang:processes"))?.to_vec();
-    top.leave_out(processes.len().saturating_sub(limit));
+async fn list_pids(client: &NodeClient<'_>, top: &mut TopProcesses, limit: usize) -> Result<Vec<Term>, QueryError> {
+    let processes = client.call("erlang", "processes", ()).await?;
+    let mut processes = processes.as_list().ok_or_else(|| client.unexpected_reply("erlang:processes"))?.to_vec();
+    top.skip(processes.len().saturating_sub(limit));
     processes.truncate(limit);
     Ok(processes)
 }
 
 /// Queries the processes of a BEAM node in batches, with `lists:zipwith(fun erlang:process_info/2, Pids, Items)`.
-pub(super) async fn all(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<(), Trouble> {
-    let processes = list_pids(ask, top, limit).await?;
+pub(super) async fn query_in_batches(
+    client: &NodeClient<'_>,
+    top: &mut TopProcesses,
+    limit: usize,
+) -> Result<(), QueryError> {
+    let processes = list_pids(client, top, limit).await?;
     let items = Term::list(ITEMS.map(Term::atom));
     let info = Term::from(ExportFun { module: atom("erlang"), function: atom("process_info"), arity: 2 });
     for pids in processes.chunks(BATCH_SIZE) {
         let items = Term::list(std::iter::repeat_n(items.clone(), pids.len()));
         let arguments = (info.clone(), Term::list(pids.iter().cloned()), items);
-        let reply = ask.call("lists", "zipwith", arguments).await?;
-        let replies = reply.as_list().ok_or_else(|| ask.strange("lists:zipwith"))?;
+        let reply = client.call("lists", "zipwith", arguments).await?;
+        let replies = reply.as_list().ok_or_else(|| client.unexpected_reply("lists:zipwith"))?;
         for (pid, reply) in pids.iter().zip(replies.iter()) {
-            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&reply)) {
+            if let Some((pid, props)) = pid.as_pid().zip(Props::parse(&reply)) {
                 top.offer(raw(pid, &props));
             }
         }
@@ -49,10 +53,10 @@ pub(super) async fn all(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<()
     Ok(())
 }
 
-fn raw(pid: &Pid, props: &Props) -> Raw {
+fn raw(pid: &Pid, props: &Props) -> RawProcess {
     let number = |key| props.number(key).unwrap_or_default();
     let named = props.get("registered_name").filter(|name| name.as_atom().is_some());
-    Raw {
+    RawProcess {
         pid: pid.clone(),
         memory: number("memory"),
         reductions: number("reductions"),
@@ -63,13 +67,17 @@ fn raw(pid: &Pid, props: &Props) -> Raw {
 }
 
 /// Queries the processes of a Rust node, which has no `lists` module, with one concurrent call per process.
-pub(super) async fn one_by_one(ask: &Ask<'_>, top: &mut Top, limit: usize) -> Result<(), Trouble> {
-    let processes = list_pids(ask, top, limit).await?;
+pub(super) async fn query_individually(
+    client: &NodeClient<'_>,
+    top: &mut TopProcesses,
+    limit: usize,
+) -> Result<(), QueryError> {
+    let processes = list_pids(client, top, limit).await?;
     let items = Term::list(ITEMS.map(Term::atom));
     for pids in processes.chunks(MAX_CONCURRENT_CALLS) {
-        let calls = pids.iter().map(|pid| ask.call("erlang", "process_info", (pid, &items)));
+        let calls = pids.iter().map(|pid| client.call("erlang", "process_info", (pid, &items)));
         for (pid, reply) in pids.iter().zip(join_all(calls).await) {
-            if let Some((pid, props)) = pid.as_pid().zip(Props::of(&reply?)) {
+            if let Some((pid, props)) = pid.as_pid().zip(Props::parse(&reply?)) {
                 top.offer(raw(pid, &props));
             }
         }

@@ -4,13 +4,13 @@ use beamline_proto::NodeName;
 use beamline_term::{Term, atom};
 use serde::Serialize;
 
-use super::ask::{Ask, optional};
-use super::read::{Props, nodes};
+use super::client::{NodeClient, optional};
+use super::error::QueryError;
+use super::terms::{Props, nodes};
 use super::topology::Topology;
-use super::trouble::Trouble;
 
 /// The maximum number of peers read from one node.
-pub(crate) const PEERS: usize = 1024;
+pub(crate) const MAX_PEERS: usize = 1024;
 
 /// Memory use by category, in bytes. Categories that a node does not report are zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -31,10 +31,10 @@ pub struct Memory {
 
 impl Memory {
     pub(super) fn of(term: &Term) -> Option<Memory> {
-        Memory::of_props(&Props::of(term)?)
+        Memory::from_props(&Props::parse(term)?)
     }
 
-    pub(super) fn of_props(props: &Props) -> Option<Memory> {
+    pub(super) fn from_props(props: &Props) -> Option<Memory> {
         let bytes = |class| props.number(class).unwrap_or_default();
         Some(Memory {
             total: props.number("total")?,
@@ -55,7 +55,7 @@ impl Memory {
 
 /// A node's metrics at one point in time. A field is `None` if the node does not report it.
 #[derive(Debug, Clone, Default, Serialize)]
-pub struct Figures {
+pub struct Metrics {
     /// The result of `erlang:memory/0`.
     pub memory: Option<Memory>,
     /// Bytes received and sent since the node started.
@@ -70,7 +70,7 @@ pub struct Figures {
 #[derive(Debug, Clone)]
 pub struct Sample {
     /// The metrics, which feed the history and its charts.
-    pub figures: Figures,
+    pub figures: Metrics,
     /// The visible peers from `nodes/0`, sorted.
     pub visible: Vec<NodeName>,
     /// The hidden peers from `nodes(hidden)`, sorted.
@@ -80,38 +80,38 @@ pub struct Sample {
 }
 
 /// Polls the node. The discovery state is only queried if `topologies` is true.
-pub(crate) async fn sample(ask: &Ask<'_>, topologies: bool) -> Result<Sample, Trouble> {
+pub(crate) async fn sample(client: &NodeClient<'_>, topologies: bool) -> Result<Sample, QueryError> {
     let (memory, io, run_queue, processes, visible, hidden, status) = tokio::join!(
-        ask.call("erlang", "memory", ()),
-        ask.call("erlang", "statistics", (atom("io"),)),
-        ask.call("erlang", "statistics", (atom("run_queue"),)),
-        ask.system_info("process_count"),
-        ask.call("erlang", "nodes", ()),
-        ask.call("erlang", "nodes", (atom("hidden"),)),
+        client.call("erlang", "memory", ()),
+        client.call("erlang", "statistics", (atom("io"),)),
+        client.call("erlang", "statistics", (atom("run_queue"),)),
+        client.system_info("process_count"),
+        client.call("erlang", "nodes", ()),
+        client.call("erlang", "nodes", (atom("hidden"),)),
         async {
             match topologies {
-                true => optional(ask.call(beamline_cluster::MODULE, "status", ()).await),
+                true => optional(client.call(beamline_cluster::MODULE, "status", ()).await),
                 false => Ok(None),
             }
         },
     );
-    let visible = nodes(&visible?, PEERS).ok_or_else(|| ask.strange("erlang:nodes"))?;
-    let number = |reply: Result<Term, Trouble>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
+    let visible = nodes(&visible?, MAX_PEERS).ok_or_else(|| client.unexpected_reply("erlang:nodes"))?;
+    let number = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
     Ok(Sample {
-        figures: Figures {
+        figures: Metrics {
             memory: optional(memory)?.as_ref().and_then(Memory::of),
-            io: optional(io)?.as_ref().and_then(io_of),
+            io: optional(io)?.as_ref().and_then(parse_io),
             run_queue: number(run_queue)?,
             processes: number(processes)?,
         },
         visible,
-        hidden: optional(hidden)?.as_ref().and_then(|list| nodes(list, PEERS)).unwrap_or_default(),
+        hidden: optional(hidden)?.as_ref().and_then(|list| nodes(list, MAX_PEERS)).unwrap_or_default(),
         topologies: status?.as_ref().map(Topology::all).unwrap_or_default(),
     })
 }
 
 /// Parses `{{input, In}, {output, Out}}`.
-pub(crate) fn io_of(term: &Term) -> Option<(u64, u64)> {
+pub(crate) fn parse_io(term: &Term) -> Option<(u64, u64)> {
     let [input, output] = term.as_tuple()? else { return None };
     Some((input.as_tuple()?.get(1)?.as_u64()?, output.as_tuple()?.get(1)?.as_u64()?))
 }
@@ -127,7 +127,7 @@ mod tests {
         let memory = Memory::of(&term!([{:total, 100}, {:processes, 40}, {:binary, 10}, {:ets, 5}])).unwrap();
         assert_eq!((memory.total, memory.processes, memory.other()), (100, 40, 45));
         assert_eq!(Memory::of(&term!(:notsup)), None);
-        assert_eq!(io_of(&term!({{:input, 3}, {:output, 4}})), Some((3, 4)));
-        assert_eq!(io_of(&term!({1, 2})), None);
+        assert_eq!(parse_io(&term!({{:input, 3}, {:output, 4}})), Some((3, 4)));
+        assert_eq!(parse_io(&term!({1, 2})), None);
     }
 }

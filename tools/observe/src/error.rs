@@ -8,7 +8,7 @@ use beamline_term::{Inspect, Term};
 
 /// An error from querying a node. The `question` fields name the query, usually a function such as `erlang:memory`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Trouble {
+pub enum QueryError {
     /// The local node could not connect.
     #[error("cannot connect to {node}: {reason} ({code})")]
     Unreachable {
@@ -73,40 +73,40 @@ pub enum Trouble {
 
 const MAX_REASON_CHARS: usize = 300;
 
-impl Trouble {
-    /// Converts a call error. `undef` becomes [`Trouble::Missing`], and a timeout becomes [`Trouble::Late`].
-    pub fn of(node: &NodeName, question: &str, error: CallError) -> Trouble {
+impl QueryError {
+    /// Converts a call error. `undef` becomes [`QueryError::Missing`], and a timeout becomes [`QueryError::Late`].
+    pub fn of(node: &NodeName, question: &str, error: CallError) -> QueryError {
         let (node, question) = (node.clone(), question.to_owned());
         match error {
             CallError::Connect(error) => {
-                Trouble::Unreachable { node, code: error.cause().code(), reason: error.cause().to_string() }
+                QueryError::Unreachable { node, code: error.cause().code(), reason: error.cause().to_string() }
             }
-            CallError::NodeDown { .. } => Trouble::Lost { node, question },
+            CallError::NodeDown { .. } => QueryError::Lost { node, question },
             CallError::Timeout { after, .. } | CallError::NotSent { after, .. } => {
-                Trouble::Late { node, question, after }
+                QueryError::Late { node, question, after }
             }
-            CallError::Raised { reason, .. } if reason.is_atom("undef") => Trouble::Missing { node, question },
+            CallError::Raised { reason, .. } if reason.is_atom("undef") => QueryError::Missing { node, question },
             CallError::Raised { reason, .. } | CallError::Exited { reason, .. } => {
-                Trouble::Failed { node, question, reason: format_reason(&reason) }
+                QueryError::Failed { node, question, reason: format_reason(&reason) }
             }
-            CallError::Thrown { value, .. } => Trouble::Failed { node, question, reason: format_reason(&value) },
+            CallError::Thrown { value, .. } => QueryError::Failed { node, question, reason: format_reason(&value) },
             CallError::Refused { reason, .. } => {
-                Trouble::Failed { node, question, reason: format_reason(&reason.into()) }
+                QueryError::Failed { node, question, reason: format_reason(&reason.into()) }
             }
-            CallError::Answer { .. } => Trouble::Strange { node, question },
-            error => Trouble::Failed { node, question, reason: ErrorChain(&error).to_string() },
+            CallError::Answer { .. } => QueryError::Strange { node, question },
+            error => QueryError::Failed { node, question, reason: ErrorChain(&error).to_string() },
         }
     }
 
     /// Creates the error for a query whose process exited with `reason`.
-    pub(super) fn failed(node: &NodeName, question: &str, reason: &Term) -> Trouble {
-        Trouble::Failed { node: node.clone(), question: question.to_owned(), reason: format_reason(reason) }
+    pub(super) fn failed(node: &NodeName, question: &str, reason: &Term) -> QueryError {
+        QueryError::Failed { node: node.clone(), question: question.to_owned(), reason: format_reason(reason) }
     }
 
     /// Returns a command that helps to diagnose the error, if one applies.
     pub fn advice(&self) -> Option<String> {
         match self {
-            Trouble::Unreachable { node, .. } | Trouble::Lost { node, .. } | Trouble::Late { node, .. } => {
+            QueryError::Unreachable { node, .. } | QueryError::Lost { node, .. } | QueryError::Late { node, .. } => {
                 Some(format!("beamline doctor {node}"))
             }
             _ => None,
@@ -115,13 +115,13 @@ impl Trouble {
 
     /// Returns whether the node is reachable but does not export the function.
     pub fn is_missing(&self) -> bool {
-        matches!(self, Trouble::Missing { .. })
+        matches!(self, QueryError::Missing { .. })
     }
 }
 
 fn format_reason(reason: &Term) -> String {
     let text = Inspect::new(reason).limit(20).printable_limit(MAX_REASON_CHARS).to_string();
-    super::read::cut(text, MAX_REASON_CHARS)
+    super::terms::truncate(text, MAX_REASON_CHARS)
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
         let node: NodeName = "a@b".parse().unwrap();
         let of = |reason: Term| {
             let error = CallError::Raised { node: node.clone(), reason, stack: Term::nil() };
-            Trouble::of(&node, "erlang:memory", error)
+            QueryError::of(&node, "erlang:memory", error)
         };
         assert!(of(term!(:undef)).is_missing());
         assert_eq!(of(term!({:badmatch, 1})).to_string(), "erlang:memory failed on a@b: {:badmatch, 1}");

@@ -25,9 +25,9 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 
 /// The reduction counts of recent process listings, by node and creation.
 #[derive(Debug, Default)]
-pub struct Work(Mutex<VecDeque<Entry>>);
+pub struct ReductionHistory(Mutex<VecDeque<Entry>>);
 
-type Entry = (NodeName, u32, Arc<Done>);
+type Entry = (NodeName, u32, Arc<ReductionCounts>);
 
 /// Removes all but the newest `limit` matching entries.
 fn retain_newest(entries: &mut VecDeque<Entry>, limit: usize, matches: impl Fn(&Entry) -> bool) {
@@ -39,21 +39,21 @@ fn retain_newest(entries: &mut VecDeque<Entry>, limit: usize, matches: impl Fn(&
     });
 }
 
-impl Work {
+impl ReductionHistory {
     /// Returns the newest usable counts for a node. If `needs_all` is set, they must cover all processes.
-    pub(super) fn last(&self, node: &NodeName, creation: u32, needs_all: bool) -> Option<Arc<Done>> {
+    pub(super) fn last(&self, node: &NodeName, creation: u32, needs_all: bool) -> Option<Arc<ReductionCounts>> {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         entries.retain(|(.., counts)| counts.at.elapsed() < MAX_AGE);
-        let is_usable = |(name, run, counts): &&(NodeName, u32, Arc<Done>)| {
-            (name, *run) == (node, creation) && (counts.is_of_all || !needs_all) && counts.at.elapsed() >= MIN_AGE
+        let is_usable = |(name, run, counts): &&(NodeName, u32, Arc<ReductionCounts>)| {
+            (name, *run) == (node, creation) && (counts.covers_all || !needs_all) && counts.at.elapsed() >= MIN_AGE
         };
         entries.iter().rev().find(is_usable).map(|(.., counts)| Arc::clone(counts))
     }
 
     /// Stores counts for later listings to compare with.
-    pub(super) fn keep(&self, node: &NodeName, creation: u32, counts: Done) {
+    pub(super) fn store(&self, node: &NodeName, creation: u32, counts: ReductionCounts) {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_same_kind = |entry: &Entry| entry.2.is_of_all == counts.is_of_all;
+        let is_same_kind = |entry: &Entry| entry.2.covers_all == counts.covers_all;
         let is_same = |entry: &Entry| (&entry.0, entry.1) == (node, creation) && is_same_kind(entry);
         if entries.iter().any(|entry| is_same(entry) && counts.at < entry.2.at + MIN_AGE) {
             return;
@@ -62,7 +62,7 @@ impl Work {
         retain_newest(&mut entries, 1, is_same);
         retain_newest(
             &mut entries,
-            if counts.is_of_all { MAX_FULL_LISTINGS } else { MAX_PARTIAL_LISTINGS } - 1,
+            if counts.covers_all { MAX_FULL_LISTINGS } else { MAX_PARTIAL_LISTINGS } - 1,
             is_same_kind,
         );
         entries.push_back((node.clone(), creation, Arc::new(counts)));
@@ -72,20 +72,20 @@ impl Work {
 /// The reduction counts of one listing. They cover all processes if the listing is sorted by reduction rate, otherwise
 /// only the displayed rows.
 #[derive(Debug)]
-pub(super) struct Done {
+pub(super) struct ReductionCounts {
     at: Instant,
-    pub(super) is_of_all: bool,
+    pub(super) covers_all: bool,
     /// Whether some processes were not queried.
-    pub(super) lacks_some: bool,
+    pub(super) skipped_some: bool,
     reductions: HashMap<(u32, u32), u64>,
 }
 
-impl Done {
-    pub(super) fn new(is_of_all: bool) -> Done {
-        Done { at: Instant::now(), is_of_all, lacks_some: false, reductions: HashMap::new() }
+impl ReductionCounts {
+    pub(super) fn new(covers_all: bool) -> ReductionCounts {
+        ReductionCounts { at: Instant::now(), covers_all, skipped_some: false, reductions: HashMap::new() }
     }
 
-    pub(super) fn note(&mut self, pid: &Pid, reductions: u64) {
+    pub(super) fn record(&mut self, pid: &Pid, reductions: u64) {
         if self.reductions.len() < MAX_PROCESSES {
             self.reductions.insert((pid.id(), pid.serial()), reductions);
         }
@@ -93,10 +93,10 @@ impl Done {
 
     /// Returns reductions per second between this listing and `now`. A process missing from this listing has no rate,
     /// unless it must have been spawned since.
-    pub(super) fn rate(&self, pid: &Pid, reductions: u64, now: &Done) -> Option<u64> {
+    pub(super) fn rate(&self, pid: &Pid, reductions: u64, now: &ReductionCounts) -> Option<u64> {
         let before = match self.reductions.get(&(pid.id(), pid.serial())) {
             Some(before) => *before,
-            None if self.is_of_all && !self.lacks_some && self.reductions.len() < MAX_PROCESSES => 0,
+            None if self.covers_all && !self.skipped_some && self.reductions.len() < MAX_PROCESSES => 0,
             None => return None,
         };
         let time = now.at.saturating_duration_since(self.at).as_millis().max(1);
@@ -114,23 +114,30 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn computes_rates_between_listings() {
         let pid = |id| Pid::at(&Origin::new(atom("a@b"), Creation::new(1)), id, 0);
-        let (work, node) = (Work::default(), "a@b".parse().unwrap());
-        let mut first = Done::new(true);
-        first.note(&pid(1), 1_000_000);
-        first.note(&pid(2), 10);
-        work.keep(&node, 1, first);
+        let (reduction_history, node) = (ReductionHistory::default(), "a@b".parse().unwrap());
+        let mut first = ReductionCounts::new(true);
+        first.record(&pid(1), 1_000_000);
+        first.record(&pid(2), 10);
+        reduction_history.store(&node, 1, first);
         tokio::time::advance(Duration::from_secs(2)).await;
-        let (before, now) = (work.last(&node, 1, true).expect("the first listing"), Done::new(false));
+        let (before, now) =
+            (reduction_history.last(&node, 1, true).expect("the first listing"), ReductionCounts::new(false));
         assert_eq!(before.rate(&pid(1), 1_000_000, &now), Some(0));
         assert_eq!(before.rate(&pid(2), 2010, &now), Some(1000));
         assert_eq!(before.rate(&pid(3), 500, &now), Some(250));
-        assert!(work.last(&node, 2, false).is_none(), "counts must not survive a restart");
-        work.keep(&node, 1, now);
-        assert!(work.last(&node, 1, false).expect("the previous listing").is_of_all, "the latest is too recent");
+        assert!(reduction_history.last(&node, 2, false).is_none(), "counts must not survive a restart");
+        reduction_history.store(&node, 1, now);
+        assert!(
+            reduction_history.last(&node, 1, false).expect("the previous listing").covers_all,
+            "the latest is too recent"
+        );
         tokio::time::advance(MIN_AGE).await;
-        assert_eq!(work.last(&node, 1, false).expect("the latest listing").rate(&pid(3), 500, &before), None);
-        assert!(work.last(&node, 1, true).expect("the previous listing").is_of_all);
+        assert_eq!(
+            reduction_history.last(&node, 1, false).expect("the latest listing").rate(&pid(3), 500, &before),
+            None
+        );
+        assert!(reduction_history.last(&node, 1, true).expect("the previous listing").covers_all);
         tokio::time::advance(MAX_AGE).await;
-        assert!(work.last(&node, 1, false).is_none());
+        assert!(reduction_history.last(&node, 1, false).is_none());
     }
 }

@@ -4,7 +4,7 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Term};
 
 /// The maximum length of text from a peer, in characters.
-pub(crate) const TEXT: usize = 200;
+pub(crate) const MAX_TEXT_CHARS: usize = 200;
 
 /// A property list `[{key, value}, ..]` (used for processes, ports and tables) or a map (used for sockets). If a key
 /// occurs more than once, the first value wins.
@@ -13,7 +13,7 @@ pub(crate) struct Props(Vec<(Atom, Term)>);
 
 impl Props {
     /// Returns `None` if the term is neither a list nor a map. Entries that are not properties are skipped.
-    pub(crate) fn of(term: &Term) -> Option<Props> {
+    pub(crate) fn parse(term: &Term) -> Option<Props> {
         if let Some(map) = term.as_map() {
             let pairs = map.iter().filter_map(|(key, value)| Some((key.as_atom()?.clone(), value.clone())));
             return Some(Props(pairs.collect()));
@@ -45,7 +45,7 @@ impl Props {
 
     /// Returns a nested property list.
     pub(crate) fn props(&self, key: &str) -> Props {
-        self.get(key).and_then(Props::of).unwrap_or_default()
+        self.get(key).and_then(Props::parse).unwrap_or_default()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Atom, &Term)> {
@@ -76,10 +76,10 @@ pub(crate) fn text(term: &Term) -> String {
         _ => match (term.as_str(), term.as_list().and_then(|list| list.to_text())) {
             (Some(text), _) => text.to_owned(),
             (None, Some(text)) if is_printable(&text) => text,
-            _ => Inspect::new(term).limit(16).printable_limit(TEXT).to_string(),
+            _ => Inspect::new(term).limit(16).printable_limit(MAX_TEXT_CHARS).to_string(),
         },
     };
-    cut(full, TEXT)
+    truncate(full, MAX_TEXT_CHARS)
 }
 
 /// Returns whether a list of integers is likely to be a charlist.
@@ -88,7 +88,7 @@ fn is_printable(text: &str) -> bool {
 }
 
 /// Truncates text with an ellipsis, and replaces control characters with spaces.
-pub(crate) fn cut(text: String, limit: usize) -> String {
+pub(crate) fn truncate(text: String, limit: usize) -> String {
     let clean = |character: char| if character.is_control() { ' ' } else { character };
     match text.char_indices().nth(limit) {
         Some((end, _)) => text[..end].chars().map(clean).chain(['…']).collect(),
@@ -105,7 +105,7 @@ pub(crate) fn local(pid: &Pid) -> String {
 /// Formats a module name without the `Elixir.` prefix.
 pub(crate) fn module(atom: &Atom) -> String {
     let name = atom.as_str();
-    cut(name.strip_prefix("Elixir.").unwrap_or(name).to_owned(), TEXT)
+    truncate(name.strip_prefix("Elixir.").unwrap_or(name).to_owned(), MAX_TEXT_CHARS)
 }
 
 /// Formats `{Module, Function, Arity}` in the syntax of its language: `gen_server:loop/7` or `AppB.hello/0`.
@@ -114,7 +114,11 @@ pub(crate) fn function(term: &Term) -> Option<String> {
         [Term::Atom(name), Term::Atom(function), arity, ..] => {
             let arity = arity.as_u64().or_else(|| Some(arity.as_list()?.len() as u64))?;
             let separator = if name.as_str().starts_with("Elixir.") { '.' } else { ':' };
-            Some(format!("{}{separator}{}/{arity}", module(name), cut(function.as_str().to_owned(), TEXT)))
+            Some(format!(
+                "{}{separator}{}/{arity}",
+                module(name),
+                truncate(function.as_str().to_owned(), MAX_TEXT_CHARS)
+            ))
         }
         _ => None,
     }
@@ -151,11 +155,11 @@ mod tests {
 
     #[test]
     fn parses_property_lists_and_maps() {
-        let props = Props::of(&term!([{:name, "x"}, :junk, {:size, 3}, {:id, :ignore}, {:fixed, true}])).unwrap();
+        let props = Props::parse(&term!([{:name, "x"}, :junk, {:size, 3}, {:id, :ignore}, {:fixed, true}])).unwrap();
         assert_eq!((props.text("name").as_deref(), props.number("size")), (Some("x"), Some(3)));
         assert_eq!((props.text("id"), props.flag("fixed")), (None, true));
-        assert_eq!(Props::of(&term!(%{1 => 2, size: 3})).unwrap().number("size"), Some(3));
-        assert!(Props::of(&term!(:undefined)).is_none());
+        assert_eq!(Props::parse(&term!(%{1 => 2, size: 3})).unwrap().number("size"), Some(3));
+        assert!(Props::parse(&term!(:undefined)).is_none());
     }
 
     #[test]
@@ -164,7 +168,7 @@ mod tests {
         assert_eq!(text(&term!(:"Elixir.AppB")), "AppB");
         assert_eq!(text(&term!("a\n\u{1b}[31m")), "a  [31m");
         let long = text(&Term::binary("ä".repeat(5000).into_bytes()));
-        assert_eq!(long.chars().count(), TEXT + 1);
+        assert_eq!(long.chars().count(), MAX_TEXT_CHARS + 1);
     }
 
     #[test]

@@ -9,37 +9,37 @@ use beamline_node::NodeName;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
-use super::read::{TEXT, cut};
+use super::terms::{MAX_TEXT_CHARS, truncate};
 
 const MAX_CONCURRENT: usize = 2;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How long callers should cache a result.
-pub const WORTH: Duration = Duration::from_secs(15);
+pub const CACHE_TTL: Duration = Duration::from_secs(15);
 
 /// The maximum number of facts per check, and of evidence lines and fixes per finding.
 const MAX_ITEMS: usize = 20;
 
 /// A handle that runs the doctor on at most two nodes at a time. Cloning it is cheap.
 #[derive(Clone)]
-pub struct Clinic {
+pub struct DoctorRunner {
     doctor: Doctor,
     permits: Arc<Semaphore>,
 }
 
 /// The results of all checks on one node.
 #[derive(Debug, Clone, Serialize)]
-pub struct Examined {
+pub struct Diagnosis {
     /// The node that was checked, as `app@host`.
     pub node: String,
     /// The checks in the order they ran, excluding the check of this machine's configuration.
-    pub rungs: Vec<Step>,
+    pub rungs: Vec<CheckResult>,
 }
 
 /// The result of one check.
 #[derive(Debug, Clone, Serialize)]
-pub struct Step {
+pub struct CheckResult {
     /// The name of the check, such as `epmd` or `handshake`.
     pub rung: &'static str,
     /// `passed`, `failed`, `skipped`, `empty` or `unfinished`.
@@ -49,12 +49,12 @@ pub struct Step {
     /// Up to 20 one-line observations. Empty for the cookie check.
     pub facts: Vec<String>,
     /// The problems found. A check that passed can still have warnings.
-    pub findings: Vec<Found>,
+    pub findings: Vec<FindingSummary>,
 }
 
 /// A problem that the doctor found, shortened for display.
 #[derive(Debug, Clone, Serialize)]
-pub struct Found {
+pub struct FindingSummary {
     /// The diagnostic code, such as `BL302`.
     pub code: &'static str,
     /// `error` or `warning`.
@@ -69,31 +69,31 @@ pub struct Found {
     pub meaning: &'static str,
 }
 
-impl Clinic {
+impl DoctorRunner {
     /// Creates a runner with the given options. The configuration check is skipped to keep this machine's settings
     /// private.
-    pub fn new(options: Options) -> Clinic {
+    pub fn new(options: Options) -> DoctorRunner {
         let mut options = options;
         options.timeout = options.timeout.min(TIMEOUT);
         // The name is that of an existing check, so this cannot fail.
         options.selection = Selection::new(&[], &[Rung::Config.name()]).unwrap_or_default();
-        Clinic { doctor: Doctor::new(options), permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
+        DoctorRunner { doctor: Doctor::new(options), permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
     }
 
     /// Waits for a free slot, then runs the checks on `node`.
-    pub async fn examine(&self, node: &NodeName) -> Examined {
+    pub async fn examine(&self, node: &NodeName) -> Diagnosis {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
         let examination = self.doctor.examine(node).await;
-        Examined { node: node.to_string(), rungs: examination.rungs.iter().map(Step::of).collect() }
+        Diagnosis { node: node.to_string(), rungs: examination.rungs.iter().map(CheckResult::of).collect() }
     }
 }
 
-impl Step {
-    fn of(checked: &Checked) -> Step {
+impl CheckResult {
+    fn of(checked: &Checked) -> CheckResult {
         let secret = matches!(checked.rung, Rung::Cookie | Rung::Config);
         let facts = checked.facts.iter().filter(|_| !secret).take(MAX_ITEMS);
-        Step {
+        CheckResult {
             rung: checked.rung.name(),
             state: match checked.state {
                 State::Passed => "passed",
@@ -103,8 +103,8 @@ impl Step {
                 _ => "unfinished",
             },
             took_ms: u64::try_from(checked.took.as_millis()).unwrap_or(u64::MAX),
-            facts: facts.map(|fact| cut(fact.clone(), TEXT)).collect(),
-            findings: checked.findings.iter().map(|finding| Found::of(finding, secret)).collect(),
+            facts: facts.map(|fact| truncate(fact.clone(), MAX_TEXT_CHARS)).collect(),
+            findings: checked.findings.iter().map(|finding| FindingSummary::of(finding, secret)).collect(),
         }
     }
 
@@ -119,15 +119,15 @@ impl Step {
     }
 }
 
-impl Found {
-    fn of(finding: &Finding, secret: bool) -> Found {
+impl FindingSummary {
+    fn of(finding: &Finding, secret: bool) -> FindingSummary {
         let evidence = finding.evidence.iter().filter(|_| !secret).take(MAX_ITEMS);
-        Found {
+        FindingSummary {
             code: finding.code.id,
             weight: finding.weight.name(),
-            what: cut(finding.what.clone(), 2 * TEXT),
-            evidence: evidence.map(|(label, text)| (*label, cut(text.clone(), TEXT))).collect(),
-            fix: finding.fix.iter().take(MAX_ITEMS).map(|fix| cut(fix.clone(), TEXT)).collect(),
+            what: truncate(finding.what.clone(), 2 * MAX_TEXT_CHARS),
+            evidence: evidence.map(|(label, text)| (*label, truncate(text.clone(), MAX_TEXT_CHARS))).collect(),
+            fix: finding.fix.iter().take(MAX_ITEMS).map(|fix| truncate(fix.clone(), MAX_TEXT_CHARS)).collect(),
             meaning: finding.code.meaning,
         }
     }
