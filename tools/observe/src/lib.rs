@@ -14,10 +14,11 @@
 //! | [`diagnosis`] | Doctor results |
 //! | [`state`], [`mesh`], [`history`], [`event`], [`snapshot`] | Membership and history, without I/O |
 //! | [`client`], [`query_cache`], [`error`] | Remote calls, their cache and their errors |
-//! | [`selection`], [`mod@unit`] | Top-N selection and number formatting |
+//! | [`columns`], [`selection`], [`mod@unit`] | Table columns, top-N selection and number formatting |
 
 pub mod application;
 pub mod client;
+pub mod columns;
 mod deprecated;
 pub mod diagnosis;
 pub mod distribution;
