@@ -1,19 +1,20 @@
-//! Expressions as a tree, close to what Elixir's `quote` gives.
+//! The syntax tree, modelled on the output of Elixir's `quote`.
 //!
-//! As there, a `do` block is the last argument of its call, a keyword list, and `a..b//c` is an operator over an operator.
+//! As in Elixir, a `do` block is a keyword list passed as the last argument of its call. `a..b//c` is represented as
+//! two nested operators.
 
 use beamline_term::{Atom, BigInt};
 
 use crate::token::Span;
 
-/// An expression and its place. Equality leaves the place out.
+/// An expression and its location in the source. Equality ignores the location.
 #[derive(Debug, Clone)]
 pub struct Expr {
-    /// What it is.
+    /// The kind of expression, with its children.
     pub kind: Kind,
-    /// Where it stands.
+    /// The location in the source.
     pub span: Span,
-    /// How deep it nests; what walks it by recursion relies on the parser's limit.
+    /// The height of this subtree. The parser limits it, which makes recursive traversal safe.
     pub(crate) height: usize,
 }
 
@@ -23,38 +24,38 @@ impl PartialEq for Expr {
     }
 }
 
-/// A piece of a text in quotes.
+/// A part of a quoted literal.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Part {
-    /// Bytes, with escapes undone.
+    /// Literal bytes, with escape sequences resolved.
     Text(Vec<u8>),
-    /// What stands in `#{..}`.
+    /// An interpolated expression: `#{..}`.
     Code(Expr),
 }
 
-/// `arguments when guard -> body`
+/// A clause: `arguments when guard -> body`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Clause {
-    /// The patterns, or in `cond` the condition.
+    /// The patterns or, in `cond`, the condition.
     pub arguments: Vec<Expr>,
-    /// What must hold besides.
+    /// The guard after `when`, if any.
     pub guard: Option<Expr>,
-    /// What it gives.
+    /// The expression to evaluate if the clause matches.
     pub body: Expr,
 }
 
-/// A sigil as it is written.
+/// A sigil literal.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Sigil {
-    /// `w` in `~w(a b)`.
+    /// The sigil's name: `w` in `~w(a b)`.
     pub name: String,
-    /// What is in it.
+    /// The contents between the delimiters.
     pub parts: Vec<Part>,
-    /// The letters behind it.
+    /// The letters after the closing delimiter.
     pub modifiers: String,
 }
 
-/// What is called.
+/// The target of a call.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Callee {
     /// `name(..)`
@@ -63,55 +64,55 @@ pub enum Callee {
     Remote(Box<Expr>, String),
     /// `fun.(..)`
     Value(Box<Expr>),
-    /// `call(..)(..)`, which only macros make sense of.
+    /// `call(..)(..)`, which is only meaningful in macros.
     Again(Box<Expr>),
 }
 
-/// What an expression is.
+/// The kind of an [`Expr`].
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Kind {
-    /// An integer, also of a character `?c`.
+    /// An integer, or a character literal such as `?c`.
     Integer(BigInt),
     /// A float.
     Float(f64),
-    /// An atom, also `true`, `false` and `nil`.
+    /// An atom, including `true`, `false` and `nil`.
     Atom(Atom),
-    /// The name of a module, `App.B`.
+    /// A module name, such as `App.B`.
     Alias(String),
-    /// `expression.Name`, an alias that only macros make sense of.
+    /// `expression.Name`, an alias that is only meaningful in macros.
     AliasIn(Box<Expr>, String),
-    /// A pid, port or reference as it is printed.
+    /// A pid, port or reference in its printed form.
     Printed(String),
     /// A string.
     Text(Vec<Part>),
     /// A charlist.
     Charlist(Vec<Part>),
-    /// An atom in quotes with code in it.
+    /// A quoted atom with interpolation.
     AtomText(Vec<Part>),
     /// A sigil.
     Sigil(Box<Sigil>),
-    /// `<<..>>`, each element perhaps with `::`.
+    /// A bitstring, `<<..>>`. Each element can have a `::` specifier.
     Bits(Vec<Expr>),
-    /// A list; a tail is the operator `|` in its last element, keywords are tuples with atoms.
+    /// A list. A tail is a `|` operator in the last element, and keyword pairs are tuples with an atom key.
     List(Vec<Expr>),
     /// A tuple.
     Tuple(Vec<Expr>),
-    /// A map of pairs, which are tuples, and what it updates.
+    /// A map: the map being updated, if any, and the key-value pairs as tuples.
     Map(Option<Box<Expr>>, Vec<Expr>),
-    /// `%Name{..}`: the name, and the map.
+    /// A struct, `%Name{..}`: its name and a map of its fields.
     Struct(Box<Expr>, Box<Expr>),
-    /// A variable, or a call without arguments of a name that is no variable.
+    /// A variable or, if the name is not bound, a call without arguments.
     Variable(String),
-    /// `left.name` without parentheses: a field of a map, or a call.
+    /// `left.name` without parentheses: a map field access or a call.
     Dot(Box<Expr>, String),
     /// `left[key]`
     Access(Box<Expr>, Box<Expr>),
     /// A call; a `do` block is its last argument.
     Call(Callee, Vec<Expr>),
-    /// An operator before its operand.
+    /// A prefix operator and its operand.
     Unary(&'static str, Box<Expr>),
-    /// An operator between its operands.
+    /// An infix operator and its operands.
     Binary(&'static str, Box<Expr>, Box<Expr>),
     /// `..`
     FullRange,
@@ -121,24 +122,24 @@ pub enum Kind {
     Fn(Vec<Clause>),
     /// Clauses in a `do` block or in parentheses.
     Clauses(Vec<Clause>),
-    /// Expressions one after the other; none is `nil`.
+    /// A sequence of expressions. An empty block evaluates to `nil`.
     Block(Vec<Expr>),
 }
 
 impl Expr {
-    /// An expression at a place.
+    /// Creates an expression with the given source location.
     pub fn new(kind: Kind, span: Span) -> Expr {
         let mut height = 0;
         kind.each_child(|child| height = height.max(child.height));
         Expr { kind, span, height: height + 1 }
     }
 
-    /// How many levels of expressions it has, itself among them.
+    /// Returns the height of the expression tree. A leaf has height 1.
     pub fn height(&self) -> usize {
         self.height
     }
 
-    /// The pairs of a keyword list with literal keys; None for anything else, and for `[]`.
+    /// Returns the pairs if this is a non-empty keyword list with literal keys.
     pub(crate) fn keywords(&self) -> Option<Vec<(&Atom, &Expr)>> {
         match &self.kind {
             Kind::List(elements) if !elements.is_empty() => elements.iter().map(Expr::keyword).collect(),
@@ -146,7 +147,7 @@ impl Expr {
         }
     }
 
-    /// A pair whose first is a literal atom.
+    /// Returns the key and value if this is a pair with a literal atom key.
     pub(crate) fn keyword(&self) -> Option<(&Atom, &Expr)> {
         match &self.kind {
             Kind::Tuple(pair) => match pair.as_slice() {
@@ -159,7 +160,7 @@ impl Expr {
 }
 
 impl Kind {
-    /// Goes through the expressions directly in it, in their order.
+    /// Calls `visit` with each direct child, in source order.
     pub(crate) fn each_child<'a>(&'a self, mut visit: impl FnMut(&'a Expr)) {
         let parts = |parts: &'a [Part], visit: &mut dyn FnMut(&'a Expr)| {
             for part in parts {
@@ -171,19 +172,21 @@ impl Kind {
         match self {
             Kind::Integer(_) | Kind::Float(_) | Kind::Atom(_) | Kind::Alias(_) | Kind::Printed(_) => {}
             Kind::Variable(_) | Kind::FullRange | Kind::Placeholder(_) => {}
-            Kind::Text(own) | Kind::Charlist(own) | Kind::AtomText(own) => parts(own, &mut visit),
+            Kind::Text(contents) | Kind::Charlist(contents) | Kind::AtomText(contents) => parts(contents, &mut visit),
             Kind::Sigil(sigil) => parts(&sigil.parts, &mut visit),
-            Kind::Bits(all) | Kind::List(all) | Kind::Tuple(all) | Kind::Block(all) => all.iter().for_each(visit),
+            Kind::Bits(elements) | Kind::List(elements) | Kind::Tuple(elements) | Kind::Block(elements) => {
+                elements.iter().for_each(visit)
+            }
             Kind::Map(base, pairs) => base.as_deref().into_iter().chain(pairs).for_each(visit),
-            Kind::AliasIn(one, _) | Kind::Dot(one, _) | Kind::Unary(_, one) => visit(one),
-            Kind::Struct(one, two) | Kind::Access(one, two) | Kind::Binary(_, one, two) => {
-                visit(one);
-                visit(two);
+            Kind::AliasIn(child, _) | Kind::Dot(child, _) | Kind::Unary(_, child) => visit(child),
+            Kind::Struct(left, right) | Kind::Access(left, right) | Kind::Binary(_, left, right) => {
+                visit(left);
+                visit(right);
             }
             Kind::Call(callee, arguments) => {
                 match callee {
                     Callee::Local(_) => {}
-                    Callee::Remote(one, _) | Callee::Value(one) | Callee::Again(one) => visit(one),
+                    Callee::Remote(child, _) | Callee::Value(child) | Callee::Again(child) => visit(child),
                 }
                 arguments.iter().for_each(visit);
             }

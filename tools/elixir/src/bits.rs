@@ -1,4 +1,4 @@
-//! `<<..>>`: writing bits of values, and reading them in patterns.
+//! Bitstring construction and matching (`<<..>>`).
 
 use beamline_term::{BigInt, BitString, inspect::Elixir};
 use num_bigint::Sign;
@@ -19,7 +19,7 @@ pub(crate) enum Kind {
     Utf32,
 }
 
-/// How a segment is laid out.
+/// The type, unit, endianness and signedness of a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Layout {
     pub(crate) kind: Kind,
@@ -28,24 +28,25 @@ pub(crate) struct Layout {
     pub(crate) signed: bool,
 }
 
-/// How long a segment is, in units.
+/// The length of a segment, in units.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Length {
-    /// As the kind has it: 8 for integers, 64 for floats, all of a binary.
+    /// The default for the segment's type: 8 for integers, 64 for floats and the full length for binaries.
     Usual,
     Fixed(usize),
-    /// In construction: on the stack behind the values, at this place. In patterns: in this variable.
+    /// Computed at run time. In construction, this indexes the sizes that follow the values on the stack. In a pattern,
+    /// it is a variable slot.
     Given(usize),
 }
 
-/// A segment that is written.
+/// A segment of a bitstring being constructed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Segment {
     pub(crate) layout: Layout,
     pub(crate) length: Length,
 }
 
-/// A segment of a pattern.
+/// A segment of a bitstring pattern.
 pub(crate) struct Field {
     pub(crate) layout: Layout,
     pub(crate) length: Length,
@@ -53,7 +54,7 @@ pub(crate) struct Field {
 }
 
 impl Layout {
-    fn usual_bits(self) -> Option<usize> {
+    fn default_bits(self) -> Option<usize> {
         match self.kind {
             Kind::Integer => Some(8),
             Kind::Float => Some(64),
@@ -62,7 +63,7 @@ impl Layout {
     }
 }
 
-/// Bits, the first being the most significant of the first byte.
+/// A bit buffer that fills each byte from the most significant bit.
 #[derive(Default)]
 struct Writer {
     bytes: Vec<u8>,
@@ -71,12 +72,12 @@ struct Writer {
 
 impl Writer {
     fn bit(&mut self, one: bool) {
-        let (byte, place) = (self.bits / 8, self.bits % 8);
-        if place == 0 {
+        let (byte, index) = (self.bits / 8, self.bits % 8);
+        if index == 0 {
             self.bytes.push(0);
         }
         if one && let Some(last) = self.bytes.get_mut(byte) {
-            *last |= 0x80 >> place;
+            *last |= 0x80 >> index;
         }
         self.bits += 1;
     }
@@ -86,11 +87,11 @@ impl Writer {
             self.bytes.extend_from_slice(bytes);
             self.bits += bytes.len() * 8;
         } else {
-            bytes.iter().for_each(|byte| (0..8).for_each(|place| self.bit(byte & (0x80 >> place) != 0)));
+            bytes.iter().for_each(|byte| (0..8).for_each(|index| self.bit(byte & (0x80 >> index) != 0)));
         }
     }
 
-    /// The lowest `bits` of a number, in two's complement.
+    /// Writes the lowest `bits` bits of `number` in two's complement.
     fn integer(&mut self, number: &BigInt, bits: usize, little: bool) {
         let mut bytes = number.to_signed_bytes_le();
         let fill = if number.sign() == Sign::Minus { 0xff } else { 0 };
@@ -100,12 +101,12 @@ impl Writer {
             let whole = bits / 8;
             self.bytes(&bytes[..whole]);
             let rest = bits % 8;
-            (0..rest).rev().for_each(|place| self.bit(bytes[whole] >> place & 1 == 1));
+            (0..rest).rev().for_each(|index| self.bit(bytes[whole] >> index & 1 == 1));
         } else {
             bytes.reverse();
             let rest = bits % 8;
             if rest > 0 {
-                (0..rest).rev().for_each(|place| self.bit(bytes[0] >> place & 1 == 1));
+                (0..rest).rev().for_each(|index| self.bit(bytes[0] >> index & 1 == 1));
                 self.bytes(&bytes[1..]);
             } else {
                 self.bytes(&bytes);
@@ -114,7 +115,7 @@ impl Writer {
     }
 }
 
-/// The binary of these segments; behind the values stand the lengths that were computed.
+/// Builds a bitstring. `values` holds one value per segment, followed by the computed lengths.
 pub(crate) fn build(
     segments: &[Segment],
     values: &[Value],
@@ -123,25 +124,25 @@ pub(crate) fn build(
     elixir: Elixir,
 ) -> Result<Value, Exception> {
     let mut writer = Writer::default();
-    let failed = |value: &Value, what: &str| {
+    let failed = |value: &Value, reason: &str| {
         let shown = show(value, elixir);
-        let _ = what;
-        Exception::argument(format!("construction of binary failed: {what}, got: {shown}"))
+        let _ = reason;
+        Exception::argument(format!("construction of binary failed: {reason}, got: {shown}"))
     };
     for (segment, value) in segments.iter().zip(values) {
         let length = match segment.length {
             Length::Usual => None,
             Length::Fixed(length) => Some(length),
-            Length::Given(place) => {
-                let given = values.get(segments.len() + place);
+            Length::Given(index) => {
+                let given = values.get(segments.len() + index);
                 let length = given.and_then(Value::as_integer).and_then(|length| usize::try_from(length).ok());
                 Some(length.ok_or_else(|| Exception::argument("argument error"))?)
             }
         };
         let layout = segment.layout;
-        let bits = length.and_then(|length| length.checked_mul(layout.unit)).or(layout.usual_bits());
+        let bits = length.and_then(|length| length.checked_mul(layout.unit)).or(layout.default_bits());
         if writer.bytes.len().saturating_add(bits.unwrap_or(0) / 8) > limit {
-            return Err(Exception::Limit { what: "the memory of the values", limit: limit as u64 });
+            return Err(Exception::Limit { what: "the memory used by values", limit: limit as u64 });
         }
         match layout.kind {
             Kind::Integer => {
@@ -155,13 +156,13 @@ pub(crate) fn build(
                 (Data::Binary(bytes), Some(bits)) if bits <= bytes.binary.len() * 8 => {
                     writer.bytes(&bytes.binary[..bits / 8]);
                     let last = bytes.binary.get(bits / 8).copied().unwrap_or(0);
-                    (0..bits % 8).for_each(|place| writer.bit(last & (0x80 >> place) != 0));
+                    (0..bits % 8).for_each(|index| writer.bit(last & (0x80 >> index) != 0));
                 }
-                (Data::Bits(own), None) if layout.kind == Kind::Bits => {
-                    let whole = own.bytes().len().saturating_sub(1);
-                    writer.bytes(&own.bytes()[..whole]);
-                    let last = own.bytes().last().copied().unwrap_or(0);
-                    (0..own.last_bits()).for_each(|place| writer.bit(last & (0x80 >> place) != 0));
+                (Data::Bits(bitstring), None) if layout.kind == Kind::Bits => {
+                    let whole = bitstring.bytes().len().saturating_sub(1);
+                    writer.bytes(&bitstring.bytes()[..whole]);
+                    let last = bitstring.bytes().last().copied().unwrap_or(0);
+                    (0..bitstring.last_bits()).for_each(|index| writer.bit(last & (0x80 >> index) != 0));
                 }
                 _ => return Err(failed(value, "expected a binary of that size")),
             },
@@ -211,7 +212,7 @@ fn encode(writer: &mut Writer, character: char, layout: Layout) {
     }
 }
 
-/// Bits that are read from a place on.
+/// A cursor over a sequence of bits.
 struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -219,13 +220,13 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn left(&self) -> usize {
+    fn remaining(&self) -> usize {
         self.end - self.at
     }
 
-    /// The next bits as bytes, the last one padded with zeros.
+    /// Reads the next `bits` bits into bytes, padding the last byte with zeros.
     fn take(&mut self, bits: usize) -> Option<Vec<u8>> {
-        if bits > self.left() {
+        if bits > self.remaining() {
             return None;
         }
         let from = self.at;
@@ -260,7 +261,7 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a value is a binary of these segments.
+/// Returns whether `value` is a bitstring that matches `fields`.
 pub(crate) fn matches(fields: &[Field], value: &Value, slots: &mut [Value], heap: &Heap) -> bool {
     let (bytes, end) = match &value.0 {
         Data::Binary(bytes) => (bytes.binary.as_ref(), bytes.binary.len() * 8),
@@ -270,7 +271,7 @@ pub(crate) fn matches(fields: &[Field], value: &Value, slots: &mut [Value], heap
     let mut reader = Reader { bytes, at: 0, end };
     fields.iter().all(|field| {
         read(field, &mut reader, slots, heap).is_some_and(|read| pattern::matches(&field.pattern, &read, slots, heap))
-    }) && reader.left() == 0
+    }) && reader.remaining() == 0
 }
 
 fn read(field: &Field, reader: &mut Reader<'_>, slots: &[Value], heap: &Heap) -> Option<Value> {
@@ -282,7 +283,7 @@ fn read(field: &Field, reader: &mut Reader<'_>, slots: &[Value], heap: &Heap) ->
     };
     let bits = match length {
         Some(length) => Some(length.checked_mul(layout.unit)?),
-        None => layout.usual_bits(),
+        None => layout.default_bits(),
     };
     Some(match layout.kind {
         Kind::Integer => Value::big(reader.integer(bits?, layout)?),
@@ -299,7 +300,7 @@ fn read(field: &Field, reader: &mut Reader<'_>, slots: &[Value], heap: &Heap) ->
             Value::float(Some(number).filter(|number| number.is_finite())?)
         }
         Kind::Binary | Kind::Bits => {
-            let bits = bits.unwrap_or(reader.left());
+            let bits = bits.unwrap_or(reader.remaining());
             if layout.kind == Kind::Binary && !bits.is_multiple_of(8) {
                 return None;
             }

@@ -1,4 +1,4 @@
-//! What the compiler makes of expressions, and the machine runs: operations on a stack of values.
+//! The instruction set of the stack machine.
 
 use std::sync::Arc;
 
@@ -9,66 +9,66 @@ use crate::library::Native;
 use crate::pattern::Pattern;
 use crate::value::Value;
 
-/// A function, or the whole text.
+/// A compiled function or top-level program.
 pub(crate) struct Code {
     pub(crate) arity: usize,
-    /// How many places for variables it has, the arguments first.
+    /// The number of variable slots. The arguments occupy the first ones.
     pub(crate) slots: usize,
-    /// Where the captured values go.
+    /// The slots that receive the captured values.
     pub(crate) captures: Vec<usize>,
     pub(crate) ops: Vec<Op>,
 }
 
 pub(crate) enum Op {
-    /// One of the expressions of the text begins, at this byte of it.
+    /// Marks the start of the top-level expression at this byte offset in the source.
     Begin(usize),
     Push(Value),
     Load(usize),
     Pop,
     Duplicate,
-    /// Of so many values a tuple.
+    /// Builds a tuple from the top `n` values.
     Tuple(usize),
-    /// Of so many values a list, the last being its tail if so.
+    /// Builds a list from `n` values. If the flag is set, one more value on top of them is the tail.
     List(usize, bool),
-    /// Of so many pairs a map.
+    /// Builds a map from the top `n` key-value pairs.
     Map(usize),
-    /// Changes so many keys of the map under them; all must be there.
+    /// Applies the top `n` key-value pairs to the map below them. Every key must exist.
     Update(usize),
-    /// Puts `__struct__` into a map.
+    /// Adds the `__struct__` key to a map.
     Struct(Atom),
-    /// Joins so many binaries.
+    /// Concatenates the top `n` binaries.
     Join(usize),
-    /// Any value as a string, as `to_string/1`.
+    /// Converts the top value to a string, like `to_string/1`.
     ToText,
     ToCharlist,
     ToAtom,
-    /// Of so many values a list of words of the top binary, with the modifier of `~w`.
+    /// Splits the top binary into words, using this `~w` modifier.
     Words(char),
-    /// The values of these segments, sizes behind them, as a binary.
+    /// Builds a bitstring from one value per segment, followed by the computed sizes.
     Bits(Box<[Segment]>),
     Jump(usize),
     JumpIfFalsy(usize),
-    /// Jumps with the value if it is falsy, otherwise drops it.
+    /// Keeps the top value and jumps if it is falsy. Otherwise pops it.
     KeepIfFalsy(usize),
     KeepIfTruthy(usize),
-    /// The left side of this operator has to be a boolean. Jumps with it if it decides.
+    /// Checks that the left operand of `and` or `or` is a boolean. Keeps it and jumps if it determines the result.
     Decides(&'static str, usize),
-    /// The value has to match; it stays.
+    /// Matches the top value without popping it, or raises a `MatchError`.
     Match(Box<Pattern>),
-    /// Takes the value and jumps if it does not match.
+    /// Pops the top value and jumps if it does not match.
     TryMatch(Box<Pattern>, usize),
-    /// From here to the check an error is as if it were false, which jumps.
+    /// Starts a guard. Until the next `GuardCheck`, an error counts as `false` and jumps to this target.
     GuardBegin(usize),
     GuardCheck(usize),
     Closure(Arc<Code>, Box<[usize]>),
     Call(&'static Native, usize),
-    /// A function that is not ours; without a module one of the host's own.
+    /// Calls a function through the host. A call without a module refers to a host helper.
     External(Option<Atom>, Atom, usize),
-    /// A function of the module that lies under so many arguments.
+    /// Calls a function in the module that is on the stack below its `n` arguments.
     Dynamic(Atom, usize),
-    /// A field of a map, or a call without arguments.
+    /// Reads a map field, or calls a module's function without arguments.
     Field(Atom),
-    /// Calls the function that lies under so many arguments.
+    /// Calls the function that is on the stack below its `n` arguments.
     Apply(usize),
     Return,
     Fail(Failure),
@@ -76,11 +76,11 @@ pub(crate) enum Op {
 
 #[derive(Clone, Copy)]
 pub(crate) enum Failure {
-    /// No clause for the value.
+    /// No `case` clause matches the value.
     Case,
-    /// No clause of `with`'s `else` for the value.
+    /// No `else` clause of a `with` matches the value.
     With,
     Cond,
-    /// No clause for the arguments.
+    /// No function clause matches the arguments.
     Function,
 }

@@ -1,4 +1,6 @@
-//! From expressions to code. Variables become slots here, and what is unknown is refused before anything runs.
+//! Compiles expressions to stack machine code.
+//!
+//! The compiler assigns variables to slots, and rejects unknown names and unsupported constructs before anything runs.
 
 mod binary;
 mod branch;
@@ -20,40 +22,40 @@ use crate::value::Value;
 
 type Result<T> = std::result::Result<T, Exception>;
 
-/// The whole text, compiled.
+/// A compiled top-level input.
 pub(crate) struct Program {
     pub(crate) code: Code,
-    /// The variables of the session that it uses, in the order of the code's captures.
+    /// The session variables that the program uses, in the order of `code.captures`.
     pub(crate) captured: Vec<String>,
-    /// The variables that are bound at its end, with their slots.
+    /// The variables in scope when the program finishes, with their slots.
     pub(crate) names: Vec<(String, usize)>,
 }
 
 pub(crate) fn program(expression: &Expr, session: &Session) -> Result<Program> {
     let mut compiler =
         Compiler { functions: vec![Function::default()], session, placeholders: Vec::new(), guard: false };
-    compiler.whole(expression)?;
+    compiler.top_level(expression)?;
     let function = compiler.functions.pop().unwrap_or_default();
     let (names, captured) = (function.scope.clone(), function.captured.iter().map(|(name, ..)| name.clone()).collect());
     Ok(Program { code: function.finish(0), captured, names })
 }
 
 struct Compiler<'a> {
-    /// Those around, the innermost last.
+    /// The functions being compiled, innermost last.
     functions: Vec<Function>,
     session: &'a Session,
-    /// The slots of `&1`, `&2`.. of the captures around.
+    /// The placeholder names (`&1`, `&2`, ..) of each enclosing capture.
     placeholders: Vec<Vec<String>>,
-    /// Whether a guard is compiled, where little is allowed.
+    /// Whether the compiler is inside a guard, where most calls are forbidden.
     guard: bool,
 }
 
 #[derive(Default)]
 struct Function {
     ops: Vec<Op>,
-    /// The variables in reach with their slots; of a name the last counts.
+    /// The variables in scope, with their slots. Later entries shadow earlier ones.
     scope: Vec<(String, usize)>,
-    /// The variables of outside: name, the slot outside, and the one here.
+    /// The captured variables, as `(name, outer slot, local slot)`.
     captured: Vec<(String, usize, usize)>,
     slots: usize,
 }
@@ -65,8 +67,8 @@ impl Function {
     }
 
     fn find(&self, name: &str) -> Option<usize> {
-        let local = self.scope.iter().rev().find(|(own, _)| own == name).map(|(_, slot)| *slot);
-        local.or_else(|| self.captured.iter().find(|(own, ..)| own == name).map(|(.., slot)| *slot))
+        let local = self.scope.iter().rev().find(|(candidate, _)| candidate == name).map(|(_, slot)| *slot);
+        local.or_else(|| self.captured.iter().find(|(candidate, ..)| candidate == name).map(|(.., slot)| *slot))
     }
 }
 
@@ -83,20 +85,20 @@ impl Compiler<'_> {
         self.function().ops.push(op);
     }
 
-    /// The place of the next operation.
-    fn here(&mut self) -> usize {
+    /// Returns the address of the next operation.
+    fn next_address(&mut self) -> usize {
         self.function().ops.len()
     }
 
-    /// A jump whose goal is not known yet.
+    /// Emits a jump with a placeholder target and returns its address for `patch_jump`.
     fn jump(&mut self, op: Op) -> usize {
         self.emit(op);
-        self.here() - 1
+        self.next_address() - 1
     }
 
-    /// Lets a jump go to the next operation.
+    /// Points a previously emitted jump at the next operation.
     fn land(&mut self, jump: usize) {
-        let here = self.here();
+        let next_address = self.next_address();
         if let Some(
             Op::Jump(to)
             | Op::JumpIfFalsy(to)
@@ -108,7 +110,7 @@ impl Compiler<'_> {
             | Op::GuardCheck(to),
         ) = self.function().ops.get_mut(jump)
         {
-            *to = here
+            *to = next_address
         }
     }
 
@@ -122,7 +124,7 @@ impl Compiler<'_> {
         function.slots - 1
     }
 
-    /// The slot of a variable, which is captured from outside if it has to be.
+    /// Returns a variable's slot, capturing it from an enclosing function if necessary.
     fn resolve(&mut self, name: &str) -> Option<usize> {
         let last = self.functions.len().checked_sub(1)?;
         self.resolve_in(last, name)
@@ -132,19 +134,19 @@ impl Compiler<'_> {
         if let Some(slot) = self.functions.get(level)?.find(name) {
             return Some(slot);
         }
-        let outside = match level.checked_sub(1) {
+        let outer_slot = match level.checked_sub(1) {
             Some(outer) => self.resolve_in(outer, name)?,
-            // Outside the text is the session.
+            // The session is the outermost scope.
             None => self.session.get(name).map(|_| 0)?,
         };
         let function = self.functions.get_mut(level)?;
         let slot = function.slots;
         function.slots += 1;
-        function.captured.push((name.to_owned(), outside, slot));
+        function.captured.push((name.to_owned(), outer_slot, slot));
         Some(slot)
     }
 
-    /// Compiles with the variables as they are, and forgets those that are bound meanwhile.
+    /// Runs `compile` in a new scope and discards the variables it binds.
     fn scoped<T>(&mut self, compile: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let length = self.function().scope.len();
         let result = compile(self);
@@ -152,12 +154,12 @@ impl Compiler<'_> {
         result
     }
 
-    /// Compiles expressions of which none sees the variables of the others.
-    fn side_by_side<'e>(&mut self, all: impl IntoIterator<Item = &'e Expr>) -> Result<usize> {
+    /// Compiles sibling expressions, which cannot see each other's bindings, and returns their count.
+    fn side_by_side<'e>(&mut self, expressions: impl IntoIterator<Item = &'e Expr>) -> Result<usize> {
         let before = self.function().scope.len();
         let (mut bound, mut count) = (Vec::new(), 0);
-        for one in all {
-            self.expression(one)?;
+        for expression in expressions {
+            self.expression(expression)?;
             bound.extend(self.function().scope.drain(before..));
             count += 1;
         }
@@ -172,7 +174,7 @@ impl Compiler<'_> {
             Kind::Float(number) => self.push(Value::float(*number)),
             Kind::Atom(atom) => self.push(Value::atom(atom.clone())),
             Kind::Variable(name) => return self.variable(name, span),
-            Kind::Block(all) => return self.block(all, false),
+            Kind::Block(expressions) => return self.block(expressions, false),
             Kind::Call(callee, arguments) => return self.call(callee, arguments, span),
             Kind::Unary(operator, operand) => return self.unary(operator, operand, span),
             Kind::Binary(operator, left, right) => return self.binary(operator, left, right, span),
@@ -187,7 +189,7 @@ impl Compiler<'_> {
                 return Err(Exception::compile(
                     span,
                     "unexpected operator ->",
-                    "clauses stand in `fn`, `case` or `cond`",
+                    "clauses are only allowed in `fn`, `case` or `cond`",
                 ));
             }
             _ => return self.literal(expression),
@@ -195,25 +197,25 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// The whole text, which notes where it is.
-    fn whole(&mut self, expression: &Expr) -> Result<()> {
+    /// Compiles the top-level expressions, recording the source offset of each.
+    fn top_level(&mut self, expression: &Expr) -> Result<()> {
         match &expression.kind {
-            Kind::Block(all) => self.block(all, true),
+            Kind::Block(expressions) => self.block(expressions, true),
             _ => self.block(std::slice::from_ref(expression), true),
         }
     }
 
-    fn block(&mut self, all: &[Expr], is_text: bool) -> Result<()> {
-        for (place, one) in all.iter().enumerate() {
-            if place > 0 {
+    fn block(&mut self, expressions: &[Expr], is_top_level: bool) -> Result<()> {
+        for (index, expression) in expressions.iter().enumerate() {
+            if index > 0 {
                 self.emit(Op::Pop);
             }
-            if is_text {
-                self.emit(Op::Begin(one.span.start));
+            if is_top_level {
+                self.emit(Op::Begin(expression.span.start));
             }
-            self.expression(one)?;
+            self.expression(expression)?;
         }
-        if all.is_empty() {
+        if expressions.is_empty() {
             self.push(Value::NIL);
         }
         Ok(())
@@ -228,7 +230,7 @@ impl Compiler<'_> {
             let message = "invalid use of _. _ can only be used inside patterns to ignore values";
             return Err(Exception::compile(span, message, "give it a name to use its value"));
         }
-        // `self` and `node` are calls.
+        // A bare name such as `self` or `node` is a call.
         if self.is_known(name, 0) {
             return self.local(name, &[], span);
         }
@@ -238,15 +240,16 @@ impl Compiler<'_> {
 
     fn nearest_variable(&self, name: &str) -> String {
         if name.starts_with("__") && name.ends_with("__") {
-            return "there are no modules, files or lines at a prompt".into();
+            return "module, file and line information is not available at the prompt".into();
         }
         let scopes = self.functions.iter().flat_map(|function| function.scope.iter().map(|(name, _)| name.as_str()));
         let known = scopes.chain(self.session.bindings().map(|(name, _)| name));
-        let near = known.filter(|known| known.eq_ignore_ascii_case(name) || known.starts_with(name)).min();
-        near.map_or_else(|| format!("bind it first: {name} = .."), |near| format!("did you mean `{near}`?"))
+        let suggestion = known.filter(|known| known.eq_ignore_ascii_case(name) || known.starts_with(name)).min();
+        suggestion
+            .map_or_else(|| format!("bind it first: {name} = .."), |suggestion| format!("did you mean `{suggestion}`?"))
     }
 
-    /// Calls a function of ours with what is on the stack.
+    /// Emits a call to a built-in function whose arguments are already on the stack.
     fn native(&mut self, module: &str, name: &str, count: usize, span: Span) -> Result<()> {
         match crate::library::find(module, name, count) {
             Some(native) => self.emit(Op::Call(native, count)),

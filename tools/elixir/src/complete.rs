@@ -1,7 +1,8 @@
-//! Completion: what could stand at the cursor.
+//! Code completion.
 //!
-//! [`cursor`] tells what kind of word is being typed, so that a host can ask its node for what it needs; [`Session::complete`]
-//! then lists what fits of that and of what is known here.
+//! Completion has two steps. First, [`cursor`] classifies the word being typed, so that the host can fetch the relevant
+//! names from its node. Then [`Session::complete`] returns the matches among those names, the session's variables and
+//! the built-in functions.
 
 use std::collections::BTreeSet;
 
@@ -11,81 +12,81 @@ use crate::highlight::{Highlight, highlight};
 use crate::library;
 use crate::value::Value;
 
-/// What kind of word stands before the cursor.
+/// The kind of word before the cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Place {
     /// A variable, or a function without a module.
     Local {
-        /// What is typed of it.
+        /// The text typed so far.
         prefix: String,
     },
-    /// A module of Elixir, without `Elixir.`.
+    /// An Elixir module, without the `Elixir.` prefix.
     Module {
-        /// What is typed of it, dots included.
+        /// The text typed so far, including dots.
         prefix: String,
     },
-    /// A function of a module.
+    /// A function in a module.
     Function {
-        /// The atom of the module: `Elixir.Enum`, `lists`.
+        /// The module's atom, such as `Elixir.Enum` or `lists`.
         module: String,
-        /// What is typed of its name.
+        /// The part of the function name typed so far.
         prefix: String,
     },
-    /// An atom, be it a module of Erlang or the name of a node.
+    /// An atom, such as an Erlang module or a node name.
     Atom {
-        /// What is typed of it, without colon and quote.
+        /// The text typed so far, without the colon and opening quote.
         prefix: String,
     },
-    /// A field of a map in a variable, or a function if there is a module in it.
+    /// A name after `variable.`: a field if the variable holds a map, or a function if it holds a module.
     Field {
-        /// The variable.
+        /// The name of the variable.
         variable: String,
-        /// What is typed of the field.
+        /// The text typed after the dot.
         prefix: String,
     },
-    /// Nothing can be completed: a number, the inside of a string, a comment.
+    /// A position with nothing to complete: inside a number, string or comment.
     Nothing,
 }
 
-/// What stands before the cursor, and where it begins.
+/// The kind and position of the word before the cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
-    /// What kind of word it is.
+    /// The kind of word.
     pub place: Place,
-    /// Where the word begins, in bytes. A candidate stands for everything from here to the cursor.
+    /// The byte offset at which the word starts. A candidate replaces the text from here to the cursor.
     pub start: usize,
 }
 
-/// What the host knows of its node. What is known here has not to be in it.
+/// The names that the host fetched from its node for completion. Built-in names do not need to be included.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Known {
-    /// The atoms of modules: `Elixir.AppB`, `lists`.
+    /// Module atoms, such as `Elixir.AppB` or `lists`.
     pub modules: Vec<String>,
-    /// The functions of the module that [`Place::Function`] names, with how many arguments they take.
+    /// The names and arities of the functions in the module named by [`Place::Function`].
     pub functions: Vec<(String, usize)>,
-    /// The names of nodes.
+    /// Node names.
     pub nodes: Vec<String>,
 }
 
-/// What could stand at the cursor.
+/// A possible completion.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Candidate {
-    /// What replaces the text from [`Cursor::start`] on.
+    /// The replacement for the text between [`Cursor::start`] and the cursor.
     pub text: String,
-    /// What a list of candidates shows: a function with its arity, a module without those around it.
+    /// The label for a completion menu, such as a function with its arity or the last segment of a module name.
     pub shown: String,
-    /// What it is.
+    /// The kind of candidate.
     pub kind: CandidateKind,
 }
 
-/// What a candidate is.
+/// The kind of a [`Candidate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum CandidateKind {
     /// A variable.
     Variable,
-    /// A field of a map.
+    /// A map field.
     Field,
     /// A module.
     Module,
@@ -93,19 +94,18 @@ pub enum CandidateKind {
     Function,
     /// An atom.
     Atom,
-    /// The name of a node.
+    /// A node name.
     Node,
-    /// A word of the language.
+    /// A language keyword.
     Word,
 }
 
-/// Words that are neither functions nor variables.
-const WORDS: [&str; 20] = [
+const KEYWORDS: [&str; 20] = [
     "after", "and", "case", "cond", "do", "else", "end", "false", "fn", "for", "if", "in", "nil", "not", "or", "raise",
     "true", "unless", "when", "with",
 ];
 
-/// What stands before the cursor; `before` is the text up to it.
+/// Classifies the word before the cursor. `before` is the input up to the cursor.
 ///
 /// ```
 /// use beamline_elixir::complete::{Place, cursor};
@@ -126,14 +126,14 @@ pub fn cursor(before: &str) -> Cursor {
         next == '_' || next == '@' || next == ':' || next == '.' || next.is_alphanumeric() || "?!".contains(next)
     };
     let start = before.char_indices().rev().take_while(|(_, next)| is_part(*next)).last().map_or(end, |(at, _)| at);
-    // What stands before a range or a type is another word.
+    // `..` and `::` separate words.
     let word = &before[start..];
     let cut = ["..", "::"].iter().filter_map(|mark| word.rfind(mark).map(|at| at + mark.len())).max().unwrap_or(0);
     let start = start + cut;
-    Cursor { place: place(&before[start..]), start }
+    Cursor { place: classify(&before[start..]), start }
 }
 
-/// `:"app_a@`, whose quote is still open.
+/// Returns the offset and contents of an unterminated quoted atom, such as `:"app_a@`.
 fn open_quoted_atom(before: &str) -> Option<(usize, &str)> {
     let at = before.rfind(":\"")?;
     let inner = &before[at + 2..];
@@ -141,7 +141,7 @@ fn open_quoted_atom(before: &str) -> Option<(usize, &str)> {
     (!inner.contains('"') && quotes.is_multiple_of(2)).then_some((at, inner))
 }
 
-fn place(word: &str) -> Place {
+fn classify(word: &str) -> Place {
     if let Some(atom) = word.strip_prefix(':') {
         return match atom.rsplit_once('.') {
             Some((module, prefix)) => Place::Function { module: module.to_owned(), prefix: prefix.to_owned() },
@@ -163,8 +163,9 @@ fn place(word: &str) -> Place {
 }
 
 impl Session {
-    /// What could stand at the cursor, sorted by its text, a function once for each number of
-    /// arguments that it takes. `before` is the text up to the cursor.
+    /// Returns the completions at the cursor, sorted by text.
+    ///
+    /// `before` is the input up to the cursor. A function appears once for each arity.
     ///
     /// ```
     /// use beamline_elixir::{Session, complete::Known};
@@ -172,53 +173,53 @@ impl Session {
     ///
     /// let mut session = Session::new();
     /// session.bind("node_count", &term!(3)).unwrap();
-    /// let texts = |before: &str, known: &Known| -> Vec<String> {
-    ///     session.complete(before, known).into_iter().map(|candidate| candidate.text).collect()
+    /// let texts = |before: &str, symbols: &Known| -> Vec<String> {
+    ///     session.complete(before, symbols).into_iter().map(|candidate| candidate.text).collect()
     /// };
     /// assert_eq!(texts("1 + node_", &Known::default()), ["node_count"]);
     /// assert_eq!(texts("Enum.map_r", &Known::default()), ["Enum.map_reduce"]);
     ///
-    /// let known = Known { nodes: vec!["app_b@127.0.0.1".into()], ..Known::default() };
-    /// assert_eq!(texts("Node.ping(:app", &known), [r#":"app_b@127.0.0.1""#]);
+    /// let symbols = Known { nodes: vec!["app_b@127.0.0.1".into()], ..Known::default() };
+    /// assert_eq!(texts("Node.ping(:app", &symbols), [r#":"app_b@127.0.0.1""#]);
     /// ```
-    pub fn complete(&self, before: &str, known: &Known) -> Vec<Candidate> {
-        let mut found = BTreeSet::new();
+    pub fn complete(&self, before: &str, symbols: &Known) -> Vec<Candidate> {
+        let mut candidates = BTreeSet::new();
         match cursor(before).place {
-            Place::Local { prefix } => self.locals(&prefix, &mut found),
-            Place::Module { prefix } => modules(&prefix, known, &mut found),
+            Place::Local { prefix } => self.locals(&prefix, &mut candidates),
+            Place::Module { prefix } => modules(&prefix, symbols, &mut candidates),
             Place::Function { module, prefix } => {
-                functions(&module, &prefix, known, &mut found);
+                functions(&module, &prefix, symbols, &mut candidates);
                 if let Some(alias) = module.strip_prefix("Elixir.")
                     && prefix.is_empty()
                 {
-                    modules(&format!("{alias}."), known, &mut found);
+                    modules(&format!("{alias}."), symbols, &mut candidates);
                 }
             }
-            Place::Atom { prefix } => atoms(&prefix, known, &mut found),
-            Place::Field { variable, prefix } => self.fields(&variable, &prefix, known, &mut found),
+            Place::Atom { prefix } => atoms(&prefix, symbols, &mut candidates),
+            Place::Field { variable, prefix } => self.fields(&variable, &prefix, symbols, &mut candidates),
             Place::Nothing => {}
         }
-        found.into_iter().collect()
+        candidates.into_iter().collect()
     }
 
-    fn locals(&self, prefix: &str, found: &mut BTreeSet<Candidate>) {
+    fn locals(&self, prefix: &str, candidates: &mut BTreeSet<Candidate>) {
         let variables = self.bindings().map(|(name, _)| (name.to_owned(), name.to_owned(), CandidateKind::Variable));
-        let ours = library::all().filter(|native| native.module == "Kernel").flat_map(|native| {
+        let built_in = library::all().filter(|native| native.module == "Kernel").flat_map(|native| {
             (native.least..=native.most)
                 .map(|arity| (native.name.to_owned(), format!("{}/{arity}", native.name), CandidateKind::Function))
         });
         let offered =
             self.offered().map(|(name, arity)| (name.to_owned(), format!("{name}/{arity}"), CandidateKind::Function));
-        let words = WORDS.iter().map(|word| ((*word).to_owned(), (*word).to_owned(), CandidateKind::Word));
-        for (text, shown, kind) in variables.chain(ours).chain(offered).chain(words) {
-            // Operators are no words.
+        let words = KEYWORDS.iter().map(|word| ((*word).to_owned(), (*word).to_owned(), CandidateKind::Word));
+        for (text, shown, kind) in variables.chain(built_in).chain(offered).chain(words) {
+            // Skip operators.
             if text.starts_with(prefix) && text.starts_with(|first: char| first == '_' || first.is_alphabetic()) {
-                found.insert(Candidate { text, shown, kind });
+                candidates.insert(Candidate { text, shown, kind });
             }
         }
     }
 
-    fn fields(&self, variable: &str, prefix: &str, known: &Known, found: &mut BTreeSet<Candidate>) {
+    fn fields(&self, variable: &str, prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
         let Some(value) = self.get(variable) else {
             return;
         };
@@ -228,12 +229,12 @@ impl Session {
                 keys.filter(|key| key.as_str().starts_with(prefix) && function_name(key.as_str()) == key.as_str())
             {
                 let text = format!("{variable}.{key}");
-                found.insert(Candidate { text, shown: key.to_string(), kind: CandidateKind::Field });
+                candidates.insert(Candidate { text, shown: key.to_string(), kind: CandidateKind::Field });
             }
         } else if let Some(module) = value.as_atom() {
-            let mut own = BTreeSet::new();
-            functions(module.as_str(), prefix, known, &mut own);
-            found.extend(own.into_iter().map(|mut candidate| {
+            let mut module_functions = BTreeSet::new();
+            functions(module.as_str(), prefix, symbols, &mut module_functions);
+            candidates.extend(module_functions.into_iter().map(|mut candidate| {
                 let name = candidate.shown.split('/').next().unwrap_or_default();
                 candidate.text = format!("{variable}.{name}");
                 candidate
@@ -242,41 +243,44 @@ impl Session {
     }
 }
 
-/// Modules up to the next dot behind what is typed.
-fn modules(prefix: &str, known: &Known, found: &mut BTreeSet<Candidate>) {
-    let theirs = known.modules.iter().filter_map(|module| module.strip_prefix("Elixir."));
-    let ours = library::all().map(|native| native.module);
-    for module in theirs.chain(ours).filter(|module| module.starts_with(prefix) && module.len() > prefix.len()) {
+/// Adds the modules that start with `prefix`, each completed up to the next dot.
+fn modules(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+    let remote = symbols.modules.iter().filter_map(|module| module.strip_prefix("Elixir."));
+    let built_in = library::all().map(|native| native.module);
+    for module in remote.chain(built_in).filter(|module| module.starts_with(prefix) && module.len() > prefix.len()) {
         let end = module[prefix.len()..].find('.').map_or(module.len(), |at| prefix.len() + at);
         let text = module[..end].to_owned();
         let shown = text.rsplit('.').next().unwrap_or_default().to_owned();
-        found.insert(Candidate { text, shown, kind: CandidateKind::Module });
+        candidates.insert(Candidate { text, shown, kind: CandidateKind::Module });
     }
 }
 
-fn functions(module: &str, prefix: &str, known: &Known, found: &mut BTreeSet<Candidate>) {
+fn functions(module: &str, prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
     let alias = module.strip_prefix("Elixir.");
     let left = alias.map_or_else(
         || Value::atom(beamline_term::Atom::new(module).unwrap_or(beamline_term::atom("nil"))).to_string(),
         str::to_owned,
     );
-    let ours = library::all().filter(|native| alias == Some(native.module) || (module == "erlang" && native.erlang));
-    let ours = ours.flat_map(|native| (native.least..=native.most).map(|arity| (native.name.to_owned(), arity)));
-    for (name, arity) in ours.chain(known.functions.iter().cloned()).filter(|(name, _)| name.starts_with(prefix)) {
+    let built_in =
+        library::all().filter(|native| alias == Some(native.module) || (module == "erlang" && native.erlang));
+    let built_in =
+        built_in.flat_map(|native| (native.least..=native.most).map(|arity| (native.name.to_owned(), arity)));
+    for (name, arity) in built_in.chain(symbols.functions.iter().cloned()).filter(|(name, _)| name.starts_with(prefix))
+    {
         let text = format!("{left}.{}", function_name(&name));
-        found.insert(Candidate { text, shown: format!("{name}/{arity}"), kind: CandidateKind::Function });
+        candidates.insert(Candidate { text, shown: format!("{name}/{arity}"), kind: CandidateKind::Function });
     }
 }
 
-fn atoms(prefix: &str, known: &Known, found: &mut BTreeSet<Candidate>) {
-    let erlang = known.modules.iter().filter(|module| !module.starts_with("Elixir."));
+fn atoms(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+    let erlang = symbols.modules.iter().filter(|module| !module.starts_with("Elixir."));
     let erlang = erlang.map(|module| (module.as_str(), CandidateKind::Module));
-    let nodes = known.nodes.iter().map(|node| (node.as_str(), CandidateKind::Node));
-    let own = ["ok", "error", "infinity", "undefined", "erlang"].into_iter().map(|atom| (atom, CandidateKind::Atom));
-    for (atom, kind) in erlang.chain(nodes).chain(own).filter(|(atom, _)| atom.starts_with(prefix)) {
-        if let Ok(own) = beamline_term::Atom::new(atom) {
-            let text = Value::atom(own).to_string();
-            found.insert(Candidate { text, shown: atom.to_owned(), kind });
+    let nodes = symbols.nodes.iter().map(|node| (node.as_str(), CandidateKind::Node));
+    let common = ["ok", "error", "infinity", "undefined", "erlang"].into_iter().map(|atom| (atom, CandidateKind::Atom));
+    for (atom, kind) in erlang.chain(nodes).chain(common).filter(|(atom, _)| atom.starts_with(prefix)) {
+        if let Ok(parsed) = beamline_term::Atom::new(atom) {
+            let text = Value::atom(parsed).to_string();
+            candidates.insert(Candidate { text, shown: atom.to_owned(), kind });
         }
     }
 }
@@ -285,16 +289,19 @@ fn atoms(prefix: &str, known: &Known, found: &mut BTreeSet<Candidate>) {
 mod tests {
     use super::*;
 
-    fn texts(before: &str, known: &Known) -> Vec<String> {
+    fn texts(before: &str, symbols: &Known) -> Vec<String> {
         let mut session = Session::new();
-        session.bind("state", &beamline_term::term!(%{peers: [], name: "a", "x" => 1})).expect("small");
-        session.bind("server", &beamline_term::term!(Elixir.AppB)).expect("small");
-        let mut texts: Vec<String> = session.complete(before, known).into_iter().map(|found| found.text).collect();
+        session
+            .bind("state", &beamline_term::term!(%{peers: [], name: "a", "x" => 1}))
+            .expect("the term is within the limits");
+        session.bind("server", &beamline_term::term!(Elixir.AppB)).expect("the term is within the limits");
+        let mut texts: Vec<String> =
+            session.complete(before, symbols).into_iter().map(|candidate| candidate.text).collect();
         texts.dedup();
         texts
     }
 
-    fn known() -> Known {
+    fn symbols() -> Known {
         Known {
             modules: ["Elixir.AppB", "Elixir.AppB.Worker", "Elixir.AppB.Worker.State", "lists", "logger"]
                 .map(Into::into)
@@ -305,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_word_is_told() {
+    fn classifies_word_before_cursor() {
         let place = |before: &str| cursor(before).place;
         let function = |module: &str, prefix: &str| Place::Function { module: module.into(), prefix: prefix.into() };
         assert_eq!(place("x = no"), Place::Local { prefix: "no".into() });
@@ -327,16 +334,16 @@ mod tests {
     }
 
     #[test]
-    fn candidates_come_from_here_and_from_the_host() {
-        assert_eq!(texts("App", &known()), ["AppB"]);
-        assert_eq!(texts("AppB.W", &known()), ["AppB.Worker"]);
-        assert_eq!(texts("AppB.", &known()), ["AppB.\"halt now\"", "AppB.Worker", "AppB.hello"]);
-        assert_eq!(texts("server.he", &known()), ["server.hello"]);
-        assert_eq!(texts("state.", &known()), ["state.name", "state.peers"]);
-        assert_eq!(texts("Node.ping(:\"app_a", &known()), [":\"app_a@127.0.0.1\""]);
-        assert_eq!(texts(":l", &known()), [":lists", ":logger"]);
-        assert_eq!(texts("un", &known()), ["unless"]);
+    fn completes_built_in_and_host_names() {
+        assert_eq!(texts("App", &symbols()), ["AppB"]);
+        assert_eq!(texts("AppB.W", &symbols()), ["AppB.Worker"]);
+        assert_eq!(texts("AppB.", &symbols()), ["AppB.\"halt now\"", "AppB.Worker", "AppB.hello"]);
+        assert_eq!(texts("server.he", &symbols()), ["server.hello"]);
+        assert_eq!(texts("state.", &symbols()), ["state.name", "state.peers"]);
+        assert_eq!(texts("Node.ping(:\"app_a", &symbols()), [":\"app_a@127.0.0.1\""]);
+        assert_eq!(texts(":l", &symbols()), [":lists", ":logger"]);
+        assert_eq!(texts("un", &symbols()), ["unless"]);
         assert_eq!(texts("String.upc", &Known::default()), ["String.upcase"]);
-        assert!(texts("\"un", &known()).is_empty());
+        assert!(texts("\"un", &symbols()).is_empty());
     }
 }

@@ -1,39 +1,39 @@
-//! Why a text is no expression, or not yet one.
+//! Syntax errors and their diagnostics.
 
 use miette::{Diagnostic, LabeledSpan, SourceCode};
 
 use crate::token::Span;
 
-/// Why a text could not be read.
+/// An error from parsing source text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SyntaxError {
-    /// More is to come: a shell asks for another line.
+    /// The input ends in the middle of an expression. A shell should prompt for another line.
     #[error("{message}")]
     Incomplete {
-        /// What is missing.
+        /// A description of what is missing.
         message: String,
-        /// What waits for its end, or the end of the text.
+        /// The location of the unclosed construct, or the end of the input.
         span: Span,
     },
-    /// No continuation makes this an expression.
+    /// The input is invalid, and more input cannot fix it.
     #[error("{message}")]
     Wrong {
-        /// What was met.
+        /// A description of the problem.
         message: String,
-        /// What could have stood there instead, or what to write; empty if there is nothing to say.
+        /// A hint about what was expected or how to fix the input. Empty if no hint applies.
         expected: String,
-        /// Where.
+        /// The location of the error.
         span: Span,
     },
-    /// It nests deeper, or is longer, than [`Limits`](crate::Limits) allow.
-    #[error("{what} is over the limit of {limit}")]
+    /// The input is longer or more deeply nested than the [`Limits`](crate::Limits) allow.
+    #[error("{what} exceeds the limit of {limit}")]
     Limit {
-        /// What is over it.
+        /// The quantity that exceeds its limit.
         what: &'static str,
-        /// The limit.
+        /// The maximum allowed.
         limit: usize,
-        /// Where it was passed.
+        /// The location at which the limit was exceeded.
         span: Span,
     },
 }
@@ -47,12 +47,12 @@ impl SyntaxError {
         SyntaxError::Incomplete { message: message.into(), span }
     }
 
-    /// Whether more input could make it an expression.
+    /// Returns whether more input could complete the expression.
     pub fn is_incomplete(&self) -> bool {
         matches!(self, SyntaxError::Incomplete { .. })
     }
 
-    /// Where it is.
+    /// Returns the location of the error.
     pub fn span(&self) -> Span {
         match self {
             SyntaxError::Incomplete { span, .. }
@@ -61,12 +61,12 @@ impl SyntaxError {
         }
     }
 
-    /// The line and the column where it begins, both counted from 1; columns are characters.
+    /// Returns the 1-based line and column at which the error starts. Columns count characters, not bytes.
     pub fn position(&self, source: &str) -> (usize, usize) {
         position(source, self.span().start)
     }
 
-    /// The error with its text, which miette prints with the place marked.
+    /// Attaches the source text, so that miette can point at the error's location.
     ///
     /// ```
     /// use beamline_elixir::parse;
@@ -81,7 +81,7 @@ impl SyntaxError {
     }
 }
 
-/// Line and column of an offset, from 1.
+/// Converts a byte offset to a 1-based line and column.
 pub(crate) fn position(source: &str, offset: usize) -> (usize, usize) {
     let before = source.get(..offset.min(source.len())).unwrap_or(source);
     let line = before.matches('\n').count() + 1;
@@ -89,13 +89,13 @@ pub(crate) fn position(source: &str, offset: usize) -> (usize, usize) {
     (line, column)
 }
 
-/// A [`SyntaxError`] with the text it is about.
+/// A [`SyntaxError`] together with its source text, for rendering with miette.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{error}")]
 pub struct Explained {
     /// The error.
     pub error: SyntaxError,
-    /// The text.
+    /// The source text that failed to parse.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! The machine: it runs code step by step on a stack of its own, and stops where the host has to do something.
+//! The evaluator: a stack machine that suspends whenever it needs the host.
 
 mod host;
 mod run;
@@ -17,51 +17,56 @@ use crate::value::{Heap, Value};
 pub use host::Host;
 pub use session::{EvalError, Session};
 
-/// A call that is not ours: of a module that the host or its node knows, or, without a module, of a helper of the host
-/// (see [`Session::offer`]).
+/// A function call for the host to perform.
+///
+/// It refers either to a function that is not built in or, if it has no module, to a helper registered with
+/// [`Session::offer`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Call {
-    /// The module's atom, such as `Elixir.Node` or `erlang`. `self()` and `node()` are `erlang:self/0` and `erlang:node/0`.
+    /// The module's atom, such as `Elixir.Node` or `erlang`. `self()` and `node()` arrive as `erlang:self/0` and
+    /// `erlang:node/0`.
     pub module: Option<Atom>,
-    /// The function.
+    /// The function name.
     pub function: Atom,
     /// The arguments.
     pub arguments: Vec<Term>,
 }
 
 impl Call {
-    /// The exception for a function that nobody has.
+    /// Returns an `UndefinedFunctionError` for this call.
     pub fn undefined(&self) -> Exception {
         let module = self.module.as_ref().map_or("nil", Atom::as_str);
         Exception::undefined(module, self.function.as_str(), self.arguments.len(), &[])
     }
 }
 
-/// What a running expression has come to.
+/// The reason why [`Evaluation::resume`] returned.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// A call for the host, which [`Evaluation::answer`] takes the result of.
+    /// The host must perform this call and pass the result to [`Evaluation::answer`].
     Call(Call),
-    /// Text that is written, as `IO.puts` does. Nothing has to be answered.
+    /// The expression printed output, for example with `IO.puts`. No reply is needed.
     Output(Vec<u8>),
-    /// Some ten thousand steps have passed: a host with others to serve may do that now.
+    /// About 10 000 steps have run. The host can do other work before it resumes.
     Pause,
-    /// The end. The bindings of the session are changed if there is a value, and only then.
+    /// The evaluation finished. The session's bindings are only updated on success.
     Done(Result<Value, Exception>),
 }
 
-/// One expression under way. Nothing runs but in [`Evaluation::resume`]; dropping it cancels it, and leaves the bindings as
-/// they were.
+/// An evaluation in progress.
+///
+/// It only advances during [`Evaluation::resume`]. Dropping it cancels the evaluation and leaves the bindings
+/// unchanged.
 pub struct Evaluation<'s> {
     session: &'s mut Session,
-    /// The names that the text has, with their slots, the last of a name being what it is bound to at the end.
+    /// The top-level variables and their slots. The last entry for a name is its final binding.
     names: Vec<(String, usize)>,
     machine: Machine,
 }
 
 impl Evaluation<'_> {
-    /// Runs until something happens that the host has to know. After [`Event::Done`] the result is an exception.
+    /// Runs until the next [`Event`]. Resuming after [`Event::Done`] produces an exception.
     pub fn resume(&mut self) -> Event {
         let event = self.machine.run();
         if let (Event::Done(Ok(_)), Some(variables)) = (&event, self.machine.variables.take()) {
@@ -74,24 +79,26 @@ impl Evaluation<'_> {
         event
     }
 
-    /// Gives the result of the last [`Event::Call`].
+    /// Supplies the result of the last [`Event::Call`].
     pub fn answer(&mut self, result: Result<Term, Exception>) {
         self.machine.answer(result);
     }
 
-    /// Where in the text the expression begins that runs, or ran last, in bytes: of several in a row the one that failed.
+    /// Returns the byte offset in the source of the top-level expression that is running or ran last.
+    ///
+    /// After an error, this identifies the expression that failed.
     pub fn place(&self) -> usize {
         self.machine.place
     }
 
-    /// How many steps it has taken.
+    /// Returns the number of steps executed so far.
     pub fn steps(&self) -> u64 {
         self.machine.limits.steps.saturating_sub(self.machine.steps)
     }
 }
 
-/// So many steps until a pause.
-const SLICE: u32 = 10_000;
+/// The number of steps between pauses.
+const STEPS_PER_SLICE: u32 = 10_000;
 
 struct Machine {
     frames: Vec<Frame>,
@@ -99,22 +106,22 @@ struct Machine {
     heap: Heap,
     limits: Limits,
     elixir: Elixir,
-    /// How many steps are left.
+    /// The remaining step budget.
     steps: u64,
     slice: u32,
-    /// Where in the text it is.
+    /// The byte offset of the current top-level expression.
     place: usize,
     state: State,
-    /// The slots of the text itself, once it has ended.
+    /// The top-level variable slots, set when the program finishes.
     variables: Option<Vec<Value>>,
 }
 
 enum State {
     Ready,
-    /// A call is with the host.
-    Waiting,
+    /// Waiting for the host to reply to a call.
+    AwaitingReply,
     Failed(Exception),
-    Ended,
+    Finished,
 }
 
 enum Frame {
@@ -125,9 +132,9 @@ enum Frame {
 struct CodeFrame {
     code: Arc<Code>,
     at: usize,
-    /// Where its variables begin on the stack.
+    /// The stack index of the frame's first variable.
     base: usize,
-    /// Where to go on after an error in a guard, and how high the stack was.
+    /// The jump target and stack height to restore after an error in a guard.
     guard: Option<(usize, usize)>,
     main: bool,
 }
@@ -142,7 +149,7 @@ impl Machine {
             limits,
             elixir,
             steps,
-            slice: SLICE,
+            slice: STEPS_PER_SLICE,
             place: 0,
             state: State::Ready,
             variables: None,
@@ -151,14 +158,14 @@ impl Machine {
         machine
     }
 
-    /// Makes a frame; the caller has seen to the number of arguments.
+    /// Pushes a call frame. The caller must have checked the arity.
     fn enter(&mut self, code: Arc<Code>, arguments: Vec<Value>, captured: &[Value], main: bool) {
         let base = self.stack.len();
         self.stack.extend(arguments);
         self.stack.resize(base + code.slots, Value::NIL);
         for (slot, value) in code.captures.iter().zip(captured) {
-            if let Some(place) = self.stack.get_mut(base + slot) {
-                *place = value.clone();
+            if let Some(target) = self.stack.get_mut(base + slot) {
+                *target = value.clone();
             }
         }
         self.frames.push(Frame::Code(CodeFrame { code, at: 0, base, guard: None, main }));
@@ -167,15 +174,17 @@ impl Machine {
     fn run(&mut self) -> Event {
         match std::mem::replace(&mut self.state, State::Ready) {
             State::Ready => {}
-            State::Waiting => return self.fail(Exception::argument("the host did not answer a call")),
+            State::AwaitingReply => {
+                return self.fail(Exception::argument("the host resumed the evaluation without replying to a call"));
+            }
             State::Failed(exception) => return self.fail(exception),
-            State::Ended => return self.fail(Exception::argument("the evaluation has ended")),
+            State::Finished => return self.fail(Exception::argument("the evaluation has already finished")),
         }
-        self.slice = SLICE;
+        self.slice = STEPS_PER_SLICE;
         loop {
             let flow = match self.frames.pop() {
                 None => {
-                    self.state = State::Ended;
+                    self.state = State::Finished;
                     return Event::Done(Ok(self.stack.pop().unwrap_or(Value::NIL)));
                 }
                 Some(Frame::Code(frame)) => self.code(frame),
@@ -185,7 +194,7 @@ impl Machine {
                 Ok(None) => {}
                 Ok(Some(event)) => {
                     if matches!(event, Event::Call(_)) {
-                        self.state = State::Waiting;
+                        self.state = State::AwaitingReply;
                     }
                     return event;
                 }
@@ -197,12 +206,12 @@ impl Machine {
     fn fail(&mut self, exception: Exception) -> Event {
         self.frames.clear();
         self.stack.clear();
-        self.state = State::Ended;
+        self.state = State::Finished;
         Event::Done(Err(exception))
     }
 
     fn answer(&mut self, result: Result<Term, Exception>) {
-        if !matches!(self.state, State::Waiting) {
+        if !matches!(self.state, State::AwaitingReply) {
             return;
         }
         self.state = match result.map(|term| self.heap.of_term(&term, self.limits.value_depth)) {
@@ -219,10 +228,10 @@ impl Machine {
     }
 
     fn too_deep(&self) -> Exception {
-        Exception::Limit { what: "the nesting of a value", limit: self.limits.value_depth as u64 }
+        Exception::Limit { what: "the nesting depth of a value", limit: self.limits.value_depth as u64 }
     }
 
-    /// Takes steps from what is left.
+    /// Deducts `steps` from the budget, or fails if too few remain.
     fn spend(&mut self, steps: u64) -> Result<(), Exception> {
         match self.steps.checked_sub(steps) {
             Some(left) => {
@@ -233,7 +242,7 @@ impl Machine {
         }
     }
 
-    /// Whether a value that was made, and all that is alive, is within the limits.
+    /// Checks a new value, and the total size of all live values, against the limits.
     fn check(&self, value: &Value) -> Result<(), Exception> {
         let size = value.size();
         if size.depth > self.limits.value_depth {
@@ -241,7 +250,7 @@ impl Machine {
         }
         if size.bytes > self.limits.memory_bytes || self.heap.live() > self.limits.memory_bytes {
             let limit = self.limits.memory_bytes as u64;
-            return Err(Exception::Limit { what: "the memory of the values", limit });
+            return Err(Exception::Limit { what: "the memory used by values", limit });
         }
         Ok(())
     }

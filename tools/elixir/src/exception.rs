@@ -1,4 +1,4 @@
-//! What ends an evaluation that does not give a value, in Elixir's words.
+//! Exceptions raised during evaluation, worded like Elixir's.
 
 use std::fmt;
 
@@ -8,47 +8,51 @@ use beamline_term::{Inspect, Term};
 use crate::token::Span;
 use crate::value::Value;
 
-/// Why an expression gave no value. It prints as IEx prints it: `** (ArithmeticError) bad argument in ..`.
+/// An error from compiling or evaluating an expression.
+///
+/// It displays as it would in IEx: `** (ArithmeticError) bad argument in ..`.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Exception {
-    /// An exception: the name of its module without `Elixir.`, and its message.
+    /// A raised exception.
     Error {
-        /// Such as `ArithmeticError`.
+        /// The exception's module without the `Elixir.` prefix, such as `ArithmeticError`.
         name: String,
-        /// Such as `bad argument in arithmetic expression: 1 + :a`.
+        /// The message, such as `bad argument in arithmetic expression: 1 + :a`.
         message: String,
     },
-    /// It was found before anything ran: an unknown variable or function, a construct that is not known here.
+    /// An error found before evaluation, such as an unknown name or an unsupported construct.
     Compile {
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
-        /// What can be used instead; empty if there is nothing to say.
+        /// A hint about what to use instead. Empty if no hint applies.
         help: String,
-        /// Where.
+        /// The location of the error.
         span: Span,
     },
     /// `throw(value)`
     Throw(Term),
-    /// `exit(reason)`, or how a called process ended.
+    /// `exit(reason)`, or the exit reason of a called process.
     Exit(Term),
-    /// It went over one of the [`Limits`](crate::Limits).
+    /// The evaluation exceeded one of the [`Limits`](crate::Limits).
     Limit {
-        /// What was over it.
+        /// The quantity that exceeded its limit.
         what: &'static str,
-        /// The limit.
+        /// The maximum allowed.
         limit: u64,
     },
 }
 
 impl Exception {
-    /// An exception by the name of its module, without `Elixir.`, and its message.
+    /// Creates an exception from its module name (without the `Elixir.` prefix) and message.
     pub fn error(name: impl Into<String>, message: impl Into<String>) -> Exception {
         Exception::Error { name: name.into(), message: message.into() }
     }
 
-    /// A call of a function that there is not. `module` is an atom's text: `Elixir.Enum` or `lists`. `exports` are the functions
-    /// of the module, with how many arguments they take, if there is such a module; those of this crate's own need not be named.
+    /// Creates an `UndefinedFunctionError` that suggests similar functions.
+    ///
+    /// `module` is the module's atom, such as `Elixir.Enum` or `lists`. If the module exists, `exports` lists the names
+    /// and arities of its functions. Built-in functions are added automatically.
     pub fn undefined(module: &str, function: &str, arity: usize, exports: &[(String, usize)]) -> Exception {
         let shown = Term::from(beamline_term::Atom::new(module).unwrap_or(beamline_term::atom("nil"))).to_string();
         let mut all: Vec<(&str, usize)> = crate::library::exports(module).collect();
@@ -58,10 +62,10 @@ impl Exception {
             message.push_str(&format!(" (module {shown} is not available)"));
         } else {
             message.push_str(" or private");
-            let meant = meant(function, &all);
-            if !meant.is_empty() {
+            let suggestions = similar_functions(function, &all);
+            if !suggestions.is_empty() {
                 message.push_str(". Did you mean:\n\n");
-                meant.iter().for_each(|(name, arity)| {
+                suggestions.iter().for_each(|(name, arity)| {
                     message.push_str(&format!("    * {}/{arity}\n", function_name(name)));
                 });
             }
@@ -69,21 +73,26 @@ impl Exception {
         Exception::error("UndefinedFunctionError", message)
     }
 
-    /// A function of Elixir's own that is not known here and got one that was made here: no other node can be asked for it,
-    /// whatever it has. None if the module is somebody else's.
+    /// Creates the error for passing a closure to a standard library function that is not built in.
+    ///
+    /// Such a call cannot be forwarded, even to a node that has the function. Returns `None` for modules that are not
+    /// recognised as part of the standard library.
     pub(crate) fn unknown(module: &str, function: &str, arity: usize) -> Option<Exception> {
         let alias = module.strip_prefix("Elixir.")?;
-        let own: Vec<(&str, usize)> = crate::library::exports(module).collect();
-        if own.is_empty() && !["Agent", "Stream", "Task"].contains(&alias) {
+        let built_in: Vec<(&str, usize)> = crate::library::exports(module).collect();
+        if built_in.is_empty() && !["Agent", "Stream", "Task"].contains(&alias) {
             return None;
         }
-        let mut near: Vec<String> =
-            meant(function, &own).into_iter().map(|(name, arity)| format!("{alias}.{name}/{arity}")).collect();
+        let mut suggestions: Vec<String> = similar_functions(function, &built_in)
+            .into_iter()
+            .map(|(name, arity)| format!("{alias}.{name}/{arity}"))
+            .collect();
         if crate::library::find("Elixir.Enum", function, arity).is_some() {
-            near.insert(0, format!("Enum.{function}/{arity}"));
+            suggestions.insert(0, format!("Enum.{function}/{arity}"));
         }
-        let near = if near.is_empty() { String::new() } else { format!("; did you mean {}?", near.join(", ")) };
-        let message = format!("{alias}.{}/{arity} is not known here{near}", function_name(function));
+        let suggestions =
+            if suggestions.is_empty() { String::new() } else { format!("; did you mean {}?", suggestions.join(", ")) };
+        let message = format!("{alias}.{}/{arity} is not supported{suggestions}", function_name(function));
         Some(Exception::error("UndefinedFunctionError", message))
     }
 
@@ -91,9 +100,9 @@ impl Exception {
         Exception::error("ArgumentError", message)
     }
 
-    /// What Erlang's functions say of the argument at a place, counted from 1.
-    pub(crate) fn bad_argument(place: usize, what: &str) -> Exception {
-        let ordinal = match place {
+    /// Creates the `ArgumentError` that Erlang BIFs raise for the argument at the 1-based `position`.
+    pub(crate) fn bad_argument(position: usize, what: &str) -> Exception {
+        let ordinal = match position {
             1 => "1st",
             2 => "2nd",
             3 => "3rd",
@@ -106,7 +115,7 @@ impl Exception {
         Exception::Compile { message: message.into(), help: help.into(), span }
     }
 
-    /// No clause of a function takes these arguments.
+    /// Creates a `FunctionClauseError`.
     pub(crate) fn clause(function: &str, arguments: &[Value], elixir: Elixir) -> Exception {
         let function = format!("{function}/{}", arguments.len());
         let mut message = format!("no function clause matching in {function}");
@@ -119,14 +128,14 @@ impl Exception {
         Exception::error("FunctionClauseError", message)
     }
 
-    /// As IEx of that release prints it.
+    /// Formats the exception like IEx in the given Elixir release.
     pub fn banner(&self, elixir: Elixir) -> String {
         match self {
             Exception::Error { name, message } => format!("** ({name}) {message}"),
             Exception::Compile { message, .. } => format!("** (CompileError) {message}"),
             Exception::Throw(value) => format!("** (throw) {}", Inspect::new(value).like(elixir)),
-            Exception::Exit(reason) => format!("** (exit) {}", exit_text(reason, elixir)),
-            Exception::Limit { what, limit } => format!("** (SystemLimitError) {what} went over the limit of {limit}"),
+            Exception::Exit(reason) => format!("** (exit) {}", format_exit(reason, elixir)),
+            Exception::Limit { what, limit } => format!("** (SystemLimitError) {what} exceeded the limit of {limit}"),
         }
     }
 }
@@ -139,28 +148,28 @@ impl fmt::Display for Exception {
 
 impl std::error::Error for Exception {}
 
-/// Whom a wrong name may have meant: the same name with other arguments, else up to five that are like it, sorted.
-fn meant<'n>(function: &str, exports: &[(&'n str, usize)]) -> Vec<(&'n str, usize)> {
-    // As near as Elixir wants names to be.
-    const NEAR: f64 = 0.77;
-    let mut near: Vec<(f64, (&str, usize))> = if exports.iter().any(|(name, _)| *name == function) {
+/// Returns up to five sorted suggestions: other arities of the same name if there are any, otherwise similar names.
+fn similar_functions<'n>(function: &str, exports: &[(&'n str, usize)]) -> Vec<(&'n str, usize)> {
+    // The threshold that Elixir uses.
+    const MIN_SIMILARITY: f64 = 0.77;
+    let mut suggestions: Vec<(f64, (&str, usize))> = if exports.iter().any(|(name, _)| *name == function) {
         exports.iter().filter(|(name, _)| *name == function).map(|entry| (1.0, *entry)).collect()
     } else {
         exports
             .iter()
             .map(|entry| (strsim::jaro(function, entry.0), *entry))
-            .filter(|(near, _)| *near >= NEAR)
+            .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
             .collect()
     };
-    near.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
-    near.dedup();
-    let mut names: Vec<(&str, usize)> = near.into_iter().take(5).map(|(_, entry)| entry).collect();
+    suggestions.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
+    suggestions.dedup();
+    let mut names: Vec<(&str, usize)> = suggestions.into_iter().take(5).map(|(_, entry)| entry).collect();
     names.sort_unstable();
     names
 }
 
-/// What an exit reason says, as `Exception.format_exit/1`.
-fn exit_text(reason: &Term, elixir: Elixir) -> String {
+/// Formats an exit reason like `Exception.format_exit/1`.
+fn format_exit(reason: &Term, elixir: Elixir) -> String {
     let shown = |term: &Term| Inspect::new(term).like(elixir).to_string();
     if let Term::Atom(word) = reason {
         let text = match word.as_str() {
@@ -184,7 +193,7 @@ fn exit_text(reason: &Term, elixir: Elixir) -> String {
                 let arguments: Vec<String> = arguments.iter().map(|argument| shown(&argument)).collect();
                 let call = format!("{}.{}({})", shown(module), function_name(function.as_str()), arguments.join(", "));
                 let inner = match inner {
-                    Term::Atom(_) => exit_text(inner, elixir),
+                    Term::Atom(_) => format_exit(inner, elixir),
                     other => shown(other),
                 };
                 format!("exited in: {call}\n    ** (EXIT) {inner}")
@@ -195,7 +204,7 @@ fn exit_text(reason: &Term, elixir: Elixir) -> String {
     }
 }
 
-/// A function's name behind its module: in quotes unless it is an identifier or an operator.
+/// Formats a function name for use after a dot, quoting it unless it is an identifier or operator.
 pub(crate) fn function_name(name: &str) -> String {
     let body = name.strip_suffix(['?', '!']).unwrap_or(name);
     let plain = !body.is_empty()
@@ -205,7 +214,7 @@ pub(crate) fn function_name(name: &str) -> String {
     if plain || operator { name.to_owned() } else { crate::format::quoted(name) }
 }
 
-/// A value as messages show it.
+/// Inspects a value for use in an error message.
 pub(crate) fn show(value: &Value, elixir: Elixir) -> String {
     Inspect::new(&value.to_shown()).like(elixir).to_string()
 }

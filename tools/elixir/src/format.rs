@@ -1,7 +1,7 @@
-//! Expressions back to source, such that reading it gives the same expression.
+//! Formats an expression as source code that parses back to the same expression.
 //!
-//! Calls have parentheses, operators spaces, and operands of operators parentheses where they are operators themselves that do
-//! not bind tighter.
+//! Calls always get parentheses and operators are surrounded by spaces. An operand is parenthesised if it is itself an
+//! operator expression that does not bind more tightly.
 
 mod text;
 
@@ -12,7 +12,7 @@ use crate::exception::function_name;
 use crate::token::binding;
 use text::{is_key, is_name, quote};
 
-/// An expression as source.
+/// Formats an expression as source code.
 ///
 /// ```
 /// use beamline_elixir::{format, parse};
@@ -23,7 +23,7 @@ use text::{is_key, is_name, quote};
 pub fn source(expression: &Expr) -> String {
     let mut printer = Printer { out: String::new(), indent: 0 };
     match &expression.kind {
-        Kind::Block(all) if all.len() > 1 => printer.lines(all),
+        Kind::Block(elements) if elements.len() > 1 => printer.lines(elements),
         _ => printer.expression(expression),
     }
     printer.out
@@ -35,7 +35,7 @@ impl fmt::Display for Expr {
     }
 }
 
-/// A name that needs quotes, in them.
+/// Quotes and escapes a name.
 pub(crate) fn quoted(name: &str) -> String {
     let mut out = String::new();
     quote(&mut out, name.as_bytes(), '"');
@@ -47,19 +47,19 @@ struct Printer {
     indent: usize,
 }
 
-/// The names of the sections of a `do` block.
+/// The section names of a `do` block.
 const SECTIONS: [&str; 5] = ["do", "else", "rescue", "catch", "after"];
 
-/// Whether what is written behind an expression would belong to it: it ends in what `&` captures.
-fn takes_what_follows(expression: &Expr) -> bool {
+/// Returns whether the expression ends in a `&` capture, which would swallow any operator that follows it.
+fn ends_in_capture(expression: &Expr) -> bool {
     match &expression.kind {
         Kind::Unary("&", _) => true,
-        Kind::Unary(_, operand) => takes_what_follows(operand),
+        Kind::Unary(_, operand) => ends_in_capture(operand),
         _ => false,
     }
 }
 
-/// The sections, if an argument can be printed as a `do` block.
+/// Returns the sections of an argument that can be printed as a `do` block.
 fn sections(argument: &Expr) -> Option<Vec<(&str, &Expr)>> {
     let pairs = argument.keywords()?;
     let known = |(place, (key, _)): (usize, &(&beamline_term::Atom, &Expr))| {
@@ -78,12 +78,12 @@ impl Printer {
         self.out.extend(std::iter::repeat_n("  ", self.indent));
     }
 
-    fn separated<T>(&mut self, all: &[T], separator: &str, mut each: impl FnMut(&mut Self, &T)) {
-        for (place, one) in all.iter().enumerate() {
+    fn separated<T>(&mut self, elements: &[T], separator: &str, mut each: impl FnMut(&mut Self, &T)) {
+        for (place, element) in elements.iter().enumerate() {
             if place > 0 {
                 self.write(separator);
             }
-            each(self, one);
+            each(self, element);
         }
     }
 
@@ -108,20 +108,20 @@ impl Printer {
                 self.quoted(parts, '"');
             }
             Kind::Sigil(sigil) => self.sigil(sigil),
-            Kind::Bits(all) => {
+            Kind::Bits(elements) => {
                 self.write("<<");
-                self.separated(all, ", ", Self::bits_element);
+                self.separated(elements, ", ", Self::bits_element);
                 self.write(">>");
             }
-            Kind::List(all) => match expression.keywords() {
+            Kind::List(elements) => match expression.keywords() {
                 Some(_) => {
                     self.write("[");
-                    self.keywords(all);
+                    self.keywords(elements);
                     self.write("]");
                 }
-                None => self.between("[", all, "]"),
+                None => self.delimited("[", elements, "]"),
             },
-            Kind::Tuple(all) => self.between("{", all, "}"),
+            Kind::Tuple(elements) => self.delimited("{", elements, "}"),
             Kind::Map(base, pairs) => {
                 self.write("%");
                 self.map(base.as_deref(), pairs);
@@ -156,21 +156,21 @@ impl Printer {
                 self.separated(clauses, "; ", Self::clause);
                 self.write(")");
             }
-            Kind::Block(all) => {
+            Kind::Block(elements) => {
                 self.write("(");
-                self.separated(all, "; ", Self::expression);
+                self.separated(elements, "; ", Self::expression);
                 self.write(")");
             }
         }
     }
 
-    fn between(&mut self, open: &str, all: &[Expr], close: &str) {
+    fn delimited(&mut self, open: &str, elements: &[Expr], close: &str) {
         self.write(open);
-        self.separated(all, ", ", Self::expression);
+        self.separated(elements, ", ", Self::expression);
         self.write(close);
     }
 
-    /// `<<` and `>>` beside others would be other operators.
+    /// Prints a bitstring segment, in parentheses if it would otherwise merge with `<<` or `>>` into another operator.
     fn bits_element(&mut self, element: &Expr) {
         let before = self.out.len();
         self.expression(element);
@@ -186,7 +186,7 @@ impl Printer {
             return self.write(text);
         }
         self.write(":");
-        // Operators might run into what follows.
+        // Operator atoms are quoted so that they cannot merge with the next token.
         if is_name(text, true) {
             self.write(text);
         } else {
@@ -222,10 +222,10 @@ impl Printer {
             self.keywords(pairs);
         } else {
             self.separated(pairs, ", ", |printer, pair| match &pair.kind {
-                Kind::Tuple(own) if own.len() == 2 => {
-                    printer.operand(&own[0]);
+                Kind::Tuple(entry) if entry.len() == 2 => {
+                    printer.operand(&entry[0]);
                     printer.write(" => ");
-                    printer.expression(&own[1]);
+                    printer.expression(&entry[1]);
                 }
                 _ => printer.expression(pair),
             });
@@ -246,7 +246,7 @@ impl Printer {
         }
     }
 
-    /// In parentheses if it is an operator.
+    /// Prints an operand, in parentheses if it is an operator expression.
     fn operand(&mut self, operand: &Expr) {
         match operand.kind {
             Kind::Unary(..) | Kind::Binary(..) | Kind::FullRange => self.parenthesised(operand),
@@ -260,7 +260,7 @@ impl Printer {
         self.write(")");
     }
 
-    /// In parentheses unless a dot or a bracket can follow.
+    /// Prints an expression so that a dot or bracket can follow it, adding parentheses if necessary.
     fn primary(&mut self, expression: &Expr) {
         match &expression.kind {
             Kind::Unary(..) | Kind::Binary(..) | Kind::FullRange | Kind::Fn(_) => self.parenthesised(expression),
@@ -283,7 +283,7 @@ impl Printer {
                     self.write("/");
                     self.expression(arity);
                 }
-                // In parentheses a negation is another expression.
+                // A parenthesised negation would parse as a different expression.
                 Kind::Unary("not" | "!", _) => self.expression(operand),
                 _ => self.parenthesised(operand),
             };
@@ -296,7 +296,7 @@ impl Printer {
         }
         let before = self.out.len();
         self.expression(operand);
-        // Two signs in a row would be another operator.
+        // Two adjacent signs would form a different operator.
         if self.out[before..].chars().next() == operator.chars().next() {
             self.out.insert(before, ' ');
         }
@@ -312,16 +312,16 @@ impl Printer {
             Kind::FullRange => true,
             // `not a in b` means `not (a in b)`.
             Kind::Unary("not" | "!", _) => operator == "in" && is_left,
-            _ => takes_what_follows(operand),
+            _ => ends_in_capture(operand),
         };
         let side = |printer: &mut Self, operand: &Expr, is_left: bool| {
             if looser(operand, is_left) { printer.parenthesised(operand) } else { printer.expression(operand) }
         };
-        // The step belongs to the range at its left.
+        // The step belongs to the range on its left.
         if operator == "//" {
             let tight = |printer: &mut Self, operand: &Expr| match operand.kind {
                 Kind::Binary(..) | Kind::FullRange => printer.parenthesised(operand),
-                _ if takes_what_follows(operand) => printer.parenthesised(operand),
+                _ if ends_in_capture(operand) => printer.parenthesised(operand),
                 _ => printer.expression(operand),
             };
             if let Kind::Binary("..", first, last) = &left.kind {
@@ -349,7 +349,7 @@ impl Printer {
             Callee::Remote(left, name) => {
                 self.primary(left);
                 if name == "{}" {
-                    return self.between(".{", arguments, "}");
+                    return self.delimited(".{", arguments, "}");
                 }
                 let _ = write!(self.out, ".{}", function_name(name));
             }
@@ -381,13 +381,13 @@ impl Printer {
         }
     }
 
-    /// A section of a block, indented, with the line after it.
+    /// Prints an indented block section followed by a newline.
     fn body(&mut self, section: &Expr) {
         self.indent += 1;
         self.line();
         match &section.kind {
-            Kind::Block(all) if all.is_empty() => {}
-            Kind::Block(all) if all.len() > 1 => self.lines(all),
+            Kind::Block(elements) if elements.is_empty() => {}
+            Kind::Block(elements) if elements.len() > 1 => self.lines(elements),
             Kind::Clauses(clauses) => {
                 for (place, clause) in clauses.iter().enumerate() {
                     if place > 0 {
@@ -402,13 +402,13 @@ impl Printer {
         self.line();
     }
 
-    fn lines(&mut self, all: &[Expr]) {
-        for (place, one) in all.iter().enumerate() {
+    fn lines(&mut self, elements: &[Expr]) {
+        for (place, element) in elements.iter().enumerate() {
             if place > 0 {
                 self.line();
             }
-            // On a line of its own it would belong to the line before.
-            if one.kind == Kind::FullRange { self.parenthesised(one) } else { self.expression(one) }
+            // A `..` at the start of a line would continue the previous line.
+            if element.kind == Kind::FullRange { self.parenthesised(element) } else { self.expression(element) }
         }
     }
 
@@ -438,35 +438,37 @@ impl Printer {
             if loose(guard) { self.parenthesised(guard) } else { self.expression(guard) }
         }
         self.write(if clause.arguments.is_empty() && !parentheses { "->" } else { " ->" });
-        if matches!(&clause.body.kind, Kind::Block(all) if all.is_empty()) {
+        if matches!(&clause.body.kind, Kind::Block(elements) if elements.is_empty()) {
             return;
         }
         self.write(" ");
         match &clause.body.kind {
-            Kind::Block(all) if all.len() > 1 => self.separated(all, "; ", Self::expression),
+            Kind::Block(elements) if elements.len() > 1 => self.separated(elements, "; ", Self::expression),
             _ => self.expression(&clause.body),
         }
     }
 
-    fn quoted(&mut self, parts: &[Part], mark: char) {
-        self.out.push(mark);
+    fn quoted(&mut self, parts: &[Part], delimiter: char) {
+        self.out.push(delimiter);
         for part in parts {
             match part {
-                Part::Text(bytes) => text::escape(&mut self.out, bytes, mark),
+                Part::Text(bytes) => text::escape(&mut self.out, bytes, delimiter),
                 Part::Code(code) => {
                     self.write("#{");
                     match &code.kind {
-                        Kind::Block(all) if all.len() != 1 => self.separated(all, "; ", Self::expression),
+                        Kind::Block(elements) if elements.len() != 1 => {
+                            self.separated(elements, "; ", Self::expression)
+                        }
                         _ => self.expression(code),
                     }
                     self.write("}");
                 }
             }
         }
-        self.out.push(mark);
+        self.out.push(delimiter);
     }
 
-    /// Line ends stay what they are: what a sigil makes of escapes is its own matter.
+    /// Prints a sigil's contents with literal newlines, because each sigil decides how to interpret escapes.
     fn sigil_text(&mut self, parts: &[Part]) {
         let before = self.out.len();
         self.quoted(parts, '"');

@@ -1,14 +1,14 @@
-//! What each part of a text is, for colours; also of a text that is incomplete or wrong.
+//! Syntax highlighting that also works on incomplete or invalid input.
 
 use crate::lexer;
 use crate::limits::Limits;
 use crate::token::{Follow, Piece, Span, Tok, Token};
 
-/// What a part of a text is.
+/// The highlighting category of a span of source code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Highlight {
-    /// A word of the language: `do`, `fn`, `case`, `and`.
+    /// A keyword, such as `do`, `fn`, `case` or `and`.
     Keyword,
     /// `true`, `false`, `nil`.
     Constant,
@@ -16,7 +16,7 @@ pub enum Highlight {
     Atom,
     /// A module.
     Module,
-    /// A function that is called.
+    /// The function name in a call.
     Function,
     /// A variable.
     Variable,
@@ -32,11 +32,13 @@ pub enum Highlight {
     Comment,
     /// A pid, port or reference.
     Identifier,
-    /// What cannot stand there.
+    /// Invalid input.
     Error,
 }
 
-/// The parts of a text in their order; none overlap, and what is between them is blank or of no kind.
+/// Splits `source` into highlighted spans.
+///
+/// The spans are sorted and do not overlap. Any gaps contain whitespace or unclassified text.
 ///
 /// ```
 /// use beamline_elixir::{Highlight, highlight};
@@ -47,14 +49,14 @@ pub enum Highlight {
 /// assert_eq!(parts[4], ("nodes", Highlight::Variable));
 /// ```
 pub fn highlight(source: &str) -> Vec<(Span, Highlight)> {
-    let read = lexer::read(source, &Limits::default());
+    let lexed = lexer::lex(source, &Limits::default());
     let mut parts = Vec::new();
-    collect(&read.tokens, &mut parts);
-    parts.extend(read.comments.into_iter().map(|span| (span, Highlight::Comment)));
-    if let Some(error) = read.error {
+    collect(&lexed.tokens, &mut parts);
+    parts.extend(lexed.comments.into_iter().map(|span| (span, Highlight::Comment)));
+    if let Some(error) = lexed.error {
         let seen = parts.iter().map(|(span, _)| span.end).max().unwrap_or(0);
         let start = error.span().start.max(seen).min(source.len());
-        if read.in_string && start < source.len() {
+        if lexed.in_string && start < source.len() {
             parts.push((Span::new(start, source.len()), Highlight::String));
         } else if !error.is_incomplete() && start < source.len() {
             let end = error.span().end.clamp(start, source.len());
@@ -65,11 +67,11 @@ pub fn highlight(source: &str) -> Vec<(Span, Highlight)> {
     parts.sort_by_key(|(span, _)| (span.start, span.end));
     let mut end = 0;
     parts.retain(|(span, _)| {
-        let apart = span.start >= end;
-        if apart {
+        let disjoint = span.start >= end;
+        if disjoint {
             end = span.end;
         }
-        apart
+        disjoint
     });
     parts
 }
@@ -89,19 +91,19 @@ fn collect(tokens: &[Token], parts: &mut Vec<(Span, Highlight)>) {
     }
 }
 
-/// A text with the code in it apart.
-fn quoted(span: Span, pieces: &[Piece], own: Highlight, parts: &mut Vec<(Span, Highlight)>) {
+/// Highlights a quoted literal, treating its interpolations as code.
+fn quoted(span: Span, pieces: &[Piece], literal_kind: Highlight, parts: &mut Vec<(Span, Highlight)>) {
     let mut start = span.start;
     for piece in pieces {
         if let Piece::Code(tokens, code) = piece {
-            parts.push((Span::new(start, code.start), own));
+            parts.push((Span::new(start, code.start), literal_kind));
             parts.push((Span::new(code.start, code.start + 2), Highlight::Punctuation));
             collect(tokens, parts);
             parts.push((Span::new(code.end.saturating_sub(1), code.end), Highlight::Punctuation));
             start = code.end;
         }
     }
-    parts.push((Span::new(start, span.end), own));
+    parts.push((Span::new(start, span.end), literal_kind));
 }
 
 fn kind(tok: &Tok, after_dot: bool) -> Option<Highlight> {
@@ -110,7 +112,7 @@ fn kind(tok: &Tok, after_dot: bool) -> Option<Highlight> {
         Tok::Atom(_) | Tok::QuotedAtom(_) | Tok::Key(_) => Highlight::Atom,
         Tok::Text(..) | Tok::Charlist(..) | Tok::Sigil(_) | Tok::QuotedKey(_) => Highlight::String,
         Tok::Alias(_) => Highlight::Module,
-        Tok::Identifier(name, _) if !after_dot && is_word(name) => Highlight::Keyword,
+        Tok::Identifier(name, _) if !after_dot && is_keyword(name) => Highlight::Keyword,
         Tok::Identifier(_, Follow::Paren) | Tok::QuotedIdentifier(..) => Highlight::Function,
         Tok::Identifier(..) if after_dot => Highlight::Function,
         Tok::Identifier(..) => Highlight::Variable,
@@ -128,7 +130,7 @@ fn kind(tok: &Tok, after_dot: bool) -> Option<Highlight> {
     })
 }
 
-fn is_word(name: &str) -> bool {
+fn is_keyword(name: &str) -> bool {
     matches!(name, "case" | "cond" | "if" | "unless" | "for" | "with" | "raise" | "try" | "receive" | "quote")
         || (name.starts_with("def") && ["def", "defp", "defmodule", "defmacro", "defstruct"].contains(&name))
 }
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn code_in_strings_has_its_own_kinds() {
+    fn highlights_interpolations_as_code() {
         assert_eq!(
             parts("\"a#{b}c\" # d"),
             [
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unfinished_is_told_as_far_as_it_goes() {
+    fn highlights_incomplete_and_invalid_input() {
         assert_eq!(
             parts("x = \"ab"),
             [("x", Highlight::Variable), ("=", Highlight::Operator), ("\"ab", Highlight::String)]

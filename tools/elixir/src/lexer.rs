@@ -1,7 +1,7 @@
-//! From text to tokens, by the rules of `elixir_tokenizer`.
+//! The lexer, which follows the rules of `elixir_tokenizer`.
 //!
-//! A text that leaves a bracket, `do`, `fn` or quote open is incomplete, whatever else is wrong in it, as in Elixir. The one
-//! thing that Elixir would take for a comment: `#PID<0.110.0>`, `#Port<..>` and `#Reference<..>` are read as what they print.
+//! As in Elixir, input with an unclosed bracket, `do`, `fn` or quote is reported as incomplete, even if it has other
+//! errors. The one difference is that `#PID<0.110.0>`, `#Port<..>` and `#Reference<..>` are literals, not comments.
 
 mod number;
 mod quoted;
@@ -13,7 +13,7 @@ use crate::token::{ATOM_OPERATORS, Follow, LATE_OPERATORS, OPERATORS, Span, Tok,
 
 type Result<T> = std::result::Result<T, SyntaxError>;
 
-/// What is open, and what closes it.
+/// An opening delimiter that has not been closed yet.
 struct Open {
     name: &'static str,
     close: &'static str,
@@ -23,35 +23,35 @@ struct Open {
 pub(crate) struct Lexer<'a> {
     source: &'a str,
     at: usize,
-    /// What is added to every offset: a heredoc is read as a text of its own.
+    /// The offset added to every span. It is non-zero for heredoc bodies, which are lexed separately.
     base: usize,
     tokens: Vec<Token>,
     open: Vec<Open>,
     depth: usize,
     limits: &'a Limits,
     comments: Vec<Span>,
-    /// Where the last quote was opened, and whether it was left open.
+    /// The offset of the most recent opening quote.
     quote: usize,
     in_string: bool,
 }
 
-/// As much of a text as could be read.
-pub(crate) struct Read {
+/// The output of the lexer, up to the first error.
+pub(crate) struct Lexed {
     pub(crate) tokens: Vec<Token>,
     pub(crate) comments: Vec<Span>,
     pub(crate) error: Option<SyntaxError>,
-    /// Whether the text ends in quotes that are open.
+    /// Whether the input ends inside a quoted literal.
     pub(crate) in_string: bool,
 }
 
-/// All tokens of a text, the last one being its end.
+/// Returns all tokens in `source`, ending with `Eof`.
 pub(crate) fn tokens(source: &str, limits: &Limits) -> Result<Vec<Token>> {
-    let read = read(source, limits);
-    read.error.map_or(Ok(read.tokens), Err)
+    let lexed = lex(source, limits);
+    lexed.error.map_or(Ok(lexed.tokens), Err)
 }
 
-/// The tokens of a text up to where it is wrong.
-pub(crate) fn read(source: &str, limits: &Limits) -> Read {
+/// Lexes `source` up to the first error.
+pub(crate) fn lex(source: &str, limits: &Limits) -> Lexed {
     let mut lexer = Lexer::new(source, 0, 0, limits);
     let error = if source.len() > limits.source_bytes {
         let span = Span::new(limits.source_bytes, source.len());
@@ -59,11 +59,11 @@ pub(crate) fn read(source: &str, limits: &Limits) -> Read {
     } else {
         lexer.run(false).err()
     };
-    Read { tokens: lexer.tokens, comments: lexer.comments, error, in_string: lexer.in_string }
+    Lexed { tokens: lexer.tokens, comments: lexer.comments, error, in_string: lexer.in_string }
 }
 
 impl<'a> Lexer<'a> {
-    /// For a text whose offsets begin at `base`.
+    /// Creates a lexer whose spans start at offset `base`.
     fn new(source: &'a str, base: usize, depth: usize, limits: &'a Limits) -> Lexer<'a> {
         Lexer {
             source,
@@ -91,7 +91,7 @@ impl<'a> Lexer<'a> {
         Span::new(self.base + start, self.base + self.at)
     }
 
-    /// The place of the next character.
+    /// Returns the span of the next character.
     fn here(&self) -> Span {
         Span::new(self.base + self.at, self.base + self.at + self.peek().map_or(0, char::len_utf8))
     }
@@ -105,18 +105,18 @@ impl<'a> Lexer<'a> {
         self.tokens.last().map(|token| &token.tok)
     }
 
-    /// Takes the end of a line back, for what continues an expression that it seemed to end.
+    /// Removes a preceding newline token, because the next token continues the expression.
     fn join_lines(&mut self) {
         if self.last() == Some(&Tok::Line) {
             self.tokens.pop();
         }
     }
 
-    /// Reads to the end, or, inside `#{`, to its `}`.
-    fn run(&mut self, inside: bool) -> Result<()> {
+    /// Lexes to the end of the input or, inside an interpolation, to the closing `}`.
+    fn run(&mut self, in_interpolation: bool) -> Result<()> {
         let outer = std::mem::take(&mut self.open);
         while let Some(next) = self.peek() {
-            if inside && next == '}' && self.open.is_empty() {
+            if in_interpolation && next == '}' && self.open.is_empty() {
                 break;
             }
             self.token(next)?;
@@ -162,9 +162,9 @@ impl<'a> Lexer<'a> {
             '~' if self.sigil()? => {}
             '.' if !self.rest().starts_with("..") => self.dot()?,
             ',' => self.single(Tok::Comma),
-            '(' => self.begin(Tok::OpenParen, "`(`", ")", 1),
-            '[' => self.begin(Tok::OpenBracket, "`[`", "]", 1),
-            '{' => self.begin(Tok::OpenBrace, "`{`", "}", 1),
+            '(' => self.open_delimiter(Tok::OpenParen, "`(`", ")", 1),
+            '[' => self.open_delimiter(Tok::OpenBracket, "`[`", "]", 1),
+            '{' => self.open_delimiter(Tok::OpenBrace, "`{`", "}", 1),
             ')' => self.finish(Tok::CloseParen, ")")?,
             ']' => self.finish(Tok::CloseBracket, "]")?,
             '}' => self.finish(Tok::CloseBrace, "}")?,
@@ -185,7 +185,7 @@ impl<'a> Lexer<'a> {
         self.push(tok, start);
     }
 
-    fn begin(&mut self, tok: Tok, name: &'static str, close: &'static str, length: usize) {
+    fn open_delimiter(&mut self, tok: Tok, name: &'static str, close: &'static str, length: usize) {
         let start = self.at;
         self.at += length;
         let span = self.span(start);
@@ -206,7 +206,7 @@ impl<'a> Lexer<'a> {
                 return Err(SyntaxError::wrong(
                     span,
                     format!("unexpected `{text}`"),
-                    "nothing is open that it could end",
+                    "there is no matching opening delimiter",
                 ));
             }
         }
@@ -216,10 +216,10 @@ impl<'a> Lexer<'a> {
     }
 
     fn unexpected(&self, character: char) -> SyntaxError {
-        SyntaxError::wrong(self.here(), format!("unexpected {character:?}"), "an expression")
+        SyntaxError::wrong(self.here(), format!("unexpected {character:?}"), "expected an expression")
     }
 
-    /// Spaces, and behind an identifier a sign that stands at its operand: `a -1`.
+    /// Skips spaces, and marks a preceding identifier if a unary sign follows, as in `a -1`.
     fn space(&mut self) {
         while matches!(self.peek(), Some(' ' | '\t')) {
             self.at += 1;
@@ -227,10 +227,10 @@ impl<'a> Lexer<'a> {
         let rest = self.rest();
         let mut characters = rest.chars();
         let sign = characters.next().filter(|sign| matches!(sign, '+' | '-'));
-        let glued = characters.next().is_some_and(|next| {
+        let adjacent = characters.next().is_some_and(|next| {
             !next.is_whitespace() && !matches!(next, '(' | '[' | '<' | '{' | '%' | '+' | '-' | '/' | '>' | ':')
         });
-        if sign.is_some() && glued {
+        if sign.is_some() && adjacent {
             let identifier = self.tokens.last_mut().map(|token| &mut token.tok);
             if let Some(Tok::Identifier(_, follow) | Tok::QuotedIdentifier(_, follow)) = identifier
                 && *follow == Follow::Plain
@@ -240,7 +240,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// A comment, or a pid, port or reference as it is printed.
+    /// Lexes a comment, or a pid, port or reference in its printed form.
     fn comment(&mut self) {
         let start = self.at;
         let rest = self.rest();
@@ -261,13 +261,13 @@ impl<'a> Lexer<'a> {
         self.comments.push(span);
     }
 
-    /// Whether a colon that makes a key stands so many bytes ahead.
+    /// Returns whether the next `length` bytes are followed by the colon of a keyword key.
     fn is_key_after(&self, length: usize) -> bool {
         let rest = self.rest().get(length..).and_then(|rest| rest.strip_prefix(':'));
         rest.is_some_and(|rest| rest.starts_with(char::is_whitespace))
     }
 
-    /// What follows a name.
+    /// Classifies the character after an identifier.
     fn follow(&self) -> Follow {
         match self.peek() {
             Some('(') => Follow::Paren,
@@ -280,7 +280,7 @@ impl<'a> Lexer<'a> {
         let start = self.at;
         self.at += 1;
         self.join_lines();
-        // What stands between a dot and a name does not matter, but a name is only one on the same line.
+        // Spaces after the dot are ignored, but the name must be on the same line.
         while matches!(self.peek(), Some(' ' | '\t')) {
             self.at += 1;
         }
@@ -327,7 +327,7 @@ impl<'a> Lexer<'a> {
                 self.push(Tok::Key("<<>>".into()), start);
                 return Ok(());
             }
-            self.begin(Tok::OpenBits, "`<<`", ">>", 2);
+            self.open_delimiter(Tok::OpenBits, "`<<`", ">>", 2);
             return Ok(());
         }
         if rest.starts_with(">>") && !rest.starts_with(">>>") {
@@ -363,12 +363,12 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// The operator at the beginning of a text.
+/// Returns the operator at the start of `text`.
 fn operator_of(text: &str) -> Option<&'static str> {
     OPERATORS.iter().chain(&LATE_OPERATORS).find(|operator| text.starts_with(**operator)).copied()
 }
 
-/// The operator at the beginning of a text that can be an atom.
+/// Returns the operator at the start of `text` that is valid as an atom.
 fn atom_operator_of(text: &str) -> Option<&'static str> {
     let longer = ATOM_OPERATORS.iter().filter(|operator| operator.len() > 1 && text.starts_with(**operator));
     longer

@@ -1,16 +1,16 @@
-//! The Elixir expression language, for shells and notebooks: reading, running within limits, completing, formatting.
+//! A parser, evaluator, completer and formatter for Elixir expressions, for use in shells and notebooks.
 //!
-//! Follows Elixir's own reader (`elixir_tokenizer`, `elixir_parser`) and the words of its shell. What people type to look at a
-//! system is known: literals, operators, patterns, `case`, `fn`, `|>`, `for`, and some three hundred functions of `Kernel`,
-//! `Enum`, `String`, `Map` and their like. What defines code (`defmodule`, `quote`, `receive`) is read, but not run.
-//! `docs/shell-language.md` has the whole list.
+//! The parser follows Elixir's own (`elixir_tokenizer` and `elixir_parser`), and errors are worded like those in IEx.
+//! The evaluator supports what you typically type to inspect a system: literals, operators, patterns, `case`, `fn`,
+//! `|>`, `for`, and about 300 functions from `Kernel`, `Enum`, `String`, `Map` and other modules. Constructs such as
+//! `defmodule`, `quote` and `receive` parse but cannot be evaluated. See `docs/shell-language.md` for the full list.
 //!
-//! This crate does no I/O, has no clock and no threads. An expression runs in the process of whoever typed it; a call of a
-//! function that is not known here is given to the host, which may make it a call to another node.
+//! This crate does no I/O and uses no clocks or threads. Expressions run in the calling process. Calls to functions
+//! that are not built in are passed to the host, which can forward them to another node.
 //!
 //! # Running expressions
 //!
-//! A [`Session`] has the bindings. [`Session::run`] takes a [`Host`]:
+//! A [`Session`] holds the variable bindings. [`Session::run`] evaluates an expression using a [`Host`]:
 //!
 //! ```
 //! use beamline_elixir::{Call, Exception, Host, Session};
@@ -21,11 +21,11 @@
 //! }
 //!
 //! impl Host for Console {
-//!     // Everything that is not known here: `Node.list()`, `:erlang.memory()`, `AppB.hello("you")`, also `self()` and `node()`.
+//!     // Receives every call that is not built in, such as `Node.list()`, `AppB.hello("you")`, `self()` and `node()`.
 //!     async fn call(&mut self, call: Call) -> Result<Term, Exception> {
 //!         match (call.module.as_ref().map(|module| module.as_str()), call.function.as_str()) {
 //!             (Some("erlang"), "node") => Ok(atom("app_a@127.0.0.1").into()),
-//!             (Some("Elixir.Node"), "list") => Ok(term!([:"app_b@127.0.0.1"])), // here: an erpc to the node
+//!             (Some("Elixir.Node"), "list") => Ok(term!([:"app_b@127.0.0.1"])), // a real host would use erpc
 //!             _ => Err(call.undefined()),
 //!         }
 //!     }
@@ -53,13 +53,13 @@
 //!
 //! let error = session.run("1 + :a", &mut console).await.unwrap_err();
 //! assert_eq!(error.to_string(), "** (ArithmeticError) bad argument in arithmetic expression: 1 + :a");
-//! let error = session.run("nobody.()", &mut console).await.unwrap_err();
-//! assert_eq!(error.to_string(), "** (CompileError) undefined variable \"nobody\"");
+//! let error = session.run("missing.()", &mut console).await.unwrap_err();
+//! assert_eq!(error.to_string(), "** (CompileError) undefined variable \"missing\"");
 //! # Ok::<(), beamline_elixir::EvalError>(())
 //! # }).unwrap();
 //! ```
 //!
-//! A host that is no async program takes the [`Event`]s of an [`Evaluation`] instead, and answers them when it can:
+//! A synchronous host can instead handle the [`Event`]s of an [`Evaluation`] at its own pace:
 //!
 //! ```
 //! use beamline_elixir::{Event, Session};
@@ -76,13 +76,13 @@
 //! # Ok::<(), beamline_elixir::EvalError>(())
 //! ```
 //!
-//! Dropping an evaluation, or the future of [`Session::run`], cancels it. Bindings change only when an expression has given a
-//! value.
+//! To cancel an evaluation, drop it or the future returned by [`Session::run`]. Bindings only change when an expression
+//! succeeds.
 //!
-//! # More input, or wrong input
+//! # Incomplete and invalid input
 //!
-//! [`parse()`] tells what is incomplete, for which a shell asks for another line, from what is wrong, which miette shows with
-//! the place:
+//! [`parse()`] distinguishes incomplete input, for which a shell should prompt for another line, from invalid input,
+//! which miette can display with the location marked:
 //!
 //! ```
 //! use beamline_elixir::parse;
@@ -92,18 +92,18 @@
 //! assert_eq!((error.is_incomplete(), error.position(source)), (false, (1, 27)));
 //! ```
 //!
-//! # While it is typed
+//! # Editor support
 //!
-//! [`highlight()`] tells what each part of a text is, [`complete`] what could stand at the cursor, [`format()`] how an expression
-//! is written. All of them take unfinished texts but the last.
+//! [`highlight()`] classifies source code for syntax highlighting, and [`complete`] suggests completions at the cursor.
+//! Both accept unfinished input. [`format()`] turns a parsed expression back into source code.
 //!
-//! # What it may cost
+//! # Resource limits
 //!
-//! [`Limits`] bound the length and depth of a text, the steps it takes, the memory of its values and their depth. No text makes
-//! this crate panic, follow its nesting with the stack beyond those limits, or run for ever.
+//! [`Limits`] bound the length and nesting of the source, the number of evaluation steps, and the size and nesting of
+//! values. No input can make this crate panic, recurse beyond those limits or run forever.
 
-// What values share is their text and its count, which no comparison looks at.
-#![allow(clippy::mutable_key_type, reason = "the counts of memory in values are no part of their order")]
+// The only mutable state inside a value is its reference and memory counters.
+#![allow(clippy::mutable_key_type, reason = "the counters inside values do not affect their ordering")]
 
 mod ast;
 mod bits;

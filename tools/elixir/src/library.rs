@@ -1,4 +1,6 @@
-//! The functions that are known here. None does I/O: what needs a process, a node or a terminal is given to the host.
+//! The built-in functions.
+//!
+//! They do no I/O. Anything that needs a process, node or terminal is passed to the host.
 
 mod bitwise;
 pub(crate) mod calendar;
@@ -35,48 +37,48 @@ pub(crate) use walk::{Step, Walk};
 
 pub(crate) type Outcome = Result<Value, Exception>;
 
-/// A function that is known here.
+/// A built-in function.
 pub(crate) struct Native {
     pub(crate) module: &'static str,
     pub(crate) name: &'static str,
     pub(crate) least: usize,
     pub(crate) most: usize,
-    /// Whether it takes time by the size of its arguments.
+    /// Whether a call costs steps in proportion to the size of its arguments.
     pub(crate) heavy: bool,
-    /// Whether it is one of Erlang's own under the same name.
+    /// Whether the function is also available under the same name in the `erlang` module.
     pub(crate) erlang: bool,
     pub(crate) body: Body,
 }
 
 pub(crate) enum Body {
-    /// It has its result at once.
+    /// Returns its result immediately.
     Pure(fn(&Cx<'_>, &[Value]) -> Outcome),
-    /// It calls functions, or needs the host.
+    /// May call other functions or need the host.
     Task(fn(&Cx<'_>, Vec<Value>) -> Result<Task, Exception>),
 }
 
-/// What is left to do for a function's result.
+/// The work that the machine has to do to complete a built-in call.
 pub(crate) enum Task {
     Done(Value),
     Walk(Box<dyn Walk>),
-    /// Call a function.
+    /// Call a function value.
     Invoke(Value, Vec<Value>),
-    /// Call a function by its names.
+    /// Call a function by module and name.
     Dispatch(Atom, Atom, Vec<Value>),
-    /// Call a function of the host.
+    /// Pass a call to the host.
     Host(Atom, Atom, Vec<Value>),
-    /// Write a text; then the result is this.
+    /// Write this output, then return the value.
     Output(Vec<u8>, Value),
 }
 
-/// What functions work with.
+/// The context passed to built-in functions.
 pub(crate) struct Cx<'a> {
     pub(crate) heap: &'a Heap,
     pub(crate) limits: &'a Limits,
     pub(crate) elixir: Elixir,
-    /// Steps that a function took beside its own.
+    /// The extra steps that the current call has used.
     pub(crate) spent: Cell<u64>,
-    /// How many there were before it.
+    /// The step budget that remained when the call started.
     pub(crate) left: u64,
 }
 
@@ -85,7 +87,7 @@ impl Cx<'_> {
         self.spent.set(self.spent.get().saturating_add(steps as u64));
     }
 
-    /// As [`Cx::spend`], and ends what goes on when no steps are left.
+    /// Charges steps like [`Cx::spend`], but fails immediately if the budget is exhausted.
     pub(crate) fn pay(&self, steps: usize) -> Result<(), Exception> {
         self.spend(steps);
         if self.spent.get() > self.left {
@@ -94,10 +96,10 @@ impl Cx<'_> {
         Ok(())
     }
 
-    /// Refuses what would be larger than all values may be.
+    /// Fails if allocating `bytes` more would exceed the memory limit.
     pub(crate) fn room(&self, bytes: usize) -> Result<(), Exception> {
         if bytes > self.limits.memory_bytes.saturating_sub(self.heap.live()) {
-            return Err(Exception::Limit { what: "the memory of the values", limit: self.limits.memory_bytes as u64 });
+            return Err(Exception::Limit { what: "the memory used by values", limit: self.limits.memory_bytes as u64 });
         }
         Ok(())
     }
@@ -106,7 +108,7 @@ impl Cx<'_> {
         crate::exception::show(value, self.elixir)
     }
 
-    /// No clause of a function takes these arguments.
+    /// Creates a `FunctionClauseError`.
     pub(crate) fn clause(&self, function: &str, arguments: &[Value]) -> Exception {
         Exception::clause(function, arguments, self.elixir)
     }
@@ -116,7 +118,7 @@ impl Cx<'_> {
     }
 }
 
-/// `functions!(MODULE; "name"/1..2 heavy => body, ..)`
+/// Defines a module's `FUNCTIONS` table: `natives! { "Module"; "name" 1..2 heavy => Pure body, .. }`.
 macro_rules! natives {
     ($module:literal; $($name:literal $least:literal $(..$most:literal)? $($flag:ident)* => $kind:ident $body:expr),* $(,)?) => {
         pub(in crate::library) const FUNCTIONS: &[crate::library::Native] = &[$(
@@ -134,7 +136,7 @@ macro_rules! natives {
 }
 pub(crate) use natives;
 
-/// Whether a flag of [`natives`] is this one, while compiling.
+/// Compares two [`natives`] flags at compile time.
 const fn is_flag(flag: &str, other: &str) -> bool {
     let (flag, other) = (flag.as_bytes(), other.as_bytes());
     if flag.len() != other.len() {
@@ -150,7 +152,7 @@ const fn is_flag(flag: &str, other: &str) -> bool {
     true
 }
 
-/// All of them, a table for each module or part of one.
+/// Returns all function tables. Large modules are split across several.
 fn tables() -> [&'static [Native]; 22] {
     [
         operator::FUNCTIONS,
@@ -178,7 +180,7 @@ fn tables() -> [&'static [Native]; 22] {
     ]
 }
 
-/// Every function by module and name.
+/// Returns the built-in functions, indexed by module and name.
 fn index() -> &'static HashMap<(&'static str, &'static str), Vec<&'static Native>> {
     static INDEX: OnceLock<HashMap<(&'static str, &'static str), Vec<&'static Native>>> = OnceLock::new();
     INDEX.get_or_init(|| {
@@ -193,12 +195,12 @@ fn index() -> &'static HashMap<(&'static str, &'static str), Vec<&'static Native
     })
 }
 
-/// Every function that is known here.
+/// Iterates over all built-in functions.
 pub(crate) fn all() -> impl Iterator<Item = &'static Native> {
     tables().into_iter().flatten()
 }
 
-/// The functions that are known here: module without `Elixir.`, name, and how many arguments they take, sorted.
+/// Returns a sorted list of the built-in functions as `(module, name, arity)`. Modules have no `Elixir.` prefix.
 ///
 /// ```
 /// assert!(beamline_elixir::functions().iter().any(|(module, name, arity)| (*module, *name, *arity) == ("Enum", "map", 2)));
@@ -210,21 +212,21 @@ pub fn functions() -> Vec<(&'static str, &'static str, usize)> {
     functions
 }
 
-/// The functions of a module that are known here, by its atom (`Elixir.Enum`).
+/// Returns the built-in functions of a module, given its atom (such as `Elixir.Enum`).
 pub(crate) fn exports(module: &str) -> impl Iterator<Item = (&'static str, usize)> {
     let alias = module.strip_prefix("Elixir.");
-    let ours = move |native: &&Native| alias == Some(native.module) || (module == "erlang" && native.erlang);
-    all().filter(ours).flat_map(|native| (native.least..=native.most).map(|arity| (native.name, arity)))
+    let in_module = move |native: &&Native| alias == Some(native.module) || (module == "erlang" && native.erlang);
+    all().filter(in_module).flat_map(|native| (native.least..=native.most).map(|arity| (native.name, arity)))
 }
 
-/// A function by the atom of its module (`Elixir.Enum`), its name and how many arguments it gets.
+/// Looks up a built-in function by module atom (such as `Elixir.Enum`), name and arity.
 pub(crate) fn find(module: &str, name: &str, arity: usize) -> Option<&'static Native> {
     let module = module.strip_prefix("Elixir.").or((module == "erlang").then_some(module))?;
     let named = index().get(&(module, name))?;
     named.iter().find(|native| (native.least..=native.most).contains(&arity)).copied()
 }
 
-/// A function of `Kernel`.
+/// Looks up a `Kernel` function.
 pub(crate) fn kernel(name: &str, arity: usize) -> Option<&'static Native> {
     find("Elixir.Kernel", name, arity)
 }

@@ -1,6 +1,8 @@
-//! What an expression may cost.
+//! Resource limits for parsing and evaluation.
 
-/// Limits for reading and running one expression. What passes one ends with an error that names it; nothing else is affected.
+/// The resource limits for parsing and evaluating one expression.
+///
+/// An expression that exceeds a limit fails with an error that names it. Nothing else is affected.
 ///
 /// ```
 /// use beamline_elixir::Limits;
@@ -8,20 +10,24 @@
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// How long a text may be, in bytes. Default 64 KiB.
+    /// The maximum source length in bytes. Defaults to 64 KiB.
     pub source_bytes: usize,
-    /// How deep an expression may nest, operators in a row included. Default 100, for which the 2 MiB of stack that threads
-    /// usually have are enough; ten times that asks for ten times the stack.
+    /// The maximum nesting depth of an expression, including chains of operators. Defaults to 100.
+    ///
+    /// The default fits in the usual 2 MiB thread stack. Stack usage grows in proportion to this limit.
     pub source_depth: usize,
-    /// How many steps it may take: one for each operation, and more for calls that go through large values. A million takes
-    /// well under a second. Default 20 million.
+    /// The maximum number of evaluation steps. Defaults to 20 million.
+    ///
+    /// Each operation costs one step, and calls that process large values cost more. A million steps take well under a
+    /// second.
     pub steps: u64,
-    /// How much all values that are alive at once may take, in bytes, those of the bindings included. Default 64 MiB: what a
-    /// single call needs beside them is at most about twice as much.
+    /// The maximum total size of all live values in bytes, including the bindings. Defaults to 64 MiB.
+    ///
+    /// A single call can temporarily use up to about twice this amount in addition.
     pub memory_bytes: usize,
-    /// How deep values may nest. Default 200.
+    /// The maximum nesting depth of a value. Defaults to 200.
     pub value_depth: usize,
-    /// How many calls of functions may wait for each other. Default 2000.
+    /// The maximum depth of the call stack. Defaults to 2000.
     pub call_depth: usize,
 }
 

@@ -1,7 +1,8 @@
-//! From tokens to expressions, by the rules of `elixir_parser`.
+//! The parser, which follows the rules of `elixir_parser`.
 //!
-//! Operators go by precedence; calls without parentheses take what follows them, and a `do` belongs to the outermost of
-//! those. Everything that Elixir reads is read, also what is not evaluated here (`defmodule`, `quote`, `receive`).
+//! Operators are parsed by precedence. A call without parentheses consumes everything after it, and a `do` block
+//! belongs to the outermost such call. The parser accepts all of Elixir, including constructs that cannot be evaluated,
+//! such as `defmodule`, `quote` and `receive`.
 
 mod call;
 mod clauses;
@@ -19,7 +20,7 @@ use crate::token::{Piece, Span, Tok, Token};
 
 type Result<T> = std::result::Result<T, SyntaxError>;
 
-/// Reads a text as Elixir's `Code.string_to_quoted/1` does; several expressions are a [`Kind::Block`].
+/// Parses source code like Elixir's `Code.string_to_quoted/1`. A sequence of expressions becomes a [`Kind::Block`].
 ///
 /// ```
 /// use beamline_elixir::{SyntaxError, parse};
@@ -30,23 +31,23 @@ type Result<T> = std::result::Result<T, SyntaxError>;
 /// ```
 ///
 /// # Errors
-/// It is incomplete, wrong, or over a limit.
+/// Fails if the source is incomplete, is invalid or exceeds a limit.
 pub fn parse(source: &str) -> Result<Expr> {
     parse_with(source, &Limits::default())
 }
 
-/// As [`parse()`], with limits.
+/// Parses source code like [`parse()`], but with custom limits.
 ///
 /// # Errors
-/// It is incomplete, wrong, or over a limit.
+/// Fails if the source is incomplete, is invalid or exceeds a limit.
 pub fn parse_with(source: &str, limits: &Limits) -> Result<Expr> {
     let tokens = lexer::tokens(source, limits)?;
     program(&tokens, limits, 0)
 }
 
-/// What a list of tokens up to its end says.
+/// Parses a complete token stream.
 fn program(tokens: &[Token], limits: &Limits, depth: usize) -> Result<Expr> {
-    let mut parser = Parser { tokens, at: 0, limits, depth, many: false, reserved_do: false };
+    let mut parser = Parser { tokens, at: 0, limits, depth, ends_in_bare_call: false, reserved_do: false };
     let expression = parser.expressions(|tok| *tok == Tok::Eof)?;
     match parser.peek() {
         Tok::Eof => Ok(expression),
@@ -59,9 +60,9 @@ struct Parser<'a> {
     at: usize,
     limits: &'a Limits,
     depth: usize,
-    /// Whether what was read last ends in a call without parentheses of several arguments.
-    many: bool,
-    /// Whether a `do` belongs to a call further out.
+    /// Whether the last expression ends in a call with several arguments and no parentheses.
+    ends_in_bare_call: bool,
+    /// Whether the next `do` belongs to an enclosing call.
     reserved_do: bool,
 }
 
@@ -74,12 +75,12 @@ impl<'a> Parser<'a> {
         self.tokens.get(self.at + ahead).map_or(&Tok::Eof, |token| &token.tok)
     }
 
-    /// The place of the next token.
+    /// Returns the span of the next token.
     fn span(&self) -> Span {
         self.tokens.get(self.at).or(self.tokens.last()).map_or(Span::default(), |token| token.span)
     }
 
-    /// The end of what was read.
+    /// Returns the end offset of the last consumed token.
     fn end(&self) -> usize {
         self.at.checked_sub(1).and_then(|at| self.tokens.get(at)).map_or(0, |token| token.span.end)
     }
@@ -88,7 +89,7 @@ impl<'a> Parser<'a> {
         self.at += 1;
     }
 
-    /// Passes a token if it is next.
+    /// Consumes the next token if it equals `tok`.
     fn accept(&mut self, tok: &Tok) -> bool {
         let next = self.peek() == tok;
         self.at += usize::from(next);
@@ -103,17 +104,17 @@ impl<'a> Parser<'a> {
         if self.accept(tok) { Ok(()) } else { Err(self.unexpected(expected)) }
     }
 
-    /// What is next cannot stand here; at the end of the text more input may help.
+    /// Creates the error for an unexpected token. At the end of the input, the expression is merely incomplete.
     fn unexpected(&self, expected: &str) -> SyntaxError {
         let span = self.span();
-        // The end of code in a string is no end of the input.
+        // An interpolation also ends in `Eof`; `parts` turns that case into a hard error.
         let at_end = match self.peek() {
             Tok::Eof => true,
             Tok::Line => *self.peek_at(1) == Tok::Eof,
             _ => false,
         };
         if at_end {
-            return SyntaxError::incomplete(span, format!("the expression is incomplete: {expected} is missing"));
+            return SyntaxError::incomplete(span, format!("the expression is incomplete: expected {expected}"));
         }
         SyntaxError::wrong(span, format!("unexpected {}", self.peek().describe()), format!("expected {expected}"))
     }
@@ -131,54 +132,54 @@ impl<'a> Parser<'a> {
         Ok(expression)
     }
 
-    /// Goes one level down.
-    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    /// Runs `parse` one nesting level deeper, enforcing the depth limit.
+    fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.depth += 1;
         if self.depth > self.limits.source_depth {
             let limit = self.limits.source_depth;
             return Err(SyntaxError::Limit { what: "the depth of the expression", limit, span: self.span() });
         }
-        let read = read(self);
+        let result = parse(self);
         self.depth -= 1;
-        read
+        result
     }
 
-    /// Inside brackets a `do` is free again, and afterwards what it was.
-    fn enclosed<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    /// Runs `parse` inside brackets, where a `do` cannot belong to an enclosing call.
+    fn enclosed<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let outer = std::mem::replace(&mut self.reserved_do, false);
-        let read = read(self);
+        let result = parse(self);
         self.reserved_do = outer;
-        self.many = false;
-        read
+        self.ends_in_bare_call = false;
+        result
     }
 
-    /// Expressions with `;` or line ends between them, up to a token that ends them.
+    /// Parses expressions separated by `;` or newlines, until `ends` matches the next token.
     fn expressions(&mut self, ends: impl Fn(&Tok) -> bool) -> Result<Expr> {
         let start = self.span().start;
-        let mut all = Vec::new();
+        let mut expressions = Vec::new();
         self.separator();
         while !ends(self.peek()) {
-            all.push(self.expression(0)?);
+            expressions.push(self.expression(0)?);
             if !self.separator() {
                 break;
             }
         }
-        self.block(all, start)
+        self.block(expressions, start)
     }
 
-    /// One expression is itself, others are a block.
-    fn block(&self, mut all: Vec<Expr>, start: usize) -> Result<Expr> {
-        match all.pop() {
-            Some(only) if all.is_empty() => Ok(only),
+    /// Wraps the expressions in a block, unless there is exactly one.
+    fn block(&self, mut expressions: Vec<Expr>, start: usize) -> Result<Expr> {
+        match expressions.pop() {
+            Some(only) if expressions.is_empty() => Ok(only),
             Some(last) => {
-                all.push(last);
-                self.make(Kind::Block(all), start)
+                expressions.push(last);
+                self.make(Kind::Block(expressions), start)
             }
-            None => self.make(Kind::Block(all), start),
+            None => self.make(Kind::Block(expressions), start),
         }
     }
 
-    /// Passes line ends and `;`.
+    /// Skips newlines and `;`, and returns whether there were any.
     fn separator(&mut self) -> bool {
         let before = self.at;
         while matches!(self.peek(), Tok::Line | Tok::Semicolon) {
@@ -187,7 +188,7 @@ impl<'a> Parser<'a> {
         self.at > before
     }
 
-    /// The parts of a text in quotes.
+    /// Parses the interpolations in a quoted literal.
     fn parts(&self, pieces: &[Piece]) -> Result<Vec<crate::ast::Part>> {
         use crate::ast::Part;
         pieces
@@ -199,10 +200,10 @@ impl<'a> Parser<'a> {
                         let limit = self.limits.source_depth;
                         return Err(SyntaxError::Limit { what: "the depth of the expression", limit, span: *span });
                     }
-                    // The string goes on behind it, so that what is missing in it stays missing.
+                    // The interpolation is already closed, so more input cannot complete it.
                     program(tokens, self.limits, self.depth + 1).map(Part::Code).map_err(|error| match error {
                         SyntaxError::Incomplete { message, span } => {
-                            SyntaxError::wrong(span, message, "the rest of the expression before `}`")
+                            SyntaxError::wrong(span, message, "complete the expression before `}`")
                         }
                         other => other,
                     })

@@ -1,4 +1,4 @@
-//! Patterns: what stands left of `=`, `->` and `<-`.
+//! Pattern matching for `=`, `->` and `<-`.
 
 use crate::bits::{self, Field};
 use crate::value::Heap;
@@ -8,14 +8,14 @@ pub(crate) enum Pattern {
     Any,
     /// Binds a variable.
     Bind(usize),
-    /// What this variable holds, be it pinned or bound earlier in the same pattern.
+    /// Matches the value of a variable that is pinned or was bound earlier in the same pattern.
     Same(usize),
     Is(Value),
     Tuple(Vec<Pattern>),
-    /// These, and a tail if there is one.
+    /// Matches the leading elements and an optional tail.
     List(Vec<Pattern>, Option<Box<Pattern>>),
     Map(Vec<(Key, Pattern)>),
-    /// An atom that is a module: `%name{}`.
+    /// Matches the module atom in `%name{}`.
     Module(Box<Pattern>),
     Both(Box<Pattern>, Box<Pattern>),
     Bits(Vec<Field>),
@@ -26,13 +26,13 @@ pub(crate) enum Key {
     Slot(usize),
 }
 
-/// Whether a value matches; variables are bound on the way, also if it does not in the end.
+/// Returns whether `value` matches. Slots are written as matching proceeds, even if the match later fails.
 pub(crate) fn matches(pattern: &Pattern, value: &Value, slots: &mut [Value], heap: &Heap) -> bool {
     match pattern {
         Pattern::Any => true,
-        Pattern::Bind(slot) => slots.get_mut(*slot).map(|place| *place = value.clone()).is_some(),
+        Pattern::Bind(slot) => slots.get_mut(*slot).map(|target| *target = value.clone()).is_some(),
         Pattern::Same(slot) => slots.get(*slot) == Some(value),
-        Pattern::Is(own) => own == value,
+        Pattern::Is(literal) => literal == value,
         Pattern::Tuple(patterns) => match value.as_tuple() {
             Some(items) if items.len() == patterns.len() => {
                 patterns.iter().zip(items).all(|(pattern, item)| matches(pattern, item, slots, heap))

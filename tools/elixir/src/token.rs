@@ -1,55 +1,55 @@
-//! Tokens, as `elixir_tokenizer` makes them: what a text is made of before it has a structure.
+//! Source spans, tokens and operator precedence, modelled on `elixir_tokenizer`.
 
 use beamline_term::BigInt;
 
-/// A part of a text, as offsets in bytes.
+/// A byte range in the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
 pub struct Span {
-    /// Where it begins.
+    /// The start offset, inclusive.
     pub start: usize,
-    /// Where it ends; the byte here is no longer part of it.
+    /// The end offset, exclusive.
     pub end: usize,
 }
 
 impl Span {
-    /// The part from `start` to before `end`.
+    /// Creates the span `start..end`.
     pub fn new(start: usize, end: usize) -> Span {
         Span { start, end }
     }
 
-    /// From the beginning of this part to the end of another.
+    /// Returns the smallest span that covers both spans.
     pub fn to(self, other: Span) -> Span {
         Span { start: self.start.min(other.start), end: self.end.max(other.end) }
     }
 
-    /// How many bytes it has.
+    /// Returns the length in bytes.
     pub fn len(self) -> usize {
         self.end.saturating_sub(self.start)
     }
 
-    /// Whether it has none.
+    /// Returns whether the length is zero.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 }
 
-/// A piece of a quoted text: bytes as they are meant, or tokens between `#{` and `}`.
+/// A piece of a quoted literal: unescaped bytes, or the tokens between `#{` and `}`.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Piece {
     Text(Vec<u8>),
     Code(Vec<Token>, Span),
 }
 
-/// How an identifier is followed, which decides what it is.
+/// The input directly after an identifier, which determines how the identifier is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Follow {
-    /// By something else.
+    /// Anything not listed below.
     Plain,
-    /// At once by `(`.
+    /// A `(` with no space before it.
     Paren,
-    /// At once by `[`.
+    /// A `[` with no space before it.
     Bracket,
-    /// By a space and a sign that stands at its operand: `a -1`.
+    /// A space and then a unary sign, as in `a -1`.
     Sign,
 }
 
@@ -70,21 +70,21 @@ pub(crate) enum Tok {
     Character(char),
     Atom(String),
     QuotedAtom(Vec<Piece>),
-    /// A string in quotes, and whether it is a heredoc.
+    /// A string, and whether it is a heredoc.
     Text(Vec<Piece>, bool),
     Charlist(Vec<Piece>, bool),
     Sigil(Box<SigilToken>),
     Alias(String),
     Identifier(String, Follow),
-    /// A name in quotes behind a dot.
+    /// A quoted name after a dot.
     QuotedIdentifier(Vec<Piece>, Follow),
     /// `name:`
     Key(String),
     /// `"name":`
     QuotedKey(Vec<Piece>),
-    /// A pid, port or reference as it is printed.
+    /// A pid, port or reference in its printed form.
     Printed(String),
-    /// An operator of one or two operands.
+    /// A unary or binary operator.
     Operator(&'static str),
     /// The `&` of `&1`.
     Placeholder,
@@ -101,7 +101,7 @@ pub(crate) enum Tok {
     Percent,
     Comma,
     Semicolon,
-    /// The end of a line at which an expression may end.
+    /// A newline that can end an expression.
     Line,
     Dot,
     /// The dot of `fun.(x)`.
@@ -112,7 +112,7 @@ pub(crate) enum Tok {
     Fn,
     /// `else`, `rescue`, `catch`, `after`
     Section(&'static str),
-    /// The end of the text.
+    /// The end of the input.
     Eof,
 }
 
@@ -122,25 +122,25 @@ pub(crate) struct Token {
     pub(crate) span: Span,
 }
 
-/// Operators of three, two and one characters.
+/// The operators, longest first.
 pub(crate) const OPERATORS: [&str; 43] = [
     "===", "!==", "&&&", "|||", "<<<", ">>>", "~~~", "^^^", "+++", "---", "<<~", "~>>", "<~>", "<|>", "==", "!=", "=~",
     "<=", ">=", "&&", "||", "|>", "<~", "~>", "<>", "++", "--", "**", "..", "::", "<-", "=>", "\\\\", "//", "+", "-",
     "*", "/", "<", ">", "!", "^", "|",
 ];
 
-/// The other operators of one character, which need more care.
+/// The single-character operators that need special handling.
 pub(crate) const LATE_OPERATORS: [&str; 3] = ["&", "=", "@"];
 
-/// Texts that are atoms behind a colon, and keys before one, though they are no identifiers.
+/// Symbols that are valid as unquoted atoms and keys, although they are not identifiers.
 pub(crate) const ATOM_OPERATORS: [&str; 11] = ["..//", "...", "%{}", "<<>>", "{}", "->", "%", ".", "&", "=", "@"];
 
-/// Whether an operator may only stand before its operand.
+/// Returns whether an operator can only be used as a prefix.
 pub(crate) fn is_prefix_only(operator: &str) -> bool {
     matches!(operator, "!" | "^" | "not" | "~~~" | "&" | "@")
 }
 
-/// How tightly an operator binds its two operands, and whether it groups to the right. None if it has only one.
+/// Returns a binary operator's precedence and whether it is right-associative, or `None` for other operators.
 pub(crate) fn binding(operator: &str) -> Option<(u16, bool)> {
     Some(match operator {
         "<-" | "\\\\" => (40, false),
@@ -165,7 +165,7 @@ pub(crate) fn binding(operator: &str) -> Option<(u16, bool)> {
     })
 }
 
-/// How tightly an operator binds the one operand behind it.
+/// Returns the precedence of a prefix operator.
 pub(crate) fn prefix_binding(operator: &str) -> u16 {
     match operator {
         "&" => 90,
@@ -175,20 +175,20 @@ pub(crate) fn prefix_binding(operator: &str) -> u16 {
 }
 
 impl Tok {
-    /// What it is, for a message.
+    /// Describes the token, to follow "unexpected" in an error message.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Tok::Integer(number) => format!("the number {number}"),
-            Tok::Float(number) => format!("the number {number:?}"),
-            Tok::Character(_) => "a character".into(),
-            Tok::Atom(_) | Tok::QuotedAtom(_) => "an atom".into(),
-            Tok::Text(..) => "a string".into(),
-            Tok::Charlist(..) => "a charlist".into(),
-            Tok::Sigil(_) => "a sigil".into(),
+            Tok::Integer(number) => format!("number {number}"),
+            Tok::Float(number) => format!("number {number:?}"),
+            Tok::Character(_) => "character".into(),
+            Tok::Atom(_) | Tok::QuotedAtom(_) => "atom".into(),
+            Tok::Text(..) => "string".into(),
+            Tok::Charlist(..) => "charlist".into(),
+            Tok::Sigil(_) => "sigil".into(),
             Tok::Alias(name) | Tok::Identifier(name, _) => format!("`{name}`"),
-            Tok::QuotedIdentifier(..) => "a name in quotes".into(),
+            Tok::QuotedIdentifier(..) => "name in quotes".into(),
             Tok::Key(name) => format!("`{name}:`"),
-            Tok::QuotedKey(_) => "a key".into(),
+            Tok::QuotedKey(_) => "key".into(),
             Tok::Printed(text) => format!("`{text}`"),
             Tok::Operator(text) | Tok::Word(text) | Tok::Section(text) => format!("`{text}`"),
             Tok::Placeholder => "`&`".into(),
@@ -203,13 +203,13 @@ impl Tok {
             Tok::Percent => "`%`".into(),
             Tok::Comma => "`,`".into(),
             Tok::Semicolon => "`;`".into(),
-            Tok::Line => "the end of the line".into(),
+            Tok::Line => "end of the line".into(),
             Tok::Dot | Tok::DotCall => "`.`".into(),
             Tok::Arrow => "`->`".into(),
             Tok::Do => "`do`".into(),
             Tok::End => "`end`".into(),
             Tok::Fn => "`fn`".into(),
-            Tok::Eof => "the end of the input".into(),
+            Tok::Eof => "end of the input".into(),
         }
     }
 }

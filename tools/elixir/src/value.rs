@@ -1,7 +1,7 @@
-//! The values of running expressions: terms, and functions besides.
+//! Runtime values: terms and closures.
 //!
-//! Large values are shared, not copied. Each knows how deep it nests and how large it would be as a tree, so that nothing
-//! that goes through one runs away, and how much is alive altogether is counted (`value/heap.rs`).
+//! Large values are shared rather than copied. Each value tracks its nesting depth and its size without sharing, which
+//! bounds the cost of traversing it. `value/heap.rs` tracks the total size of all live values.
 
 mod convert;
 mod heap;
@@ -21,9 +21,9 @@ pub(crate) use list::List;
 pub(crate) use map::Map;
 pub(crate) use order::{compare, compare_loosely};
 
-/// What an expression gives: a term, or one with functions in it.
+/// The result of an expression: a term that can also contain closures.
 ///
-/// Cloning is cheap. [`Value::to_term`] gives what can be sent to another node.
+/// Cloning is cheap. Use [`Value::to_term`] to get a term that can be sent to another node.
 #[derive(Clone)]
 pub struct Value(pub(crate) Data);
 
@@ -40,11 +40,11 @@ pub(crate) enum Data {
     Map(Map),
     Closure(Arc<Closure>),
     Export(Arc<ExportFun>),
-    /// What has no parts here: pids, ports, references, funs of a BEAM, records.
+    /// An opaque term: a pid, port, reference, BEAM fun or record.
     Other(Arc<Term>),
 }
 
-/// A binary, and what it costs if it is not stored in place.
+/// A binary, with a memory charge unless it is stored inline.
 #[derive(Clone)]
 pub(crate) struct Bytes {
     pub(crate) binary: Binary,
@@ -57,7 +57,7 @@ pub(crate) struct Tuple {
     pub(crate) _charge: Charge,
 }
 
-/// A function with the values of the variables that it uses.
+/// A function and the values it captured.
 pub(crate) struct Closure {
     pub(crate) code: Arc<Code>,
     pub(crate) captured: Vec<Value>,
@@ -65,31 +65,31 @@ pub(crate) struct Closure {
     pub(crate) _charge: Charge,
 }
 
-/// How large a value is as a tree.
+/// The size of a value, ignoring sharing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Size {
-    /// Levels of nesting; 0 for what holds nothing.
+    /// The nesting depth, which is 0 for scalars.
     pub(crate) depth: usize,
-    /// Bytes, those that are shared counted each time.
+    /// The size in bytes. Shared data counts once per reference.
     pub(crate) bytes: usize,
 }
 
 impl Size {
-    pub(crate) fn beside(self, other: Size) -> Size {
+    pub(crate) fn combine(self, other: Size) -> Size {
         Size { depth: self.depth.max(other.depth), bytes: self.bytes.saturating_add(other.bytes) }
     }
 
-    /// What holds these, and so many bytes of its own.
+    /// Returns the size of a container with these contents and `bytes` of overhead.
     pub(crate) fn around(self, bytes: usize) -> Size {
         Size { depth: self.depth + 1, bytes: self.bytes.saturating_add(bytes) }
     }
 
     pub(crate) fn of<'a>(values: impl IntoIterator<Item = &'a Value>) -> Size {
-        values.into_iter().fold(Size::default(), |size, value| size.beside(value.size()))
+        values.into_iter().fold(Size::default(), |size, value| size.combine(value.size()))
     }
 }
 
-/// What any value takes by itself.
+/// The inline size of a value.
 pub(crate) const SLOT: usize = size_of::<Value>();
 
 impl Value {
@@ -122,7 +122,6 @@ impl Value {
         Value(Data::Atom(atom))
     }
 
-    /// An atom of the program's own.
     pub(crate) fn word(text: &'static str) -> Value {
         Value(Data::Atom(Atom::from_static(text)))
     }
@@ -143,7 +142,7 @@ impl Value {
         self.is_atom("nil")
     }
 
-    /// Neither `nil` nor `false`.
+    /// Returns whether the value is neither `nil` nor `false`.
     pub(crate) fn is_truthy(&self) -> bool {
         !matches!(&self.0, Data::Atom(atom) if *atom == *"nil" || *atom == *"false")
     }
@@ -196,7 +195,7 @@ impl Value {
         }
     }
 
-    /// Two elements of a tuple of two.
+    /// Returns the elements of a 2-tuple.
     pub(crate) fn as_pair(&self) -> Option<(&Value, &Value)> {
         match self.as_tuple() {
             Some([one, two]) => Some((one, two)),
@@ -211,7 +210,7 @@ impl Value {
         }
     }
 
-    /// The elements of a proper list.
+    /// Returns the elements of a proper list.
     pub(crate) fn to_items(&self) -> Option<Vec<Value>> {
         self.as_list()?.to_vec()
     }
@@ -223,12 +222,12 @@ impl Value {
         }
     }
 
-    /// The name of a struct without `Elixir.`.
+    /// Returns a struct's name without the `Elixir.` prefix.
     pub(crate) fn struct_name(&self) -> Option<&str> {
         self.as_map()?.get_word("__struct__")?.as_atom()?.as_str().strip_prefix("Elixir.")
     }
 
-    /// First, last and step of a range.
+    /// Returns a range's `(first, last, step)`.
     pub(crate) fn as_range(&self) -> Option<(i64, i64, i64)> {
         let map = self.as_map()?;
         if self.struct_name() != Some("Range") {
@@ -239,7 +238,7 @@ impl Value {
         Some((first, last, field("step").unwrap_or(if first <= last { 1 } else { -1 })))
     }
 
-    /// How many arguments a function takes; None for what is none.
+    /// Returns the arity if the value is a function.
     pub(crate) fn arity(&self) -> Option<usize> {
         match &self.0 {
             Data::Closure(closure) => Some(closure.code.arity),
@@ -253,9 +252,9 @@ impl Value {
     }
 
     pub(crate) fn size(&self) -> Size {
-        let own = Size { depth: 0, bytes: SLOT };
+        let inline = Size { depth: 0, bytes: SLOT };
         match &self.0 {
-            Data::Integer(_) | Data::Float(_) | Data::Export(_) | Data::Other(_) => own,
+            Data::Integer(_) | Data::Float(_) | Data::Export(_) | Data::Other(_) => inline,
             Data::Atom(atom) => Size { depth: 0, bytes: SLOT + atom.as_str().len() },
             Data::Big(number) => Size { depth: 0, bytes: SLOT + number.bits() as usize / 8 },
             Data::Binary(bytes) => Size { depth: 0, bytes: SLOT + bytes.binary.len() },
@@ -267,7 +266,7 @@ impl Value {
         }
     }
 
-    /// The name of its type, as protocols have it.
+    /// Returns the type name that protocols use for this value.
     pub(crate) fn type_name(&self) -> &str {
         match &self.0 {
             Data::Integer(_) | Data::Big(_) => "Integer",
@@ -287,43 +286,43 @@ impl Value {
         }
     }
 
-    /// The value as a term.
+    /// Converts the value to a term.
     ///
     /// # Errors
-    /// It holds a function that was made here, which no other node could call.
+    /// Fails if the value contains a closure created by this evaluator, which no other node could call.
     pub fn to_term(&self) -> Result<Term, LocalFunction> {
         convert::to_term(self, false).ok_or(LocalFunction)
     }
 
-    /// The value as a term to be printed: a function that was made here looks as one of `:erl_eval` does.
+    /// Converts the value to a term for printing. Closures are replaced by placeholder `:erl_eval` funs.
     pub fn to_shown(&self) -> Term {
         convert::to_term(self, true).unwrap_or(Term::atom("..."))
     }
 }
 
-/// A function that was made at the prompt was to be sent.
+/// The error returned when a value cannot become a term because it contains a closure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a function made here cannot be sent to another node; send a value, or capture a function that the other node has: &Mod.fun/1"
+    "cannot send an anonymous function to another node; send a value, or capture a function on that node: &Mod.fun/1"
 )]
 pub struct LocalFunction;
 
 impl PartialEq for Value {
-    /// Elixir's `===`.
+    /// Compares like Elixir's `===`.
     fn eq(&self, other: &Value) -> bool {
         compare(self, other) == Ordering::Equal
     }
 }
 
 impl std::fmt::Debug for Value {
-    /// As Elixir's `inspect`.
+    /// Formats like Elixir's `inspect`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::fmt::Debug::fmt(&self.to_shown(), f)
     }
 }
 
 impl std::fmt::Display for Value {
-    /// As Elixir's `inspect`; `{:#}` wraps lines at 80 columns.
+    /// Formats like Elixir's `inspect`. `{:#}` wraps lines at 80 columns.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::fmt::Display::fmt(&self.to_shown(), f)
     }

@@ -1,4 +1,4 @@
-//! `<<..>>` and `<>`: the segments with their types.
+//! Compiles `<<..>>` expressions and patterns, and `<>` patterns.
 
 use super::{Compiler, Result};
 use crate::ast::{Callee, Expr, Kind as ExprKind, Part};
@@ -9,8 +9,8 @@ use crate::pattern::Pattern;
 use crate::token::Span;
 use crate::value::Value;
 
-/// What stands behind `::`.
-struct Type<'e> {
+/// The specifiers after `::` in a segment.
+struct Specifiers<'e> {
     kind: Option<Kind>,
     size: Option<&'e Expr>,
     unit: Option<usize>,
@@ -18,95 +18,101 @@ struct Type<'e> {
     signed: bool,
 }
 
-const TYPES: &str = "integer, float, binary (bytes), bitstring (bits), utf8, utf16, utf32, signed, unsigned, big, little, \
+const SPECIFIERS: &str = "integer, float, binary (bytes), bitstring (bits), utf8, utf16, utf32, signed, unsigned, big, little, \
                      native, size(n), unit(n)";
 
 impl Compiler<'_> {
-    fn segment_type<'e>(&self, expression: Option<&'e Expr>) -> Result<Type<'e>> {
-        let mut own = Type { kind: None, size: None, unit: None, little: false, signed: false };
-        let mut waiting: Vec<&Expr> = expression.into_iter().collect();
-        while let Some(next) = waiting.pop() {
+    fn segment_specifiers<'e>(&self, expression: Option<&'e Expr>) -> Result<Specifiers<'e>> {
+        let mut specifiers = Specifiers { kind: None, size: None, unit: None, little: false, signed: false };
+        let mut pending: Vec<&Expr> = expression.into_iter().collect();
+        while let Some(next) = pending.pop() {
             let unknown = |name: &str| {
                 let message = format!("unknown bitstring specifier: {name}");
-                Exception::compile(next.span, message, format!("known: {TYPES}"))
+                Exception::compile(next.span, message, format!("valid specifiers: {SPECIFIERS}"))
             };
             match &next.kind {
-                ExprKind::Binary("-", one, two) => waiting.extend([two.as_ref(), one.as_ref()]),
-                ExprKind::Integer(_) => own.size = Some(next),
+                ExprKind::Binary("-", one, two) => pending.extend([two.as_ref(), one.as_ref()]),
+                ExprKind::Integer(_) => specifiers.size = Some(next),
                 ExprKind::Binary("*", size, unit) => {
-                    own.size = Some(size);
-                    own.unit = Some(unit_of(unit)?);
+                    specifiers.size = Some(size);
+                    specifiers.unit = Some(unit_of(unit)?);
                 }
                 ExprKind::Call(Callee::Local(name), arguments) => match (name.as_str(), arguments.as_slice()) {
-                    ("size", [size]) => own.size = Some(size),
-                    ("unit", [unit]) => own.unit = Some(unit_of(unit)?),
+                    ("size", [size]) => specifiers.size = Some(size),
+                    ("unit", [unit]) => specifiers.unit = Some(unit_of(unit)?),
                     _ => return Err(unknown(name)),
                 },
                 ExprKind::Variable(name) => match name.as_str() {
-                    "integer" => own.kind = Some(Kind::Integer),
-                    "float" => own.kind = Some(Kind::Float),
-                    "binary" | "bytes" => own.kind = Some(Kind::Binary),
-                    "bitstring" | "bits" => own.kind = Some(Kind::Bits),
-                    "utf8" => own.kind = Some(Kind::Utf8),
-                    "utf16" => own.kind = Some(Kind::Utf16),
-                    "utf32" => own.kind = Some(Kind::Utf32),
-                    "signed" => own.signed = true,
+                    "integer" => specifiers.kind = Some(Kind::Integer),
+                    "float" => specifiers.kind = Some(Kind::Float),
+                    "binary" | "bytes" => specifiers.kind = Some(Kind::Binary),
+                    "bitstring" | "bits" => specifiers.kind = Some(Kind::Bits),
+                    "utf8" => specifiers.kind = Some(Kind::Utf8),
+                    "utf16" => specifiers.kind = Some(Kind::Utf16),
+                    "utf32" => specifiers.kind = Some(Kind::Utf32),
+                    "signed" => specifiers.signed = true,
                     "unsigned" | "big" => {}
-                    "little" => own.little = true,
-                    "native" => own.little = cfg!(target_endian = "little"),
+                    "little" => specifiers.little = true,
+                    "native" => specifiers.little = cfg!(target_endian = "little"),
                     other => return Err(unknown(other)),
                 },
                 _ => return Err(unknown(&next.to_string())),
             }
         }
-        Ok(own)
+        Ok(specifiers)
     }
 
-    fn layout(own: &Type<'_>, usual: Kind) -> Layout {
-        let kind = own.kind.unwrap_or(usual);
-        let unit = own.unit.unwrap_or(if kind == Kind::Binary { 8 } else { 1 });
-        Layout { kind, unit, little: own.little, signed: own.signed }
+    fn layout(specifiers: &Specifiers<'_>, default_kind: Kind) -> Layout {
+        let kind = specifiers.kind.unwrap_or(default_kind);
+        let unit = specifiers.unit.unwrap_or(if kind == Kind::Binary { 8 } else { 1 });
+        Layout { kind, unit, little: specifiers.little, signed: specifiers.signed }
     }
 
     pub(super) fn bits(&mut self, segments: &[Expr], span: Span) -> Result<()> {
-        let (mut laid, mut sizes) = (Vec::new(), Vec::new());
+        let (mut compiled, mut sizes) = (Vec::new(), Vec::new());
         let mut values = Vec::new();
         for segment in segments {
-            let (value, own) = match &segment.kind {
-                ExprKind::Binary("::", value, own) => (value.as_ref(), Some(own.as_ref())),
+            let (value, specifiers) = match &segment.kind {
+                ExprKind::Binary("::", value, specifiers) => (value.as_ref(), Some(specifiers.as_ref())),
                 _ => (segment, None),
             };
             if matches!(value.kind, ExprKind::Atom(_) | ExprKind::List(_) | ExprKind::Tuple(_)) {
                 return Err(Exception::compile(segment.span, format!("invalid literal {value} in <<>>"), ""));
             }
-            let own = self.segment_type(own)?;
+            let specifiers = self.segment_specifiers(specifiers)?;
             let literal = matches!(value.kind, ExprKind::Text(_) | ExprKind::Bits(_))
                 || matches!(value.kind, ExprKind::Binary("<>", ..));
-            if let (ExprKind::Text(parts), Some(Kind::Utf8 | Kind::Utf16 | Kind::Utf32)) = (&value.kind, own.kind) {
-                // Each character of a literal text is a segment.
+            if let (ExprKind::Text(parts), Some(Kind::Utf8 | Kind::Utf16 | Kind::Utf32)) =
+                (&value.kind, specifiers.kind)
+            {
+                // Each character of a string literal becomes a segment.
                 let text = match parts.as_slice() {
                     [] => Some(""),
                     [Part::Text(bytes)] => std::str::from_utf8(bytes).ok(),
                     _ => None,
                 };
-                let text = text.ok_or_else(|| Exception::compile(segment.span, "a literal text is expected", ""))?;
+                let text = text.ok_or_else(|| Exception::compile(segment.span, "expected a string literal", ""))?;
                 for character in text.chars() {
                     values.push(Value::integer(i64::from(u32::from(character))).into());
-                    laid.push(Segment { layout: Self::layout(&own, Kind::Utf8), length: Length::Usual });
+                    compiled.push(Segment { layout: Self::layout(&specifiers, Kind::Utf8), length: Length::Usual });
                 }
                 continue;
             }
-            if literal && own.kind.is_none() && own.size.is_some() {
+            if literal && specifiers.kind.is_none() && specifiers.size.is_some() {
                 let help = "give it a type: \"abc\"::binary-size(2)";
-                return Err(Exception::compile(segment.span, "a literal string in <<>> has no size of its own", help));
+                return Err(Exception::compile(
+                    segment.span,
+                    "a string literal in <<>> cannot have a size without a type",
+                    help,
+                ));
             }
-            let usual = match value.kind {
+            let default_kind = match value.kind {
                 ExprKind::Text(_) | ExprKind::Binary("<>", ..) => Kind::Binary,
                 ExprKind::Bits(_) => Kind::Bits,
                 ExprKind::Float(_) => Kind::Float,
                 _ => Kind::Integer,
             };
-            let length = match own.size {
+            let length = match specifiers.size {
                 None => Length::Usual,
                 Some(Expr { kind: ExprKind::Integer(size), .. }) => {
                     Length::Fixed(usize::try_from(size).unwrap_or(usize::MAX))
@@ -117,44 +123,44 @@ impl Compiler<'_> {
                 }
             };
             values.push(SegmentValue::Code(value));
-            laid.push(Segment { layout: Self::layout(&own, usual), length });
+            compiled.push(Segment { layout: Self::layout(&specifiers, default_kind), length });
         }
         let _ = span;
         for value in values {
             match value {
                 SegmentValue::Code(code) => self.expression(code)?,
-                SegmentValue::Known(value) => self.push(value),
+                SegmentValue::Constant(value) => self.push(value),
             }
         }
         for size in sizes {
             self.expression(size)?;
         }
-        self.emit(Op::Bits(laid.into()));
+        self.emit(Op::Bits(compiled.into()));
         Ok(())
     }
 
     pub(super) fn bits_pattern(&mut self, segments: &[Expr], bound: &mut Vec<(String, usize)>) -> Result<Vec<Field>> {
         let mut fields = Vec::new();
         for segment in segments {
-            let (value, own) = match &segment.kind {
-                ExprKind::Binary("::", value, own) => (value.as_ref(), Some(own.as_ref())),
+            let (value, specifiers) = match &segment.kind {
+                ExprKind::Binary("::", value, specifiers) => (value.as_ref(), Some(specifiers.as_ref())),
                 _ => (segment, None),
             };
-            let own = self.segment_type(own)?;
+            let specifiers = self.segment_specifiers(specifiers)?;
             if let ExprKind::Text(_) = value.kind
-                && matches!(own.kind, None | Some(Kind::Utf8 | Kind::Binary))
+                && matches!(specifiers.kind, None | Some(Kind::Utf8 | Kind::Binary))
             {
                 fields.push(self.literal_field(value)?);
                 continue;
             }
-            let usual = if matches!(value.kind, ExprKind::Float(_)) { Kind::Float } else { Kind::Integer };
-            let length = match own.size {
+            let default_kind = if matches!(value.kind, ExprKind::Float(_)) { Kind::Float } else { Kind::Integer };
+            let length = match specifiers.size {
                 None => Length::Usual,
                 Some(Expr { kind: ExprKind::Integer(size), .. }) => {
                     Length::Fixed(usize::try_from(size).unwrap_or(usize::MAX))
                 }
                 Some(Expr { kind: ExprKind::Variable(name), span, .. }) => {
-                    let slot = bound.iter().find(|(own, _)| own == name).map(|(_, slot)| *slot);
+                    let slot = bound.iter().find(|(candidate, _)| candidate == name).map(|(_, slot)| *slot);
                     let slot = slot.or_else(|| self.resolve(name));
                     let message = format!("undefined variable \"{name}\"");
                     Length::Given(slot.ok_or_else(|| Exception::compile(*span, message, "bind it first"))?)
@@ -163,19 +169,19 @@ impl Compiler<'_> {
                     let help = "bind the size to a variable first";
                     return Err(Exception::compile(
                         size.span,
-                        "the size in a pattern has to be a number or a variable",
+                        "the size in a pattern must be a number or a variable",
                         help,
                     ));
                 }
             };
-            let pattern = self.one(value, bound)?;
-            fields.push(Field { layout: Self::layout(&own, usual), length, pattern });
+            let pattern = self.subpattern(value, bound)?;
+            fields.push(Field { layout: Self::layout(&specifiers, default_kind), length, pattern });
         }
-        let open = |field: &Field| {
+        let is_unsized = |field: &Field| {
             matches!(field.layout.kind, Kind::Binary | Kind::Bits) && matches!(field.length, Length::Usual)
         };
         if let Some((_, init)) = fields.split_last()
-            && init.iter().any(open)
+            && init.iter().any(is_unsized)
         {
             let message = "a binary field without size is only allowed at the end of a binary pattern";
             let span = segments.first().map_or(Span::default(), |first| first.span);
@@ -184,7 +190,7 @@ impl Compiler<'_> {
         Ok(fields)
     }
 
-    /// A text that has to stand there.
+    /// Compiles a segment that matches a string literal.
     fn literal_field(&mut self, text: &Expr) -> Result<Field> {
         let value = self.constant(text)?;
         let length = value.as_bytes().map_or(0, <[u8]>::len);
@@ -192,7 +198,7 @@ impl Compiler<'_> {
         Ok(Field { layout, length: Length::Fixed(length), pattern: Pattern::Is(value) })
     }
 
-    /// `"text" <> rest`
+    /// Compiles the pattern `"text" <> rest`.
     pub(super) fn prefix_pattern(&mut self, expression: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Vec<Field>> {
         let (mut fields, mut rest) = (Vec::new(), expression);
         while let ExprKind::Binary("<>", left, right) = &rest.kind {
@@ -208,7 +214,7 @@ impl Compiler<'_> {
             fields.push(self.literal_field(rest)?);
             return Ok(fields);
         }
-        let pattern = self.one(rest, bound)?;
+        let pattern = self.subpattern(rest, bound)?;
         let layout = Layout { kind: Kind::Binary, unit: 8, little: false, signed: false };
         fields.push(Field { layout, length: Length::Usual, pattern });
         Ok(fields)
@@ -217,12 +223,12 @@ impl Compiler<'_> {
 
 enum SegmentValue<'e> {
     Code(&'e Expr),
-    Known(Value),
+    Constant(Value),
 }
 
 impl From<Value> for SegmentValue<'_> {
     fn from(value: Value) -> Self {
-        SegmentValue::Known(value)
+        SegmentValue::Constant(value)
     }
 }
 

@@ -1,4 +1,4 @@
-//! `if`, `case`, `cond`, `with`: one of several ways, whose variables stay their own.
+//! Compiles `if`, `case`, `cond` and `with`. Variables bound in a branch do not leak out of it.
 
 use super::{Compiler, Result};
 use crate::ast::{Clause, Expr, Kind};
@@ -8,26 +8,31 @@ use crate::token::Span;
 use crate::value::Value;
 
 impl Compiler<'_> {
-    /// The sections of a `do` block or of keywords, by name.
-    pub(super) fn sections<'e>(&self, all: &'e Expr, known: &[&str], span: Span) -> Result<Vec<(&'e str, &'e Expr)>> {
-        let sections = all.keywords().unwrap_or_default();
+    /// Returns the named sections of a `do` block or keyword list. Requires `do` and rejects names not in `allowed`.
+    pub(super) fn sections<'e>(
+        &self,
+        block: &'e Expr,
+        allowed: &[&str],
+        span: Span,
+    ) -> Result<Vec<(&'e str, &'e Expr)>> {
+        let sections = block.keywords().unwrap_or_default();
         let sections: Vec<(&str, &Expr)> = sections.into_iter().map(|(key, value)| (key.as_str(), value)).collect();
         if !sections.iter().any(|(name, _)| *name == "do") {
-            return Err(Exception::compile(span, "the `do` block is missing", "write do .. end, or , do: .."));
+            return Err(Exception::compile(span, "the `do` block is missing", "add `do .. end` or `, do: ..`"));
         }
-        if let Some((name, section)) = sections.iter().find(|(name, _)| !known.contains(name)) {
-            let message = format!("`{name}` does not belong here");
-            return Err(Exception::compile(section.span, message, format!("known here: {}", known.join(", "))));
+        if let Some((name, section)) = sections.iter().find(|(name, _)| !allowed.contains(name)) {
+            let message = format!("`{name}` is not allowed here");
+            return Err(Exception::compile(section.span, message, format!("expected one of: {}", allowed.join(", "))));
         }
         Ok(sections)
     }
 
     fn section<'e>(sections: &[(&str, &'e Expr)], name: &str) -> Option<&'e Expr> {
-        sections.iter().rev().find(|(own, _)| *own == name).map(|(_, section)| *section)
+        sections.iter().rev().find(|(key, _)| *key == name).map(|(_, section)| *section)
     }
 
-    /// A section in a scope of its own; without one it is nil.
-    fn way(&mut self, section: Option<&Expr>) -> Result<()> {
+    /// Compiles a section in a new scope. A missing section evaluates to `nil`.
+    fn branch(&mut self, section: Option<&Expr>) -> Result<()> {
         match section {
             Some(section) => self.scoped(|compiler| compiler.expression(section)),
             None => {
@@ -45,15 +50,14 @@ impl Compiler<'_> {
         }
         self.expression(condition)?;
         let otherwise = self.jump(Op::JumpIfFalsy(0));
-        self.way(first)?;
+        self.branch(first)?;
         let end = self.jump(Op::Jump(0));
         self.land(otherwise);
-        self.way(second)?;
+        self.branch(second)?;
         self.land(end);
         Ok(())
     }
 
-    /// The clauses of a section.
     pub(super) fn clauses<'e>(&self, section: Option<&'e Expr>, span: Span) -> Result<&'e [Clause]> {
         match section.map(|section| &section.kind) {
             Some(Kind::Clauses(clauses)) => Ok(clauses),
@@ -66,18 +70,18 @@ impl Compiler<'_> {
         let sections = self.sections(sections, &["do"], span)?;
         let clauses = self.clauses(Self::section(&sections, "do"), span)?;
         self.expression(subject)?;
-        self.choose(clauses, Failure::Case, span)
+        self.match_clauses(clauses, Failure::Case, span)
     }
 
-    /// Tries clauses of one pattern each on the value on the stack, which the chosen way replaces.
-    pub(super) fn choose(&mut self, clauses: &[Clause], failure: Failure, span: Span) -> Result<()> {
+    /// Matches the top value against single-pattern clauses and replaces it with the result of the first match.
+    pub(super) fn match_clauses(&mut self, clauses: &[Clause], failure: Failure, span: Span) -> Result<()> {
         let mut ends = Vec::new();
         for clause in clauses {
             let [pattern] = clause.arguments.as_slice() else {
                 return Err(Exception::compile(
                     span,
                     "expected one argument before ->",
-                    "several values are a tuple: {a, b} ->",
+                    "use a tuple to match several values: {a, b} ->",
                 ));
             };
             let end = self.scoped(|compiler| {
@@ -98,18 +102,18 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// A guard, and the jumps for when it does not hold.
+    /// Compiles a guard and returns the jumps that are taken when it fails.
     pub(super) fn guard(&mut self, guard: Option<&Expr>) -> Result<Vec<usize>> {
         let Some(guard) = guard else {
             return Ok(Vec::new());
         };
-        // `when a when b` holds if either does.
+        // `when a when b` passes if either guard does.
         if let Kind::Binary("when", first, second) = &guard.kind {
             let misses = self.guard(Some(first))?;
-            let holds = self.jump(Op::Jump(0));
+            let passed = self.jump(Op::Jump(0));
             misses.into_iter().for_each(|miss| self.land(miss));
             let misses = self.guard(Some(second))?;
-            self.land(holds);
+            self.land(passed);
             return Ok(misses);
         }
         let begin = self.jump(Op::GuardBegin(0));
@@ -167,19 +171,19 @@ impl Compiler<'_> {
                 misses.extend(compiler.guard(guard)?);
                 compiler.emit(Op::Pop);
             }
-            compiler.way(Self::section(&sections, "do"))?;
+            compiler.branch(Self::section(&sections, "do"))?;
             Ok(compiler.jump(Op::Jump(0)))
         })?;
         misses.into_iter().for_each(|miss| self.land(miss));
         if let Some(otherwise) = Self::section(&sections, "else") {
             let clauses = self.clauses(Some(otherwise), span)?;
-            self.choose(clauses, Failure::With, span)?;
+            self.match_clauses(clauses, Failure::With, span)?;
         }
         self.land(end);
         Ok(())
     }
 
-    /// `match?(pattern, value)`
+    /// Compiles `match?(pattern, value)`.
     pub(super) fn match_question(&mut self, pattern: &Expr, value: &Expr) -> Result<()> {
         self.expression(value)?;
         self.scoped(|compiler| {

@@ -1,4 +1,4 @@
-//! Operators, and calls of functions by name.
+//! Compiles operators and function calls.
 
 use super::{Compiler, Result};
 use crate::ast::{Callee, Expr, Kind};
@@ -14,7 +14,7 @@ impl Compiler<'_> {
             "&" => return self.capture(operand, span),
             "^" => {
                 let message = "cannot use ^ outside of match clauses";
-                return Err(Exception::compile(span, message, "a pinned variable stands in a pattern: ^x = 1"));
+                return Err(Exception::compile(span, message, "use ^ to pin a variable inside a pattern: ^x = 1"));
             }
             "@" => {
                 let help = "use a variable";
@@ -56,14 +56,14 @@ impl Compiler<'_> {
             }
             "//" => {
                 let Kind::Binary("..", first, last) = &left.kind else {
-                    return Err(Exception::compile(span, "undefined function //2", "division is `/`"));
+                    return Err(Exception::compile(span, "undefined function //2", "use `/` for division"));
                 };
                 self.side_by_side([first.as_ref(), last.as_ref(), right])?;
                 return self.native("Elixir.Kernel", "..//", 3, span);
             }
             "when" | "::" | "|" | "<-" | "\\\\" => {
                 let message = format!("misplaced operator {operator}/2");
-                return Err(Exception::compile(span, message, misplaced(operator)));
+                return Err(Exception::compile(span, message, misplaced_operator_help(operator)));
             }
             "&&&" | "|||" | "<<<" | ">>>" | "^^^" => {
                 let function = match operator {
@@ -86,18 +86,18 @@ impl Compiler<'_> {
         self.native("Elixir.Kernel", operator, 2, span)
     }
 
-    /// `left |> right`: left is the first argument of the call on the right.
+    /// Compiles `left |> right` by passing `left` as the first argument of the call on the right.
     fn pipe(&mut self, left: &Expr, right: &Expr, span: Span) -> Result<()> {
-        let whole = |callee: &Callee, arguments: &[Expr]| {
+        let piped_call = |callee: &Callee, arguments: &[Expr]| {
             let arguments: Vec<Expr> = std::iter::once(left).chain(arguments).cloned().collect();
             (callee.clone(), arguments)
         };
         let (callee, arguments) = match &right.kind {
             Kind::Call(callee @ (Callee::Local(_) | Callee::Remote(..) | Callee::Value(_)), arguments) => {
-                whole(callee, arguments)
+                piped_call(callee, arguments)
             }
-            Kind::Variable(name) if name != "_" => whole(&Callee::Local(name.clone()), &[]),
-            Kind::Dot(module, name) => whole(&Callee::Remote(module.clone(), name.clone()), &[]),
+            Kind::Variable(name) if name != "_" => piped_call(&Callee::Local(name.clone()), &[]),
+            Kind::Dot(module, name) => piped_call(&Callee::Remote(module.clone(), name.clone()), &[]),
             Kind::Unary(operator @ ("+" | "-" | "!" | "not"), _) => {
                 let message = format!(
                     "piping into a unary operator is not supported, please use the qualified name: Kernel.{operator}(..)"
@@ -115,7 +115,7 @@ impl Compiler<'_> {
         self.call(&callee, &arguments, span)
     }
 
-    /// `left.name`
+    /// Compiles `left.name`.
     pub(super) fn dot(&mut self, left: &Expr, name: &str) -> Result<()> {
         let module = match &left.kind {
             Kind::Alias(alias) => module_atom(alias),
@@ -127,7 +127,7 @@ impl Compiler<'_> {
         }
         if matches!(left.kind, Kind::Integer(_) | Kind::Float(_) | Kind::Text(_) | Kind::List(_) | Kind::Tuple(_)) {
             let message = format!("invalid call {left}.{name}");
-            return Err(Exception::compile(left.span, message, "before a dot stands a module or a map"));
+            return Err(Exception::compile(left.span, message, "the left side of a dot must be a module or a map"));
         }
         self.expression(left)?;
         let name = self.atom(name, left.span)?;
@@ -146,8 +146,8 @@ impl Compiler<'_> {
             }
             Callee::Remote(module, name) => {
                 if name == "{}" {
-                    let help = "there is no alias here; write the whole name of the module";
-                    return Err(Exception::compile(span, "several names of modules in braces", help));
+                    let help = "write each module name in full";
+                    return Err(Exception::compile(span, "multi-alias syntax is not supported", help));
                 }
                 let atom = match &module.kind {
                     Kind::Alias(alias) => module_atom(alias),
@@ -166,13 +166,13 @@ impl Compiler<'_> {
                 }
             }
             Callee::Again(_) => {
-                Err(Exception::compile(span, "invalid call", "a function value is called with a dot: fun.(x)"))
+                Err(Exception::compile(span, "invalid call", "call an anonymous function with a dot: fun.(x)"))
             }
         }
     }
 
     fn remote(&mut self, module: &str, name: &str, arguments: &[Expr], span: Span) -> Result<()> {
-        // Some of Kernel's are no functions.
+        // Some `Kernel` names are macros rather than functions.
         if module == "Elixir.Kernel" && library::kernel(name, arguments.len()).is_none() && is_special(name) {
             return self.local(name, arguments, span);
         }
@@ -193,25 +193,25 @@ impl Compiler<'_> {
 
     pub(super) fn not_in_guard(&self, span: Span) -> Result<()> {
         if self.guard {
-            let help =
-                "guards know comparisons, arithmetic, and, or, not, in, and functions such as is_atom/1 and length/1";
+            let help = "guards support comparisons, arithmetic, and, or, not, in, and functions such as is_atom/1 and \
+                 length/1";
             return Err(Exception::compile(span, "this call is not allowed in a guard", help));
         }
         Ok(())
     }
 
-    /// Whether a name without a module can be called.
+    /// Returns whether `name/arity` can be called without a module.
     pub(super) fn is_known(&self, name: &str, arity: usize) -> bool {
         library::kernel(name, arity).is_some() || self.session.offers(name, arity) || (name, arity) == ("binding", 0)
     }
 
-    /// `name(..)`
+    /// Compiles `name(..)`.
     pub(super) fn local(&mut self, name: &str, arguments: &[Expr], span: Span) -> Result<()> {
         if self.special(name, arguments, span)? {
             return Ok(());
         }
         if let Some(native) = library::kernel(name, arguments.len()) {
-            if self.guard && !is_guard(native) {
+            if self.guard && !is_allowed_in_guard(native) {
                 self.not_in_guard(span)?;
             }
             self.side_by_side(arguments)?;
@@ -232,17 +232,16 @@ impl Compiler<'_> {
             .collect();
         arities.dedup();
         let help = match self.resolve(name) {
-            Some(_) => format!("`{name}` is a variable; call the function in it with a dot: {name}.(..)"),
-            None if let Some(why) = self.session.refusal(name) => why.to_owned(),
-            None if !arities.is_empty() => format!("there is {}", arities.join(", ")),
-            None => "functions of modules are called with the module: Mod.fun(..)".to_owned(),
+            Some(_) => format!("`{name}` is a variable; call it with a dot: {name}.(..)"),
+            None if let Some(reason) = self.session.refusal(name) => reason.to_owned(),
+            None if !arities.is_empty() => format!("did you mean {}?", arities.join(", ")),
+            None => "qualify the function with its module: Mod.fun(..)".to_owned(),
         };
         Err(Exception::compile(span, format!("undefined function {name}/{arity} (there is no such import)"), help))
     }
 }
 
-/// What may be called in guards.
-fn is_guard(native: &library::Native) -> bool {
+fn is_allowed_in_guard(native: &library::Native) -> bool {
     let operator = !native.name.starts_with(|first: char| first.is_ascii_alphabetic());
     native.erlang
         || operator && !matches!(native.name, "!" | "<>" | "=~")
@@ -256,12 +255,12 @@ fn is_special(name: &str) -> bool {
     )
 }
 
-fn misplaced(operator: &str) -> &'static str {
+fn misplaced_operator_help(operator: &str) -> &'static str {
     match operator {
-        "|" => "`|` stands in lists, [head | tail], and in map updates, %{map | key: value}",
-        "<-" => "`<-` stands in `for` and `with`",
-        "::" => "`::` stands in binaries: <<x::8>>",
-        "when" => "`when` stands before `->`",
-        _ => "it stands in definitions of functions",
+        "|" => "`|` is only allowed in lists, [head | tail], and in map updates, %{map | key: value}",
+        "<-" => "`<-` is only allowed in `for` and `with`",
+        "::" => "`::` is only allowed in binaries: <<x::8>>",
+        "when" => "`when` is only allowed before `->`",
+        _ => "default arguments are only allowed in function definitions",
     }
 }

@@ -1,4 +1,4 @@
-//! `for`: each generator is a function whose results are joined.
+//! Compiles `for`. Each generator becomes a function that is passed to `Enum.flat_map/2`.
 
 use super::{Compiler, Result};
 use crate::ast::{Expr, Kind};
@@ -11,7 +11,7 @@ use crate::value::Value;
 impl Compiler<'_> {
     pub(super) fn comprehension(&mut self, steps: &[Expr], sections: &Expr, span: Span) -> Result<()> {
         self.not_in_guard(span)?;
-        // `for x <- y, into: z do .. end` has its options before the block.
+        // In `for x <- y, into: z do .. end`, the options come before the block.
         let (mut steps, mut options) = (steps, sections.keywords().unwrap_or_default());
         if let Some((last, rest)) = steps.split_last()
             && let Some(more) = last.keywords()
@@ -21,19 +21,19 @@ impl Compiler<'_> {
         }
         let option = |name: &str| options.iter().find(|(key, _)| key.as_str() == name).map(|(_, value)| *value);
         if let Some((name, value)) = options.iter().find(|(key, _)| !["do", "into", "uniq"].contains(&key.as_str())) {
-            let help = "use Enum.reduce/3; `into:` and `uniq:` are known";
+            let help = "only `into:` and `uniq:` are supported; use Enum.reduce/3 instead";
             return Err(Exception::compile(
                 value.span,
-                format!("the option `{name}:` of `for` is not known here"),
+                format!("the `{name}:` option of `for` is not supported"),
                 help,
             ));
         }
         let Some(body) = option("do") else {
-            return Err(Exception::compile(span, "the `do` block is missing", "write , do: .."));
+            return Err(Exception::compile(span, "the `do` block is missing", "add `, do: ..`"));
         };
         if !matches!(steps.first().map(|step| &step.kind), Some(Kind::Binary("<-", ..) | Kind::Bits(_))) {
             let help = "write for x <- list, do: ..";
-            return Err(Exception::compile(span, "`for` has to begin with a generator", help));
+            return Err(Exception::compile(span, "`for` must start with a generator", help));
         }
         self.generator(steps, body, span)?;
         if let Some(uniq) = option("uniq") {
@@ -49,12 +49,11 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// The list that the first step's generator and all behind it give.
+    /// Compiles the first generator and all following steps into code that produces a list.
     fn generator(&mut self, steps: &[Expr], body: &Expr, span: Span) -> Result<()> {
         let Some((Expr { kind: Kind::Binary("<-", pattern, source), .. }, rest)) = steps.split_first() else {
-            let help =
-                "go through the characters of a text, String.to_charlist(text), or take a binary apart with a pattern";
-            return Err(Exception::compile(span, "generators of bits are not known here", help));
+            let help = "iterate over String.to_charlist(text), or match the binary with a pattern";
+            return Err(Exception::compile(span, "bitstring generators are not supported", help));
         };
         let (pattern, guard) = match &pattern.kind {
             Kind::Binary("when", pattern, guard) => (pattern.as_ref(), Some(guard.as_ref())),
@@ -64,9 +63,9 @@ impl Compiler<'_> {
         self.in_function(1, |compiler| {
             compiler.emit(Op::Load(0));
             let pattern = compiler.pattern(pattern)?;
-            let ignored = matches!(pattern, Pattern::Any | Pattern::Bind(_));
+            let irrefutable = matches!(pattern, Pattern::Any | Pattern::Bind(_));
             let mut misses = vec![compiler.jump(Op::TryMatch(Box::new(pattern), 0))];
-            if ignored {
+            if irrefutable {
                 misses.clear();
             }
             misses.extend(compiler.guard(guard)?);

@@ -1,4 +1,4 @@
-//! `fn`, and the captures `&name/1`, `&Mod.name/1`, `&(&1 + 1)`.
+//! Compiles `fn` and the captures `&name/1`, `&Mod.name/1` and `&(&1 + 1)`.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ impl Compiler<'_> {
         let arity = clauses.first().map_or(0, |clause| clause.arguments.len());
         if clauses.iter().any(|clause| clause.arguments.len() != arity) {
             let message = "cannot mix clauses with different arities in anonymous functions";
-            return Err(Exception::compile(span, message, "give all clauses as many arguments"));
+            return Err(Exception::compile(span, message, "give every clause the same number of arguments"));
         }
         self.in_function(arity, |compiler| {
             for clause in clauses {
                 compiler.scoped(|compiler| {
                     let mut misses = Vec::new();
-                    // All patterns first: a name that stands in two of them is one variable.
+                    // Compile the patterns together, so that a name used in two of them is the same variable.
                     let patterns = compiler.patterns(&clause.arguments)?;
                     for (slot, pattern) in patterns.into_iter().enumerate() {
                         compiler.emit(Op::Load(slot));
@@ -42,7 +42,7 @@ impl Compiler<'_> {
         })
     }
 
-    /// Compiles a function, and what makes a value of it.
+    /// Compiles `body` as a function and emits the operation that creates its closure.
     pub(super) fn in_function(&mut self, arity: usize, body: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         self.functions.push(Function { slots: arity, ..Function::default() });
         let result = body(self);
@@ -53,7 +53,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// `&operand`
+    /// Compiles `&operand`.
     pub(super) fn capture(&mut self, operand: &Expr, span: Span) -> Result<()> {
         self.not_in_guard(span)?;
         if let Kind::Binary("/", name, arity) = &operand.kind
@@ -79,7 +79,7 @@ impl Compiler<'_> {
         if highest == 0 {
             if matches!(operand.kind, Kind::Integer(_)) {
                 let message = "capture argument must be used within the capture operator &";
-                return Err(Exception::compile(span, message, "write & &1, with what to do with it"));
+                return Err(Exception::compile(span, message, "use the argument inside a capture: &(&1 + 1)"));
             }
             let message = "invalid args for &, expected one of: &Mod.fun/arity, &local/arity, or one with at least one \
                            argument as &1";
@@ -87,7 +87,7 @@ impl Compiler<'_> {
         }
         if let Some(missing) = (1..highest).find(|number| !seen.contains(number)) {
             let message = format!("capture argument &{highest} cannot be defined without &{missing}");
-            return Err(Exception::compile(span, message, "number the arguments from &1 on without a gap"));
+            return Err(Exception::compile(span, message, "number the arguments consecutively, starting at &1"));
         }
         let names: Vec<String> = (1..=highest).map(|number| format!("&{number}")).collect();
         self.in_function(highest as usize, |compiler| {
@@ -101,7 +101,7 @@ impl Compiler<'_> {
         })
     }
 
-    /// A function by its name; false if it is no name.
+    /// Compiles `&name/arity` or `&Mod.name/arity`. Returns `false` if `name` is not a function name.
     fn capture_named(&mut self, name: &Expr, arity: u8, span: Span) -> Result<bool> {
         let (module, name) = match &name.kind {
             Kind::Variable(name) => (None, name),
@@ -121,7 +121,7 @@ impl Compiler<'_> {
                 self.push(export(module, function));
             }
             Some(Kind::Atom(module)) => self.push(export(module.clone(), function)),
-            // The module is known only when it runs.
+            // The module is only known at run time.
             Some(_) => {
                 let Some(module) = module else {
                     return Ok(false);
@@ -137,15 +137,15 @@ impl Compiler<'_> {
                     let module = self.atom(module, span)?;
                     self.push(export(module, function));
                 }
-                // What is no function by itself, and helpers of the host, are called by one.
+                // Special forms and host helpers have to be wrapped in a closure.
                 None => {
                     let arity = usize::from(arity);
-                    let places: Vec<Expr> =
+                    let arguments: Vec<Expr> =
                         (1..=arity as u32).map(|number| Expr::new(Kind::Placeholder(number), span)).collect();
                     if arity == 0 {
                         return self.in_function(0, |compiler| compiler.local(name, &[], span)).map(|()| true);
                     }
-                    let call = Expr::new(Kind::Call(Callee::Local(name.clone()), places), span);
+                    let call = Expr::new(Kind::Call(Callee::Local(name.clone()), arguments), span);
                     self.capture(&call, span)?;
                 }
             },
@@ -169,13 +169,13 @@ impl Compiler<'_> {
     }
 }
 
-/// The numbers of all `&1` in an expression, those of captures within it included.
-fn placeholders(expression: &Expr, found: &mut impl FnMut(u32)) {
-    let mut waiting = vec![expression];
-    while let Some(next) = waiting.pop() {
+/// Calls `visit` with the number of every placeholder in `expression`, including those in nested captures.
+fn placeholders(expression: &Expr, visit: &mut impl FnMut(u32)) {
+    let mut pending = vec![expression];
+    while let Some(next) = pending.pop() {
         if let Kind::Placeholder(number) = &next.kind {
-            found(*number);
+            visit(*number);
         }
-        next.kind.each_child(|child| waiting.push(child));
+        next.kind.each_child(|child| pending.push(child));
     }
 }

@@ -1,4 +1,4 @@
-//! Literals, texts with code in them, sigils, collections.
+//! Compiles literals, interpolated strings, sigils and collections.
 
 use beamline_term::Term;
 
@@ -16,7 +16,8 @@ impl Compiler<'_> {
         let span = expression.span;
         match &expression.kind {
             Kind::Alias(name) => {
-                let atom = module_atom(name).ok_or_else(|| Exception::compile(span, "the name is too long", ""))?;
+                let atom =
+                    module_atom(name).ok_or_else(|| Exception::compile(span, "the module name is too long", ""))?;
                 self.push(Value::atom(atom));
             }
             Kind::Text(parts) => self.text(parts)?,
@@ -36,7 +37,7 @@ impl Compiler<'_> {
             }
             Kind::List(elements) => self.list(elements)?,
             Kind::Map(base, pairs) => self.map(base.as_deref(), pairs)?,
-            Kind::Struct(name, map) => self.structure(name, map)?,
+            Kind::Struct(name, map) => self.struct_literal(name, map)?,
             Kind::Bits(segments) => self.bits(segments, span)?,
             Kind::FullRange => {
                 for number in [0, -1, 1] {
@@ -45,15 +46,15 @@ impl Compiler<'_> {
                 self.native("Elixir.Range", "new", 3, span)?;
             }
             Kind::AliasIn(..) => {
-                let help = "write the whole name of the module; Module.concat/2 joins names";
-                return Err(Exception::compile(span, "a module's name cannot be joined to an expression", help));
+                let help = "write the module name in full, or build it with Module.concat/2";
+                return Err(Exception::compile(span, "cannot append a module name to an expression", help));
             }
-            _ => return Err(Exception::compile(span, "this is not evaluated here", "")),
+            _ => return Err(Exception::compile(span, "this expression is not supported", "")),
         }
         Ok(())
     }
 
-    /// A binary of the parts.
+    /// Compiles the parts of a string into code that produces one binary.
     pub(super) fn text(&mut self, parts: &[Part]) -> Result<()> {
         if let [] | [Part::Text(_)] = parts {
             let bytes = match parts {
@@ -107,18 +108,22 @@ impl Compiler<'_> {
                     [Part::Text(bytes)] => String::from_utf8_lossy(bytes),
                     _ => "".into(),
                 };
-                let value = calendar::read(self.session.heap(), &sigil.name, &text)?;
+                let value = calendar::parse(self.session.heap(), &sigil.name, &text)?;
                 self.push(value);
                 Ok(())
             }
             "r" => Err(Exception::compile(
                 span,
-                "regular expressions are not known here",
+                "regular expressions are not supported",
                 "use String.contains?/2, String.split/2 or String.replace/3 with plain strings",
             )),
             other => {
                 let message = format!("undefined function sigil_{other}/2");
-                Err(Exception::compile(span, message, "the sigils ~s, ~c, ~w and their capitals are known here"))
+                Err(Exception::compile(
+                    span,
+                    message,
+                    "the supported sigils are ~s, ~S, ~c, ~C, ~w, ~W, ~D, ~T, ~N and ~U",
+                ))
             }
         }
     }
@@ -130,7 +135,7 @@ impl Compiler<'_> {
                 self.push(value.unwrap_or(Value::NIL));
                 Ok(())
             }
-            // Which node that is, only the host knows.
+            // Only the host knows which node the number refers to.
             Some(Printed::Local) => {
                 let (function, argument) = match text.split_once('<') {
                     Some(("#PID", inner)) => ("list_to_pid", format!("<{inner}")),
@@ -143,7 +148,9 @@ impl Compiler<'_> {
                 self.emit(Op::External(Some(module), function, 1));
                 Ok(())
             }
-            None => Err(Exception::compile(span, format!("{} names nothing", Term::from(text)), "")),
+            None => {
+                Err(Exception::compile(span, format!("{} is not a valid pid, port or reference", Term::from(text)), ""))
+            }
         }
     }
 
@@ -159,10 +166,10 @@ impl Compiler<'_> {
     }
 
     fn map(&mut self, base: Option<&Expr>, pairs: &[Expr]) -> Result<()> {
-        let mut all: Vec<&Expr> = base.into_iter().collect();
+        let mut operands: Vec<&Expr> = base.into_iter().collect();
         for pair in pairs {
             match &pair.kind {
-                Kind::Tuple(own) if own.len() == 2 => all.extend(own),
+                Kind::Tuple(entry) if entry.len() == 2 => operands.extend(entry),
                 _ => {
                     return Err(Exception::compile(
                         pair.span,
@@ -172,12 +179,12 @@ impl Compiler<'_> {
                 }
             }
         }
-        self.side_by_side(all)?;
+        self.side_by_side(operands)?;
         self.emit(if base.is_some() { Op::Update(pairs.len()) } else { Op::Map(pairs.len()) });
         Ok(())
     }
 
-    fn structure(&mut self, name: &Expr, map: &Expr) -> Result<()> {
+    fn struct_literal(&mut self, name: &Expr, map: &Expr) -> Result<()> {
         let atom = match &name.kind {
             Kind::Alias(name) => module_atom(name),
             Kind::Atom(atom) => Some(atom.clone()),
@@ -185,7 +192,7 @@ impl Compiler<'_> {
         };
         let Some(atom) = atom else {
             let message = "expected struct name to be a compile time atom or alias";
-            return Err(Exception::compile(name.span, message, "write the name of a module: %Name{}"));
+            return Err(Exception::compile(name.span, message, "use a module name: %Name{}"));
         };
         self.expression(map)?;
         self.emit(Op::Struct(atom));

@@ -1,4 +1,4 @@
-//! Patterns.
+//! Compiles patterns.
 
 use super::{Compiler, Result};
 use crate::ast::{Expr, Kind, Part};
@@ -8,28 +8,29 @@ use crate::token::Span;
 use crate::value::{Value, module_atom};
 
 impl Compiler<'_> {
-    /// A pattern whose variables are new; they are in reach from here on.
+    /// Compiles a pattern and brings its variables into scope.
     pub(super) fn pattern(&mut self, expression: &Expr) -> Result<Pattern> {
         Ok(self.patterns(std::slice::from_ref(expression))?.pop().unwrap_or(Pattern::Any))
     }
 
-    /// Patterns in which a name is one variable, wherever it stands.
-    pub(super) fn patterns(&mut self, all: &[Expr]) -> Result<Vec<Pattern>> {
+    /// Compiles several patterns together. A name that appears more than once is the same variable.
+    pub(super) fn patterns(&mut self, expressions: &[Expr]) -> Result<Vec<Pattern>> {
         let mut bound = Vec::new();
-        let patterns = all.iter().map(|one| self.one(one, &mut bound)).collect::<Result<Vec<_>>>()?;
+        let patterns =
+            expressions.iter().map(|expression| self.subpattern(expression, &mut bound)).collect::<Result<Vec<_>>>()?;
         self.function().scope.extend(bound);
         Ok(patterns)
     }
 
-    fn all(&mut self, all: &[Expr], bound: &mut Vec<(String, usize)>) -> Result<Vec<Pattern>> {
-        all.iter().map(|one| self.one(one, bound)).collect()
+    fn subpatterns(&mut self, expressions: &[Expr], bound: &mut Vec<(String, usize)>) -> Result<Vec<Pattern>> {
+        expressions.iter().map(|expression| self.subpattern(expression, bound)).collect()
     }
 
-    pub(super) fn one(&mut self, expression: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
+    pub(super) fn subpattern(&mut self, expression: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
         let span = expression.span;
         Ok(match &expression.kind {
             Kind::Variable(name) if name == "_" => Pattern::Any,
-            Kind::Variable(name) => match bound.iter().find(|(own, _)| own == name) {
+            Kind::Variable(name) => match bound.iter().find(|(candidate, _)| candidate == name) {
                 Some((_, slot)) => Pattern::Same(*slot),
                 None => {
                     let slot = self.slot();
@@ -38,21 +39,21 @@ impl Compiler<'_> {
                 }
             },
             Kind::Unary("^", pinned) => Pattern::Same(self.pinned(pinned, span)?),
-            Kind::Binary("=", one, two) => {
-                Pattern::Both(Box::new(self.one(one, bound)?), Box::new(self.one(two, bound)?))
+            Kind::Binary("=", left, right) => {
+                Pattern::Both(Box::new(self.subpattern(left, bound)?), Box::new(self.subpattern(right, bound)?))
             }
-            Kind::Tuple(elements) => Pattern::Tuple(self.all(elements, bound)?),
+            Kind::Tuple(elements) => Pattern::Tuple(self.subpatterns(elements, bound)?),
             Kind::List(elements) => self.list_pattern(elements, bound)?,
             Kind::Map(None, pairs) => Pattern::Map(self.map_pattern(pairs, bound)?),
             Kind::Struct(name, map) => self.struct_pattern(name, map, bound)?,
             Kind::Binary("<>", ..) => Pattern::Bits(self.prefix_pattern(expression, bound)?),
-            Kind::Binary("++", one, two) => self.joined_pattern(one, two, bound)?,
+            Kind::Binary("++", left, right) => self.concat_pattern(left, right, bound)?,
             Kind::Bits(segments) => Pattern::Bits(self.bits_pattern(segments, bound)?),
             _ => Pattern::Is(self.constant(expression)?),
         })
     }
 
-    /// The slot of a pinned variable.
+    /// Returns the slot of a pinned variable.
     fn pinned(&mut self, pinned: &Expr, span: Span) -> Result<usize> {
         let Kind::Variable(name) = &pinned.kind else {
             let help = "bind it to a variable first";
@@ -66,11 +67,11 @@ impl Compiler<'_> {
             let message = format!(
                 "undefined variable ^{name}. No variable \"{name}\" has been defined before the current pattern"
             );
-            Exception::compile(span, message, format!("without ^ the pattern binds `{name}`"))
+            Exception::compile(span, message, format!("remove the ^ to bind `{name}`"))
         })
     }
 
-    /// A value that is written out.
+    /// Evaluates a literal at compile time.
     pub(super) fn constant(&mut self, expression: &Expr) -> Result<Value> {
         let heap = self.session.heap();
         let plain = |parts: &[Part]| match parts {
@@ -117,7 +118,7 @@ impl Compiler<'_> {
         };
         value.ok_or_else(|| {
             let help =
-                "patterns are made of literals, variables, _, tuples, lists, maps, binaries and pinned variables (^x)";
+                "a pattern can contain literals, variables, _, tuples, lists, maps, binaries and pinned variables (^x)";
             Exception::compile(expression.span, format!("`{expression}` cannot be used in a pattern"), help)
         })
     }
@@ -130,32 +131,32 @@ impl Compiler<'_> {
 
     fn list_pattern(&mut self, elements: &[Expr], bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
         let Some((Expr { kind: Kind::Binary("|", last, tail), .. }, init)) = elements.split_last() else {
-            return Ok(Pattern::List(self.all(elements, bound)?, None));
+            return Ok(Pattern::List(self.subpatterns(elements, bound)?, None));
         };
-        let mut patterns = self.all(init, bound)?;
-        patterns.push(self.one(last, bound)?);
-        Ok(Pattern::List(patterns, Some(Box::new(self.one(tail, bound)?))))
+        let mut patterns = self.subpatterns(init, bound)?;
+        patterns.push(self.subpattern(last, bound)?);
+        Ok(Pattern::List(patterns, Some(Box::new(self.subpattern(tail, bound)?))))
     }
 
-    /// `[a, b] ++ rest`, and a text before a rest.
-    fn joined_pattern(&mut self, one: &Expr, two: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
-        let first = match &one.kind {
+    /// Compiles the pattern `prefix ++ rest`, where the prefix is a list or a charlist.
+    fn concat_pattern(&mut self, left: &Expr, right: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
+        let first = match &left.kind {
             Kind::List(elements) if !matches!(elements.last().map(|last| &last.kind), Some(Kind::Binary("|", ..))) => {
-                self.all(elements, bound)?
+                self.subpatterns(elements, bound)?
             }
             Kind::Charlist(_) => {
-                let items = self.constant(one)?.to_items().unwrap_or_default();
+                let items = self.constant(left)?.to_items().unwrap_or_default();
                 items.into_iter().map(Pattern::Is).collect()
             }
             _ => {
                 return Err(Exception::compile(
-                    one.span,
-                    "only a list can stand before ++ in a pattern",
+                    left.span,
+                    "the left side of ++ in a pattern must be a literal list",
                     "write [a | rest]",
                 ));
             }
         };
-        let rest = self.one(two, bound)?;
+        let rest = self.subpattern(right, bound)?;
         Ok(if first.is_empty() { rest } else { Pattern::List(first, Some(Box::new(rest))) })
     }
 
@@ -177,28 +178,28 @@ impl Compiler<'_> {
                     Kind::Unary("^", pinned) => Key::Slot(self.pinned(pinned, key.span)?),
                     Kind::Variable(name) => {
                         let message = format!("cannot use variable {name} as map key inside a pattern");
-                        let help = format!("if it is bound, pin it: ^{name}");
+                        let help = format!("to use the variable's value as the key, pin it: ^{name}");
                         return Err(Exception::compile(key.span, message, help));
                     }
                     _ => Key::Is(self.key(key)?),
                 };
-                Ok((key, self.one(value, bound)?))
+                Ok((key, self.subpattern(value, bound)?))
             })
             .collect()
     }
 
-    /// A key: anything that is written out, also tuples and lists of such.
+    /// Evaluates a map key in a pattern: a literal, or a tuple or list of literals.
     fn key(&mut self, expression: &Expr) -> Result<Value> {
-        let all = |compiler: &mut Self, elements: &[Expr]| {
+        let evaluate_elements = |compiler: &mut Self, elements: &[Expr]| {
             elements.iter().map(|element| compiler.key(element)).collect::<Result<Vec<_>>>()
         };
         match &expression.kind {
             Kind::Tuple(elements) => {
-                let items = all(self, elements)?;
+                let items = evaluate_elements(self, elements)?;
                 Ok(self.session.heap().tuple(items))
             }
             Kind::List(elements) => {
-                let items = all(self, elements)?;
+                let items = evaluate_elements(self, elements)?;
                 Ok(self.session.heap().list(items))
             }
             _ => self.constant(expression),
@@ -209,7 +210,7 @@ impl Compiler<'_> {
         let key = Key::Is(Value::word("__struct__"));
         let name_pattern = match &name.kind {
             Kind::Alias(_) | Kind::Atom(_) => Pattern::Is(self.constant(name)?),
-            _ => Pattern::Module(Box::new(self.one(name, bound)?)),
+            _ => Pattern::Module(Box::new(self.subpattern(name, bound)?)),
         };
         let Kind::Map(None, pairs) = &map.kind else {
             return Err(Exception::compile(map.span, "a pattern cannot update a map", "write %Name{field: pattern}"));

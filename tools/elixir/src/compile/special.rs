@@ -1,4 +1,4 @@
-//! Names that are no functions: `if`, `case`, `raise` and their like, and those that are not evaluated here.
+//! Compiles special forms such as `if`, `case` and `raise`, and rejects the unsupported ones.
 
 use super::{Compiler, Result};
 use crate::ast::{Expr, Kind};
@@ -8,38 +8,35 @@ use crate::pattern::Pattern;
 use crate::token::Span;
 use crate::value::Value;
 
-/// Constructs that are read but not evaluated, and what can be used instead.
-const UNKNOWN: [(&str, &str); 32] = [
-    (
-        "defmodule",
-        "modules are compiled into an application, not at this prompt; bind a function to a variable: f = fn x -> .. end",
-    ),
+/// Constructs that parse but cannot be evaluated, each with a hint for the user.
+const UNSUPPORTED: [(&str, &str); 32] = [
+    ("defmodule", "define modules in an application; at the prompt, bind a function to a variable: f = fn x -> .. end"),
     ("def", "bind a function to a variable: f = fn x -> .. end"),
     ("defp", "bind a function to a variable: f = fn x -> .. end"),
-    ("defmacro", "there are no macros here; use a function"),
-    ("defmacrop", "there are no macros here; use a function"),
-    ("defstruct", "use a map, or %Name{field: value} of a struct that the other node knows"),
+    ("defmacro", "macros are not available; use a function"),
+    ("defmacrop", "macros are not available; use a function"),
+    ("defstruct", "use a map, or %Name{field: value} for a struct defined on the target node"),
     ("defprotocol", "use case on the value"),
     ("defimpl", "use case on the value"),
-    ("defdelegate", "call the function by its module"),
-    ("defguard", "write the condition where it is needed"),
+    ("defdelegate", "call the function with its module name"),
+    ("defguard", "write the condition inline"),
     ("defexception", "raise a RuntimeError: raise \"text\""),
-    ("quote", "there are no macros here"),
-    ("unquote", "there are no macros here"),
-    ("unquote_splicing", "there are no macros here"),
-    ("receive", "expressions wait for no messages here; flush() shows what self() was sent"),
-    ("try", "an exception ends the expression and keeps all bindings; ask first, with case or Map.fetch/2"),
-    ("import", "call the function by its module: Mod.fun(..)"),
-    ("alias", "write the whole name of the module"),
-    ("require", "there are no macros here, so nothing has to be required"),
-    ("use", "there are no macros here"),
-    ("super", "there are no modules here"),
+    ("quote", "macros are not available"),
+    ("unquote", "macros are not available"),
+    ("unquote_splicing", "macros are not available"),
+    ("receive", "expressions cannot wait for messages; flush() prints the messages sent to self()"),
+    ("try", "an exception stops the expression and leaves bindings unchanged; check first with case or Map.fetch/2"),
+    ("import", "call the function with its module name: Mod.fun(..)"),
+    ("alias", "write the module name in full"),
+    ("require", "macros are not available, so nothing has to be required"),
+    ("use", "macros are not available"),
+    ("super", "modules cannot be defined at the prompt"),
     ("reraise", "use raise"),
-    ("spawn", "start processes in an application; here, call functions of the node"),
-    ("spawn_link", "start processes in an application; here, call functions of the node"),
-    ("spawn_monitor", "start processes in an application; here, call functions of the node"),
-    ("var!", "there are no macros here"),
-    ("alias!", "there are no macros here"),
+    ("spawn", "start processes in an application; at the prompt, call functions on the node"),
+    ("spawn_link", "start processes in an application; at the prompt, call functions on the node"),
+    ("spawn_monitor", "start processes in an application; at the prompt, call functions on the node"),
+    ("var!", "macros are not available"),
+    ("alias!", "macros are not available"),
     ("get_and_update_in", "use Map.get/2 and Map.put/3"),
     ("pop_in", "use Map.pop/2"),
     ("struct", "write %Name{field: value}"),
@@ -48,12 +45,12 @@ const UNKNOWN: [(&str, &str); 32] = [
 ];
 
 impl Compiler<'_> {
-    /// Compiles a call if its name is special.
+    /// Compiles the call if it is a special form, and returns whether it was one.
     pub(super) fn special(&mut self, name: &str, arguments: &[Expr], span: Span) -> Result<bool> {
-        if let Some((_, instead)) = UNKNOWN.iter().find(|(unknown, _)| *unknown == name)
+        if let Some((_, help)) = UNSUPPORTED.iter().find(|(unsupported, _)| *unsupported == name)
             && !self.session.offers(name, arguments.len())
         {
-            return Err(Exception::compile(span, format!("`{name}` is not known here"), *instead));
+            return Err(Exception::compile(span, format!("`{name}` is not supported"), *help));
         }
         match (name, arguments) {
             ("if" | "unless", [condition, sections]) => {
@@ -88,15 +85,15 @@ impl Compiler<'_> {
                 self.native("Elixir.IO", "dbg", 2, span)?;
             }
             ("binding", []) => self.binding(),
-            ("raise", [what]) => {
-                self.expression(what)?;
+            ("raise", [exception]) => {
+                self.expression(exception)?;
                 self.native("Elixir.Kernel", "raise", 1, span)?;
             }
             ("get_in" | "put_in" | "update_in", [Expr { kind: Kind::Access(..) | Kind::Dot(..), .. }, ..])
                 if arguments.len() < if name == "get_in" { 2 } else { 3 } =>
             {
-                let help = format!("give the keys as a list: {name}(map, [:key, ..])");
-                return Err(Exception::compile(span, "paths are not known here", help));
+                let help = format!("pass the keys as a list: {name}(map, [:key, ..])");
+                return Err(Exception::compile(span, "path syntax is not supported", help));
             }
             ("&&" | "||" | "and" | "or" | "|>", [left, right]) => {
                 let operator = match name {
@@ -113,7 +110,7 @@ impl Compiler<'_> {
         Ok(true)
     }
 
-    /// The variables in reach, as a keyword list in the order of their names.
+    /// Compiles `binding()`: a keyword list of the variables in scope, sorted by name.
     fn binding(&mut self) {
         let mut names: Vec<String> =
             self.functions.iter().flat_map(|function| function.scope.iter().map(|(name, _)| name.clone())).collect();

@@ -1,4 +1,4 @@
-//! The one who runs expressions, as an async trait for those who prefer it to events.
+//! The [`Host`] trait, an async alternative to handling events by hand.
 
 use std::future::Future;
 
@@ -8,28 +8,30 @@ use super::{Call, EvalError, Event, Session};
 use crate::exception::Exception;
 use crate::value::Value;
 
-/// Does what expressions cannot do by themselves.
+/// The environment that performs external calls and output for an expression.
 ///
-/// See the crate's first page for an example. Dropping the future of [`Session::run`] cancels the expression, wherever it is.
+/// See the [crate documentation](crate) for an example. Dropping the future returned by [`Session::run`] cancels the
+/// evaluation at any point.
 pub trait Host {
-    /// Calls a function that is not ours: on the node that is looked at, or a helper of the host's own.
+    /// Calls a function that is not built in: either a function on the target node or a host helper.
     fn call(&mut self, call: Call) -> impl Future<Output = Result<Term, Exception>> + Send;
 
-    /// Writes what `IO.puts` and `IO.inspect` write; it is UTF-8 unless the program wrote bytes that are not.
+    /// Writes the output of `IO.puts` and `IO.inspect`. It is UTF-8 unless the expression wrote invalid bytes.
     fn output(&mut self, text: &[u8]);
 
-    /// Lets others run, some ten thousand steps after the last time. Does nothing unless overwritten; with tokio it is
-    /// `tokio::task::yield_now()`.
+    /// Yields to other tasks. Called about every 10 000 steps.
+    ///
+    /// The default does nothing. With tokio, implement it as `tokio::task::yield_now()`.
     fn pause(&mut self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
 }
 
 impl Session {
-    /// Evaluates a text to its end.
+    /// Evaluates `source` to completion.
     ///
     /// # Errors
-    /// The text is no expression, says something unknown, or ended without a value.
+    /// Fails if the source does not parse or compile, or if the evaluation raises an exception.
     pub async fn run(&mut self, source: &str, host: &mut impl Host) -> Result<Value, EvalError> {
         let mut evaluation = self.start(source)?;
         loop {

@@ -1,4 +1,4 @@
-//! What each operation does.
+//! Executes stack machine operations.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use crate::value::{Data, Value};
 
 type Flow = Result<Option<Event>, Exception>;
 
-/// What follows an operation.
+/// The control flow after an operation.
 enum Next {
-    /// The one behind it.
-    On,
+    /// Continue with the next operation.
+    Continue,
     Jump(usize),
-    /// The frame is to be left for another, and, if so, the host to be asked.
-    Leave(Option<Event>),
+    /// Suspend this frame, either to run a callee or to return an event to the host.
+    Suspend(Option<Event>),
     Return,
 }
 
 impl Machine {
-    /// Runs a frame until it ends, calls, or has used its slice.
+    /// Runs a frame until it returns, makes a call or uses up its slice of steps.
     pub(super) fn code(&mut self, mut frame: CodeFrame) -> Flow {
         let code = Arc::clone(&frame.code);
         while let Some(op) = code.ops.get(frame.at) {
@@ -38,10 +38,10 @@ impl Machine {
             frame.at += 1;
             let depth = self.frames.len();
             match self.operation(op, &mut frame) {
-                Ok(Next::On) => {}
+                Ok(Next::Continue) => {}
                 Ok(Next::Jump(to)) => frame.at = to,
-                Ok(Next::Leave(event)) => {
-                    // Under what it called.
+                Ok(Next::Suspend(event)) => {
+                    // The caller's frame goes below any frame that the call pushed.
                     self.frames.insert(depth, Frame::Code(frame));
                     return Ok(event);
                 }
@@ -73,7 +73,7 @@ impl Machine {
         self.stack.last().cloned().unwrap_or(Value::NIL)
     }
 
-    /// The last so many values.
+    /// Pops the top `count` values.
     fn take(&mut self, count: usize) -> Vec<Value> {
         self.stack.split_off(self.stack.len().saturating_sub(count))
     }
@@ -81,7 +81,7 @@ impl Machine {
     fn push(&mut self, value: Value) -> Result<Next, Exception> {
         self.check(&value)?;
         self.stack.push(value);
-        Ok(Next::On)
+        Ok(Next::Continue)
     }
 
     fn matches(&mut self, pattern: &pattern::Pattern, value: &Value, base: usize) -> bool {
@@ -114,7 +114,7 @@ impl Machine {
                 }
                 self.pop();
             }
-            Op::Decides(operator, to) => return self.decides(operator, *to),
+            Op::Decides(operator, to) => return self.short_circuit(operator, *to),
             Op::Match(pattern) => {
                 let value = self.top();
                 if !self.matches(pattern, &value, frame.base) {
@@ -147,7 +147,7 @@ impl Machine {
             }
             Op::External(module, function, count) => {
                 let arguments = self.take(*count);
-                return self.host(module.clone(), function.clone(), &arguments);
+                return self.call_host(module.clone(), function.clone(), &arguments);
             }
             Op::Dynamic(function, count) => {
                 let arguments = self.take(*count);
@@ -164,7 +164,7 @@ impl Machine {
             Op::Fail(failure) => return Err(self.failure(*failure, frame)),
             _ => return self.construct(op),
         }
-        Ok(Next::On)
+        Ok(Next::Continue)
     }
 
     fn construct(&mut self, op: &Op) -> Result<Next, Exception> {
@@ -215,35 +215,35 @@ impl Machine {
                 let value = self.pop();
                 let text = value.as_bytes().and_then(|bytes| std::str::from_utf8(bytes).ok());
                 let atom = text.and_then(|text| Atom::new(text).ok());
-                Value::atom(atom.ok_or_else(|| Exception::bad_argument(1, "not a valid atom text"))?)
+                Value::atom(atom.ok_or_else(|| Exception::bad_argument(1, "not a valid atom name"))?)
             }
             Op::Words(modifier) => {
                 let value = self.pop();
                 self.context(|cx| library::operations::words(cx, &value, *modifier))?
             }
             Op::Bits(segments) => {
-                let given = segments.iter().filter(|one| matches!(one.length, bits::Length::Given(_))).count();
+                let given = segments.iter().filter(|segment| matches!(segment.length, bits::Length::Given(_))).count();
                 let values = self.take(segments.len() + given);
                 let limit = self.limits.memory_bytes.saturating_sub(self.heap.live());
                 bits::build(segments, &values, &self.heap, limit, self.elixir)?
             }
-            _ => return Ok(Next::On),
+            _ => return Ok(Next::Continue),
         };
-        // What shares its parts with others costs no more than what is new in it.
+        // Only binaries cost extra steps here, because other values share their parts.
         if let Some(bytes) = value.as_bytes() {
             self.spend(bytes.len() as u64 / 512)?;
         }
         self.push(value)
     }
 
-    /// The left side of `and` and `or`.
-    fn decides(&mut self, operator: &str, to: usize) -> Result<Next, Exception> {
+    /// Handles the left operand of `and` or `or`.
+    fn short_circuit(&mut self, operator: &str, to: usize) -> Result<Next, Exception> {
         let value = self.top();
         match value.as_bool() {
             Some(truth) if truth == (operator == "or") => Ok(Next::Jump(to)),
             Some(_) => {
                 self.pop();
-                Ok(Next::On)
+                Ok(Next::Continue)
             }
             None => {
                 let shown = show(&value, self.elixir);
@@ -280,17 +280,17 @@ impl Machine {
             Data::Closure(closure) => {
                 if self.frames.len() >= self.limits.call_depth {
                     let limit = self.limits.call_depth as u64;
-                    return Err(Exception::Limit { what: "the depth of calls", limit });
+                    return Err(Exception::Limit { what: "the call depth", limit });
                 }
                 self.spend(closure.code.slots as u64 / 16)?;
                 self.enter(Arc::clone(&closure.code), arguments, &closure.captured, false);
-                Ok(Next::Leave(None))
+                Ok(Next::Suspend(None))
             }
             Data::Export(export) => {
                 let export = Arc::clone(export);
                 self.dispatch(&export.module, &export.function, arguments)
             }
-            _ => Err(Exception::error("BadFunctionError", "a function of another node cannot be called here")),
+            _ => Err(Exception::error("BadFunctionError", "cannot call an anonymous function from another node")),
         }
     }
 
@@ -305,18 +305,18 @@ impl Machine {
         Exception::error("BadArityError", format!("{function} with arity {arity} called with {given}"))
     }
 
-    /// Calls a function by its names: ours, or else the host's.
+    /// Calls a built-in function by name, falling back to the host.
     fn dispatch(&mut self, module: &Atom, function: &Atom, arguments: Vec<Value>) -> Result<Next, Exception> {
         match library::find(module.as_str(), function.as_str(), arguments.len()) {
             Some(native) => self.native(native, arguments),
-            None => self.host(Some(module.clone()), function.clone(), &arguments),
+            None => self.call_host(Some(module.clone()), function.clone(), &arguments),
         }
     }
 
     fn dynamic(&mut self, module: &Value, function: &Atom, arguments: Vec<Value>) -> Result<Next, Exception> {
         match module.as_atom() {
             Some(module) => self.dispatch(&module.clone(), function, arguments),
-            // As Elixir 1.14 does, with a warning.
+            // Elixir 1.14 also accepts `map.field()`, with a warning.
             None if arguments.is_empty() && module.as_map().is_some() => {
                 self.stack.push(module.clone());
                 self.field(function)
@@ -333,7 +333,7 @@ impl Machine {
         }
     }
 
-    /// `left.name`
+    /// Evaluates `left.name`.
     fn field(&mut self, name: &Atom) -> Result<Next, Exception> {
         let left = self.pop();
         let shown = || (show(&Value::atom(name.clone()), self.elixir), show(&left, self.elixir));
@@ -343,7 +343,7 @@ impl Machine {
                 Exception::error("KeyError", format!("key {name} not found in: {left}"))
             })?;
             self.stack.push(value);
-            return Ok(Next::On);
+            return Ok(Next::Continue);
         }
         match left.as_atom() {
             Some(module) if !left.is_nil() && left.as_bool().is_none() => {
@@ -362,8 +362,8 @@ impl Machine {
         }
     }
 
-    /// Gives a call to the host.
-    fn host(&mut self, module: Option<Atom>, function: Atom, arguments: &[Value]) -> Result<Next, Exception> {
+    /// Suspends the frame and passes a call to the host.
+    fn call_host(&mut self, module: Option<Atom>, function: Atom, arguments: &[Value]) -> Result<Next, Exception> {
         let count = arguments.len();
         let arguments = arguments.iter().map(Value::to_term).collect::<Result<Vec<_>, _>>();
         let arguments = arguments.map_err(|error| {
@@ -371,7 +371,7 @@ impl Machine {
                 module.as_ref().and_then(|module| Exception::unknown(module.as_str(), function.as_str(), count));
             unknown.unwrap_or_else(|| Exception::argument(error.to_string()))
         })?;
-        Ok(Next::Leave(Some(Event::Call(Call { module, function, arguments }))))
+        Ok(Next::Suspend(Some(Event::Call(Call { module, function, arguments }))))
     }
 
     fn native(&mut self, native: &'static Native, arguments: Vec<Value>) -> Result<Next, Exception> {
@@ -397,22 +397,22 @@ impl Machine {
             Task::Walk(walk) => {
                 if self.frames.len() >= self.limits.call_depth {
                     let limit = self.limits.call_depth as u64;
-                    return Err(Exception::Limit { what: "the depth of calls", limit });
+                    return Err(Exception::Limit { what: "the call depth", limit });
                 }
                 self.frames.push(Frame::Walk { walk, begun: false });
-                Ok(Next::Leave(None))
+                Ok(Next::Suspend(None))
             }
             Task::Invoke(function, arguments) => self.invoke(&function, arguments),
             Task::Dispatch(module, function, arguments) => self.dispatch(&module, &function, arguments),
-            Task::Host(module, function, arguments) => self.host(Some(module), function, &arguments),
+            Task::Host(module, function, arguments) => self.call_host(Some(module), function, &arguments),
             Task::Output(text, value) => {
                 self.stack.push(value);
-                Ok(Next::Leave(Some(Event::Output(text))))
+                Ok(Next::Suspend(Some(Event::Output(text))))
             }
         }
     }
 
-    /// One step of a function that calls functions.
+    /// Advances a higher-order built-in function by one step.
     pub(super) fn walk(&mut self, mut walk: Box<dyn Walk>, begun: bool) -> Flow {
         self.spend(1)?;
         self.slice = self.slice.saturating_sub(1);
@@ -424,7 +424,7 @@ impl Machine {
         let step = self.context(|cx| walk.next(cx, last))?;
         match step {
             Step::Done(value) => {
-                // What it held is in the value now.
+                // Release the coroutine's memory charge first, because the result now accounts for that data.
                 drop(walk);
                 self.push(value)?;
                 Ok(None)
@@ -435,7 +435,7 @@ impl Machine {
                 let next = self.invoke(&function, arguments)?;
                 self.frames.insert(depth, Frame::Walk { walk, begun: true });
                 match next {
-                    Next::Leave(event) => Ok(event),
+                    Next::Suspend(event) => Ok(event),
                     _ => Ok(None),
                 }
             }

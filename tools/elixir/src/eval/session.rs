@@ -1,4 +1,4 @@
-//! What stays between the expressions of a prompt or a notebook: the bindings.
+//! The state that persists between the expressions of a shell or notebook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,78 +15,84 @@ use crate::limits::Limits;
 use crate::parser;
 use crate::value::{Heap, Value};
 
-/// The bindings of a shell or a notebook, and what holds for all its expressions. A clone goes its own way from there.
+/// The variable bindings and settings of a shell or notebook.
+///
+/// A clone starts with the same bindings, and later changes to them do not affect the original.
 #[derive(Clone, Default)]
 pub struct Session {
     bindings: BTreeMap<String, Value>,
     offered: BTreeSet<(String, usize)>,
-    refused: BTreeMap<String, String>,
+    unsupported: BTreeMap<String, String>,
     heap: Heap,
     limits: Limits,
     elixir: Elixir,
 }
 
-/// Why an expression did not even begin.
+/// An error from starting or running an evaluation.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum EvalError {
-    /// It is no expression, or not yet one.
+    /// The input is invalid or incomplete.
     #[error(transparent)]
     Syntax(#[from] SyntaxError),
-    /// It says something that is unknown here, or it ended without a value.
+    /// The expression failed to compile or raised an exception.
     #[error(transparent)]
     Exception(#[from] Exception),
 }
 
 impl Session {
-    /// Without bindings, with the default limits.
+    /// Creates a session with no bindings and the default limits.
     pub fn new() -> Session {
         Session::default()
     }
 
-    /// With other limits.
+    /// Sets the resource limits.
     pub fn with_limits(mut self, limits: Limits) -> Session {
         self.limits = limits;
         self
     }
 
-    /// Prints values as that release of Elixir: in `inspect/1`, in messages. Default the newest known.
+    /// Sets the Elixir release whose formatting `inspect/1` and error messages follow. Defaults to the newest supported
+    /// release.
     pub fn like(mut self, elixir: Elixir) -> Session {
         self.elixir = elixir;
         self
     }
 
-    /// The release of Elixir whose way of printing is followed.
+    /// Returns the Elixir release whose formatting is used.
     pub fn elixir(&self) -> Elixir {
         self.elixir
     }
 
-    /// The limits.
+    /// Returns the resource limits.
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// Makes a function of the host known: `name(..)` is then given to it as a [`Call`](super::Call) without a module. Other
-    /// names that we do not know are refused before anything runs.
+    /// Registers a helper function that the host implements.
+    ///
+    /// The host receives `name(..)` as a [`Call`](super::Call) without a module. Unqualified names that are neither
+    /// built in nor registered are rejected before evaluation starts.
     pub fn offer(&mut self, name: &str, arity: usize) {
         self.offered.insert((name.to_owned(), arity));
     }
 
-    /// Says why the host has no function of that name, which people may look for.
-    pub fn refuse(&mut self, name: &str, why: &str) {
-        self.refused.insert(name.to_owned(), why.to_owned());
+    /// Sets the hint that is shown when an expression uses `name`, a helper that users might expect but the host does
+    /// not provide.
+    pub fn refuse(&mut self, name: &str, reason: &str) {
+        self.unsupported.insert(name.to_owned(), reason.to_owned());
     }
 
-    /// The functions that the host offers.
+    /// Returns the names and arities of the registered helpers.
     pub fn offered(&self) -> impl Iterator<Item = (&str, usize)> {
         self.offered.iter().map(|(name, arity)| (name.as_str(), *arity))
     }
 
-    /// The variables with their values, by name.
+    /// Returns the variables and their values, sorted by name.
     pub fn bindings(&self) -> impl Iterator<Item = (&str, &Value)> {
         self.bindings.iter().map(|(name, value)| (name.as_str(), value))
     }
 
-    /// The value of a variable.
+    /// Returns the value of a variable.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.bindings.get(name)
     }
@@ -94,47 +100,49 @@ impl Session {
     /// Binds a variable to a term.
     ///
     /// # Errors
-    /// The term is deeper or larger than [`Limits`] allow values to be.
+    /// Fails if the term is larger or more deeply nested than the [`Limits`] allow.
     pub fn bind(&mut self, name: &str, term: &Term) -> Result<(), Exception> {
         let depth = self.limits.value_depth;
-        let too_deep = Exception::Limit { what: "the nesting of a value", limit: depth as u64 };
+        let too_deep = Exception::Limit { what: "the nesting depth of a value", limit: depth as u64 };
         let value = self.heap.of_term(term, depth).map_err(|_| too_deep)?;
         let limit = self.limits.memory_bytes;
         if value.size().bytes > limit || self.heap.live() > limit {
-            return Err(Exception::Limit { what: "the memory of the values", limit: limit as u64 });
+            return Err(Exception::Limit { what: "the memory used by values", limit: limit as u64 });
         }
         self.set(name.to_owned(), value);
         Ok(())
     }
 
-    /// Binds a variable to a value of this session.
+    /// Binds a variable to a value produced by the same session.
     pub fn set(&mut self, name: String, value: Value) {
         self.bindings.insert(name, value);
     }
 
-    /// Forgets a variable.
+    /// Removes a variable.
     pub fn unbind(&mut self, name: &str) {
         self.bindings.remove(name);
     }
 
-    /// Forgets all variables.
+    /// Removes all variables.
     pub fn clear(&mut self) {
         self.bindings.clear();
     }
 
-    /// Begins to evaluate a text. It runs as the evaluation is resumed, or see [`Session::run`].
+    /// Parses and compiles `source`.
+    ///
+    /// Drive the result with [`Evaluation::resume`], or use [`Session::run`] instead.
     ///
     /// # Errors
-    /// The text is no expression, or says something that is unknown here.
+    /// Fails if the source does not parse, or uses an unknown name or an unsupported construct.
     pub fn start(&mut self, source: &str) -> Result<Evaluation<'_>, EvalError> {
         let expression = parser::parse_with(source, &self.limits)?;
         Ok(self.start_expression(&expression)?)
     }
 
-    /// As [`Session::start`], for an expression that was read.
+    /// Starts evaluating an expression that is already parsed. See [`Session::start`].
     ///
     /// # Errors
-    /// It says something that is unknown here.
+    /// Fails if the expression uses an unknown name or an unsupported construct.
     pub fn start_expression(&mut self, expression: &Expr) -> Result<Evaluation<'_>, Exception> {
         let program = compile::program(expression, self)?;
         let captured = program.captured.iter().map(|name| self.bindings.get(name).cloned().unwrap_or(Value::NIL));
@@ -149,7 +157,7 @@ impl Session {
     }
 
     pub(crate) fn refusal(&self, name: &str) -> Option<&str> {
-        self.refused.get(name).map(String::as_str)
+        self.unsupported.get(name).map(String::as_str)
     }
 
     pub(crate) fn offers(&self, name: &str, arity: usize) -> bool {

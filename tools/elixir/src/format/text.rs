@@ -1,8 +1,8 @@
-//! Names, keys and texts, with quotes and escapes where they need them.
+//! Quoting and escaping of names, keys and strings.
 
 use std::fmt::Write;
 
-/// Whether a text is read as one name; an atom's may have `@` and begin with a capital.
+/// Returns whether `text` lexes as a single name. Atoms can also contain `@` and start with an uppercase letter.
 pub(super) fn is_name(text: &str, atom: bool) -> bool {
     let body = text.strip_suffix(['?', '!']).unwrap_or(text);
     let mut characters = body.chars();
@@ -10,20 +10,20 @@ pub(super) fn is_name(text: &str, atom: bool) -> bool {
         && characters.all(|next| next == '_' || (atom && next == '@') || next.is_alphanumeric())
 }
 
-/// Whether a text can stand before a colon as it is.
+/// Returns whether `text` can be a keyword key without quotes.
 pub(super) fn is_key(text: &str) -> bool {
     let capital = text.starts_with(char::is_uppercase);
     is_name(text, true) && !text.contains('@') && (!capital || (text.is_ascii() && !text.ends_with(['?', '!'])))
 }
 
-pub(super) fn quote(out: &mut String, bytes: &[u8], mark: char) {
-    out.push(mark);
-    escape(out, bytes, mark);
-    out.push(mark);
+pub(super) fn quote(out: &mut String, bytes: &[u8], delimiter: char) {
+    out.push(delimiter);
+    escape(out, bytes, delimiter);
+    out.push(delimiter);
 }
 
-/// The inside of a quoted text.
-pub(super) fn escape(out: &mut String, bytes: &[u8], mark: char) {
+/// Writes the escaped contents of a quoted string.
+pub(super) fn escape(out: &mut String, bytes: &[u8], delimiter: char) {
     for chunk in bytes.utf8_chunks() {
         let mut characters = chunk.valid().chars().peekable();
         while let Some(next) = characters.next() {
@@ -34,7 +34,7 @@ pub(super) fn escape(out: &mut String, bytes: &[u8], mark: char) {
                 '\u{1b}' => out.push_str("\\e"),
                 '\\' => out.push_str("\\\\"),
                 '#' if matches!(characters.peek(), Some('{') | None) => out.push_str("\\#"),
-                _ if next == mark => {
+                _ if next == delimiter => {
                     out.push('\\');
                     out.push(next);
                 }
@@ -50,7 +50,7 @@ pub(super) fn escape(out: &mut String, bytes: &[u8], mark: char) {
     }
 }
 
-/// A text without escapes, between delimiters that are not in it, if there are such.
+/// Writes the contents of an uppercase sigil, preferring delimiters that do not need escaping.
 pub(super) fn raw(out: &mut String, text: &str) {
     const DELIMITERS: [(char, char); 8] =
         [('(', ')'), ('[', ']'), ('{', '}'), ('<', '>'), ('|', '|'), ('/', '/'), ('"', '"'), ('\'', '\'')];

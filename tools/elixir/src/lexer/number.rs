@@ -1,4 +1,4 @@
-//! Numbers in all bases, and characters.
+//! Lexes numbers in all bases, and character literals.
 
 use beamline_term::BigInt;
 
@@ -27,15 +27,15 @@ impl Lexer<'_> {
             self.exponent();
             let text: String = self.source[start..self.at].chars().filter(|next| *next != '_').collect();
             let number = text.parse::<f64>().ok().filter(|number| number.is_finite()).ok_or_else(|| {
-                let message = format!("{text} is no number that a float can hold");
-                SyntaxError::wrong(self.span(start), message, "floats go up to 1.8e308")
+                let message = format!("the float {text} is out of range");
+                SyntaxError::wrong(self.span(start), message, "the largest float is about 1.8e308")
             })?;
             self.push(Tok::Float(number), start);
         }
         match self.peek() {
             Some(next) if next.is_alphabetic() || next == '_' => {
                 let message = format!("unexpected {next:?} after the number {}", &self.source[start..self.at]);
-                Err(SyntaxError::wrong(self.here(), message, "a space or an operator after a number"))
+                Err(SyntaxError::wrong(self.here(), message, "expected a space or an operator after the number"))
             }
             _ => Ok(()),
         }
@@ -60,12 +60,16 @@ impl Lexer<'_> {
         Ok(())
     }
 
-    /// `?c`
+    /// Lexes a character literal such as `?c`.
     pub(super) fn character(&mut self) -> Result<()> {
         let start = self.at;
         self.at += 1;
         let Some(next) = self.peek() else {
-            return Err(SyntaxError::wrong(self.span(start), "unexpected `?`", "a character after `?`, as in `?a`"));
+            return Err(SyntaxError::wrong(
+                self.span(start),
+                "unexpected `?`",
+                "expected a character after `?`, as in `?a`",
+            ));
         };
         self.at += next.len_utf8();
         let character = match (next, self.peek()) {
@@ -93,7 +97,7 @@ impl Lexer<'_> {
     }
 }
 
-/// The digits at the beginning of a text, with single underscores between them.
+/// Returns the digits at the start of `text`, which can be separated by single underscores.
 fn digits_of(text: &str, radix: u32) -> &str {
     let bytes = text.as_bytes();
     let is_digit = |at: usize| bytes.get(at).is_some_and(|byte| char::from(*byte).is_digit(radix));

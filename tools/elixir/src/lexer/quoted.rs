@@ -1,14 +1,14 @@
-//! What stands in quotes: strings, charlists, heredocs, sigils, with their escapes and `#{..}`.
+//! Lexes strings, charlists, heredocs and sigils, including escapes and interpolation.
 
 use super::{Lexer, Open, Result};
 use crate::error::SyntaxError;
 use crate::token::{Piece, SigilToken, Span, Tok, Token};
 
-/// So deep may strings and code in them alternate.
-const NESTING: usize = 32;
+/// The maximum depth of nested string interpolations.
+const MAX_NESTING: usize = 32;
 
 impl Lexer<'_> {
-    /// A string, a charlist, a heredoc of either, or a key in quotes.
+    /// Lexes a string, charlist, heredoc or quoted key.
     pub(super) fn quotes(&mut self, quote: char) -> Result<()> {
         let start = self.at;
         let heredoc = self.rest().starts_with(if quote == '"' { "\"\"\"" } else { "'''" });
@@ -30,7 +30,7 @@ impl Lexer<'_> {
         Ok(())
     }
 
-    /// `~s(..)`; false if what stands here is no sigil.
+    /// Lexes a sigil such as `~s(..)`, or an operator that starts with `~`.
     pub(super) fn sigil(&mut self) -> Result<bool> {
         let start = self.at;
         let rest = self.rest();
@@ -42,7 +42,7 @@ impl Lexer<'_> {
                 self.operator('~')?;
                 return Ok(true);
             }
-            _ => return Err(SyntaxError::wrong(self.here(), "unexpected `~`", "a sigil, as in ~s(text)")),
+            _ => return Err(SyntaxError::wrong(self.here(), "unexpected `~`", "expected a sigil, as in ~s(text)")),
         };
         let name = after[..name_end].to_owned();
         let raw = name.starts_with(|next: char| next.is_ascii_uppercase());
@@ -55,7 +55,7 @@ impl Lexer<'_> {
             Some('<') => '>',
             Some(same @ ('|' | '/' | '"' | '\'')) => same,
             _ => {
-                let expected = "a delimiter behind a sigil's name: // || \"\" '' () [] {} <>";
+                let expected = "expected a delimiter after the sigil name: // || \"\" '' () [] {} <>";
                 return Err(SyntaxError::wrong(self.here(), format!("unexpected end of the sigil ~{name}"), expected));
             }
         };
@@ -77,7 +77,7 @@ impl Lexer<'_> {
         Ok(true)
     }
 
-    /// The pieces up to the closing quote, which is passed.
+    /// Lexes the contents of a quoted literal and consumes the closing quote.
     pub(super) fn quoted(&mut self, close: char, interpolate: bool, start: usize) -> Result<Vec<Piece>> {
         let mut pieces = Vec::new();
         let mut text = Vec::new();
@@ -92,7 +92,7 @@ impl Lexer<'_> {
                 self.at += next.len_utf8();
                 break;
             }
-            self.one(next, Some(close), interpolate, &mut text, &mut pieces)?;
+            self.quoted_element(next, Some(close), interpolate, &mut text, &mut pieces)?;
         }
         if !text.is_empty() {
             pieces.push(Piece::Text(text));
@@ -100,8 +100,8 @@ impl Lexer<'_> {
         Ok(pieces)
     }
 
-    /// One character, escape or interpolation.
-    fn one(
+    /// Lexes one character, escape sequence or interpolation.
+    fn quoted_element(
         &mut self,
         next: char,
         close: Option<char>,
@@ -118,7 +118,7 @@ impl Lexer<'_> {
             if interpolate {
                 return self.escape(escaped, text);
             }
-            // Only what would end it is escaped.
+            // Without interpolation, only the closing delimiter can be escaped.
             if Some(escaped) != close {
                 text.push(b'\\');
             }
@@ -143,8 +143,12 @@ impl Lexer<'_> {
         let start = self.at;
         self.at += 2;
         self.depth += 1;
-        if self.depth > NESTING {
-            return Err(SyntaxError::Limit { what: "the nesting of strings", limit: NESTING, span: self.span(start) });
+        if self.depth > MAX_NESTING {
+            return Err(SyntaxError::Limit {
+                what: "the nesting depth of strings",
+                limit: MAX_NESTING,
+                span: self.span(start),
+            });
         }
         let outer = std::mem::take(&mut self.tokens);
         let quote = self.quote;
@@ -152,7 +156,7 @@ impl Lexer<'_> {
         self.depth -= 1;
         let inner = std::mem::replace(&mut self.tokens, outer);
         if run.is_err() || self.peek() != Some('}') {
-            // What was read up to here is still of use to whoever colours it.
+            // Keep the tokens lexed so far for syntax highlighting.
             let span = Span::new(self.base + quote, self.base + start);
             self.tokens.push(Token { tok: Tok::Text(Vec::new(), false), span });
             self.tokens.extend(inner);
@@ -167,7 +171,7 @@ impl Lexer<'_> {
         Ok(Piece::Code(inner, self.span(start)))
     }
 
-    /// What a character behind a backslash stands for.
+    /// Decodes the escape sequence after a backslash.
     fn escape(&mut self, escaped: char, text: &mut Vec<u8>) -> Result<()> {
         let start = self.at - 1;
         self.at += escaped.len_utf8();
@@ -199,7 +203,7 @@ impl Lexer<'_> {
         Ok(())
     }
 
-    /// `\xHH` is a byte.
+    /// Decodes `\xHH` as a byte, or `\x{..}` as a code point.
     fn hexadecimal(&mut self, start: usize, text: &mut Vec<u8>) -> Result<()> {
         let rest = self.rest();
         if rest.starts_with('{') {
@@ -214,7 +218,9 @@ impl Lexer<'_> {
                 text.push(byte);
                 Ok(())
             }
-            Err(_) => Err(SyntaxError::wrong(self.span(start), "incomplete `\\x`", "two hexadecimal digits: \\x7F")),
+            Err(_) => {
+                Err(SyntaxError::wrong(self.span(start), "incomplete `\\x`", "expected two hexadecimal digits: \\x7F"))
+            }
         }
     }
 
@@ -227,15 +233,15 @@ impl Lexer<'_> {
         let digits = self.rest().get(..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let character = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).and_then(char::from_u32);
         let Some(character) = character else {
-            let expected = "four hexadecimal digits, or some in braces: \\u00E9, \\u{1F600}";
-            return Err(SyntaxError::wrong(self.span(start), "no character behind `\\u`", expected));
+            let expected = "expected four hexadecimal digits, or one to six in braces: \\u00E9, \\u{1F600}";
+            return Err(SyntaxError::wrong(self.span(start), "invalid code point after `\\u`", expected));
         };
         self.at += 4;
         push_char(text, character);
         Ok(())
     }
 
-    /// `{1F600}`
+    /// Decodes a code point in braces, such as `{1F600}`.
     fn braced(&mut self, start: usize) -> Result<char> {
         let inner = self.rest().get(1..).and_then(|rest| rest.split_once('}')).map(|(digits, _)| digits);
         let digits = inner
@@ -246,13 +252,15 @@ impl Lexer<'_> {
                 self.at += digits.len() + 2;
                 Ok(character)
             }
-            _ => {
-                Err(SyntaxError::wrong(self.span(start), "no character in the braces", "one to six hexadecimal digits"))
-            }
+            _ => Err(SyntaxError::wrong(
+                self.span(start),
+                "invalid code point in braces",
+                "expected one to six hexadecimal digits",
+            )),
         }
     }
 
-    /// The body of a heredoc: whole lines, less the indentation of the line that closes it.
+    /// Lexes a heredoc body, stripping the closing delimiter's indentation from every line.
     fn heredoc(&mut self, quote: char, interpolate: bool, start: usize) -> Result<Vec<Piece>> {
         let close: String = std::iter::repeat_n(quote, 3).collect();
         let rest = self.rest();
@@ -260,8 +268,8 @@ impl Lexer<'_> {
         let Some(body) = first.strip_prefix('\n') else {
             return Err(SyntaxError::wrong(
                 self.here(),
-                format!("unexpected text behind `{close}`"),
-                "the end of the line",
+                format!("unexpected text after `{close}`"),
+                "expected the end of the line",
             ));
         };
         let body_at = self.at + (rest.len() - body.len());
@@ -279,7 +287,7 @@ impl Lexer<'_> {
             if !line.ends_with('\n') {
                 self.at = self.source.len();
                 self.in_string = true;
-                let message = format!("the heredoc is missing its closing `{close}` on a line of its own");
+                let message = format!("the heredoc is missing its closing `{close}` on a separate line");
                 return Err(SyntaxError::incomplete(self.span(start), message));
             }
             lines.push(line);
@@ -290,22 +298,22 @@ impl Lexer<'_> {
             let blank = line.len() - line.trim_start_matches([' ', '\t']).len();
             text.push_str(&line[blank.min(indent)..]);
         }
-        let pieces = self.inner(&text, body_at, interpolate)?;
+        let pieces = self.heredoc_body(&text, body_at, interpolate)?;
         self.at = body_at + length;
         let end = self.base + self.at;
-        Ok(clamp(pieces, end))
+        Ok(clamp_spans(pieces, end))
     }
 
-    /// The pieces of a text that stands on its own, whose offsets begin at `at`.
-    fn inner(&self, text: &str, at: usize, interpolate: bool) -> Result<Vec<Piece>> {
+    /// Lexes the dedented body of a heredoc, with spans starting at offset `at`.
+    fn heredoc_body(&self, text: &str, at: usize, interpolate: bool) -> Result<Vec<Piece>> {
         let mut lexer = Lexer::new(text, self.base + at, self.depth + 1, self.limits);
-        if lexer.depth > NESTING {
+        if lexer.depth > MAX_NESTING {
             let span = self.here();
-            return Err(SyntaxError::Limit { what: "the nesting of strings", limit: NESTING, span });
+            return Err(SyntaxError::Limit { what: "the nesting depth of strings", limit: MAX_NESTING, span });
         }
         let (mut pieces, mut bytes) = (Vec::new(), Vec::new());
         while let Some(next) = lexer.peek() {
-            lexer.one(next, None, interpolate, &mut bytes, &mut pieces)?;
+            lexer.quoted_element(next, None, interpolate, &mut bytes, &mut pieces)?;
         }
         if !bytes.is_empty() {
             pieces.push(Piece::Text(bytes));
@@ -314,8 +322,8 @@ impl Lexer<'_> {
     }
 }
 
-/// Without their indentation lines are shorter, so offsets in them only come near their place, but never past the end.
-fn clamp(mut pieces: Vec<Piece>, end: usize) -> Vec<Piece> {
+/// Clamps spans to the end of a heredoc. They are only approximate, because the indentation was stripped.
+fn clamp_spans(mut pieces: Vec<Piece>, end: usize) -> Vec<Piece> {
     for piece in &mut pieces {
         if let Piece::Code(tokens, span) = piece {
             let fit = |span: Span| Span::new(span.start.min(end), span.end.min(end));

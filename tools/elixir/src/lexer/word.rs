@@ -1,11 +1,10 @@
-//! Names, reserved words, aliases and atoms.
+//! Lexes identifiers, reserved words, aliases and atoms.
 
 use super::{Lexer, Open, Result, atom_operator_of};
 use crate::error::SyntaxError;
 use crate::token::{Follow, Tok};
 
-/// An atom has at most so many characters.
-const ATOM: usize = 255;
+const MAX_ATOM_CHARS: usize = 255;
 
 impl Lexer<'_> {
     pub(super) fn word(&mut self) -> Result<()> {
@@ -21,12 +20,12 @@ impl Lexer<'_> {
             return Err(SyntaxError::wrong(
                 self.here(),
                 message,
-                "quotes around an atom with `@`, as in :\"app@host\"",
+                "put quotes around an atom that contains `@`, as in :\"app@host\"",
             ));
         }
-        if text.chars().count() > ATOM {
+        if text.chars().count() > MAX_ATOM_CHARS {
             self.at += end;
-            return Err(SyntaxError::wrong(self.span(start), "a name has at most 255 characters", ""));
+            return Err(SyntaxError::wrong(self.span(start), "a name cannot be longer than 255 characters", ""));
         }
         if self.is_key_after(end) {
             self.at += end + 1;
@@ -37,14 +36,18 @@ impl Lexer<'_> {
         if after.starts_with(':') && !after.starts_with("::") {
             self.at += end;
             let message = format!("unexpected `:` after `{text}`");
-            return Err(SyntaxError::wrong(self.here(), message, format!("a space after the key: `{text}: value`")));
+            return Err(SyntaxError::wrong(
+                self.here(),
+                message,
+                format!("add a space after the key: `{text}: value`"),
+            ));
         }
         if first.is_uppercase() {
             if !first.is_ascii() || !text.is_ascii() {
                 return Err(SyntaxError::wrong(
                     self.here(),
                     format!("unexpected `{text}`"),
-                    "names of modules are ASCII",
+                    "module names must be ASCII",
                 ));
             }
             self.at += end;
@@ -115,7 +118,7 @@ impl Lexer<'_> {
         self.push(Tok::Section(text), start);
     }
 
-    /// `::`, or an atom.
+    /// Lexes `::` or an atom.
     pub(super) fn colon(&mut self) -> Result<()> {
         let start = self.at;
         let rest = self.rest();
@@ -142,8 +145,8 @@ impl Lexer<'_> {
             let text = atom_of(self.rest());
             let (text, characters) = (text.to_owned(), text.chars().count());
             self.at += text.len();
-            if characters > ATOM {
-                return Err(SyntaxError::wrong(self.span(start), "an atom has at most 255 characters", ""));
+            if characters > MAX_ATOM_CHARS {
+                return Err(SyntaxError::wrong(self.span(start), "an atom cannot be longer than 255 characters", ""));
             }
             self.push(Tok::Atom(text), start);
             return Ok(());
@@ -153,21 +156,21 @@ impl Lexer<'_> {
             self.push(Tok::Atom(operator.to_owned()), start);
             return Ok(());
         }
-        let expected = "a name behind it for an atom (`:ok`), or a space and a value behind a key (`key: 1`)";
+        let expected = "expected an atom (`:ok`), or a key followed by a space and a value (`key: 1`)";
         Err(SyntaxError::wrong(self.span(start), "unexpected `:`", expected))
     }
 }
 
-/// A name with the `?` or `!` at its end; aliases have neither.
+/// Returns the name at the start of `text`, including a trailing `?` or `!` unless it is an alias.
 fn name_of(text: &str, alias: bool) -> &str {
     let end = text.find(|next: char| !(next == '_' || next.is_alphanumeric())).unwrap_or(text.len());
-    let mark = text[end..].starts_with(['?', '!']) && !alias;
-    &text[..end + usize::from(mark)]
+    let has_suffix = text[end..].starts_with(['?', '!']) && !alias;
+    &text[..end + usize::from(has_suffix)]
 }
 
-/// The text of an atom behind its colon.
+/// Returns the unquoted atom name at the start of `text`.
 fn atom_of(text: &str) -> &str {
     let end = text.find(|next: char| !(next == '_' || next == '@' || next.is_alphanumeric())).unwrap_or(text.len());
-    let mark = text[end..].starts_with(['?', '!']);
-    &text[..end + usize::from(mark)]
+    let has_suffix = text[end..].starts_with(['?', '!']);
+    &text[..end + usize::from(has_suffix)]
 }

@@ -1,4 +1,4 @@
-//! `Bitwise`: functions, as its operators would have to be imported.
+//! The `Bitwise` functions. The operators are omitted because they would need an `import`.
 
 use beamline_term::BigInt;
 
@@ -7,20 +7,20 @@ use super::{Cx, Outcome, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-fn both(cx: &Cx<'_>, name: &str, arguments: &[Value], join: fn(BigInt, BigInt) -> BigInt) -> Outcome {
+fn binary_operation(cx: &Cx<'_>, name: &str, arguments: &[Value], operation: fn(BigInt, BigInt) -> BigInt) -> Outcome {
     match arguments[0].to_big().zip(arguments[1].to_big()) {
-        Some((one, two)) => Ok(Value::big(join(one, two))),
-        None => Err(bad(cx, name, arguments)),
+        Some((one, two)) => Ok(Value::big(operation(one, two))),
+        None => Err(bad_operands(cx, name, arguments)),
     }
 }
 
-fn bad(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Exception {
+fn bad_operands(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Exception {
     bad_arithmetic(cx, format_args!("Bitwise.{name}({}, {})", cx.show(&arguments[0]), cx.show(&arguments[1])))
 }
 
 fn shift(cx: &Cx<'_>, name: &str, arguments: &[Value], left: bool) -> Outcome {
     let (Some(number), Some(by)) = (arguments[0].to_big(), arguments[1].as_integer()) else {
-        return Err(bad(cx, name, arguments));
+        return Err(bad_operands(cx, name, arguments));
     };
     let by = if left { by } else { by.saturating_neg() };
     let bits = usize::try_from(by.unsigned_abs()).unwrap_or(usize::MAX);
@@ -34,9 +34,9 @@ fn shift(cx: &Cx<'_>, name: &str, arguments: &[Value], left: bool) -> Outcome {
 }
 
 natives! { "Bitwise";
-    "band" 2 erlang => Pure |cx, arguments| both(cx, "band", arguments, |one, two| one & two),
-    "bor" 2 erlang => Pure |cx, arguments| both(cx, "bor", arguments, |one, two| one | two),
-    "bxor" 2 erlang => Pure |cx, arguments| both(cx, "bxor", arguments, |one, two| one ^ two),
+    "band" 2 erlang => Pure |cx, arguments| binary_operation(cx, "band", arguments, |one, two| one & two),
+    "bor" 2 erlang => Pure |cx, arguments| binary_operation(cx, "bor", arguments, |one, two| one | two),
+    "bxor" 2 erlang => Pure |cx, arguments| binary_operation(cx, "bxor", arguments, |one, two| one ^ two),
     "bnot" 1 erlang => Pure |cx, arguments| match arguments[0].to_big() {
         Some(number) => Ok(Value::big(-number - 1)),
         None => Err(bad_arithmetic(cx, format_args!("Bitwise.bnot({})", cx.show(&arguments[0])))),

@@ -1,27 +1,28 @@
-//! Dates and times as the sigils `~D ~T ~N ~U` write them, in Elixir's usual calendar and as its `Calendar.ISO` reads them.
-//! What reckons with them, `Date.add/2` and its like, is not here.
+//! Parses the date and time sigils `~D`, `~T`, `~N` and `~U` like Elixir's `Calendar.ISO`.
+//!
+//! Date arithmetic, such as `Date.add/2`, is not built in.
 
 use crate::exception::Exception;
 use crate::value::{Heap, Value};
 
 type Fields = Vec<(&'static str, Value)>;
 
-/// Why a text is none, as Elixir names it.
+/// Elixir's name for a parse failure, such as `invalid_date`.
 type Reason = &'static str;
 
-/// The struct that a sigil stands for.
+/// Parses the contents of a sigil into the corresponding struct.
 ///
 /// # Errors
-/// In Elixir's words: there is no such day or time, or it is written otherwise.
-pub(crate) fn read(heap: &Heap, sigil: &str, text: &str) -> Result<Value, Exception> {
-    let mut rest = Rest(text);
+/// Fails with Elixir's message if the format is wrong or the date or time does not exist.
+pub(crate) fn parse(heap: &Heap, sigil: &str, text: &str) -> Result<Value, Exception> {
+    let mut scanner = Scanner(text);
     let (module, shown, fields) = match sigil {
-        "D" => ("Elixir.Date", "Date", rest.date()),
-        "T" => ("Elixir.Time", "Time", rest.time(heap)),
-        "N" => ("Elixir.NaiveDateTime", "NaiveDateTime", rest.date_time(heap)),
-        _ => ("Elixir.DateTime", "UTC DateTime", rest.date_time(heap)),
+        "D" => ("Elixir.Date", "Date", scanner.date()),
+        "T" => ("Elixir.Time", "Time", scanner.time(heap)),
+        "N" => ("Elixir.NaiveDateTime", "NaiveDateTime", scanner.date_time(heap)),
+        _ => ("Elixir.DateTime", "UTC DateTime", scanner.date_time(heap)),
     };
-    let mut fields = fields.and_then(|fields| rest.end(sigil).map(|()| fields)).map_err(|reason| {
+    let mut fields = fields.and_then(|fields| scanner.check_offset(sigil).map(|()| fields)).map_err(|reason| {
         let text = beamline_term::Term::from(text);
         Exception::argument(format!("cannot parse {text} as {shown} for Calendar.ISO, reason: :{reason}"))
     })?;
@@ -34,35 +35,35 @@ pub(crate) fn read(heap: &Heap, sigil: &str, text: &str) -> Result<Value, Except
     Ok(heap.map(fields.into_iter().map(|(name, value)| (Value::word(name), value)).collect()))
 }
 
-/// What is left of a text.
-struct Rest<'a>(&'a str);
+/// A cursor over the unparsed input.
+struct Scanner<'a>(&'a str);
 
-impl Rest<'_> {
+impl Scanner<'_> {
     fn digits(&mut self, count: usize) -> Option<i64> {
         let (digits, rest) = self.0.split_at_checked(count)?;
         self.0 = rest;
         digits.bytes().all(|digit| digit.is_ascii_digit()).then(|| digits.parse().ok())?
     }
 
-    /// Takes one of these characters, if it is next.
-    fn one(&mut self, of: &[char]) -> Option<char> {
-        let next = self.0.chars().next().filter(|next| of.contains(next))?;
+    /// Consumes the next character if it is one of `allowed`.
+    fn accept(&mut self, allowed: &[char]) -> Option<char> {
+        let next = self.0.chars().next().filter(|next| allowed.contains(next))?;
         self.0 = &self.0[next.len_utf8()..];
         Some(next)
     }
 
-    /// Numbers of so many digits with that between them.
-    fn numbers(&mut self, digits: [usize; 3], between: char) -> Result<[i64; 3], Reason> {
+    /// Parses three numbers with the given digit counts, separated by `separator`.
+    fn numbers(&mut self, digits: [usize; 3], separator: char) -> Result<[i64; 3], Reason> {
         let mut numbers = [0; 3];
         for (place, count) in digits.into_iter().enumerate() {
-            let follows = place == 0 || self.one(&[between]).is_some();
+            let follows = place == 0 || self.accept(&[separator]).is_some();
             numbers[place] = self.digits(count).filter(|_| follows).ok_or("invalid_format")?;
         }
         Ok(numbers)
     }
 
     fn date(&mut self) -> Result<Fields, Reason> {
-        let is_before = self.one(&['+', '-']) == Some('-');
+        let is_negative = self.accept(&['+', '-']) == Some('-');
         let [year, month, day] = self.numbers([4, 2, 2], '-')?;
         let is_leap = year % 4 == 0 && year % 100 != 0 || year % 400 == 0;
         let days = match month {
@@ -74,16 +75,16 @@ impl Rest<'_> {
         if !(1..=days).contains(&day) {
             return Err("invalid_date");
         }
-        let year = if is_before { -year } else { year };
+        let year = if is_negative { -year } else { year };
         Ok([("year", year), ("month", month), ("day", day)].map(|(name, number)| (name, Value::integer(number))).into())
     }
 
     fn time(&mut self, heap: &Heap) -> Result<Fields, Reason> {
         let [hour, minute, second] = self.numbers([2, 2, 2], ':')?;
         let mut fraction = String::new();
-        if self.one(&['.', ',']).is_some() {
+        if self.accept(&['.', ',']).is_some() {
             let end = self.0.find(|next: char| !next.is_ascii_digit()).unwrap_or(self.0.len());
-            // What is finer than microseconds is cut.
+            // Truncate to microseconds.
             fraction.push_str(self.0.get(..end.min(6)).filter(|digits| !digits.is_empty()).ok_or("invalid_format")?);
             self.0 = &self.0[end..];
         }
@@ -99,13 +100,13 @@ impl Rest<'_> {
 
     fn date_time(&mut self, heap: &Heap) -> Result<Fields, Reason> {
         let mut fields = self.date()?;
-        self.one(&[' ', 'T']).ok_or("invalid_format")?;
+        self.accept(&[' ', 'T']).ok_or("invalid_format")?;
         fields.extend(self.time(heap)?);
         Ok(fields)
     }
 
-    /// What may stand behind it: the offset from UTC, which only `~U` looks at.
-    fn end(&self, sigil: &str) -> Result<(), Reason> {
+    /// Validates the trailing UTC offset. Only `~U` uses its value.
+    fn check_offset(&self, sigil: &str) -> Result<(), Reason> {
         let is_offset =
             matches!(self.0.as_bytes(), [b'+' | b'-', b'0'..=b'9', b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9']);
         match (sigil, self.0) {

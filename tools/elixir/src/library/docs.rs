@@ -1,4 +1,4 @@
-//! What `h` says of the functions that are known here: a line each in `docs/*.txt`, under the names of their modules.
+//! The documentation that `h` prints for built-in functions. `docs/*.txt` has one line per function, grouped by module.
 
 use std::ops::RangeInclusive;
 
@@ -10,25 +10,25 @@ const PAGES: [&str; 5] = [
     include_str!("docs/others.txt"),
 ];
 
-/// What is said of a function.
+/// The documentation of a built-in function.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Documentation {
-    /// Its module, without `Elixir.`.
+    /// The module name, without the `Elixir.` prefix.
     pub module: &'static str,
-    /// Its name.
+    /// The function name.
     pub name: &'static str,
-    /// How many arguments it takes.
+    /// The supported arities.
     pub arities: RangeInclusive<usize>,
-    /// How it is called, without its module. An argument with a question mark may be left out.
+    /// The signature, without the module. Arguments that end in a question mark are optional.
     pub signature: &'static str,
-    /// A sentence.
+    /// A one-line description.
     pub text: &'static str,
-    /// An expression that uses it.
+    /// An example expression.
     pub example: &'static str,
 }
 
-/// What is said of every function that is known here.
+/// Returns the documentation of every built-in function.
 ///
 /// ```
 /// let map = beamline_elixir::documentation().find(|doc| (doc.module, doc.name) == ("Enum", "map")).unwrap();
@@ -43,10 +43,10 @@ pub fn documentation() -> impl Iterator<Item = Documentation> {
             }
             Some((*module, line))
         })
-        .filter_map(|(module, line)| read(module, line))
+        .filter_map(|(module, line)| parse_line(module, line))
 }
 
-fn read(module: &'static str, line: &'static str) -> Option<Documentation> {
+fn parse_line(module: &'static str, line: &'static str) -> Option<Documentation> {
     let mut columns = line.splitn(4, " | ");
     let (name, arities) = columns.next()?.rsplit_once('/')?;
     let (least, most) = arities.split_once("..").unwrap_or((arities, arities));

@@ -1,4 +1,4 @@
-//! `Enum`: going through what is enumerable. Functions that call functions are walks.
+//! The `Enum` module. Its higher-order functions are implemented as coroutines.
 
 pub(super) mod combine;
 pub(super) mod select;
@@ -17,7 +17,7 @@ fn zip(items: Vec<Value>, results: Vec<Value>) -> impl Iterator<Item = (Value, V
     items.into_iter().zip(results)
 }
 
-/// A walk over the first argument with the function that is the second.
+/// Creates a coroutine that calls the second argument with each element of the first.
 fn each(
     cx: &Cx<'_>,
     arguments: &[Value],
@@ -30,7 +30,7 @@ fn walk(each: Each) -> Result<Task, Exception> {
     Ok(Task::Walk(Box::new(each)))
 }
 
-/// Keeps the items whose result is as wanted.
+/// Keeps the items for which the truthiness of the function's result equals `wanted`.
 fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
     walk(each(cx, arguments, move |cx, items, results| {
         Ok(cx.heap.list(
@@ -39,7 +39,7 @@ fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exceptio
     })?)
 }
 
-/// Items with keys, which are what a function gives for them.
+/// Computes a key for each item and passes the `(key, item)` pairs to `finish`.
 fn keyed(
     cx: &Cx<'_>,
     arguments: &[Value],
@@ -53,7 +53,7 @@ fn extreme_of(arguments: &[Value], cx: &Cx<'_>, wanted: Ordering) -> Outcome {
     extreme(&pairs, wanted).cloned().ok_or_else(empty_error)
 }
 
-/// `Enum.max/1..2` and `Enum.min/1..2`: the second argument gives a value where there is no element, or orders two.
+/// Implements `Enum.max/1..2` and `Enum.min/1..2`. The second argument is a fallback for empty input or a comparator.
 fn extreme_or(cx: &Cx<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task, Exception> {
     let found = extreme_of(arguments, cx, wanted);
     match (arguments.get(1), arguments.get(1).and_then(Value::arity)) {
@@ -83,7 +83,7 @@ fn reduce(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     Ok(Task::Walk(Box::new(Reduce::new(cx, items, function, accumulator))))
 }
 
-/// Groups pairs of a key and a value, in the order of the values.
+/// Groups values by key, preserving their order.
 fn grouped(cx: &Cx<'_>, pairs: Vec<(Value, Value)>) -> Value {
     let mut groups: std::collections::BTreeMap<super::operator::Key, Vec<Value>> = std::collections::BTreeMap::new();
     for (key, value) in pairs {
@@ -92,7 +92,7 @@ fn grouped(cx: &Cx<'_>, pairs: Vec<(Value, Value)>) -> Value {
     cx.heap.map(groups.into_iter().map(|(key, values)| (key.0, cx.heap.list(values))).collect())
 }
 
-pub(super) fn counted(cx: &Cx<'_>, keys: Vec<Value>) -> Value {
+pub(super) fn frequencies(cx: &Cx<'_>, keys: Vec<Value>) -> Value {
     let mut counts: std::collections::BTreeMap<super::operator::Key, usize> = std::collections::BTreeMap::new();
     for key in keys {
         *counts.entry(super::operator::Key(key)).or_default() += 1;
@@ -100,8 +100,8 @@ pub(super) fn counted(cx: &Cx<'_>, keys: Vec<Value>) -> Value {
     cx.heap.map(counts.into_iter().map(|(key, count)| (key.0, Value::count(count))).collect())
 }
 
-/// Whether some or all are truthy, or a function of them is.
-fn quantified(cx: &Cx<'_>, arguments: &[Value], any: bool) -> Result<Task, Exception> {
+/// Implements `Enum.any?/1..2` and `Enum.all?/1..2`.
+fn any_or_all(cx: &Cx<'_>, arguments: &[Value], any: bool) -> Result<Task, Exception> {
     if arguments.len() == 1 {
         let items = vector(cx, &arguments[0])?;
         let found = items.iter().any(|item| item.is_truthy() == any);
@@ -114,8 +114,8 @@ fn quantified(cx: &Cx<'_>, arguments: &[Value], any: bool) -> Result<Task, Excep
     walk(each.until(any).forget())
 }
 
-/// The first item that is found, and what is made of it.
-fn found(
+/// Finds the first item for which the function is truthy, and returns `make(index, item, result)`.
+fn find(
     cx: &Cx<'_>,
     arguments: &[Value],
     make: fn(usize, Value, Value) -> Value,
@@ -162,7 +162,7 @@ fn sorted(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
 
 fn sorted_by(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let order = Order::of(cx, arguments.get(2))?;
-    // Two walks: the keys, then the order of them.
+    // Compute the keys first, then sort by them.
     let each = each(cx, &arguments, |cx, items, results| {
         let pairs = zip(items, results).map(|(item, key)| cx.heap.pair(key, item)).collect();
         Ok(cx.heap.list(pairs))
@@ -170,7 +170,7 @@ fn sorted_by(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     Ok(Task::Walk(Box::new(SortBy { each: Some(each), merge: None, order: Some(order) })))
 }
 
-/// Computes the keys, then sorts by them.
+/// The coroutine for `Enum.sort_by/2..3`.
 struct SortBy {
     each: Option<Each>,
     merge: Option<Box<dyn super::Walk>>,
@@ -223,11 +223,11 @@ natives! { "Enum";
     "map_reduce" 3 heavy => Task |cx, arguments| map_reduce(cx, &arguments, |reduce| reduce.mapped = Some(Vec::new())),
     "reduce_while" 3 heavy => Task |cx, arguments| map_reduce(cx, &arguments, |reduce| reduce.guided = true),
     "scan" 2..3 heavy => Task |cx, arguments| scan(cx, &arguments),
-    "all?" 1..2 heavy => Task |cx, arguments| quantified(cx, &arguments, false),
-    "any?" 1..2 heavy => Task |cx, arguments| quantified(cx, &arguments, true),
-    "find" 2..3 heavy => Task |cx, arguments| found(cx, &arguments, |_, item, _| item, false),
-    "find_index" 2 heavy => Task |cx, arguments| found(cx, &arguments, |place, _, _| Value::count(place), true),
-    "find_value" 2..3 heavy => Task |cx, arguments| found(cx, &arguments, |_, _, result| result, false),
+    "all?" 1..2 heavy => Task |cx, arguments| any_or_all(cx, &arguments, false),
+    "any?" 1..2 heavy => Task |cx, arguments| any_or_all(cx, &arguments, true),
+    "find" 2..3 heavy => Task |cx, arguments| find(cx, &arguments, |_, item, _| item, false),
+    "find_index" 2 heavy => Task |cx, arguments| find(cx, &arguments, |place, _, _| Value::count(place), true),
+    "find_value" 2..3 heavy => Task |cx, arguments| find(cx, &arguments, |_, _, result| result, false),
     "count" 1..2 heavy => Task |cx, arguments| match arguments.as_slice() {
         [source] => match source.as_range() {
             Some((first, last, step)) => {
@@ -263,37 +263,37 @@ natives! { "Enum";
     "group_by" 2..3 heavy => Task |cx, arguments| match arguments.as_slice() {
         [_, _] => keyed(cx, &arguments, |cx, pairs| Ok(grouped(cx, pairs))),
         _ => {
-            let both = both(cx, &arguments[0], &arguments[1], &arguments[2])?;
-            Ok(Task::Walk(Box::new(both)))
+            let group_by = group_by(cx, &arguments[0], &arguments[1], &arguments[2])?;
+            Ok(Task::Walk(Box::new(group_by)))
         }
     },
-    "frequencies" 1 heavy => Pure |cx, arguments| Ok(counted(cx, vector(cx, &arguments[0])?)),
-    "frequencies_by" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, _, results| Ok(counted(cx, results)))?),
+    "frequencies" 1 heavy => Pure |cx, arguments| Ok(frequencies(cx, vector(cx, &arguments[0])?)),
+    "frequencies_by" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, _, results| Ok(frequencies(cx, results)))?),
     "member?" 2 heavy => Pure |cx, arguments| member(cx, &arguments[1], &arguments[0]),
     "to_list" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(vector(cx, &arguments[0])?)),
     "empty?" 1 => Pure |cx, arguments| Ok(Value::bool(items(cx, &arguments[0])?.next().is_none())),
 }
 
-/// Groups by one function what another makes of the items.
-fn both(cx: &Cx<'_>, source: &Value, key: &Value, value: &Value) -> Result<Both, Exception> {
+/// Implements `Enum.group_by/3`, which takes a key function and a value function.
+fn group_by(cx: &Cx<'_>, source: &Value, key: &Value, value: &Value) -> Result<GroupBy, Exception> {
     let all = vector(cx, source)?;
     let keys =
         Each::new(cx, Items::All(all.clone().into_iter()), key.clone(), |cx, _, results| Ok(cx.heap.list(results)));
     let values = Each::new(cx, Items::All(all.into_iter()), value.clone(), |cx, _, results| Ok(cx.heap.list(results)));
-    Ok(Both { keys: Some(keys), values, known: Vec::new() })
+    Ok(GroupBy { keys: Some(keys), values, computed_keys: Vec::new() })
 }
 
-struct Both {
+struct GroupBy {
     keys: Option<Each>,
     values: Each,
-    known: Vec<Value>,
+    computed_keys: Vec<Value>,
 }
 
-impl super::Walk for Both {
+impl super::Walk for GroupBy {
     fn next(&mut self, cx: &Cx<'_>, mut last: Option<Value>) -> Result<super::Step, Exception> {
         if let Some(keys) = &mut self.keys {
             match keys.next(cx, last.take())? {
-                super::Step::Done(all) => self.known = all.to_items().unwrap_or_default(),
+                super::Step::Done(all) => self.computed_keys = all.to_items().unwrap_or_default(),
                 step => return Ok(step),
             }
             self.keys = None;
@@ -301,7 +301,7 @@ impl super::Walk for Both {
         match self.values.next(cx, last)? {
             super::Step::Done(all) => {
                 let values = all.to_items().unwrap_or_default();
-                let pairs = std::mem::take(&mut self.known).into_iter().zip(values).collect();
+                let pairs = std::mem::take(&mut self.computed_keys).into_iter().zip(values).collect();
                 Ok(super::Step::Done(grouped(cx, pairs)))
             }
             step => Ok(step),

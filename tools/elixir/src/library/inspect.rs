@@ -1,4 +1,4 @@
-//! `inspect/2` with its options, as far as they are known here.
+//! `inspect/2` and its supported options.
 
 use beamline_term::inspect::{Binaries, Charlists};
 use beamline_term::{Atom, Inspect};
@@ -8,7 +8,7 @@ use super::support::vector;
 use crate::exception::Exception;
 use crate::value::Value;
 
-/// `inspect/2`
+/// Implements `inspect/2`.
 pub(super) fn inspected(cx: &Cx<'_>, value: &Value, options: &Value) -> Result<String, Exception> {
     let term = value.to_shown();
     let mut inspect = Inspect::new(&term).like(cx.elixir);
@@ -40,13 +40,13 @@ pub(super) fn inspected(cx: &Cx<'_>, value: &Value, options: &Value) -> Result<S
                 let (sign, digits) = digits.split_at(usize::from(digits.starts_with('-')));
                 return Ok(format!("{sign}{prefix}{digits}"));
             }
-            // The label is printed by `IO.inspect`; the others are as they are anyway.
+            // `IO.inspect` prints the label, and the other settings are the defaults.
             (Some("label"), _) => {}
             (Some("charlists" | "binaries"), _) if setting.is_atom("infer") => {}
             (Some("base"), _) if setting.is_atom("decimal") => {}
             _ => {
                 let option = cx.show(&cx.heap.list(vec![option.clone()]));
-                return Err(Exception::argument(format!("this option of inspect/2 is not known here: {option}")));
+                return Err(Exception::argument(format!("unsupported option for inspect/2: {option}")));
             }
         }
     }
@@ -57,7 +57,7 @@ pub(super) fn inspected(cx: &Cx<'_>, value: &Value, options: &Value) -> Result<S
     Ok(inspect.to_string())
 }
 
-/// How integers begin and what they count by with the option `base:`.
+/// Returns the prefix and radix for the `base:` option.
 fn radix(base: &Value) -> Option<(&'static str, u32)> {
     match base.as_atom()?.as_str() {
         "hex" => Some(("0x", 16)),

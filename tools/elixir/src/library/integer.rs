@@ -1,4 +1,4 @@
-//! `Integer`.
+//! The `Integer` module.
 
 pub(super) mod float;
 
@@ -29,7 +29,7 @@ fn text(arguments: &[Value]) -> Result<String, Exception> {
     Ok(integer(arguments, 0)?.to_str_radix(base(arguments, 1)?).to_uppercase())
 }
 
-/// `Integer.parse/2`: the number at the beginning of a text, and the rest.
+/// Implements `Integer.parse/1..2`, which returns the leading integer and the rest of the string.
 fn parse(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let base = base(arguments, 1)?;
     let bytes = arguments[0]
@@ -45,8 +45,8 @@ fn parse(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.heap.pair(super::operator::checked(number)?, cx.heap.binary(rest)))
 }
 
-/// Division that rounds down.
-fn floored(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<(BigInt, BigInt), Exception> {
+/// Returns the quotient and remainder of floored division.
+fn div_mod_floor(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<(BigInt, BigInt), Exception> {
     let (Some(one), Some(two)) = (arguments[0].to_big(), arguments[1].to_big()) else {
         let call = format!("Integer.{name}({}, {})", cx.show(&arguments[0]), cx.show(&arguments[1]));
         return Err(super::operator::bad_arithmetic(cx, format_args!("{call}")));
@@ -66,9 +66,12 @@ fn floored(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<(BigInt, BigI
 }
 
 fn digits(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
-    let full = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(10))];
-    let base = full[1].to_big().filter(|base| *base >= BigInt::from(2)).ok_or_else(|| clause(cx, "digits", &full))?;
-    let mut number = full[0].to_big().ok_or_else(|| clause(cx, "digits", &full))?;
+    let with_defaults = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(10))];
+    let base = with_defaults[1]
+        .to_big()
+        .filter(|base| *base >= BigInt::from(2))
+        .ok_or_else(|| clause(cx, "digits", &with_defaults))?;
+    let mut number = with_defaults[0].to_big().ok_or_else(|| clause(cx, "digits", &with_defaults))?;
     let mut all = Vec::new();
     while all.is_empty() || number != BigInt::ZERO {
         cx.spend(number.bits() as usize / 64);
@@ -80,12 +83,15 @@ fn digits(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
 }
 
 fn undigits(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
-    let full = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(10))];
-    let base = full[1].to_big().filter(|base| *base >= BigInt::from(2)).ok_or_else(|| clause(cx, "undigits", &full))?;
-    let digits = full[0].to_items().ok_or_else(|| clause(cx, "undigits", &full))?;
+    let with_defaults = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(10))];
+    let base = with_defaults[1]
+        .to_big()
+        .filter(|base| *base >= BigInt::from(2))
+        .ok_or_else(|| clause(cx, "undigits", &with_defaults))?;
+    let digits = with_defaults[0].to_items().ok_or_else(|| clause(cx, "undigits", &with_defaults))?;
     let mut number = BigInt::ZERO;
     for digit in digits {
-        let digit = digit.to_big().ok_or_else(|| clause(cx, "undigits", &full))?;
+        let digit = digit.to_big().ok_or_else(|| clause(cx, "undigits", &with_defaults))?;
         if digit >= base {
             return Err(Exception::argument(format!("invalid digit {digit} in base {base}")));
         }
@@ -125,8 +131,8 @@ natives! { "Integer";
         Ok(cx.heap.charlist(&text(arguments)?))
     },
     "parse" 1..2 heavy => Pure parse,
-    "mod" 2 => Pure |cx, arguments| Ok(Value::big(floored(cx, "mod", arguments)?.1)),
-    "floor_div" 2 => Pure |cx, arguments| Ok(Value::big(floored(cx, "floor_div", arguments)?.0)),
+    "mod" 2 => Pure |cx, arguments| Ok(Value::big(div_mod_floor(cx, "mod", arguments)?.1)),
+    "floor_div" 2 => Pure |cx, arguments| Ok(Value::big(div_mod_floor(cx, "floor_div", arguments)?.0)),
     "pow" 2 => Pure |cx, arguments| match arguments[0].to_big().zip(arguments[1].to_big()) {
         Some((base, exponent)) if exponent >= BigInt::ZERO => super::operator::power(cx, &base, &exponent),
         Some(_) => Err(Exception::error("ArithmeticError", "bad argument in arithmetic expression")),

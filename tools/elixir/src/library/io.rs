@@ -1,4 +1,4 @@
-//! `IO`: what is written goes to the host.
+//! The `IO` module. Output is passed to the host.
 
 use super::inspect::inspected;
 use super::support::argument;
@@ -7,24 +7,24 @@ use super::{Cx, Task, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-/// The text of an argument of `IO.puts` or `IO.write`; a device before it has to be the usual one.
-fn written(cx: &Cx<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> {
-    let what = match arguments {
+/// Returns the bytes that `IO.puts` or `IO.write` should print. Only the standard devices are accepted.
+fn output_bytes(cx: &Cx<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> {
+    let data = match arguments {
         [device, _] if !(device.is_atom("stdio") || device.is_atom("standard_io") || device.is_atom("stderr")) => {
-            let message = format!("only :stdio and :stderr can be written to here, not {}", cx.show(device));
+            let message = format!("cannot write to {}: only :stdio and :stderr are supported", cx.show(device));
             return Err(Exception::argument(message));
         }
-        [_, what] => what,
+        [_, data] => data,
         _ => &arguments[0],
     };
     let mut out = Vec::new();
-    if what.as_list().is_some() && chardata(cx, what, &mut out)? {
+    if data.as_list().is_some() && chardata(cx, data, &mut out)? {
         return Ok(out);
     }
-    Ok(text_of(cx, what)?.as_bytes().unwrap_or_default().to_vec())
+    Ok(text_of(cx, data)?.as_bytes().unwrap_or_default().to_vec())
 }
 
-/// `IO.inspect/1..3`: the value is printed and given back.
+/// Implements `IO.inspect/1..3`, which prints a value and returns it.
 fn inspect(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let (value, options) = match arguments {
         [value] => (value.clone(), Value::empty_list()),
@@ -46,11 +46,11 @@ fn inspect(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
 
 natives! { "IO";
     "puts" 1..2 heavy => Task |cx, arguments| {
-        let mut text = written(cx, &arguments)?;
+        let mut text = output_bytes(cx, &arguments)?;
         text.push(b'\n');
         Ok(Task::Output(text, Value::OK))
     },
-    "write" 1..2 heavy => Task |cx, arguments| Ok(Task::Output(written(cx, &arguments)?, Value::OK)),
+    "write" 1..2 heavy => Task |cx, arguments| Ok(Task::Output(output_bytes(cx, &arguments)?, Value::OK)),
     "inspect" 1..3 heavy => Task |cx, arguments| inspect(cx, &arguments),
     "dbg" 2 heavy => Task |cx, arguments| {
         let mut text = arguments[1].as_bytes().unwrap_or_default().to_vec();

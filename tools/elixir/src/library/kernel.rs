@@ -1,4 +1,4 @@
-//! `Kernel`, but for its operators; and what belongs to it from `Access`, `Function` and `Range`.
+//! The `Kernel` module except its operators, plus `Access`, `Function` and `Range`.
 
 use beamline_term::{Atom, BigInt, Term};
 
@@ -10,8 +10,8 @@ use super::{Cx, Outcome, Task, natives, text};
 use crate::exception::Exception;
 use crate::value::{Data, Value, compare_loosely};
 
-/// `div` and `rem`
-fn integers(
+/// Implements `div/2` and `rem/2`.
+fn integer_division(
     cx: &Cx<'_>,
     (name, arguments): (&str, &[Value]),
     small: fn(i64, i64) -> Option<i64>,
@@ -32,19 +32,19 @@ fn integers(
     }
 }
 
-/// A float as an integer, whatever its size.
-fn whole(number: f64) -> Value {
+/// Converts a rounded float of any magnitude to an integer.
+fn float_to_integer(number: f64) -> Value {
     if number.abs() < 9.0e18 {
         return Value::integer(number as i64);
     }
-    // All floats of that size are whole, so their decimal digits are exact.
+    // Floats this large have no fractional part, so their decimal digits are exact.
     Value::big(format!("{number:.0}").parse().unwrap_or_default())
 }
 
 fn rounded(arguments: &[Value], round: fn(f64) -> f64) -> Outcome {
     match &arguments[0].0 {
         Data::Integer(_) | Data::Big(_) => Ok(arguments[0].clone()),
-        Data::Float(number) => Ok(whole(round(*number))),
+        Data::Float(number) => Ok(float_to_integer(round(*number))),
         _ => Err(Exception::bad_argument(1, "not a number")),
     }
 }
@@ -62,7 +62,7 @@ fn is_exception(value: &Value) -> bool {
         && value.as_map().is_some_and(|map| map.get_word("__exception__").is_some_and(|mark| mark.is_atom("true")))
 }
 
-/// `container[key]`
+/// Implements `container[key]`.
 pub(super) fn access(cx: &Cx<'_>, container: &Value, key: &Value, default: &Value) -> Outcome {
     if container.is_nil() {
         return Ok(default.clone());
@@ -81,11 +81,11 @@ pub(super) fn access(cx: &Cx<'_>, container: &Value, key: &Value, default: &Valu
         let message = "the Access calls for keywords expect the key to be an atom, got: ";
         return Err(Exception::argument(format!("{message}{}", cx.show(key))));
     }
-    let found = list.iter().filter_map(Value::as_pair).find(|(own, _)| *own == key);
+    let found = list.iter().filter_map(Value::as_pair).find(|(candidate, _)| *candidate == key);
     Ok(found.map_or(default, |(_, value)| value).clone())
 }
 
-/// `put_in/3`, the value having been computed.
+/// Implements `put_in/3`.
 fn put_path(cx: &Cx<'_>, container: &Value, path: &[Value], value: &Value) -> Outcome {
     let Some((key, rest)) = path.split_first() else {
         return Ok(value.clone());
@@ -103,39 +103,39 @@ fn put_path(cx: &Cx<'_>, container: &Value, path: &[Value], value: &Value) -> Ou
     }
     let mut items = container.to_items().unwrap_or_default();
     let pair = cx.heap.pair(key.clone(), inner);
-    match items.iter_mut().find(|item| item.as_pair().is_some_and(|(own, _)| own == key)) {
-        Some(place) => *place = pair,
+    match items.iter_mut().find(|item| item.as_pair().is_some_and(|(candidate, _)| candidate == key)) {
+        Some(slot) => *slot = pair,
         None => items.insert(0, pair),
     }
     Ok(cx.heap.list(items))
 }
 
-fn path_value(cx: &Cx<'_>, container: &Value, path: &[Value]) -> Outcome {
+fn get_path(cx: &Cx<'_>, container: &Value, path: &[Value]) -> Outcome {
     path.iter().try_fold(container.clone(), |inner, key| access(cx, &inner, key, &Value::NIL))
 }
 
-fn raised(cx: &Cx<'_>, arguments: &[Value]) -> Exception {
+fn build_exception(cx: &Cx<'_>, arguments: &[Value]) -> Exception {
     let text = |value: &Value| value.as_bytes().map(|text| String::from_utf8_lossy(text).into_owned());
     let message = |options: &Value| {
         text(options).or_else(|| text(&access(cx, options, &Value::word("message"), &Value::NIL).ok()?))
     };
-    let what = &arguments[0];
-    let own = what.as_map().and_then(|map| map.get_word("message"));
-    if let Some(text) = what.as_bytes() {
+    let exception = &arguments[0];
+    let message_field = exception.as_map().and_then(|map| map.get_word("message"));
+    if let Some(text) = exception.as_bytes() {
         return Exception::error("RuntimeError", String::from_utf8_lossy(text));
     }
     let options = arguments.get(1);
-    if let Some(name) = what.struct_name()
-        && (is_exception(what) || own.is_some())
+    if let Some(name) = exception.struct_name()
+        && (is_exception(exception) || message_field.is_some())
     {
-        return Exception::error(name, own.and_then(text).unwrap_or_default());
+        return Exception::error(name, message_field.and_then(text).unwrap_or_default());
     }
-    let Some(name) = what.as_atom() else {
-        let shown = cx.show(what);
+    let Some(name) = exception.as_atom() else {
+        let shown = cx.show(exception);
         let text = "raise/1 and reraise/2 expect a module name, string or exception as the first argument, got: ";
         return Exception::argument(format!("{text}{shown}"));
     };
-    let known = match name.as_str() {
+    let default_message = match name.as_str() {
         "Elixir.RuntimeError" => "runtime error",
         "Elixir.ArgumentError" => "argument error",
         "Elixir.ArithmeticError" => "bad argument in arithmetic expression",
@@ -143,7 +143,7 @@ fn raised(cx: &Cx<'_>, arguments: &[Value]) -> Exception {
         "Elixir.Enum.OutOfBoundsError" => "out of bounds error",
         _ => return Exception::undefined(name.as_str(), "exception", 1, &[]),
     };
-    let text = options.and_then(message).unwrap_or_else(|| known.to_owned());
+    let text = options.and_then(message).unwrap_or_else(|| default_message.to_owned());
     Exception::error(name.as_str().trim_start_matches("Elixir."), text)
 }
 
@@ -155,8 +155,8 @@ natives! { "Kernel";
             None => Err(Exception::bad_argument(1, "not a number")),
         },
     },
-    "div" 2 erlang => Pure |cx, arguments| integers(cx, ("div", arguments), i64::checked_div, |one, two| one / two),
-    "rem" 2 erlang => Pure |cx, arguments| integers(cx, ("rem", arguments), i64::checked_rem, |one, two| one % two),
+    "div" 2 erlang => Pure |cx, arguments| integer_division(cx, ("div", arguments), i64::checked_div, |one, two| one / two),
+    "rem" 2 erlang => Pure |cx, arguments| integer_division(cx, ("rem", arguments), i64::checked_rem, |one, two| one % two),
     "max" 2 erlang => Pure |_, arguments| {
         Ok(arguments[usize::from(compare_loosely(&arguments[0], &arguments[1]).is_lt())].clone())
     },
@@ -191,8 +191,8 @@ natives! { "Kernel";
         let items = arguments[0].as_tuple().ok_or_else(|| Exception::bad_argument(2, "not a tuple"))?;
         let mut items = items.to_vec();
         let index = arguments[1].as_integer().and_then(|index| usize::try_from(index).ok());
-        let place = index.and_then(|index| items.get_mut(index));
-        *place.ok_or_else(|| Exception::bad_argument(1, "out of range"))? = arguments[2].clone();
+        let slot = index.and_then(|index| items.get_mut(index));
+        *slot.ok_or_else(|| Exception::bad_argument(1, "out of range"))? = arguments[2].clone();
         Ok(cx.heap.tuple(items))
     },
     "map_size" 1 erlang => Pure |cx, arguments| {
@@ -219,8 +219,8 @@ natives! { "Kernel";
         let (start, length) = if length < 0 { (start.saturating_add(length), length.saturating_neg()) } else { (start, length) };
         let part = usize::try_from(start).ok().zip(usize::try_from(length).ok());
         let part = part.and_then(|(start, length)| bytes.get(start..start.checked_add(length)?));
-        let place = if usize::try_from(start).is_ok_and(|start| start <= bytes.len()) { 3 } else { 2 };
-        Ok(cx.heap.binary(part.ok_or_else(|| Exception::bad_argument(place, "out of range"))?))
+        let position = if usize::try_from(start).is_ok_and(|start| start <= bytes.len()) { 3 } else { 2 };
+        Ok(cx.heap.binary(part.ok_or_else(|| Exception::bad_argument(position, "out of range"))?))
     },
     "is_atom" 1 erlang => Pure |_, arguments| is(arguments, |data| matches!(data, Data::Atom(_))),
     "is_boolean" 1 erlang => Pure |_, arguments| Ok(Value::bool(arguments[0].as_bool().is_some())),
@@ -257,18 +257,18 @@ natives! { "Kernel";
     },
     "to_string" 1 heavy => Pure |cx, arguments| text::text_of(cx, &arguments[0]),
     "to_charlist" 1 heavy => Pure |cx, arguments| text::charlist(cx, &arguments[0]),
-    "raise" 1..2 => Pure |cx, arguments| Err(raised(cx, arguments)),
-    "get_in" 2 => Pure |cx, arguments| path_value(cx, &arguments[0], &vector(cx, &arguments[1])?),
+    "raise" 1..2 => Pure |cx, arguments| Err(build_exception(cx, arguments)),
+    "get_in" 2 => Pure |cx, arguments| get_path(cx, &arguments[0], &vector(cx, &arguments[1])?),
     "put_in" 3 heavy => Pure |cx, arguments| put_path(cx, &arguments[0], &vector(cx, &arguments[1])?, &arguments[2]),
     "update_in" 3 heavy => Task |cx, arguments| {
         let path = vector(cx, &arguments[1])?;
-        let (container, old) = (arguments[0].clone(), path_value(cx, &arguments[0], &path)?);
+        let (container, old) = (arguments[0].clone(), get_path(cx, &arguments[0], &path)?);
         let once = Once::new(argument(&arguments, 2), vec![old], move |cx, new| put_path(cx, &container, &path, &new));
         Ok(Task::Walk(Box::new(once)))
     },
 }
 
-/// What only a process or a node knows.
+/// The functions that need a process or node, and are therefore passed to the host.
 pub(super) const TASKS: &[super::Native] = tasks::FUNCTIONS;
 
 mod tasks {
@@ -295,7 +295,7 @@ mod tasks {
     }
 }
 
-/// Modules of a function or two.
+/// Modules with only a few functions.
 pub(super) mod small {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! `Keyword`: lists of pairs whose first is an atom.
+//! The `Keyword` module.
 
 use super::support::{argument, key_error, vector};
 use super::walk::Once;
@@ -11,16 +11,16 @@ fn list(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exce
     arguments[0].to_items().filter(|_| key).ok_or_else(|| cx.clause(&format!("Keyword.{name}"), arguments))
 }
 
-fn has(item: &Value, key: &Value) -> bool {
-    item.as_pair().is_some_and(|(own, _)| own == key)
+fn has_key(item: &Value, key: &Value) -> bool {
+    item.as_pair().is_some_and(|(candidate, _)| candidate == key)
 }
 
 fn find<'a>(items: &'a [Value], key: &Value) -> Option<&'a Value> {
-    items.iter().find(|item| has(item, key)).and_then(Value::as_pair).map(|(_, value)| value)
+    items.iter().find(|item| has_key(item, key)).and_then(Value::as_pair).map(|(_, value)| value)
 }
 
 fn without(mut items: Vec<Value>, key: &Value) -> Vec<Value> {
-    items.retain(|item| !has(item, key));
+    items.retain(|item| !has_key(item, key));
     items
 }
 
@@ -36,7 +36,7 @@ fn is_keyword(value: &Value) -> bool {
         .is_some_and(|items| items.iter().all(|item| item.as_pair().is_some_and(|(key, _)| key.as_atom().is_some())))
 }
 
-/// Those whose key is, or is not, in the other list.
+/// Implements `Keyword.take/2` if `wanted` is true, and `Keyword.drop/2` otherwise.
 fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome {
     let keys = vector(cx, &arguments[1])?;
     let mut items = list(cx, name, arguments)?;
@@ -44,11 +44,11 @@ fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome
     Ok(cx.heap.list(items))
 }
 
-/// A pair's value replaced at its first place, and its other places left out.
+/// Updates the first value for a key and removes its duplicates.
 fn update(cx: &Cx<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
     let mut items = list(cx, "update", &arguments)?;
     let key = arguments[1].clone();
-    let Some(place) = items.iter().position(|item| has(item, &key)) else {
+    let Some(place) = items.iter().position(|item| has_key(item, &key)) else {
         let default = default.ok_or_else(|| key_error(cx, &key, &arguments[0]))?;
         items.push(cx.heap.pair(key, default));
         return Ok(Task::Done(cx.heap.list(items)));
@@ -63,8 +63,8 @@ fn update(cx: &Cx<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<
     }))))
 }
 
-/// A function of `Enum` that gives a keyword list of one.
-fn as_enum(cx: &Cx<'_>, name: &'static str, arguments: Vec<Value>) -> Result<Task, Exception> {
+/// Checks that the first argument is a list, then delegates to the `Enum` function of the same name.
+fn delegate_to_enum(cx: &Cx<'_>, name: &'static str, arguments: Vec<Value>) -> Result<Task, Exception> {
     list(cx, name, &arguments[..1])?;
     let [module, name] = ["Elixir.Enum", name].map(beamline_term::Atom::from_static);
     Ok(Task::Dispatch(module, name, arguments))
@@ -74,11 +74,11 @@ natives! { "Keyword";
     "new" 0..1 heavy => Pure |cx, arguments| match arguments.first() {
         None => Ok(Value::empty_list()),
         Some(source) => {
-            // Of equal keys the last stays.
+            // For duplicate keys, the last value wins.
             let mut items: Vec<Value> = Vec::new();
             for item in vector(cx, source)? {
                 let (key, _) = item.as_pair().ok_or_else(|| cx.clause("Keyword.new", arguments))?;
-                items.retain(|own| !has(own, key));
+                items.retain(|candidate| !has_key(candidate, key));
                 items.push(item);
             }
             Ok(cx.heap.list(items))
@@ -86,12 +86,12 @@ natives! { "Keyword";
     },
     "keyword?" 1 heavy => Pure |_, arguments| Ok(Value::bool(is_keyword(&arguments[0]))),
     "get" 2..3 heavy => Pure |cx, arguments| {
-        let full = [arguments[0].clone(), arguments[1].clone(), argument(arguments, 2)];
-        Ok(find(&list(cx, "get", &full)?, &arguments[1]).cloned().unwrap_or_else(|| argument(arguments, 2)))
+        let with_defaults = [arguments[0].clone(), arguments[1].clone(), argument(arguments, 2)];
+        Ok(find(&list(cx, "get", &with_defaults)?, &arguments[1]).cloned().unwrap_or_else(|| argument(arguments, 2)))
     },
     "get_values" 2 heavy => Pure |cx, arguments| {
         let items = list(cx, "get_values", arguments)?;
-        let values = items.iter().filter(|item| has(item, &arguments[1])).filter_map(Value::as_pair);
+        let values = items.iter().filter(|item| has_key(item, &arguments[1])).filter_map(Value::as_pair);
         Ok(cx.heap.list(values.map(|(_, value)| value.clone()).collect()))
     },
     "fetch" 2 heavy => Pure |cx, arguments| {
@@ -138,8 +138,8 @@ natives! { "Keyword";
     },
     "take" 2 heavy => Pure |cx, arguments| select(cx, "take", arguments, true),
     "drop" 2 heavy => Pure |cx, arguments| select(cx, "drop", arguments, false),
-    "filter" 2 heavy => Task |cx, arguments| as_enum(cx, "filter", arguments),
-    "reject" 2 heavy => Task |cx, arguments| as_enum(cx, "reject", arguments),
+    "filter" 2 heavy => Task |cx, arguments| delegate_to_enum(cx, "filter", arguments),
+    "reject" 2 heavy => Task |cx, arguments| delegate_to_enum(cx, "reject", arguments),
     "to_list" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(list(cx, "to_list", arguments)?)),
     "update" 4 heavy => Task |cx, arguments| { let default = arguments[2].clone(); update(cx, arguments, Some(default)) },
     "update!" 3 heavy => Task |cx, arguments| update(cx, arguments, None),

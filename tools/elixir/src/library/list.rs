@@ -1,6 +1,6 @@
-//! `List`.
+//! The `List` module.
 
-use super::support::{argument, place, vector};
+use super::support::{argument, resolve_index, vector};
 use super::walk::{Items, Once, Reduce};
 use super::{Cx, Outcome, Task, natives, text, text_of};
 use crate::exception::Exception;
@@ -10,7 +10,7 @@ fn list(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exce
     arguments[0].to_items().ok_or_else(|| cx.clause(&format!("List.{name}"), arguments))
 }
 
-fn end(cx: &Cx<'_>, name: &str, arguments: &[Value], last: bool) -> Outcome {
+fn first_or_last(cx: &Cx<'_>, name: &str, arguments: &[Value], last: bool) -> Outcome {
     let full = [arguments[0].clone(), argument(arguments, 1)];
     let mut items = list(cx, name, &full)?;
     let item = if last { items.pop() } else { items.into_iter().next() };
@@ -46,28 +46,28 @@ fn insert(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.heap.list(items))
 }
 
-/// The place of a key among the elements of tuples, counted from 0.
+/// Parses the zero-based tuple position that the `key*` functions take.
 fn position(cx: &Cx<'_>, value: &Value) -> Result<usize, Exception> {
     let _ = cx;
     value
         .as_integer()
-        .and_then(|place| usize::try_from(place).ok())
+        .and_then(|position| usize::try_from(position).ok())
         .ok_or_else(|| Exception::bad_argument(2, "out of range"))
 }
 
-fn keyed(cx: &Cx<'_>, arguments: &[Value]) -> Result<(Vec<Value>, Option<usize>), Exception> {
+fn find_by_key(cx: &Cx<'_>, arguments: &[Value]) -> Result<(Vec<Value>, Option<usize>), Exception> {
     let items = arguments[0].to_items().ok_or_else(|| Exception::bad_argument(3, "not a list"))?;
     let at = position(cx, &arguments[2])?;
     let found = items.iter().position(|item| {
-        let own = item.as_tuple().and_then(|tuple| tuple.get(at));
-        own.is_some_and(|own| compare_loosely(own, &arguments[1]).is_eq())
+        let candidate = item.as_tuple().and_then(|tuple| tuple.get(at));
+        candidate.is_some_and(|candidate| compare_loosely(candidate, &arguments[1]).is_eq())
     });
     Ok((items, found))
 }
 
 natives! { "List";
-    "first" 1..2 heavy => Pure |cx, arguments| end(cx, "first", arguments, false),
-    "last" 1..2 heavy => Pure |cx, arguments| end(cx, "last", arguments, true),
+    "first" 1..2 heavy => Pure |cx, arguments| first_or_last(cx, "first", arguments, false),
+    "last" 1..2 heavy => Pure |cx, arguments| first_or_last(cx, "last", arguments, true),
     "flatten" 1..2 heavy => Pure |cx, arguments| {
         let mut out = Vec::new();
         flatten(cx, &arguments[0], &mut out)?;
@@ -85,27 +85,27 @@ natives! { "List";
     },
     "delete_at" 2 heavy => Pure |cx, arguments| {
         let mut items = list(cx, "delete_at", arguments)?;
-        if let Some(at) = place(index(cx, "delete_at", arguments)?, items.len()) {
+        if let Some(at) = resolve_index(index(cx, "delete_at", arguments)?, items.len()) {
             items.remove(at);
         }
         Ok(cx.heap.list(items))
     },
     "pop_at" 2..3 heavy => Pure |cx, arguments| {
         let mut items = list(cx, "pop_at", arguments)?;
-        let popped = place(index(cx, "pop_at", arguments)?, items.len()).map(|at| items.remove(at));
+        let popped = resolve_index(index(cx, "pop_at", arguments)?, items.len()).map(|at| items.remove(at));
         Ok(cx.heap.pair(popped.unwrap_or_else(|| argument(arguments, 2)), cx.heap.list(items)))
     },
     "insert_at" 3 heavy => Pure insert,
     "replace_at" 3 heavy => Pure |cx, arguments| {
         let mut items = list(cx, "replace_at", arguments)?;
-        if let Some(at) = place(index(cx, "replace_at", arguments)?, items.len()) {
+        if let Some(at) = resolve_index(index(cx, "replace_at", arguments)?, items.len()) {
             items[at] = arguments[2].clone();
         }
         Ok(cx.heap.list(items))
     },
     "update_at" 3 heavy => Task |cx, arguments| {
         let mut items = list(cx, "update_at", &arguments)?;
-        let Some(at) = place(index(cx, "update_at", &arguments)?, items.len()) else {
+        let Some(at) = resolve_index(index(cx, "update_at", &arguments)?, items.len()) else {
             return Ok(Task::Done(arguments[0].clone()));
         };
         let old = items[at].clone();
@@ -174,19 +174,19 @@ natives! { "List";
         Ok(Task::Walk(Box::new(Reduce::new(cx, items, argument(&arguments, 2), argument(&arguments, 1)))))
     },
     "keyfind" 3..4 heavy => Pure |cx, arguments| {
-        let (mut items, found) = keyed(cx, arguments)?;
+        let (mut items, found) = find_by_key(cx, arguments)?;
         Ok(found.map_or_else(|| argument(arguments, 3), |at| items.swap_remove(at)))
     },
-    "keymember?" 3 heavy => Pure |cx, arguments| Ok(Value::bool(keyed(cx, arguments)?.1.is_some())),
+    "keymember?" 3 heavy => Pure |cx, arguments| Ok(Value::bool(find_by_key(cx, arguments)?.1.is_some())),
     "keydelete" 3 heavy => Pure |cx, arguments| {
-        let (mut items, found) = keyed(cx, arguments)?;
+        let (mut items, found) = find_by_key(cx, arguments)?;
         if let Some(at) = found {
             items.remove(at);
         }
         Ok(cx.heap.list(items))
     },
     "keystore" 4 heavy => Pure |cx, arguments| {
-        let (mut items, found) = keyed(cx, arguments)?;
+        let (mut items, found) = find_by_key(cx, arguments)?;
         match found {
             Some(at) => items[at] = arguments[3].clone(),
             None => items.push(arguments[3].clone()),
@@ -204,8 +204,8 @@ natives! { "List";
         Ok(cx.heap.list(items))
     },
     "starts_with?" 2 heavy => Pure |cx, arguments| {
-        let (own, prefix) = (list(cx, "starts_with?", arguments)?, vector(cx, &arguments[1])?);
-        Ok(Value::bool(own.starts_with(&prefix)))
+        let (items, prefix) = (list(cx, "starts_with?", arguments)?, vector(cx, &arguments[1])?);
+        Ok(Value::bool(items.starts_with(&prefix)))
     },
     "improper?" 1 heavy => Pure |cx, arguments| match arguments[0].as_list() {
         Some(list) => Ok(Value::bool(list.len().is_none())),

@@ -1,4 +1,4 @@
-//! `Map`.
+//! The `Map` module.
 
 pub(super) mod set;
 
@@ -12,7 +12,7 @@ fn map<'a>(cx: &Cx<'_>, arguments: &'a [Value]) -> Result<&'a Map, Exception> {
     arguments[0].as_map().ok_or_else(|| bad_map(cx, &arguments[0]))
 }
 
-/// The map with one pair more, or another value.
+/// Returns a copy of the map with `key` set to `value`.
 fn put(cx: &Cx<'_>, map: &Map, key: &Value, value: &Value) -> Value {
     cx.spend(map.len() / 2);
     let mut pairs = map.pairs().to_vec();
@@ -37,12 +37,12 @@ fn without(cx: &Cx<'_>, map: &Map, keys: &[Value]) -> Value {
     cx.heap.sorted_map(pairs)
 }
 
-fn only(cx: &Cx<'_>, map: &Map, keys: &[Value]) -> Value {
+fn take(cx: &Cx<'_>, map: &Map, keys: &[Value]) -> Value {
     cx.heap.map(keys.iter().filter_map(|key| map.get(key).map(|value| (key.clone(), value.clone()))).collect())
 }
 
-/// A map of pairs that are tuples.
-fn of_pairs(cx: &Cx<'_>, items: Vec<Value>) -> Outcome {
+/// Builds a map from `{key, value}` tuples.
+fn from_pairs(cx: &Cx<'_>, items: Vec<Value>) -> Outcome {
     let pairs = items.iter().map(|item| {
         let pair = item.as_pair().map(|(key, value)| (key.clone(), value.clone()));
         pair.ok_or_else(|| Exception::argument("argument error"))
@@ -54,11 +54,11 @@ fn new(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     match arguments.as_slice() {
         [] => Ok(Task::Done(cx.heap.map(Vec::new()))),
         [source] if source.as_map().is_some() && source.struct_name().is_none() => Ok(Task::Done(source.clone())),
-        [source] => Ok(Task::Done(of_pairs(cx, vector(cx, source)?)?)),
+        [source] => Ok(Task::Done(from_pairs(cx, vector(cx, source)?)?)),
         _ => {
             let items = super::support::items(cx, &arguments[0])?;
             Ok(Task::Walk(Box::new(Each::new(cx, items, argument(&arguments, 1), |cx, _, results| {
-                of_pairs(cx, results)
+                from_pairs(cx, results)
             }))))
         }
     }
@@ -72,42 +72,42 @@ fn merge(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let Some(function) = arguments.get(2) else {
         return Ok(Task::Done(cx.heap.map(pairs)));
     };
-    let both = two
+    let conflicts = two
         .pairs()
         .iter()
         .filter_map(|(key, new)| one.get(key).map(|old| cx.heap.tuple(vec![key.clone(), old.clone(), new.clone()])));
-    let both: Vec<Value> = both.collect();
-    let each = Each::new(cx, Items::All(both.into_iter()), function.clone(), move |cx, items, results| {
-        let settled =
+    let conflicts: Vec<Value> = conflicts.collect();
+    let each = Each::new(cx, Items::All(conflicts.into_iter()), function.clone(), move |cx, items, results| {
+        let resolved =
             items.iter().zip(results).filter_map(|(item, result)| Some((item.as_tuple()?.first()?.clone(), result)));
-        pairs.extend(settled);
+        pairs.extend(resolved);
         Ok(cx.heap.map(pairs))
     });
     Ok(Task::Walk(Box::new(each.pass(|_, item| item.as_tuple().map(<[Value]>::to_vec).unwrap_or_default()))))
 }
 
-/// Puts what a function makes of the old value; without one the default, or an error.
+/// Applies a function to a key's value. If the key is missing, inserts `default` or raises a `KeyError`.
 fn update(cx: &Cx<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
-    let own = map(cx, &arguments)?.clone();
+    let original = map(cx, &arguments)?.clone();
     let key = arguments[1].clone();
     let function = arguments.last().cloned().unwrap_or(Value::NIL);
-    match (own.get(&key).cloned(), default) {
+    match (original.get(&key).cloned(), default) {
         (Some(old), _) => {
-            Ok(Task::Walk(Box::new(Once::new(function, vec![old], move |cx, new| Ok(put(cx, &own, &key, &new))))))
+            Ok(Task::Walk(Box::new(Once::new(function, vec![old], move |cx, new| Ok(put(cx, &original, &key, &new))))))
         }
-        (None, Some(default)) => Ok(Task::Done(put(cx, &own, &key, &default))),
+        (None, Some(default)) => Ok(Task::Done(put(cx, &original, &key, &default))),
         (None, None) => Err(key_error(cx, &key, &arguments[0])),
     }
 }
 
-/// Keeps the pairs for which a function of `{key, value}` is as wanted.
+/// Implements `Map.filter/2` if `wanted` is true, and `Map.reject/2` otherwise.
 fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
     map(cx, arguments)?;
     let items = Items::All(vector(cx, &arguments[0])?.into_iter());
     let each = Each::new(cx, items, arguments[1].clone(), move |cx, items, results| {
         let kept =
             items.into_iter().zip(results).filter(|(_, result)| result.is_truthy() == wanted).map(|(item, _)| item);
-        of_pairs(cx, kept.collect())
+        from_pairs(cx, kept.collect())
     });
     Ok(Task::Walk(Box::new(each)))
 }
@@ -138,10 +138,10 @@ natives! { "Map";
     },
     "delete" 2 => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &arguments[1..2])),
     "drop" 2 heavy => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &vector(cx, &arguments[1])?)),
-    "take" 2 heavy => Pure |cx, arguments| Ok(only(cx, map(cx, arguments)?, &vector(cx, &arguments[1])?)),
+    "take" 2 heavy => Pure |cx, arguments| Ok(take(cx, map(cx, arguments)?, &vector(cx, &arguments[1])?)),
     "split" 2 heavy => Pure |cx, arguments| {
         let (map, keys) = (map(cx, arguments)?, vector(cx, &arguments[1])?);
-        Ok(cx.heap.pair(only(cx, map, &keys), without(cx, map, &keys)))
+        Ok(cx.heap.pair(take(cx, map, &keys), without(cx, map, &keys)))
     },
     "keys" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(map(cx, arguments)?.pairs().iter().map(|(key, _)| key.clone()).collect())),
     "values" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(map(cx, arguments)?.pairs().iter().map(|(_, value)| value.clone()).collect())),
@@ -150,14 +150,14 @@ natives! { "Map";
         Ok(cx.heap.list(pairs.collect()))
     },
     "pop" 2..3 => Pure |cx, arguments| {
-        let own = map(cx, arguments)?;
-        let value = own.get(&arguments[1]).cloned().unwrap_or_else(|| argument(arguments, 2));
-        Ok(cx.heap.pair(value, without(cx, own, &arguments[1..2])))
+        let original = map(cx, arguments)?;
+        let value = original.get(&arguments[1]).cloned().unwrap_or_else(|| argument(arguments, 2));
+        Ok(cx.heap.pair(value, without(cx, original, &arguments[1..2])))
     },
     "pop!" 2 => Pure |cx, arguments| {
-        let own = map(cx, arguments)?;
-        let value = own.get(&arguments[1]).cloned().ok_or_else(|| key_error(cx, &arguments[1], &arguments[0]))?;
-        Ok(cx.heap.pair(value, without(cx, own, &arguments[1..2])))
+        let original = map(cx, arguments)?;
+        let value = original.get(&arguments[1]).cloned().ok_or_else(|| key_error(cx, &arguments[1], &arguments[0]))?;
+        Ok(cx.heap.pair(value, without(cx, original, &arguments[1..2])))
     },
     "merge" 2..3 heavy => Task merge,
     "update" 4 => Task |cx, arguments| { let default = arguments[2].clone(); update(cx, arguments, Some(default)) },
@@ -167,12 +167,12 @@ natives! { "Map";
         None => Ok(Task::Invoke(arguments[2].clone(), Vec::new())),
     },
     "put_new_lazy" 3 => Task |cx, arguments| {
-        let own = map(cx, &arguments)?.clone();
-        match own.get(&arguments[1]) {
+        let original = map(cx, &arguments)?.clone();
+        match original.get(&arguments[1]) {
             Some(_) => Ok(Task::Done(arguments[0].clone())),
             None => {
                 let key = arguments[1].clone();
-                let once = Once::new(arguments[2].clone(), Vec::new(), move |cx, new| Ok(put(cx, &own, &key, &new)));
+                let once = Once::new(arguments[2].clone(), Vec::new(), move |cx, new| Ok(put(cx, &original, &key, &new)));
                 Ok(Task::Walk(Box::new(once)))
             }
         }

@@ -1,4 +1,4 @@
-//! Operators: arithmetic, comparison, lists and binaries.
+//! The arithmetic, comparison, list and binary operators.
 
 use std::cmp::Ordering;
 
@@ -8,20 +8,20 @@ use super::{Cx, Outcome, Task, natives, support};
 use crate::exception::Exception;
 use crate::value::{Data, Value, compare, compare_loosely};
 
-/// No integer has more bits: what is computed with it would take as long as all other steps.
-const BITS: u64 = 1 << 18;
+/// The maximum size of an integer. Beyond it, one operation could take as long as the entire step budget.
+const MAX_INTEGER_BITS: u64 = 1 << 18;
 
 pub(crate) fn bad_arithmetic(cx: &Cx<'_>, what: std::fmt::Arguments<'_>) -> Exception {
     let _ = cx;
     Exception::error("ArithmeticError", format!("bad argument in arithmetic expression: {what}"))
 }
 
-fn bad(cx: &Cx<'_>, operator: &str, one: &Value, two: &Value) -> Exception {
+fn bad_operands(cx: &Cx<'_>, operator: &str, one: &Value, two: &Value) -> Exception {
     let shown = |value: &Value| cx.show(value);
     bad_arithmetic(cx, format_args!("{} {operator} {}", shown(one), shown(two)))
 }
 
-/// A number as a float; large integers may be out of its range.
+/// Converts a number to a float. Returns `None` for other values and for integers that are out of range.
 pub(crate) fn to_float(value: &Value) -> Option<f64> {
     match &value.0 {
         Data::Integer(number) => Some(*number as f64),
@@ -36,10 +36,10 @@ pub(crate) fn is_number(value: &Value) -> bool {
     matches!(value.0, Data::Integer(_) | Data::Big(_) | Data::Float(_))
 }
 
-/// An integer that is not larger than integers may be.
+/// Converts an integer to a value, or fails if it exceeds the size limit.
 pub(crate) fn checked(number: BigInt) -> Outcome {
-    if number.bits() > BITS {
-        return Err(Exception::Limit { what: "the bits of an integer", limit: BITS });
+    if number.bits() > MAX_INTEGER_BITS {
+        return Err(Exception::Limit { what: "the bit length of an integer", limit: MAX_INTEGER_BITS });
     }
     Ok(Value::big(number))
 }
@@ -61,7 +61,7 @@ fn arithmetic(
         return checked(big(left, right));
     }
     let result = to_float(one).zip(to_float(two)).map(|(one, two)| float(one, two));
-    result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad(cx, operator, one, two))
+    result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad_operands(cx, operator, one, two))
 }
 
 pub(crate) fn add(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
@@ -78,10 +78,10 @@ pub(crate) fn multiply(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
 
 fn divide(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
     let result = to_float(one).zip(to_float(two)).filter(|(_, two)| *two != 0.0).map(|(one, two)| one / two);
-    result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad(cx, "/", one, two))
+    result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad_operands(cx, "/", one, two))
 }
 
-/// `base ** exponent` of integers, the exponent not being negative.
+/// Computes `base ** exponent`. The exponent must not be negative.
 pub(crate) fn power(cx: &Cx<'_>, base: &BigInt, exponent: &BigInt) -> Outcome {
     if base.magnitude().bits() <= 1 {
         // 0, 1 and -1 stay small, whatever the exponent.
@@ -96,10 +96,10 @@ pub(crate) fn power(cx: &Cx<'_>, base: &BigInt, exponent: &BigInt) -> Outcome {
             base * base
         }));
     }
-    let limit = Exception::Limit { what: "the bits of an integer", limit: BITS };
+    let limit = Exception::Limit { what: "the bit length of an integer", limit: MAX_INTEGER_BITS };
     let exponent = u32::try_from(exponent).map_err(|_| limit.clone())?;
     let bits = (base.bits() - 1).saturating_mul(u64::from(exponent));
-    if bits > BITS {
+    if bits > MAX_INTEGER_BITS {
         return Err(limit);
     }
     cx.spend(((bits / 64) * (bits / 64) / 16) as usize);
@@ -126,15 +126,15 @@ fn concatenate(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.heap.list_onto(items, arguments[1].clone()))
 }
 
-/// `--`: each element of the right takes one away from the left.
+/// Implements `--`. Each element on the right removes one occurrence from the left.
 fn difference(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let both = arguments[0].to_items().zip(arguments[1].to_items());
     let (left, right) = both.ok_or_else(|| Exception::argument("argument error"))?;
-    let mut away: std::collections::BTreeMap<Key, usize> = std::collections::BTreeMap::new();
+    let mut to_remove: std::collections::BTreeMap<Key, usize> = std::collections::BTreeMap::new();
     for item in right {
-        *away.entry(Key(item)).or_default() += 1;
+        *to_remove.entry(Key(item)).or_default() += 1;
     }
-    let kept = left.into_iter().filter(|item| match away.get_mut(&Key(item.clone())) {
+    let kept = left.into_iter().filter(|item| match to_remove.get_mut(&Key(item.clone())) {
         Some(count) if *count > 0 => {
             *count -= 1;
             false
@@ -144,7 +144,7 @@ fn difference(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.heap.list(kept.collect()))
 }
 
-/// A value by which others are found.
+/// A value wrapper that implements `Ord`, for use in B-tree maps and sets.
 #[derive(Clone)]
 pub(crate) struct Key(pub(crate) Value);
 
@@ -207,22 +207,22 @@ pub(crate) fn stepped(cx: &Cx<'_>, first: &Value, last: &Value, step: &Value) ->
     Ok(cx.heap.range(first.clone(), last.clone(), step.clone()))
 }
 
-/// Whether an element is in something enumerable.
-pub(crate) fn member(cx: &Cx<'_>, element: &Value, of: &Value) -> Outcome {
-    if let Some((first, last, step)) = of.as_range() {
+/// Returns whether `enumerable` contains `element`.
+pub(crate) fn member(cx: &Cx<'_>, element: &Value, enumerable: &Value) -> Outcome {
+    if let Some((first, last, step)) = enumerable.as_range() {
         let inside = element.as_integer().is_some_and(|number| {
             let length = support::range_length(first, last, step);
-            let far = i128::from(number) - i128::from(first);
+            let distance = i128::from(number) - i128::from(first);
             let step = i128::from(step);
-            length > 0 && far % step == 0 && (0..i128::from(length)).contains(&(far / step))
+            length > 0 && distance % step == 0 && (0..i128::from(length)).contains(&(distance / step))
         });
         return Ok(Value::bool(inside));
     }
-    if of.struct_name() == Some("MapSet") {
-        let inner = of.as_map().and_then(|map| map.get_word("map")).and_then(Value::as_map);
+    if enumerable.struct_name() == Some("MapSet") {
+        let inner = enumerable.as_map().and_then(|map| map.get_word("map")).and_then(Value::as_map);
         return Ok(Value::bool(inner.is_some_and(|inner| inner.get(element).is_some())));
     }
-    Ok(Value::bool(support::vector(cx, of)?.contains(element)))
+    Ok(Value::bool(support::vector(cx, enumerable)?.contains(element)))
 }
 
 natives! { "Kernel";

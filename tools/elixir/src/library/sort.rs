@@ -1,4 +1,4 @@
-//! Sorting, also by functions, which the machine has to call: a merge sort that can stop at each comparison.
+//! Sorting. Custom comparators run on the machine, so they use a merge sort that can suspend at each comparison.
 
 use std::cmp::Ordering;
 
@@ -7,11 +7,11 @@ use super::{Cx, Task};
 use crate::exception::Exception;
 use crate::value::{Charge, SLOT, Value, compare_loosely};
 
-/// How `Enum.sort/2` and its like order.
+/// The sort order for `Enum.sort/2` and related functions.
 pub(crate) enum Order {
     Ascending,
     Descending,
-    /// By a function of two arguments that says whether the first may stand before the second.
+    /// A comparator that returns a truthy value if its first argument can precede the second.
     By(Value),
 }
 
@@ -38,39 +38,39 @@ pub(crate) fn sort(
     cx.spend(length * (length.max(2).ilog2() as usize));
     match order {
         Order::Ascending => pairs.sort_by(|one, two| compare_loosely(&one.0, &two.0)),
-        // Of equal keys the first stays first.
+        // Swapping the operands, rather than reversing the result, keeps the sort stable.
         Order::Descending => pairs.sort_by(|one, two| compare_loosely(&two.0, &one.0)),
         Order::By(function) => {
-            let held = cx.heap.charge(length * 4 * SLOT);
-            return Task::Walk(Box::new(Merge::new(pairs, function, finish, held)));
+            let charge = cx.heap.charge(length * 4 * SLOT);
+            return Task::Walk(Box::new(MergeSort::new(pairs, function, finish, charge)));
         }
     }
     Task::Done(finish(cx, pairs.into_iter().map(|(_, item)| item).collect()))
 }
 
-/// Bottom-up merging: runs of `width` are merged into runs of twice that.
-struct Merge {
+/// A bottom-up merge sort. Each pass merges runs of `width` elements into runs of twice that length.
+struct MergeSort {
     from: Vec<(Value, Value)>,
     to: Vec<(Value, Value)>,
     width: usize,
-    /// Where the two runs go on, and where the second ends.
+    /// The unmerged parts of the current runs are `left..middle` and `right..end`.
     left: usize,
     right: usize,
     middle: usize,
     end: usize,
     function: Value,
     finish: fn(&Cx<'_>, Vec<Value>) -> Value,
-    _held: Charge,
+    _charge: Charge,
 }
 
-impl Merge {
+impl MergeSort {
     fn new(
         from: Vec<(Value, Value)>,
         function: Value,
         finish: fn(&Cx<'_>, Vec<Value>) -> Value,
-        held: Charge,
-    ) -> Merge {
-        let mut merge = Merge {
+        charge: Charge,
+    ) -> MergeSort {
+        let mut merge = MergeSort {
             from,
             to: Vec::new(),
             width: 1,
@@ -80,13 +80,13 @@ impl Merge {
             end: 0,
             function,
             finish,
-            _held: held,
+            _charge: charge,
         };
         merge.begin(0);
         merge
     }
 
-    /// Turns to the two runs that begin there.
+    /// Moves to the pair of runs that begins at `start`.
     fn begin(&mut self, start: usize) {
         self.left = start;
         self.middle = (start + self.width).min(self.from.len());
@@ -105,7 +105,7 @@ impl Merge {
     }
 }
 
-impl Walk for Merge {
+impl Walk for MergeSort {
     fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
         if let Some(result) = last {
             if result.is_truthy() { self.take_left() } else { self.take_right() }
@@ -137,7 +137,7 @@ impl Walk for Merge {
     }
 }
 
-/// The first of the greatest, or of the least.
+/// Returns the first item with the largest or smallest key.
 pub(crate) fn extreme(pairs: &[(Value, Value)], wanted: Ordering) -> Option<&Value> {
     let mut pairs = pairs.iter();
     let mut best = pairs.next()?;

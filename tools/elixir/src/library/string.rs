@@ -1,21 +1,21 @@
-//! `String`: texts by graphemes, as in Elixir. What needs regular expressions is not here.
+//! The `String` module. As in Elixir, it operates on graphemes. Regular expressions are not supported.
 
 pub(super) mod split;
 
 use unicode_segmentation::UnicodeSegmentation;
 
-use super::support::place;
+use super::support::resolve_index;
 use super::{Cx, Outcome, charlist, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-/// The text at a place of the arguments.
+/// Returns the argument at `index` as a string.
 pub(super) fn text<'a>(cx: &Cx<'_>, name: &str, arguments: &'a [Value], place: usize) -> Result<&'a str, Exception> {
     let bytes = arguments.get(place).and_then(Value::as_bytes);
     let bytes = bytes.ok_or_else(|| cx.clause(&format!("String.{name}"), arguments))?;
     std::str::from_utf8(bytes).map_err(|_| {
         let shown = cx.show(&arguments[place]);
-        Exception::argument(format!("String.{name} takes only valid UTF-8 here, and this is not valid UTF-8: {shown}"))
+        Exception::argument(format!("the argument to String.{name} is not valid UTF-8: {shown}"))
     })
 }
 
@@ -27,17 +27,17 @@ fn texts<'t>(cx: &Cx<'_>, texts: impl IntoIterator<Item = &'t str>) -> Value {
     cx.heap.list(texts.into_iter().map(|text| cx.text(text)).collect())
 }
 
-/// Arguments with the defaults that a message shows.
-fn with(arguments: &[Value], defaults: &[Value]) -> Vec<Value> {
+/// Appends the default values of omitted arguments, for use in error messages.
+fn with_defaults(arguments: &[Value], defaults: &[Value]) -> Vec<Value> {
     arguments.iter().chain(defaults.iter().skip(arguments.len().saturating_sub(1))).cloned().collect()
 }
 
-fn cased(cx: &Cx<'_>, name: &str, arguments: &[Value], change: fn(&str) -> String) -> Outcome {
-    let full = with(arguments, &[Value::word("default")]);
+fn change_case(cx: &Cx<'_>, name: &str, arguments: &[Value], change: fn(&str) -> String) -> Outcome {
+    let full = with_defaults(arguments, &[Value::word("default")]);
     Ok(cx.text(change(text(cx, name, &full, 0)?)))
 }
 
-/// Character by character, as Elixir does it: `str::to_lowercase` has a sigma of its own for the end of a word.
+/// Lowercases each character separately, like Elixir. `str::to_lowercase` would special-case a word-final sigma.
 fn downcase(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }
@@ -47,29 +47,29 @@ fn capitalize(text: &str) -> String {
     rest.next().map_or_else(String::new, title_case) + &downcase(rest.as_str())
 }
 
-/// A character at the beginning of a name, as far as it stands at that of words.
+/// Returns the title case of a character that can start a word.
 fn title_case(first: char) -> String {
     match first {
         'Ǆ' | 'ǅ' | 'ǆ' => "ǅ".to_owned(),
         'Ǉ' | 'ǈ' | 'ǉ' => "ǈ".to_owned(),
         'Ǌ' | 'ǋ' | 'ǌ' => "ǋ".to_owned(),
         'Ǳ' | 'ǲ' | 'ǳ' => "ǲ".to_owned(),
-        // In Georgian whole words are large, or none of their letters.
+        // Georgian has no title case: a word is either all uppercase or all lowercase.
         'ა'..='ჿ' => first.to_string(),
-        // Greek vowels that have an iota below; the large ones are eight further.
+        // Greek vowels with an iota subscript. Their capitals are eight code points higher.
         'ᾀ'..='ᾯ' => char::from_u32(u32::from(first) | 8).unwrap_or(first).to_string(),
         'ᾳ' | 'ᾼ' => "ᾼ".to_owned(),
         'ῃ' | 'ῌ' => "ῌ".to_owned(),
         'ῳ' | 'ῼ' => "ῼ".to_owned(),
-        // With an accent besides, the iota stays a mark below.
+        // If the vowel also has an accent, the iota remains a combining mark.
         'ᾲ' | 'ᾴ' | 'ᾷ' | 'ῂ' | 'ῄ' | 'ῇ' | 'ῲ' | 'ῴ' | 'ῷ' => {
             first.to_uppercase().map(|next| if next == 'Ι' { '\u{345}' } else { next }).collect()
         }
         'ŉ' => "ʼN".to_owned(),
-        // Of one that becomes several only the first is large: "ß" is "Ss".
+        // If a character expands to several, only the first is uppercase: "ß" becomes "Ss".
         _ => {
-            let mut large = first.to_uppercase();
-            large.next().into_iter().chain(large.flat_map(char::to_lowercase)).collect()
+            let mut uppercase = first.to_uppercase();
+            uppercase.next().into_iter().chain(uppercase.flat_map(char::to_lowercase)).collect()
         }
     }
 }
@@ -78,7 +78,7 @@ fn at(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let text = text(cx, "at", arguments, 0)?;
     let index = arguments[1].as_integer().ok_or_else(|| cx.clause("String.at", arguments))?;
     let all = graphemes(text);
-    Ok(place(index, all.len()).map_or(Value::NIL, |place| cx.text(all[place])))
+    Ok(resolve_index(index, all.len()).map_or(Value::NIL, |place| cx.text(all[place])))
 }
 
 fn slice(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
@@ -89,11 +89,11 @@ fn slice(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.text(parts.concat()))
 }
 
-/// `pad_leading` and `pad_trailing`
+/// Implements `String.pad_leading/2..3` and `String.pad_trailing/2..3`.
 fn pad(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool) -> Outcome {
     let space = cx.text(" ");
-    let full = with(arguments, &[Value::NIL, cx.heap.list(vec![space])]);
-    let own = text(cx, name, &full, 0)?;
+    let full = with_defaults(arguments, &[Value::NIL, cx.heap.list(vec![space])]);
+    let string = text(cx, name, &full, 0)?;
     let count = arguments[1].as_integer().and_then(|count| usize::try_from(count).ok());
     let count = count.ok_or_else(|| cx.clause(&format!("String.{name}"), &full))?;
     let padding = match arguments.get(2) {
@@ -106,26 +106,26 @@ fn pad(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool) -> Outcome {
             (None, None) => return Err(cx.clause(&format!("String.{name}"), arguments)),
         },
     };
-    let missing = count.saturating_sub(own.graphemes(true).count());
+    let missing = count.saturating_sub(string.graphemes(true).count());
     let longest = padding.iter().map(String::len).max().unwrap_or(0);
     cx.room(missing.saturating_mul(longest))?;
     let pad: String = padding.iter().cycle().take(if longest == 0 { 0 } else { missing }).map(String::as_str).collect();
-    Ok(cx.text(if leading { pad + own } else { own.to_owned() + &pad }))
+    Ok(cx.text(if leading { pad + string } else { string.to_owned() + &pad }))
 }
 
-fn trimmed<'t>(text: &'t str, of: Option<&str>, leading: bool, trailing: bool) -> &'t str {
+fn trimmed<'t>(text: &'t str, pattern: Option<&str>, leading: bool, trailing: bool) -> &'t str {
     let mut text = text;
-    match of {
+    match pattern {
         None => {
             text = if leading { text.trim_start() } else { text };
             if trailing { text.trim_end() } else { text }
         }
         Some("") => text,
-        Some(of) => {
-            while leading && let Some(rest) = text.strip_prefix(of) {
+        Some(pattern) => {
+            while leading && let Some(rest) = text.strip_prefix(pattern) {
                 text = rest;
             }
-            while trailing && let Some(rest) = text.strip_suffix(of) {
+            while trailing && let Some(rest) = text.strip_suffix(pattern) {
                 text = rest;
             }
             text
@@ -134,35 +134,35 @@ fn trimmed<'t>(text: &'t str, of: Option<&str>, leading: bool, trailing: bool) -
 }
 
 fn trim(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool, trailing: bool) -> Outcome {
-    let own = text(cx, name, arguments, 0)?;
-    let of = if arguments.len() > 1 { Some(text(cx, name, arguments, 1)?) } else { None };
-    Ok(cx.text(trimmed(own, of, leading, trailing)))
+    let string = text(cx, name, arguments, 0)?;
+    let pattern = if arguments.len() > 1 { Some(text(cx, name, arguments, 1)?) } else { None };
+    Ok(cx.text(trimmed(string, pattern, leading, trailing)))
 }
 
-/// Whether one of some texts stands somewhere in a text.
-fn has(
+/// Returns whether `test` passes for the given pattern, or for any pattern in a list.
+fn matches_any(
     cx: &Cx<'_>,
     name: &str,
     arguments: &[Value],
     test: impl Fn(&Cx<'_>, &[u8], &[u8]) -> Result<bool, Exception>,
 ) -> Outcome {
-    let own = arguments[0].as_bytes().ok_or_else(|| cx.clause(&format!("String.{name}"), arguments))?;
+    let string = arguments[0].as_bytes().ok_or_else(|| cx.clause(&format!("String.{name}"), arguments))?;
     let wrong = || Exception::bad_argument(2, "not a valid pattern");
     let parts = match arguments[1].as_bytes() {
         Some(_) => vec![arguments[1].clone()],
         None => arguments[1].to_items().ok_or_else(wrong)?,
     };
     for part in &parts {
-        if test(cx, own, part.as_bytes().ok_or_else(wrong)?)? {
+        if test(cx, string, part.as_bytes().ok_or_else(wrong)?)? {
             return Ok(Value::TRUE);
         }
     }
     Ok(Value::FALSE)
 }
 
-pub(super) fn integer_of(cx: &Cx<'_>, arguments: &[Value], place: usize) -> Outcome {
+pub(super) fn integer_of(cx: &Cx<'_>, arguments: &[Value], position: usize) -> Outcome {
     let _ = cx;
-    let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(place, "not a binary"))?;
+    let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(position, "not a binary"))?;
     let base = match arguments.get(1) {
         None => 10,
         Some(base) => base
@@ -174,23 +174,24 @@ pub(super) fn integer_of(cx: &Cx<'_>, arguments: &[Value], place: usize) -> Outc
     let digits = bytes.strip_prefix(b"+").or(bytes.strip_prefix(b"-")).unwrap_or(bytes);
     let valid = !digits.is_empty() && digits.iter().all(|digit| char::from(*digit).is_digit(base));
     let number = valid.then(|| beamline_term::BigInt::parse_bytes(bytes, base)).flatten();
-    let number = number.ok_or_else(|| Exception::bad_argument(place, "not a textual representation of an integer"))?;
+    let number =
+        number.ok_or_else(|| Exception::bad_argument(position, "not a textual representation of an integer"))?;
     super::operator::checked(number)
 }
 
-fn float_of(arguments: &[Value]) -> Outcome {
+fn parse_float(arguments: &[Value]) -> Outcome {
     let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
     let text = std::str::from_utf8(bytes).unwrap_or_default();
     let (whole, rest) = text.split_once('.').unwrap_or((text, ""));
     let digits = whole.strip_prefix(['+', '-']).unwrap_or(whole);
-    let shaped = !digits.is_empty()
+    let well_formed = !digits.is_empty()
         && digits.bytes().all(|digit| digit.is_ascii_digit())
         && rest.starts_with(|first: char| first.is_ascii_digit());
-    let number = text.parse::<f64>().ok().filter(|number| shaped && number.is_finite());
+    let number = text.parse::<f64>().ok().filter(|number| well_formed && number.is_finite());
     number.map(Value::float).ok_or_else(|| Exception::bad_argument(1, "not a textual representation of a float"))
 }
 
-fn atom_of(arguments: &[Value]) -> Outcome {
+fn to_atom(arguments: &[Value]) -> Outcome {
     let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
     let text = std::str::from_utf8(bytes).ok();
     let atom = text.and_then(|text| beamline_term::Atom::new(text).ok());
@@ -199,9 +200,9 @@ fn atom_of(arguments: &[Value]) -> Outcome {
 
 natives! { "String";
     "length" 1 heavy => Pure |cx, arguments| Ok(Value::count(text(cx, "length", arguments, 0)?.graphemes(true).count())),
-    "upcase" 1 heavy => Pure |cx, arguments| cased(cx, "upcase", arguments, str::to_uppercase),
-    "downcase" 1 heavy => Pure |cx, arguments| cased(cx, "downcase", arguments, downcase),
-    "capitalize" 1 heavy => Pure |cx, arguments| cased(cx, "capitalize", arguments, capitalize),
+    "upcase" 1 heavy => Pure |cx, arguments| change_case(cx, "upcase", arguments, str::to_uppercase),
+    "downcase" 1 heavy => Pure |cx, arguments| change_case(cx, "downcase", arguments, downcase),
+    "capitalize" 1 heavy => Pure |cx, arguments| change_case(cx, "capitalize", arguments, capitalize),
     "trim" 1..2 heavy => Pure |cx, arguments| trim(cx, "trim", arguments, true, true),
     "trim_leading" 1..2 heavy => Pure |cx, arguments| trim(cx, "trim_leading", arguments, true, false),
     "trim_trailing" 1..2 heavy => Pure |cx, arguments| trim(cx, "trim_trailing", arguments, false, true),
@@ -217,32 +218,32 @@ natives! { "String";
         Ok(cx.text(text(cx, "reverse", arguments, 0)?.graphemes(true).rev().collect::<String>()))
     },
     "graphemes" 1 heavy => Pure |cx, arguments| {
-        let own = text(cx, "graphemes", arguments, 0)?;
-        cx.room(own.len().saturating_mul(crate::value::SLOT))?;
-        Ok(texts(cx, own.graphemes(true)))
+        let string = text(cx, "graphemes", arguments, 0)?;
+        cx.room(string.len().saturating_mul(crate::value::SLOT))?;
+        Ok(texts(cx, string.graphemes(true)))
     },
     "codepoints" 1 heavy => Pure |cx, arguments| {
-        let own = text(cx, "codepoints", arguments, 0)?;
-        cx.room(own.len().saturating_mul(crate::value::SLOT))?;
-        Ok(cx.heap.list(own.chars().map(|next| cx.text(next)).collect()))
+        let string = text(cx, "codepoints", arguments, 0)?;
+        cx.room(string.len().saturating_mul(crate::value::SLOT))?;
+        Ok(cx.heap.list(string.chars().map(|next| cx.text(next)).collect()))
     },
     "duplicate" 2 heavy => Pure |cx, arguments| {
-        let own = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
+        let string = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
         let count = arguments[1].as_integer().and_then(|count| usize::try_from(count).ok());
         let count = count.ok_or_else(|| Exception::bad_argument(2, "out of range"))?;
-        cx.room(own.len().saturating_mul(count))?;
-        Ok(if own.is_empty() { cx.text("") } else { cx.heap.binary(own.repeat(count)) })
+        cx.room(string.len().saturating_mul(count))?;
+        Ok(if string.is_empty() { cx.text("") } else { cx.heap.binary(string.repeat(count)) })
     },
     "pad_leading" 2..3 heavy => Pure |cx, arguments| pad(cx, "pad_leading", arguments, true),
     "pad_trailing" 2..3 heavy => Pure |cx, arguments| pad(cx, "pad_trailing", arguments, false),
-    "contains?" 2 heavy => Pure |cx, arguments| has(cx, "contains?", arguments, super::text::contains),
-    "starts_with?" 2 heavy => Pure |cx, arguments| has(cx, "starts_with?", arguments, |_, text, part| Ok(text.starts_with(part))),
-    "ends_with?" 2 heavy => Pure |cx, arguments| has(cx, "ends_with?", arguments, |_, text, part| Ok(text.ends_with(part))),
+    "contains?" 2 heavy => Pure |cx, arguments| matches_any(cx, "contains?", arguments, super::text::contains),
+    "starts_with?" 2 heavy => Pure |cx, arguments| matches_any(cx, "starts_with?", arguments, |_, text, part| Ok(text.starts_with(part))),
+    "ends_with?" 2 heavy => Pure |cx, arguments| matches_any(cx, "ends_with?", arguments, |_, text, part| Ok(text.ends_with(part))),
     "to_integer" 1..2 heavy => Pure |cx, arguments| integer_of(cx, arguments, 1),
-    "to_float" 1 heavy => Pure |_, arguments| float_of(arguments),
-    "to_atom" 1 => Pure |_, arguments| atom_of(arguments),
-    // No table of atoms is kept here, so that all of them exist.
-    "to_existing_atom" 1 => Pure |_, arguments| atom_of(arguments),
+    "to_float" 1 heavy => Pure |_, arguments| parse_float(arguments),
+    "to_atom" 1 => Pure |_, arguments| to_atom(arguments),
+    // The evaluator has no atom table, so every atom exists.
+    "to_existing_atom" 1 => Pure |_, arguments| to_atom(arguments),
     "to_charlist" 1 heavy => Pure |cx, arguments| match arguments[0].as_bytes() {
         Some(_) => charlist(cx, &arguments[0]),
         None => Err(cx.clause("String.to_charlist", arguments)),

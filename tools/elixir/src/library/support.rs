@@ -1,20 +1,20 @@
-//! What many functions need: going through what is enumerable, arguments with a type, and two small modules.
+//! Shared helpers for enumerables, arguments and errors, plus the `Tuple`, `Atom` and `Module` modules.
 
 use super::walk::Items;
 use super::{Cx, Outcome, natives};
 use crate::exception::Exception;
 use crate::value::{SLOT, Value, module_atom};
 
-/// The elements of something enumerable.
+/// Returns an iterator over an enumerable. Ranges are iterated lazily.
 pub(crate) fn items(cx: &Cx<'_>, value: &Value) -> Result<Items, Exception> {
     if let Some((first, last, step)) = value.as_range() {
-        let left = range_length(first, last, step);
-        return Ok(Items::Range { next: first, step, left });
+        let remaining = range_length(first, last, step);
+        return Ok(Items::Range { next: first, step, remaining });
     }
     Ok(Items::All(vector(cx, value)?.into_iter()))
 }
 
-/// How many numbers a range has.
+/// Returns the number of integers in a range.
 pub(crate) fn range_length(first: i64, last: i64, step: i64) -> u64 {
     let distance = i128::from(last) - i128::from(first);
     let step = i128::from(step);
@@ -24,16 +24,16 @@ pub(crate) fn range_length(first: i64, last: i64, step: i64) -> u64 {
     u64::try_from(distance / step + 1).unwrap_or(u64::MAX)
 }
 
-/// The elements of something enumerable, all of them.
+/// Collects the elements of an enumerable.
 pub(crate) fn vector(cx: &Cx<'_>, value: &Value) -> Result<Vec<Value>, Exception> {
     if let Some(list) = value.as_list() {
         return list.to_vec().ok_or_else(|| cx.clause("Enumerable.List.reduce", std::slice::from_ref(value)));
     }
     if let Some((first, last, step)) = value.as_range() {
-        let left = range_length(first, last, step);
-        cx.room(usize::try_from(left).unwrap_or(usize::MAX).saturating_mul(SLOT))?;
-        cx.spend(left as usize);
-        return Ok(Items::Range { next: first, step, left }.collect());
+        let remaining = range_length(first, last, step);
+        cx.room(usize::try_from(remaining).unwrap_or(usize::MAX).saturating_mul(SLOT))?;
+        cx.spend(remaining as usize);
+        return Ok(Items::Range { next: first, step, remaining }.collect());
     }
     match value.as_map() {
         Some(map) if value.struct_name() == Some("MapSet") => {
@@ -47,7 +47,7 @@ pub(crate) fn vector(cx: &Cx<'_>, value: &Value) -> Result<Vec<Value>, Exception
     }
 }
 
-/// A protocol that a value does not implement.
+/// Creates a `Protocol.UndefinedError`.
 pub(crate) fn not_implemented(cx: &Cx<'_>, protocol: &str, value: &Value) -> Exception {
     let kind = if value.struct_name().is_some() { " (a struct)" } else { "" };
     let message =
@@ -71,18 +71,18 @@ pub(crate) fn out_of_bounds() -> Exception {
     Exception::error("Enum.OutOfBoundsError", "out of bounds error")
 }
 
-/// The text of a binary that is UTF-8; what is not is shown by replacement characters.
+/// Decodes a binary as UTF-8, substituting replacement characters for invalid bytes.
 pub(crate) fn string(value: &Value) -> Option<std::borrow::Cow<'_, str>> {
     value.as_bytes().map(String::from_utf8_lossy)
 }
 
-/// An argument, or nil.
+/// Returns the argument at `index`, or `nil` if it was omitted.
 pub(crate) fn argument(arguments: &[Value], place: usize) -> Value {
     arguments.get(place).cloned().unwrap_or(Value::NIL)
 }
 
-/// A place counted from the beginning, or, if negative, from the end.
-pub(crate) fn place(index: i64, length: usize) -> Option<usize> {
+/// Resolves an index that counts from the end if negative. Returns `None` if it is out of bounds.
+pub(crate) fn resolve_index(index: i64, length: usize) -> Option<usize> {
     let place = if index < 0 { index + length as i64 } else { index };
     usize::try_from(place).ok().filter(|place| *place < length)
 }
@@ -97,9 +97,9 @@ mod tuple {
         arguments.first().and_then(Value::as_tuple).ok_or_else(|| Exception::bad_argument(1, "not a tuple"))
     }
 
-    fn index(arguments: &[Value], length: usize, what: usize) -> Result<usize, Exception> {
+    fn index(arguments: &[Value], length: usize, position: usize) -> Result<usize, Exception> {
         let index = arguments.get(1).and_then(Value::as_integer).and_then(|index| usize::try_from(index).ok());
-        index.filter(|index| *index < length).ok_or_else(|| Exception::bad_argument(what, "out of range"))
+        index.filter(|index| *index < length).ok_or_else(|| Exception::bad_argument(position, "out of range"))
     }
 
     natives! { "Tuple";
@@ -130,7 +130,7 @@ mod tuple {
             elements(arguments)?.iter().try_fold(Value::integer(0), |sum, item| crate::library::operator::add(cx, &sum, item))
         },
         "product" 1 heavy => Pure |cx, arguments| {
-            elements(arguments)?.iter().try_fold(Value::integer(1), |all, item| crate::library::operator::multiply(cx, &all, item))
+            elements(arguments)?.iter().try_fold(Value::integer(1), |product, item| crate::library::operator::multiply(cx, &product, item))
         },
     }
 }
@@ -143,7 +143,7 @@ mod atom {
         atom.map(beamline_term::Atom::as_str).ok_or_else(|| Exception::bad_argument(1, "not an atom"))
     }
 
-    /// `Module.concat`: the parts without their `Elixir.`, joined.
+    /// Implements `Module.concat/1..2` by joining the parts without their `Elixir.` prefixes.
     fn concat(parts: &[Value]) -> Outcome {
         let mut name = String::new();
         for part in parts {
@@ -155,7 +155,7 @@ mod atom {
                 name.push_str(text);
             }
         }
-        module_atom(&name).map(Value::atom).ok_or_else(|| Exception::bad_argument(1, "not a valid name of a module"))
+        module_atom(&name).map(Value::atom).ok_or_else(|| Exception::bad_argument(1, "not a valid module name"))
     }
 
     natives! { "Atom";

@@ -1,4 +1,4 @@
-//! Values as texts: `to_string/1`, iodata, and finding one text in another.
+//! String conversion (`to_string/1`, chardata and iodata) and substring search.
 
 use beamline_term::Term;
 use beamline_term::print::Erlang;
@@ -8,14 +8,14 @@ use super::{Cx, Outcome};
 use crate::exception::Exception;
 use crate::value::{Data, Value};
 
-/// `to_string/1`
+/// Implements `to_string/1`.
 pub(crate) fn text_of(cx: &Cx<'_>, value: &Value) -> Outcome {
     Ok(match &value.0 {
         Data::Binary(_) => value.clone(),
         Data::Atom(atom) if *atom == *"nil" => cx.text(""),
         Data::Atom(atom) => cx.text(atom.as_str()),
         Data::Integer(_) | Data::Big(_) => cx.text(cx.show(value)),
-        // Not as `inspect` shows it: 1.0e6 is "1.0e6".
+        // This differs from `inspect`: 1.0e6 becomes "1.0e6".
         Data::Float(number) => cx.text(Erlang::new(&Term::Float(*number)).to_string()),
         Data::List(_) => {
             let mut bytes = Vec::new();
@@ -32,23 +32,23 @@ pub(crate) fn text_of(cx: &Cx<'_>, value: &Value) -> Outcome {
             cx.heap.binary(bytes)
         }
         Data::Map(_) if matches!(value.struct_name(), Some("Date" | "Time" | "NaiveDateTime" | "DateTime")) => {
-            // They are printed as sigils around their text, or `#DateTime<..>`.
+            // Extract the string from the inspected form, which is a sigil or `#DateTime<..>`.
             let shown = cx.show(value);
             match shown.split_once(['[', '<']) {
                 Some((_, rest)) => cx.text(rest.trim_end_matches([']', '>'])),
                 None => return Err(not_implemented(cx, "String.Chars", value)),
             }
         }
-        // What has a text of its own is known where the struct is defined.
+        // Any `String.Chars` implementation is on the node that defines the struct.
         Data::Map(_) if !matches!(value.struct_name(), None | Some("Range" | "MapSet")) => {
-            let message = format!("how this struct becomes a string is not known here: {}", cx.show(value));
+            let message = format!("converting this struct to a string is not supported: {}", cx.show(value));
             return Err(Exception::argument(message));
         }
         _ => return Err(not_implemented(cx, "String.Chars", value)),
     })
 }
 
-/// Writes a list of characters, strings and such lists; false if there is anything else in it.
+/// Appends chardata to `out`. Returns `false` if `value` is not valid chardata.
 pub(crate) fn chardata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
     write_nested(cx, value, out, |number, out| {
         let character = u32::try_from(number).ok().and_then(char::from_u32);
@@ -56,7 +56,7 @@ pub(crate) fn chardata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<
     })
 }
 
-/// The same with bytes in place of characters.
+/// Appends iodata to `out`. Returns `false` if `value` is not valid iodata.
 pub(crate) fn iodata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
     write_nested(cx, value, out, |number, out| u8::try_from(number).map(|byte| out.push(byte)).is_ok())
 }
@@ -95,7 +95,7 @@ fn write_nested(
     }
 }
 
-/// `to_charlist/1`
+/// Implements `to_charlist/1`.
 pub(crate) fn charlist(cx: &Cx<'_>, value: &Value) -> Outcome {
     if value.as_list().is_some() {
         return Ok(value.clone());
@@ -114,7 +114,7 @@ pub(crate) fn charlist(cx: &Cx<'_>, value: &Value) -> Outcome {
     }
 }
 
-/// Whether one binary stands in another, UTF-8 or not; an empty one does.
+/// Returns whether `text` contains `part`. Neither has to be UTF-8, and an empty `part` always matches.
 pub(crate) fn contains(cx: &Cx<'_>, text: &[u8], part: &[u8]) -> Result<bool, Exception> {
     cx.pay(text.len() / 64)?;
     Ok(memchr::memmem::find(text, part).is_some())

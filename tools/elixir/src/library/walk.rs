@@ -1,12 +1,14 @@
-//! Functions that call functions: each is a small machine, which says what to call next and is told what that gave.
+//! Coroutines for higher-order built-in functions.
+//!
+//! Each one is a small state machine that yields the next function to call and is resumed with the result.
 
 use super::{Cx, Outcome};
 use crate::exception::Exception;
 use crate::value::{Charge, SLOT, Value};
 
-/// A function under way.
+/// A higher-order built-in function in progress.
 pub(crate) trait Walk: Send {
-    /// What comes next; `last` is what the last call gave, and None at first.
+    /// Advances by one step. `last` is the result of the previous call, or `None` on the first step.
     fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception>;
 }
 
@@ -15,10 +17,10 @@ pub(crate) enum Step {
     Done(Value),
 }
 
-/// What is gone through.
+/// An iterator over the elements of an enumerable.
 pub(crate) enum Items {
     All(std::vec::IntoIter<Value>),
-    Range { next: i64, step: i64, left: u64 },
+    Range { next: i64, step: i64, remaining: u64 },
 }
 
 impl Iterator for Items {
@@ -27,8 +29,8 @@ impl Iterator for Items {
     fn next(&mut self) -> Option<Value> {
         match self {
             Items::All(items) => items.next(),
-            Items::Range { next, step, left } => {
-                *left = left.checked_sub(1)?;
+            Items::Range { next, step, remaining } => {
+                *remaining = remaining.checked_sub(1)?;
                 let number = *next;
                 *next = next.wrapping_add(*step);
                 Some(Value::integer(number))
@@ -39,21 +41,21 @@ impl Iterator for Items {
 
 type Finish = Box<dyn FnOnce(&Cx<'_>, Vec<Value>, Vec<Value>) -> Outcome + Send>;
 
-/// Calls a function with each item, until one result is as `stop` says; then `finish` makes the result of the items that
-/// were passed and what they gave.
+/// A coroutine that calls a function with each item, until the truthiness of a result equals `stop`. `finish` then
+/// builds the return value from the visited items and their results.
 pub(crate) struct Each {
     items: Items,
     function: Value,
     pass: fn(&Cx<'_>, Value) -> Vec<Value>,
-    passed: Vec<Value>,
+    visited: Vec<Value>,
     results: Vec<Value>,
-    /// Neither is kept if the result needs neither.
+    /// Whether to accumulate items and results at all.
     keep: bool,
-    /// Whether the items are wanted beside their results.
-    items_wanted: bool,
+    /// Whether to accumulate the items as well as their results.
+    keep_items: bool,
     stop: Option<bool>,
     finish: Option<Finish>,
-    held: Charge,
+    charge: Charge,
 }
 
 impl Each {
@@ -67,23 +69,23 @@ impl Each {
             items,
             function,
             pass: |_, item| vec![item],
-            passed: Vec::new(),
+            visited: Vec::new(),
             results: Vec::new(),
             keep: true,
-            items_wanted: true,
+            keep_items: true,
             stop: None,
             finish: Some(Box::new(finish)),
-            held: cx.heap.charge(0),
+            charge: cx.heap.charge(0),
         }
     }
 
-    /// Ends at the first result that is truthy, or at the first that is not.
+    /// Stops at the first result whose truthiness equals `truthy`.
     pub(crate) fn until(mut self, truthy: bool) -> Each {
         self.stop = Some(truthy);
         self
     }
 
-    /// How an item becomes arguments.
+    /// Sets the function that converts an item to call arguments.
     pub(crate) fn pass(mut self, pass: fn(&Cx<'_>, Value) -> Vec<Value>) -> Each {
         self.pass = pass;
         self
@@ -91,11 +93,11 @@ impl Each {
 
     /// Keeps the results without the items.
     pub(crate) fn results_only(mut self) -> Each {
-        self.items_wanted = false;
+        self.keep_items = false;
         self
     }
 
-    /// Keeps only the last item and its result.
+    /// Keeps only the item that stops the iteration, and its result.
     pub(crate) fn forget(mut self) -> Each {
         self.keep = false;
         self
@@ -104,51 +106,51 @@ impl Each {
 
 impl Walk for Each {
     fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
-        let mut ended = false;
+        let mut stopped = false;
         if let Some(result) = last {
-            ended = self.stop == Some(result.is_truthy());
-            if self.keep || ended {
-                self.held.grow(if self.items_wanted { 2 * SLOT } else { SLOT });
+            stopped = self.stop == Some(result.is_truthy());
+            if self.keep || stopped {
+                self.charge.grow(if self.keep_items { 2 * SLOT } else { SLOT });
                 self.results.push(result);
             } else {
-                self.passed.clear();
+                self.visited.clear();
             }
         }
-        if !ended && let Some(item) = self.items.next() {
-            if !self.items_wanted {
-                self.passed.clear();
+        if !stopped && let Some(item) = self.items.next() {
+            if !self.keep_items {
+                self.visited.clear();
             }
-            self.passed.push(item.clone());
+            self.visited.push(item.clone());
             return Ok(Step::Call(self.function.clone(), (self.pass)(cx, item)));
         }
-        let (passed, results) = (std::mem::take(&mut self.passed), std::mem::take(&mut self.results));
+        let (visited, results) = (std::mem::take(&mut self.visited), std::mem::take(&mut self.results));
         match self.finish.take() {
-            Some(finish) => finish(cx, passed, results).map(Step::Done),
+            Some(finish) => finish(cx, visited, results).map(Step::Done),
             None => Ok(Step::Done(Value::NIL)),
         }
     }
 }
 
-/// Calls a function with each item and what the call before gave.
+/// A coroutine that folds a function over the items.
 pub(crate) struct Reduce {
     pub(crate) items: Items,
     pub(crate) function: Value,
     pub(crate) accumulator: Value,
-    /// Whether what comes out is a pair of the mapped items and the accumulator.
+    /// The mapped items, if the function returns `{item, acc}` as in `Enum.map_reduce/3`.
     pub(crate) mapped: Option<Vec<Value>>,
-    /// Whether all accumulators are the result.
+    /// The intermediate accumulators, if they form the result as in `Enum.scan/3`.
     pub(crate) scanned: Option<Vec<Value>>,
-    /// Whether `{:cont, acc}` and `{:halt, acc}` come out.
+    /// Whether the function returns `{:cont, acc}` or `{:halt, acc}`.
     pub(crate) guided: bool,
     /// Whether each item is a tuple of arguments.
     pub(crate) spread: bool,
-    pub(crate) held: Charge,
+    pub(crate) charge: Charge,
 }
 
 impl Reduce {
     pub(crate) fn new(cx: &Cx<'_>, items: Items, function: Value, accumulator: Value) -> Reduce {
-        let held = cx.heap.charge(0);
-        Reduce { items, function, accumulator, mapped: None, scanned: None, guided: false, spread: false, held }
+        let charge = cx.heap.charge(0);
+        Reduce { items, function, accumulator, mapped: None, scanned: None, guided: false, spread: false, charge }
     }
 
     fn result(&mut self, cx: &Cx<'_>) -> Value {
@@ -172,11 +174,11 @@ impl Walk for Reduce {
                 };
                 mapped.push(item.clone());
                 self.accumulator = accumulator.clone();
-                self.held.grow(SLOT);
+                self.charge.grow(SLOT);
             } else if self.guided {
                 match result.as_pair() {
-                    Some((word, accumulator)) if word.is_atom("cont") => self.accumulator = accumulator.clone(),
-                    Some((word, accumulator)) if word.is_atom("halt") => return Ok(Step::Done(accumulator.clone())),
+                    Some((tag, accumulator)) if tag.is_atom("cont") => self.accumulator = accumulator.clone(),
+                    Some((tag, accumulator)) if tag.is_atom("halt") => return Ok(Step::Done(accumulator.clone())),
                     _ => {
                         let message = format!("no case clause matching: {}", cx.show(&result));
                         return Err(Exception::error("CaseClauseError", message));
@@ -185,7 +187,7 @@ impl Walk for Reduce {
             } else {
                 if let Some(scanned) = &mut self.scanned {
                     scanned.push(result.clone());
-                    self.held.grow(SLOT);
+                    self.charge.grow(SLOT);
                 }
                 self.accumulator = result;
             }
@@ -206,7 +208,7 @@ impl Walk for Reduce {
 
 type Then = Box<dyn FnOnce(&Cx<'_>, Value) -> Outcome + Send>;
 
-/// Calls a function once, and makes the result of what it gave.
+/// A coroutine that calls a function once and transforms its result.
 pub(crate) struct Once {
     call: Option<(Value, Vec<Value>)>,
     then: Option<Then>,

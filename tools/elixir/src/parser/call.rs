@@ -1,14 +1,14 @@
-//! Calls, with and without parentheses, and their `do` blocks.
+//! Parses calls, with and without parentheses, and their `do` blocks.
 
 use super::{Parser, Result};
 use crate::ast::{Callee, Expr, Kind};
 use crate::error::SyntaxError;
 use crate::token::{Follow, Span, Tok, binding};
 
-const AMBIGUOUS: &str = "parentheses around the arguments of the inner call";
+const AMBIGUOUS_HELP: &str = "add parentheses around the arguments of the inner call";
 
 impl Parser<'_> {
-    /// A name that has been read: a variable, a field, or a call.
+    /// Parses what follows a name, which determines whether it is a variable, a field or a call.
     pub(super) fn named(&mut self, module: Option<Expr>, name: String, follow: Follow, start: usize) -> Result<Expr> {
         let callee = |module: Option<Expr>, name: String| match module {
             Some(module) => Callee::Remote(Box::new(module), name),
@@ -31,7 +31,7 @@ impl Parser<'_> {
         self.make(kind, start)
     }
 
-    /// The arguments in parentheses, perhaps a second pair of them, and the `do` block.
+    /// Parses parenthesised arguments, an optional second argument list and an optional `do` block.
     pub(super) fn arguments_of(&mut self, callee: Callee, start: usize) -> Result<Expr> {
         let arguments = self.enclosed(Self::parenthesised)?;
         if *self.peek() != Tok::OpenParen {
@@ -42,12 +42,12 @@ impl Parser<'_> {
         self.with_block(Callee::Again(Box::new(call)), arguments, start)
     }
 
-    /// `(a, b, key: c)`
+    /// Parses `(a, b, key: c)`.
     fn parenthesised(&mut self) -> Result<Vec<Expr>> {
         self.expect(&Tok::OpenParen, "`(`")?;
         self.skip_line();
         let mut arguments = Vec::new();
-        let mut many = None;
+        let mut bare_call_span = None;
         while *self.peek() != Tok::CloseParen {
             if self.at_key() {
                 let keywords = self.keywords(Tok::CloseParen, false)?;
@@ -55,11 +55,11 @@ impl Parser<'_> {
             } else {
                 let begin = self.span();
                 arguments.push(self.expression(0)?);
-                if self.many {
-                    many = Some(begin);
+                if self.ends_in_bare_call {
+                    bare_call_span = Some(begin);
                 }
             }
-            if let Some(begin) = many
+            if let Some(begin) = bare_call_span
                 && arguments.len() > 1
             {
                 return Err(ambiguous(begin));
@@ -78,7 +78,7 @@ impl Parser<'_> {
         Ok(arguments)
     }
 
-    /// Whether a name is followed by an argument without parentheses.
+    /// Returns whether the next token starts an argument of a call without parentheses.
     fn argument_follows(&self, follow: Follow) -> bool {
         match self.peek() {
             Tok::Operator("+" | "-") => follow == Follow::Sign,
@@ -91,7 +91,7 @@ impl Parser<'_> {
         }
     }
 
-    /// `a, b, key: c`, where a `do` behind them is for the call.
+    /// Parses `a, b, key: c` without parentheses, reserving any following `do` for this call.
     fn bare_arguments(&mut self) -> Result<Vec<Expr>> {
         let outer = std::mem::replace(&mut self.reserved_do, true);
         let arguments = self.nested(Self::bare);
@@ -101,7 +101,7 @@ impl Parser<'_> {
 
     fn bare(&mut self) -> Result<Vec<Expr>> {
         let mut arguments = Vec::new();
-        let mut many = false;
+        let mut has_bare_call = false;
         loop {
             if self.at_key() {
                 let keywords = self.keywords(Tok::Eof, true)?;
@@ -110,12 +110,12 @@ impl Parser<'_> {
             }
             let begin = self.span();
             if *self.peek() == Tok::OpenParen && self.spaced_parentheses() {
-                let expected = "no space between a function's name and its parentheses";
+                let expected = "remove the space between the function name and its parentheses";
                 return Err(SyntaxError::wrong(begin, "unexpected parentheses", expected));
             }
             arguments.push(self.expression(0)?);
-            many |= self.many;
-            if self.many && arguments.len() > 1 {
+            has_bare_call |= self.ends_in_bare_call;
+            if self.ends_in_bare_call && arguments.len() > 1 {
                 return Err(ambiguous(begin));
             }
             if *self.peek() != Tok::Comma {
@@ -124,11 +124,11 @@ impl Parser<'_> {
             self.advance();
             self.skip_line();
         }
-        self.many = many || arguments.len() > 1;
+        self.ends_in_bare_call = has_bare_call || arguments.len() > 1;
         Ok(arguments)
     }
 
-    /// Whether the parentheses that are next hold a comma of their own: `f (1, 2)`.
+    /// Returns whether the upcoming parentheses contain a top-level comma, as in `f (1, 2)`.
     fn spaced_parentheses(&self) -> bool {
         let mut depth = 0_usize;
         let mut comma = false;
@@ -141,7 +141,7 @@ impl Parser<'_> {
                         return comma;
                     }
                 }
-                // Behind an arrow it is a clause.
+                // An arrow makes this a clause.
                 Tok::Arrow if depth == 1 => return false,
                 Tok::Comma if depth == 1 => comma = true,
                 _ => {}
@@ -150,7 +150,7 @@ impl Parser<'_> {
         false
     }
 
-    /// A call, with its `do` block if that is next and not another call's.
+    /// Builds a call, consuming a following `do` block unless it belongs to an enclosing call.
     fn with_block(&mut self, callee: Callee, mut arguments: Vec<Expr>, start: usize) -> Result<Expr> {
         if *self.peek() == Tok::Do && !self.reserved_do {
             let block = self.enclosed(Self::do_block)?;
@@ -161,5 +161,5 @@ impl Parser<'_> {
 }
 
 pub(super) fn ambiguous(span: Span) -> SyntaxError {
-    SyntaxError::wrong(span, "it is not clear to which call the arguments belong", AMBIGUOUS)
+    SyntaxError::wrong(span, "ambiguous arguments in a nested call without parentheses", AMBIGUOUS_HELP)
 }

@@ -1,4 +1,4 @@
-//! `fn`, `do` blocks, parentheses: where expressions or clauses stand.
+//! Parses `fn`, `do` blocks and parentheses, which contain either expressions or clauses.
 
 use super::collection::keyword;
 use super::{Parser, Result};
@@ -7,9 +7,9 @@ use crate::error::SyntaxError;
 use crate::token::Tok;
 
 impl Parser<'_> {
-    /// `fn .. end`
+    /// Parses `fn .. end`.
     pub(super) fn function(&mut self) -> Result<Kind> {
-        let place = self.span();
+        let span = self.span();
         self.advance();
         self.enclosed(|parser| {
             if *parser.peek() == Tok::End {
@@ -19,18 +19,22 @@ impl Parser<'_> {
             parser.expect(&Tok::End, "`end`")?;
             match body.kind {
                 Kind::Clauses(clauses) => Ok(Kind::Fn(clauses)),
-                _ => Err(SyntaxError::wrong(place, "a function without `->`", "expected fn arguments -> body end")),
+                _ => Err(SyntaxError::wrong(
+                    span,
+                    "the function is missing its `->`",
+                    "expected fn arguments -> body end",
+                )),
             }
         })
     }
 
-    /// `( .. )`: one expression is itself.
+    /// Parses `( .. )`. A single expression is returned unwrapped.
     pub(super) fn parentheses(&mut self) -> Result<Kind> {
         self.advance();
         self.enclosed(|parser| {
             let body = parser.body(|tok| *tok == Tok::CloseParen)?;
             parser.expect(&Tok::CloseParen, "`)`")?;
-            // So that `(not a) in b` is not taken for `not a in b`.
+            // Keep the block, so that `(not a) in b` is not mistaken for `not a in b`.
             Ok(match body.kind {
                 Kind::Unary("not" | "!", _) => Kind::Block(vec![body]),
                 kind => kind,
@@ -38,7 +42,7 @@ impl Parser<'_> {
         })
     }
 
-    /// `do .. else .. end`, as a keyword list.
+    /// Parses `do .. else .. end` into a keyword list.
     pub(super) fn do_block(&mut self) -> Result<Expr> {
         let start = self.span().start;
         self.advance();
@@ -52,20 +56,20 @@ impl Parser<'_> {
         self.make(Kind::List(sections), start)
     }
 
-    /// Expressions, or clauses if there is an arrow behind the first of them.
+    /// Parses a sequence of expressions, or of clauses if the first item is followed by `->`.
     fn body(&mut self, ends: impl Fn(&Tok) -> bool) -> Result<Expr> {
         let start = self.span().start;
         self.separator();
         let mut clauses: Vec<Clause> = Vec::new();
-        let mut all = Vec::new();
+        let mut expressions = Vec::new();
         while !ends(self.peek()) {
-            match self.item(!clauses.is_empty() || all.is_empty())? {
-                Item::Expression(expression) => all.push(expression),
+            match self.item(!clauses.is_empty() || expressions.is_empty())? {
+                Item::Expression(expression) => expressions.push(expression),
                 Item::Head(arguments, guard) => {
-                    self.finish_clause(&mut clauses, &mut all)?;
+                    self.finish_clause(&mut clauses, &mut expressions)?;
                     let body = Expr::new(Kind::Block(Vec::new()), self.span());
                     clauses.push(Clause { arguments, guard, body });
-                    // The body may begin on the line of the arrow or on the next.
+                    // The body can start on the same line as the arrow or on the next one.
                     self.separator();
                     continue;
                 }
@@ -75,17 +79,17 @@ impl Parser<'_> {
             }
         }
         if clauses.is_empty() {
-            return self.block(all, start);
+            return self.block(expressions, start);
         }
-        self.finish_clause(&mut clauses, &mut all)?;
+        self.finish_clause(&mut clauses, &mut expressions)?;
         self.make(Kind::Clauses(clauses), start)
     }
 
-    /// What has been read since the last arrow is the body of its clause.
-    fn finish_clause(&self, clauses: &mut [Clause], all: &mut Vec<Expr>) -> Result<()> {
+    /// Makes the expressions parsed since the last `->` the body of the last clause.
+    fn finish_clause(&self, clauses: &mut [Clause], expressions: &mut Vec<Expr>) -> Result<()> {
         if let Some(clause) = clauses.last_mut() {
-            let start = all.first().map_or(clause.body.span.start, |first| first.span.start);
-            clause.body = self.block(std::mem::take(all), start)?;
+            let start = expressions.first().map_or(clause.body.span.start, |first| first.span.start);
+            clause.body = self.block(std::mem::take(expressions), start)?;
         }
         Ok(())
     }
@@ -95,7 +99,7 @@ impl Parser<'_> {
             self.arrow(clause_allowed)?;
             return Ok(Item::Head(Vec::new(), None));
         }
-        if *self.peek() == Tok::OpenParen && self.arrow_behind_parentheses() {
+        if *self.peek() == Tok::OpenParen && self.arrow_after_parentheses() {
             return self.parenthesised_head(clause_allowed);
         }
         let mut arguments = Vec::new();
@@ -118,14 +122,14 @@ impl Parser<'_> {
             self.skip_line();
         }
         if *self.peek() != Tok::Arrow {
-            // Several arguments or keywords are no expression.
+            // An argument list or bare keywords are only valid before `->`.
             return match arguments.pop() {
                 Some(only) if arguments.is_empty() && !keywords_only => Ok(Item::Expression(only)),
                 _ => Err(self.unexpected("`->`")),
             };
         }
         self.arrow(clause_allowed)?;
-        // `a, b when guard` was read with the guard as part of the last one.
+        // In `a, b when guard`, the guard was parsed as part of the last argument.
         let guard = match arguments.pop() {
             Some(Expr { kind: Kind::Binary("when", last, guard), .. }) => {
                 arguments.push(*last);
@@ -142,14 +146,14 @@ impl Parser<'_> {
 
     fn arrow(&mut self, allowed: bool) -> Result<()> {
         if !allowed {
-            let expected = "`->` behind the first expression, if there are to be clauses";
+            let expected = "a block that contains clauses must start with a clause";
             return Err(SyntaxError::wrong(self.span(), "unexpected `->`", expected));
         }
         self.advance();
         Ok(())
     }
 
-    /// `(a, b) ->` and `(a, b) when guard ->`
+    /// Parses `(a, b) ->` or `(a, b) when guard ->`.
     fn parenthesised_head(&mut self, clause_allowed: bool) -> Result<Item> {
         let arguments = self.enclosed(|parser| {
             parser.advance();
@@ -183,10 +187,10 @@ impl Parser<'_> {
         Ok(Item::Head(arguments, guard))
     }
 
-    /// Whether the parentheses that are next are those of a clause's arguments, and not of an expression.
-    fn arrow_behind_parentheses(&self) -> bool {
+    /// Returns whether the upcoming parentheses hold the arguments of a clause rather than an expression.
+    fn arrow_after_parentheses(&self) -> bool {
         let mut depth = 0_usize;
-        let mut many = matches!(self.peek_at(1), Tok::CloseParen | Tok::Key(_) | Tok::QuotedKey(_));
+        let mut is_argument_list = matches!(self.peek_at(1), Tok::CloseParen | Tok::Key(_) | Tok::QuotedKey(_));
         let mut tokens = self.tokens[self.at..].iter();
         for token in tokens.by_ref() {
             match token.tok {
@@ -198,11 +202,11 @@ impl Parser<'_> {
                     }
                 }
                 Tok::Arrow | Tok::Semicolon if depth == 1 => return false,
-                Tok::Comma if depth == 1 => many = true,
+                Tok::Comma if depth == 1 => is_argument_list = true,
                 _ => {}
             }
         }
-        if !many {
+        if !is_argument_list {
             return false;
         }
         match tokens.next().map(|token| &token.tok) {
@@ -212,7 +216,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Whether an arrow follows before the expressions that are next end.
+    /// Returns whether a `->` appears before the next `;` or closing delimiter at this level.
     fn arrow_ahead(&self) -> bool {
         let mut depth = 0_usize;
         for token in &self.tokens[self.at..] {

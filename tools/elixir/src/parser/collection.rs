@@ -1,4 +1,4 @@
-//! Lists, tuples, maps, binaries, and the keywords in them.
+//! Parses lists, tuples, maps, binaries and keyword pairs.
 
 use beamline_term::Atom;
 
@@ -13,7 +13,7 @@ impl Parser<'_> {
         matches!(self.peek(), Tok::Key(_) | Tok::QuotedKey(_))
     }
 
-    /// `key: value, ..` up to the closing token, which is not passed; a comma may stand before it except in calls.
+    /// Parses `key: value, ..` without consuming the closing token. A trailing comma is allowed except in calls.
     pub(super) fn keywords(&mut self, close: Tok, bare: bool) -> Result<Expr> {
         let start = self.span().start;
         let pairs = self.pairs(&close, bare)?;
@@ -29,7 +29,7 @@ impl Parser<'_> {
                 Tok::Key(text) => Kind::Atom(self.atom(text)?),
                 Tok::QuotedKey(pieces) => self.quoted_atom(pieces)?,
                 _ => {
-                    let expected = "nothing but pairs behind a pair: keywords come last";
+                    let expected = "keyword pairs must come last";
                     if matches!(self.peek(), Tok::Eof) {
                         return Err(self.unexpected("another key"));
                     }
@@ -42,7 +42,7 @@ impl Parser<'_> {
             self.skip_line();
             let begin = self.span();
             let value = self.expression(0)?;
-            if self.many && !bare {
+            if self.ends_in_bare_call && !bare {
                 return Err(ambiguous(begin));
             }
             pairs.push(self.make(Kind::Tuple(vec![key, value]), start)?);
@@ -58,7 +58,8 @@ impl Parser<'_> {
         Ok(pairs)
     }
 
-    /// Elements up to the closing token, which is passed; keywords at the end are one element, or, in a list, more of them.
+    /// Parses elements and consumes the closing token. Trailing keyword pairs form a single element, unless
+    /// `inline_keywords` is set.
     fn elements(&mut self, close: &Tok, text: &str, inline_keywords: bool) -> Result<Vec<Expr>> {
         self.skip_line();
         let mut elements = Vec::new();
@@ -74,7 +75,7 @@ impl Parser<'_> {
             }
             let begin = self.span();
             elements.push(self.expression(0)?);
-            if self.many {
+            if self.ends_in_bare_call {
                 return Err(ambiguous(begin));
             }
             if *self.peek() != Tok::Comma {
@@ -103,14 +104,14 @@ impl Parser<'_> {
         self.enclosed(|parser| parser.elements(&Tok::CloseBits, "`,` or `>>`", false)).map(Kind::Bits)
     }
 
-    /// The key of `left[key]`: one expression, or keywords.
+    /// Parses the key in `left[key]`: one expression or a keyword list.
     pub(super) fn access_key(&mut self) -> Result<Expr> {
         if self.at_key() {
             return self.keywords(Tok::CloseBracket, false);
         }
         let begin = self.span();
         let key = self.expression(0)?;
-        if self.many {
+        if self.ends_in_bare_call {
             return Err(ambiguous(begin));
         }
         if *self.peek() == Tok::Comma && *self.peek_at(1) == Tok::CloseBracket {
@@ -119,15 +120,15 @@ impl Parser<'_> {
         Ok(key)
     }
 
-    /// `%{..}` or `%Name{..}`
+    /// Parses `%{..}` or `%Name{..}`.
     pub(super) fn map(&mut self) -> Result<Kind> {
         let start = self.span().start;
         self.advance();
         self.skip_line();
         if *self.peek() == Tok::OpenBrace {
             // `% {` is not `%{`.
-            let glued = self.at > 0 && self.tokens[self.at - 1].span.end == self.span().start;
-            if glued {
+            let adjacent = self.at > 0 && self.tokens[self.at - 1].span.end == self.span().start;
+            if adjacent {
                 return self.map_body();
             }
         }
@@ -140,7 +141,7 @@ impl Parser<'_> {
         Ok(Kind::Struct(Box::new(name), Box::new(map)))
     }
 
-    /// A name with dots, a variable, `^variable`, `@attribute`.
+    /// Parses a struct name: a dotted name, a variable, `^variable` or `@attribute`.
     fn struct_name(&mut self) -> Result<Expr> {
         let start = self.span().start;
         match *self.peek() {
@@ -149,7 +150,7 @@ impl Parser<'_> {
                 let operand = self.nested(Self::struct_name)?;
                 self.make(Kind::Unary(operator, Box::new(operand)), start)
             }
-            // What stands in braces behind a name is no argument of it here.
+            // The braces after this identifier are the struct's fields, not a call argument.
             Tok::Identifier(ref name, follow) if follow != Follow::Paren => {
                 self.advance();
                 let variable = self.make(Kind::Variable(name.clone()), start)?;
@@ -160,7 +161,7 @@ impl Parser<'_> {
                     Tok::Alias(name) => (Kind::Alias(name.clone()), None),
                     Tok::Atom(text) => (Kind::Atom(self.atom(text)?), None),
                     Tok::Identifier(name, _) => (Kind::FullRange, Some(name.clone())),
-                    _ => return Err(self.unexpected("the name of a struct")),
+                    _ => return Err(self.unexpected("a struct name")),
                 };
                 self.advance();
                 let left = match name {
@@ -169,11 +170,11 @@ impl Parser<'_> {
                 };
                 self.struct_path(left)
             }
-            _ => Err(self.unexpected("the name of a struct, or `{` at once behind `%`")),
+            _ => Err(self.unexpected("a struct name, or `{` directly after `%`")),
         }
     }
 
-    /// The names behind dots.
+    /// Parses the remaining dot-separated segments of a struct name.
     fn struct_path(&mut self, mut left: Expr) -> Result<Expr> {
         let start = left.span.start;
         while self.accept(&Tok::Dot) {
@@ -213,7 +214,7 @@ impl Parser<'_> {
                 }
                 let start = parser.span();
                 let open = *parser.peek() == Tok::OpenParen;
-                // The bar of an update binds tighter than most, so it is looked for first.
+                // Stop just above the precedence of `|`, to check for a map update first.
                 let left = parser.expression(71)?;
                 if first && *parser.peek() == Tok::Operator("|") {
                     parser.advance();
@@ -221,7 +222,7 @@ impl Parser<'_> {
                     base = Some(Box::new(left));
                     first = false;
                     if *parser.peek() == Tok::CloseBrace {
-                        return Err(parser.unexpected("what to update"));
+                        return Err(parser.unexpected("a key to update"));
                     }
                     continue;
                 }
@@ -236,7 +237,7 @@ impl Parser<'_> {
                 } else {
                     return Err(parser.unexpected("`=>`"));
                 };
-                if parser.many {
+                if parser.ends_in_bare_call {
                     return Err(ambiguous(start));
                 }
                 pairs.push(element);
@@ -253,7 +254,7 @@ impl Parser<'_> {
     }
 }
 
-/// A pair of an atom and an expression, as a keyword list has it.
+/// Builds a keyword list entry.
 pub(super) fn keyword(key: &'static str, value: Expr) -> Expr {
     let span = value.span;
     let key = Expr::new(Kind::Atom(Atom::from_static(key)), span);

@@ -1,4 +1,4 @@
-//! Operators by precedence.
+//! Parses operators by precedence climbing.
 
 use super::{Parser, Result};
 use crate::ast::{Expr, Kind};
@@ -6,31 +6,33 @@ use crate::error::SyntaxError;
 use crate::token::{Tok, binding, is_prefix_only, prefix_binding};
 
 impl Parser<'_> {
-    /// An expression whose operators bind at least so tightly.
-    pub(super) fn expression(&mut self, least: u16) -> Result<Expr> {
+    /// Parses an expression whose operators have at least the given precedence.
+    pub(super) fn expression(&mut self, min_precedence: u16) -> Result<Expr> {
         self.nested(|parser| {
             let left = parser.prefix()?;
-            parser.operators(left, least)
+            parser.operators(left, min_precedence)
         })
     }
 
-    /// Goes on behind an expression with operators that bind at least so tightly.
-    pub(super) fn operators(&mut self, mut left: Expr, least: u16) -> Result<Expr> {
+    /// Extends `left` with any following operators that have at least the given precedence.
+    pub(super) fn operators(&mut self, mut left: Expr, min_precedence: u16) -> Result<Expr> {
         while let Tok::Operator(operator) = *self.peek() {
-            // A call without parentheses has taken all that it could.
-            let Some((strength, right)) = binding(operator).filter(|(strength, _)| *strength >= least) else {
+            // A call without parentheses has already consumed its operators.
+            let Some((strength, right_associative)) =
+                binding(operator).filter(|(strength, _)| *strength >= min_precedence)
+            else {
                 break;
             };
             if operator == "=>" {
                 break;
             }
-            let place = self.span();
+            let span = self.span();
             self.advance();
             self.skip_line();
-            let operand = self.expression(if right { strength } else { strength + 1 })?;
+            let operand = self.expression(if right_associative { strength } else { strength + 1 })?;
             if operator == "//" && !matches!(left.kind, Kind::Binary("..", ..)) {
-                let expected = "a range before it, as in 1..9//2; division is `/`";
-                return Err(SyntaxError::wrong(place, "unexpected `//`", expected));
+                let expected = "`//` must follow a range, as in 1..9//2; use `/` for division";
+                return Err(SyntaxError::wrong(span, "unexpected `//`", expected));
             }
             let start = left.span.start;
             left = match (operator, left.kind) {
@@ -53,7 +55,7 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    /// An operator before its operand, or what has none.
+    /// Parses a prefix operator with its operand, or a primary expression.
     fn prefix(&mut self) -> Result<Expr> {
         let start = self.span().start;
         match *self.peek() {
@@ -67,7 +69,7 @@ impl Parser<'_> {
             }
             Tok::Operator("..") => {
                 self.advance();
-                self.many = false;
+                self.ends_in_bare_call = false;
                 self.make(Kind::FullRange, start)
             }
             _ => self.primary(),

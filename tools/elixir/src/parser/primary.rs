@@ -1,4 +1,4 @@
-//! Literals, variables, and what follows them at once: `.name`, `[key]`, arguments.
+//! Parses literals, variables and their postfix forms: `.name`, `[key]` and argument lists.
 
 use beamline_term::{Atom, BigInt, Term};
 
@@ -10,7 +10,7 @@ use crate::token::{Follow, Piece, Tok};
 impl Parser<'_> {
     pub(super) fn primary(&mut self) -> Result<Expr> {
         let start = self.span().start;
-        self.many = false;
+        self.ends_in_bare_call = false;
         let mut access = true;
         let kind = match self.peek() {
             Tok::Integer(number) => self.literal(Kind::Integer(number.clone())),
@@ -39,8 +39,9 @@ impl Parser<'_> {
                 self.literal(Kind::Sigil(Box::new(sigil)))
             }
             Tok::Printed(text) => {
-                check_printed(text)
-                    .map_err(|expected| SyntaxError::wrong(self.span(), format!("`{text}` names nothing"), expected))?;
+                check_printed(text).map_err(|expected| {
+                    SyntaxError::wrong(self.span(), format!("`{text}` is not a valid pid, port or reference"), expected)
+                })?;
                 self.literal(Kind::Printed(text.clone()))
             }
             Tok::Alias(name) => self.literal(Kind::Alias(name.clone())),
@@ -51,7 +52,11 @@ impl Parser<'_> {
                 };
                 let place = u32::try_from(number).unwrap_or(u32::MAX);
                 if place > 255 {
-                    return Err(SyntaxError::wrong(self.span(), "no such argument", "&1 to &255"));
+                    return Err(SyntaxError::wrong(
+                        self.span(),
+                        "the capture argument is out of range",
+                        "expected &1 to &255",
+                    ));
                 }
                 self.literal(Kind::Placeholder(place))
             }
@@ -88,7 +93,7 @@ impl Parser<'_> {
             [] => Some(String::new()),
             [Part::Text(bytes)] => match String::from_utf8(bytes.clone()) {
                 Ok(text) => Some(text),
-                Err(_) => return Err(SyntaxError::wrong(self.span(), "an atom has to be UTF-8", "")),
+                Err(_) => return Err(SyntaxError::wrong(self.span(), "an atom must be valid UTF-8", "")),
             },
             _ => None,
         };
@@ -98,12 +103,12 @@ impl Parser<'_> {
         })
     }
 
-    /// Fields, calls and accesses behind an expression.
+    /// Parses the fields, calls and `[key]` accesses after an expression.
     pub(super) fn postfix(&mut self, mut left: Expr, mut access: bool) -> Result<Expr> {
         let start = left.span.start;
         loop {
-            // A call without parentheses or with a `do` block has taken all that belongs to it.
-            if self.many || is_closed(&left, self.end(), self.at, self.tokens) {
+            // Nothing can be chained onto a call without parentheses or with a `do` block.
+            if self.ends_in_bare_call || ends_in_do_block(&left, self.end(), self.at, self.tokens) {
                 return Ok(left);
             }
             match self.peek() {
@@ -159,7 +164,11 @@ impl Parser<'_> {
                     _ => None,
                 };
                 let Some(name) = text else {
-                    return Err(SyntaxError::wrong(self.span(), "a function's name has to be a plain text", ""));
+                    return Err(SyntaxError::wrong(
+                        self.span(),
+                        "a quoted function name must be valid UTF-8 without interpolation",
+                        "",
+                    ));
                 };
                 self.atom(&name)?;
                 self.advance();
@@ -167,7 +176,7 @@ impl Parser<'_> {
             }
             Tok::OpenBrace => {
                 let Kind::Tuple(elements) = self.tuple()? else {
-                    return Err(self.unexpected("names of modules"));
+                    return Err(self.unexpected("module names"));
                 };
                 self.make(Kind::Call(Callee::Remote(Box::new(left), "{}".into()), elements), start)
             }
@@ -176,18 +185,18 @@ impl Parser<'_> {
     }
 }
 
-/// Whether an expression ended in an `end` that was a `do` block's: nothing can be attached to it.
-fn is_closed(left: &Expr, end: usize, at: usize, tokens: &[crate::token::Token]) -> bool {
+/// Returns whether the expression just parsed is a call that ends in a `do` block.
+fn ends_in_do_block(left: &Expr, end: usize, at: usize, tokens: &[crate::token::Token]) -> bool {
     let ended = at.checked_sub(1).and_then(|at| tokens.get(at)).is_some_and(|token| token.tok == Tok::End);
     ended && left.span.end == end && matches!(left.kind, Kind::Call(..))
 }
 
-/// What a printed pid, port or reference has to look like.
+/// Validates a printed pid, port or reference. The error is a hint for the user.
 fn check_printed(text: &str) -> std::result::Result<(), &'static str> {
-    printed(text).map(|_| ()).ok_or("one as it is printed, as in #PID<0.110.0>")
+    printed(text).map(|_| ()).ok_or("write it exactly as it was printed, as in #PID<0.110.0>")
 }
 
-/// What a printed pid, port or reference without its node's creation names; a number for a node is the local one.
+/// Parses the printed form of a pid, port or reference.
 pub(crate) fn printed(text: &str) -> Option<Printed> {
     if let Ok(pid) = text.parse() {
         return Some(Printed::Whole(Term::Pid(pid)));
@@ -210,10 +219,10 @@ pub(crate) fn printed(text: &str) -> Option<Printed> {
     (shape && numbers(inner)).then_some(Printed::Local)
 }
 
-/// See [`printed`].
+/// The result of [`printed`].
 pub(crate) enum Printed {
-    /// All of it is said.
+    /// The text identifies the term completely.
     Whole(Term),
-    /// Only the node that printed it knows whose it is.
+    /// The text has a number in place of the node name, so only the node that printed it can resolve it.
     Local,
 }

@@ -1,4 +1,4 @@
-//! Terms to values and back.
+//! Conversion between terms and values.
 
 use std::sync::Arc;
 
@@ -6,34 +6,37 @@ use beamline_term::{Atom, Term};
 
 use super::{Data, Heap, Value};
 
-/// A value as a term. A function that was made here gives None, or something that looks like it if it is only shown.
-pub(crate) fn to_term(value: &Value, shown: bool) -> Option<Term> {
-    let all = |items: &[Value]| items.iter().map(|item| to_term(item, shown)).collect::<Option<Vec<_>>>();
+/// Converts a value to a term. A closure becomes a placeholder if `for_printing` is set, and yields `None` otherwise.
+pub(crate) fn to_term(value: &Value, for_printing: bool) -> Option<Term> {
+    let to_terms = |items: &[Value]| items.iter().map(|item| to_term(item, for_printing)).collect::<Option<Vec<_>>>();
     Some(match &value.0 {
-        Data::Tuple(tuple) => Term::tuple(all(&tuple.items)?),
+        Data::Tuple(tuple) => Term::tuple(to_terms(&tuple.items)?),
         Data::List(list) => {
             let mut iter = list.iter();
-            let items = iter.by_ref().map(|item| to_term(item, shown)).collect::<Option<Vec<_>>>()?;
+            let items = iter.by_ref().map(|item| to_term(item, for_printing)).collect::<Option<Vec<_>>>()?;
             match iter.tail() {
                 None => Term::list(items),
-                Some(tail) => Term::improper(items, to_term(tail, shown)?),
+                Some(tail) => Term::improper(items, to_term(tail, for_printing)?),
             }
         }
         Data::Map(map) => {
-            let pairs = map.pairs().iter().map(|(key, value)| Some((to_term(key, shown)?, to_term(value, shown)?)));
+            let pairs = map
+                .pairs()
+                .iter()
+                .map(|(key, value)| Some((to_term(key, for_printing)?, to_term(value, for_printing)?)));
             Term::map(pairs.collect::<Option<Vec<_>>>()?)
         }
         Data::Closure(closure) => {
-            if !shown {
+            if !for_printing {
                 return None;
             }
-            stand_in(u8::try_from(closure.code.arity).unwrap_or(u8::MAX))
+            placeholder_fun(u8::try_from(closure.code.arity).unwrap_or(u8::MAX))
         }
         _ => scalar(value),
     })
 }
 
-/// What holds no other values, as a term.
+/// Converts a value that contains no other values.
 pub(super) fn scalar(value: &Value) -> Term {
     match &value.0 {
         Data::Integer(number) => Term::Integer(*number),
@@ -48,15 +51,15 @@ pub(super) fn scalar(value: &Value) -> Term {
     }
 }
 
-/// A function of `:erl_eval`, as one that is made at a BEAM's prompt is: `#Function<42.3316493/1 in :erl_eval.expr/6>` there.
-fn stand_in(arity: u8) -> Term {
+/// Builds an `:erl_eval` fun that prints like one defined in IEx: `#Function<42.3316493/1 in :erl_eval.expr/6>`.
+fn placeholder_fun(arity: u8) -> Term {
     let mut body = vec![arity];
-    body.extend([0; 16]); // what tells apart two versions of a module
-    body.extend([0; 4]); // its place in the module
+    body.extend([0; 16]); // module MD5
+    body.extend([0; 4]); // index in the module
     body.extend([0; 4]); // no free variables
     body.extend([119, 8]);
     body.extend(b"erl_eval");
-    body.extend([97, 42 + arity.min(1), 97, 0]); // old index and old number
+    body.extend([97, 42 + arity.min(1), 97, 0]); // old index and old uniq
     body.extend([88, 119, 13]);
     body.extend(b"nonode@nohost");
     body.extend([0; 12]);
@@ -66,14 +69,14 @@ fn stand_in(arity: u8) -> Term {
     Term::decode(&bytes.into()).unwrap_or_else(|_| Term::atom("function"))
 }
 
-/// Why a term is no value: it nests deeper than values may.
+/// The error returned when a term exceeds the nesting limit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TooDeep;
 
 impl Heap {
-    /// A term as a value, if it nests no deeper than so many levels.
+    /// Converts a term to a value, unless it is nested more than `depth` levels deep.
     pub(crate) fn of_term(&self, term: &Term, depth: usize) -> Result<Value, TooDeep> {
-        let below = depth.checked_sub(1).ok_or(TooDeep);
+        let child_depth = depth.checked_sub(1).ok_or(TooDeep);
         Ok(match term {
             Term::Integer(number) => Value(Data::Integer(*number)),
             Term::BigInteger(number) => Value::big(number.as_ref().clone()),
@@ -82,22 +85,25 @@ impl Heap {
             Term::Binary(binary) => self.binary(binary.clone()),
             Term::BitString(bits) => self.bits(bits.as_ref().clone()),
             Term::Tuple(items) => {
-                let below = below?;
-                self.tuple(items.iter().map(|item| self.of_term(item, below)).collect::<Result<_, _>>()?)
+                let child_depth = child_depth?;
+                self.tuple(items.iter().map(|item| self.of_term(item, child_depth)).collect::<Result<_, _>>()?)
             }
             Term::List(list) if list.is_empty() => Value::empty_list(),
             Term::List(list) => {
-                let below = below?;
-                self.list(list.iter().map(|item| self.of_term(&item, below)).collect::<Result<_, _>>()?)
+                let child_depth = child_depth?;
+                self.list(list.iter().map(|item| self.of_term(&item, child_depth)).collect::<Result<_, _>>()?)
             }
             Term::ImproperList(list) => {
-                let below = below?;
-                let items = list.elements().iter().map(|item| self.of_term(item, below)).collect::<Result<_, _>>()?;
-                self.list_onto(items, self.of_term(list.tail(), below)?)
+                let child_depth = child_depth?;
+                let items =
+                    list.elements().iter().map(|item| self.of_term(item, child_depth)).collect::<Result<_, _>>()?;
+                self.list_onto(items, self.of_term(list.tail(), child_depth)?)
             }
             Term::Map(map) => {
-                let below = below?;
-                let pairs = map.iter().map(|(key, value)| Ok((self.of_term(key, below)?, self.of_term(value, below)?)));
+                let child_depth = child_depth?;
+                let pairs = map
+                    .iter()
+                    .map(|(key, value)| Ok((self.of_term(key, child_depth)?, self.of_term(value, child_depth)?)));
                 self.map(pairs.collect::<Result<_, _>>()?)
             }
             Term::Export(export) => Value(Data::Export(Arc::new(export.as_ref().clone()))),
@@ -106,7 +112,7 @@ impl Heap {
     }
 }
 
-/// The atom of a module by its alias.
+/// Returns the atom for a module alias.
 pub(crate) fn module_atom(alias: &str) -> Option<Atom> {
     let name = alias.strip_prefix("Elixir.").unwrap_or(alias);
     if alias == "Elixir" {

@@ -1,4 +1,4 @@
-//! Where values are made, and the count of what is alive.
+//! Value constructors and memory accounting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -8,13 +8,13 @@ use beamline_term::{Binary, BitString};
 use super::{Bytes, Closure, Data, List, Map, SLOT, Size, Tuple, Value};
 use crate::code::Code;
 
-/// Counts the bytes of the values of one session. Clones count together.
+/// The memory counter for one session's values. Clones share the counter.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Heap {
     live: Arc<AtomicUsize>,
 }
 
-/// Bytes that are counted until it is dropped.
+/// A guard that counts bytes against the heap until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Charge {
     live: Arc<AtomicUsize>,
@@ -22,7 +22,7 @@ pub(crate) struct Charge {
 }
 
 impl Charge {
-    /// Counts so many more.
+    /// Adds `bytes` to the charge.
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
         self.live.fetch_add(bytes, Relaxed);
@@ -35,11 +35,11 @@ impl Drop for Charge {
     }
 }
 
-/// What a shared allocation costs beside what is in it.
-const HEADER: usize = 80;
+/// The overhead of a shared allocation, in bytes.
+const ALLOCATION_OVERHEAD: usize = 80;
 
 impl Heap {
-    /// The bytes of all that is alive.
+    /// Returns the total size of all live values in bytes.
     pub(crate) fn live(&self) -> usize {
         self.live.load(Relaxed)
     }
@@ -50,16 +50,16 @@ impl Heap {
     }
 
     pub(crate) fn tuple(&self, items: Vec<Value>) -> Value {
-        let own = items.capacity() * SLOT;
+        let bytes = items.capacity() * SLOT;
         let size = Size::of(&items).around(SLOT);
-        Value(Data::Tuple(Arc::new(Tuple { size, _charge: self.charge(HEADER + own), items })))
+        Value(Data::Tuple(Arc::new(Tuple { size, _charge: self.charge(ALLOCATION_OVERHEAD + bytes), items })))
     }
 
     pub(crate) fn pair(&self, one: Value, two: Value) -> Value {
         self.tuple(vec![one, two])
     }
 
-    /// `{:ok, value}`
+    /// Creates `{:ok, value}`.
     pub(crate) fn ok(&self, value: Value) -> Value {
         self.pair(Value::OK, value)
     }
@@ -68,32 +68,32 @@ impl Heap {
         self.list_onto(items, Value::empty_list())
     }
 
-    /// These items before a tail, which need be no list.
+    /// Prepends `items` to `tail`, which does not have to be a list.
     pub(crate) fn list_onto(&self, items: Vec<Value>, tail: Value) -> Value {
         if items.is_empty() {
             return tail;
         }
-        let charge = self.charge(HEADER + items.capacity() * SLOT);
+        let charge = self.charge(ALLOCATION_OVERHEAD + items.capacity() * SLOT);
         Value(Data::List(List::new(items, tail, charge)))
     }
 
-    /// A map of these pairs; of equal keys the last counts.
+    /// Creates a map. For duplicate keys, the last value wins.
     pub(crate) fn map(&self, pairs: Vec<(Value, Value)>) -> Value {
         Value(Data::Map(self.raw_map(pairs)))
     }
 
     pub(crate) fn raw_map(&self, pairs: Vec<(Value, Value)>) -> Map {
-        Map::new(pairs, |room| self.charge(HEADER + room * 2 * SLOT))
+        Map::new(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * SLOT))
     }
 
-    /// A map of pairs that are sorted by key and have no key twice.
+    /// Creates a map from pairs that are already sorted by key and have no duplicate keys.
     pub(crate) fn sorted_map(&self, pairs: Vec<(Value, Value)>) -> Value {
-        Value(Data::Map(Map::sorted(pairs, |room| self.charge(HEADER + room * 2 * SLOT))))
+        Value(Data::Map(Map::sorted(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * SLOT))))
     }
 
     pub(crate) fn binary(&self, bytes: impl Into<Binary>) -> Value {
         let binary = bytes.into();
-        let charge = (binary.len() > 22).then(|| Arc::new(self.charge(HEADER + binary.len())));
+        let charge = (binary.len() > 22).then(|| Arc::new(self.charge(ALLOCATION_OVERHEAD + binary.len())));
         Value(Data::Binary(Bytes { binary, _charge: charge }))
     }
 
@@ -109,30 +109,30 @@ impl Heap {
     }
 
     pub(crate) fn closure(&self, code: Arc<Code>, captured: Vec<Value>) -> Value {
-        let own = HEADER + captured.capacity() * SLOT;
+        let bytes = ALLOCATION_OVERHEAD + captured.capacity() * SLOT;
         let size = Size::of(&captured).around(SLOT);
-        Value(Data::Closure(Arc::new(Closure { code, captured, size, _charge: self.charge(own) })))
+        Value(Data::Closure(Arc::new(Closure { code, captured, size, _charge: self.charge(bytes) })))
     }
 
-    /// `first..last//step`
+    /// Creates `first..last//step`.
     pub(crate) fn range(&self, first: Value, last: Value, step: Value) -> Value {
-        let word = Value::word;
+        let atom = Value::word;
         self.map(vec![
-            (word("__struct__"), word("Elixir.Range")),
-            (word("first"), first),
-            (word("last"), last),
-            (word("step"), step),
+            (atom("__struct__"), atom("Elixir.Range")),
+            (atom("first"), first),
+            (atom("last"), last),
+            (atom("step"), step),
         ])
     }
 
-    /// A `MapSet` of these elements.
+    /// Creates a `MapSet`.
     pub(crate) fn set(&self, items: Vec<Value>) -> Value {
-        let word = Value::word;
+        let atom = Value::word;
         let inner = self.map(items.into_iter().map(|item| (item, Value::empty_list())).collect());
         self.map(vec![
-            (word("__struct__"), word("Elixir.MapSet")),
-            (word("map"), inner),
-            (word("version"), Value::integer(2)),
+            (atom("__struct__"), atom("Elixir.MapSet")),
+            (atom("map"), inner),
+            (atom("version"), Value::integer(2)),
         ])
     }
 }

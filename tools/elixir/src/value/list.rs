@@ -1,11 +1,13 @@
-//! Lists: runs of elements, each with a tail. What a literal or `Enum.map` gives is one run; `[head | tail]` puts a run of one
-//! before another list without a copy.
+//! Lists, stored as linked runs of elements.
+//!
+//! A literal or the result of `Enum.map` is a single run. `[head | tail]` prepends a one-element run without copying
+//! the tail.
 
 use std::sync::Arc;
 
 use super::{Charge, Data, SLOT, Size, Value};
 
-/// A list from an element of a run on; without a run it is `[]`.
+/// A list that starts at an offset into a run. The empty list has no run.
 #[derive(Clone, Default)]
 pub(crate) struct List {
     run: Option<Arc<Run>>,
@@ -14,20 +16,24 @@ pub(crate) struct List {
 
 struct Run {
     items: Vec<Value>,
-    /// A list, or anything else in an improper one.
+    /// The rest of the list, or any other value if the list is improper.
     tail: Value,
     size: Size,
     _charge: Charge,
 }
 
 impl List {
-    /// `items` is not empty.
+    /// Creates a list. `items` must not be empty.
     pub(super) fn new(items: Vec<Value>, tail: Value, charge: Charge) -> List {
-        let below = tail.size();
-        let own = Size::of(&items).around(SLOT);
-        // A tail that is a list is on the same level.
-        let depth = if tail.as_list().is_some() { below.depth.max(own.depth) } else { own.depth.max(below.depth + 1) };
-        let size = Size { depth, bytes: own.bytes.saturating_add(below.bytes) };
+        let tail_size = tail.size();
+        let items_size = Size::of(&items).around(SLOT);
+        // A list tail does not add a level of nesting.
+        let depth = if tail.as_list().is_some() {
+            tail_size.depth.max(items_size.depth)
+        } else {
+            items_size.depth.max(tail_size.depth + 1)
+        };
+        let size = Size { depth, bytes: items_size.bytes.saturating_add(tail_size.bytes) };
         List { run: Some(Arc::new(Run { items, tail, size, _charge: charge })), start: 0 }
     }
 
@@ -35,12 +41,12 @@ impl List {
         self.run.is_none()
     }
 
-    /// The size of the whole run, also if this is a part of it.
+    /// Returns the size of the whole run, even if this list is only a suffix of it.
     pub(crate) fn size(&self) -> Size {
         self.run.as_ref().map_or(Size { depth: 0, bytes: SLOT }, |run| run.size)
     }
 
-    /// The first element and the rest.
+    /// Returns the head and tail.
     pub(crate) fn split_first(&self) -> Option<(&Value, Value)> {
         let run = self.run.as_ref()?;
         let head = run.items.get(self.start)?;
@@ -52,19 +58,19 @@ impl List {
         Some((head, tail))
     }
 
-    /// The elements in order, and what comes behind them with [`Iter::tail`].
+    /// Iterates over the elements. An improper tail is available afterwards from [`Iter::tail`].
     pub(crate) fn iter(&self) -> Iter<'_> {
         Iter { list: Some(self), at: self.start, tail: None }
     }
 
-    /// The elements; None for an improper list.
+    /// Returns the elements, or `None` for an improper list.
     pub(crate) fn to_vec(&self) -> Option<Vec<Value>> {
         let mut iter = self.iter();
         let items = iter.by_ref().cloned().collect();
         iter.tail().is_none().then_some(items)
     }
 
-    /// How many elements; None for an improper list.
+    /// Returns the length, or `None` for an improper list.
     pub(crate) fn len(&self) -> Option<usize> {
         let (mut list, mut length) = (self, 0);
         loop {
@@ -76,7 +82,7 @@ impl List {
         }
     }
 
-    /// Whether both are the same part of the same run.
+    /// Returns whether both lists start at the same element of the same run.
     pub(crate) fn is_same(&self, other: &List) -> bool {
         match (&self.run, &other.run) {
             (None, None) => true,
@@ -86,7 +92,7 @@ impl List {
     }
 }
 
-/// Goes through a list.
+/// An iterator over a list's elements.
 pub(crate) struct Iter<'a> {
     list: Option<&'a List>,
     at: usize,
@@ -94,7 +100,7 @@ pub(crate) struct Iter<'a> {
 }
 
 impl<'a> Iter<'a> {
-    /// What an improper list ends in, once all elements have been passed.
+    /// Returns the tail of an improper list, once the iterator is exhausted.
     pub(crate) fn tail(&self) -> Option<&'a Value> {
         self.tail
     }
@@ -120,7 +126,7 @@ impl<'a> Iterator for Iter<'a> {
 }
 
 impl Drop for Run {
-    /// A list of many runs is freed one after the other.
+    /// Frees the chain of runs iteratively, so that a long list cannot overflow the stack.
     fn drop(&mut self) {
         let mut tail = std::mem::replace(&mut self.tail, Value::NIL);
         while let Data::List(List { run: Some(run), .. }) = tail.0 {

@@ -1,4 +1,4 @@
-//! Maps: pairs in the order of their keys, which is that of small maps on the BEAM.
+//! Maps, stored as pairs sorted by key like the BEAM's small maps.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use super::order::compare_keys;
 use super::{Charge, SLOT, Size, Value};
 
-/// A map; a change copies the pairs, not what is in them.
+/// An immutable map. An update copies the pairs but shares their contents.
 #[derive(Clone)]
-pub(crate) struct Map(Arc<Inner>);
+pub(crate) struct Map(Arc<MapData>);
 
-struct Inner {
+struct MapData {
     pairs: Vec<(Value, Value)>,
     size: Size,
     _charge: Charge,
@@ -20,7 +20,7 @@ impl Map {
     pub(super) fn new(mut pairs: Vec<(Value, Value)>, charge: impl FnOnce(usize) -> Charge) -> Map {
         let ordered = pairs.windows(2).all(|pair| compare_keys(&pair[0].0, &pair[1].0) == Ordering::Less);
         if !ordered {
-            // Stable, so that of equal keys the last stays last.
+            // The sort is stable, so the last of several equal keys stays last.
             pairs.sort_by(|one, two| compare_keys(&one.0, &two.0));
             pairs.dedup_by(|later, kept| {
                 let same = compare_keys(&later.0, &kept.0) == Ordering::Equal;
@@ -35,7 +35,7 @@ impl Map {
 
     pub(super) fn sorted(pairs: Vec<(Value, Value)>, charge: impl FnOnce(usize) -> Charge) -> Map {
         let size = Size::of(pairs.iter().flat_map(|(key, value)| [key, value])).around(SLOT);
-        Map(Arc::new(Inner { _charge: charge(pairs.capacity()), pairs, size }))
+        Map(Arc::new(MapData { _charge: charge(pairs.capacity()), pairs, size }))
     }
 
     pub(crate) fn size(&self) -> Size {
@@ -50,9 +50,9 @@ impl Map {
         &self.0.pairs
     }
 
-    /// Where a key is, or where it would be.
+    /// Returns the index of `key`, or the index at which it would be inserted.
     pub(crate) fn find(&self, key: &Value) -> Result<usize, usize> {
-        self.0.pairs.binary_search_by(|(own, _)| compare_keys(own, key))
+        self.0.pairs.binary_search_by(|(candidate, _)| compare_keys(candidate, key))
     }
 
     pub(crate) fn get(&self, key: &Value) -> Option<&Value> {

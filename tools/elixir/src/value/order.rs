@@ -1,4 +1,4 @@
-//! Equality, and Erlang's order of all terms. What is compared is bounded in depth, so recursion is.
+//! Equality and Erlang's term order. Recursion is safe because the depth of values is limited.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -8,23 +8,23 @@ use beamline_term::Term;
 use super::convert::scalar;
 use super::{Data, Value};
 
-/// As `===` and the order of keys have it: `1` and `1.0` differ.
+/// Compares strictly, like `===`: `1` and `1.0` differ.
 pub(crate) fn compare(one: &Value, two: &Value) -> Ordering {
-    values(one, two, Numbers::Exact)
+    compare_values(one, two, NumberOrder::Exact)
 }
 
-/// As `==` and `<` have it: `1` and `1.0` are the same.
+/// Compares like `==` and `<`: `1` and `1.0` are equal.
 pub(crate) fn compare_loosely(one: &Value, two: &Value) -> Ordering {
-    values(one, two, Numbers::Loose)
+    compare_values(one, two, NumberOrder::Loose)
 }
 
-/// The order of the keys in a map: integers before floats.
+/// Compares map keys, where all integers sort before floats.
 pub(super) fn compare_keys(one: &Value, two: &Value) -> Ordering {
-    values(one, two, Numbers::Keys)
+    compare_values(one, two, NumberOrder::Keys)
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Numbers {
+enum NumberOrder {
     Exact,
     Loose,
     Keys,
@@ -50,7 +50,7 @@ fn rank(value: &Value) -> u8 {
     }
 }
 
-fn values(one: &Value, two: &Value, numbers: Numbers) -> Ordering {
+fn compare_values(one: &Value, two: &Value, numbers: NumberOrder) -> Ordering {
     let by_rank = rank(one).cmp(&rank(two));
     if by_rank != Ordering::Equal {
         return by_rank;
@@ -64,7 +64,7 @@ fn values(one: &Value, two: &Value, numbers: Numbers) -> Ordering {
                 return Ordering::Equal;
             }
             let lengths = one.items.len().cmp(&two.items.len());
-            lengths.then_with(|| sequence(one.items.iter().zip(&two.items), numbers))
+            lengths.then_with(|| compare_sequences(one.items.iter().zip(&two.items), numbers))
         }
         (Data::List(one), Data::List(two)) => {
             if one.is_same(two) {
@@ -73,18 +73,18 @@ fn values(one: &Value, two: &Value, numbers: Numbers) -> Ordering {
             let (mut left, mut right) = (one.iter(), two.iter());
             loop {
                 let order = match (left.next(), right.next()) {
-                    (Some(one), Some(two)) => values(one, two, numbers),
+                    (Some(one), Some(two)) => compare_values(one, two, numbers),
                     (None, None) => {
                         return match (left.tail(), right.tail()) {
                             (None, None) => Ordering::Equal,
-                            (Some(one), Some(two)) => values(one, two, numbers),
+                            (Some(one), Some(two)) => compare_values(one, two, numbers),
                             (Some(one), None) => rank(one).cmp(&9),
                             (None, Some(two)) => 9.cmp(&rank(two)),
                         };
                     }
-                    // A list goes on where the other ends in something else.
-                    (Some(_), None) => return 10.cmp(&left_rank(right.tail())),
-                    (None, Some(_)) => return left_rank(left.tail()).cmp(&10),
+                    // One list has more elements where the other has reached its tail.
+                    (Some(_), None) => return 10.cmp(&tail_rank(right.tail())),
+                    (None, Some(_)) => return tail_rank(left.tail()).cmp(&10),
                 };
                 if order != Ordering::Equal {
                     return order;
@@ -99,41 +99,41 @@ fn values(one: &Value, two: &Value, numbers: Numbers) -> Ordering {
             let pairs = || one.iter().zip(two);
             one.len()
                 .cmp(&two.len())
-                .then_with(|| sequence(pairs().map(|(one, two)| (&one.0, &two.0)), Numbers::Keys))
-                .then_with(|| sequence(pairs().map(|(one, two)| (&one.1, &two.1)), numbers))
+                .then_with(|| compare_sequences(pairs().map(|(one, two)| (&one.0, &two.0)), NumberOrder::Keys))
+                .then_with(|| compare_sequences(pairs().map(|(one, two)| (&one.1, &two.1)), numbers))
         }
         (Data::Closure(one), Data::Closure(two)) => {
             if Arc::ptr_eq(one, two) {
                 return Ordering::Equal;
             }
             let code = |closure: &super::Closure| Arc::as_ptr(&closure.code) as usize;
-            code(one).cmp(&code(two)).then_with(|| sequence(one.captured.iter().zip(&two.captured), numbers))
+            code(one).cmp(&code(two)).then_with(|| compare_sequences(one.captured.iter().zip(&two.captured), numbers))
         }
         (Data::Closure(_), _) => Ordering::Less,
         (_, Data::Closure(_)) => Ordering::Greater,
-        _ => scalars(one, two, numbers),
+        _ => compare_scalars(one, two, numbers),
     }
 }
 
-fn left_rank(tail: Option<&Value>) -> u8 {
+fn tail_rank(tail: Option<&Value>) -> u8 {
     tail.map_or(9, rank)
 }
 
-fn sequence<'a>(mut pairs: impl Iterator<Item = (&'a Value, &'a Value)>, numbers: Numbers) -> Ordering {
+fn compare_sequences<'a>(mut pairs: impl Iterator<Item = (&'a Value, &'a Value)>, numbers: NumberOrder) -> Ordering {
     pairs
-        .find_map(|(one, two)| Some(values(one, two, numbers)).filter(|order| order.is_ne()))
+        .find_map(|(one, two)| Some(compare_values(one, two, numbers)).filter(|order| order.is_ne()))
         .unwrap_or(Ordering::Equal)
 }
 
-/// What holds no other values is compared as the terms that it is.
-fn scalars(one: &Value, two: &Value, numbers: Numbers) -> Ordering {
+/// Compares scalars by converting them to terms.
+fn compare_scalars(one: &Value, two: &Value, numbers: NumberOrder) -> Ordering {
     let is_float = |value: &Value| matches!(value.0, Data::Float(_));
-    if numbers == Numbers::Keys && is_float(one) != is_float(two) {
+    if numbers == NumberOrder::Keys && is_float(one) != is_float(two) {
         return is_float(one).cmp(&is_float(two));
     }
     let loosely = scalar(one).loosely_compare(&scalar(two));
     match numbers {
-        Numbers::Loose => loosely,
+        NumberOrder::Loose => loosely,
         _ => loosely.then_with(|| is_float(one).cmp(&is_float(two))),
     }
 }

@@ -1,6 +1,6 @@
-# Reads lines from its input, each of three columns in Base64: an expression, what our formatter makes of it, and whether to run it.
-# Writes for each a line of three columns in Base64: what Code.string_to_quoted/1 says of the first; whether it says the same of
-# the second; and what evaluating it gives, as IEx prints it.
+# Each input line has three Base64 columns: an expression, our formatter's output for it, and whether to evaluate it.
+# Each output line has three Base64 columns: the outcome of Code.string_to_quoted/1, whether the formatted source parses
+# to the same expression, and the result of evaluation as IEx would print it.
 strip = fn quoted ->
   Macro.prewalk(quoted, fn
     {:__block__, _, [one]} -> Macro.prewalk(one, fn {:__block__, _, [inner]} -> inner; other -> other end)
@@ -24,7 +24,7 @@ read = fn text ->
   end
 end
 
-# Two of its functions are macros.
+# Integer.is_even/1 and Integer.is_odd/1 are macros.
 env = Code.env_for_eval(file: "iex")
 env = %{env | requires: [Integer | env.requires]}
 

@@ -1,11 +1,11 @@
-//! The page about the language lists every function that is known, and no other, and so does what `h` says.
+//! Checks that `docs/shell-language.md` and `h` document exactly the built-in functions.
 
 use std::collections::BTreeMap;
 
 use beamline_elixir::{Event, Session, documentation, functions};
 
 #[test]
-fn the_page_lists_every_function() {
+fn language_page_lists_every_function() {
     let page = include_str!("../../../../docs/shell-language.md");
     let mut listed: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for row in page.lines().skip_while(|line| *line != "## Functions").filter(|line| line.starts_with("| `")) {
@@ -13,29 +13,29 @@ fn the_page_lists_every_function() {
         let module = cells.next().unwrap_or_default().trim().trim_matches('`');
         for entry in cells.next().unwrap_or_default().split(", ") {
             let entry = entry.trim().trim_matches('`').replace("\\|", "|");
-            let (name, arities) = entry.rsplit_once('/').expect("a name and how many arguments it takes");
+            let (name, arities) = entry.rsplit_once('/').expect("an entry has the form name/arity");
             let (least, most) = arities.split_once("..").unwrap_or((arities, arities));
-            let number = |text: &str| text.parse::<usize>().expect("a number");
+            let number = |text: &str| text.parse::<usize>().expect("an arity is a number");
             let arities = number(least)..=number(most);
             listed.entry((module.to_owned(), name.to_owned())).or_default().extend(arities);
         }
     }
-    let mut known: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
-    // What `dbg` is made of.
+    let mut built_in: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
+    // `IO.dbg` is an implementation detail of `dbg`.
     for (module, name, arity) in functions().into_iter().filter(|(module, name, _)| (*module, *name) != ("IO", "dbg")) {
-        known.entry((module.to_owned(), name.to_owned())).or_default().push(arity);
+        built_in.entry((module.to_owned(), name.to_owned())).or_default().push(arity);
     }
-    assert_eq!(listed, known);
+    assert_eq!(listed, built_in);
 }
 
 #[test]
-fn help_tells_of_every_function_by_an_example_that_runs() {
-    let mut told: Vec<(&str, &str, usize)> =
+fn every_function_has_help_with_a_working_example() {
+    let mut documented: Vec<(&str, &str, usize)> =
         documentation().flat_map(|doc| doc.arities.map(move |arity| (doc.module, doc.name, arity))).collect();
-    told.sort_unstable();
-    let mut known = functions();
-    known.retain(|(module, name, _)| (*module, *name) != ("IO", "dbg"));
-    assert_eq!(told, known);
+    documented.sort_unstable();
+    let mut built_in = functions();
+    built_in.retain(|(module, name, _)| (*module, *name) != ("IO", "dbg"));
+    assert_eq!(documented, built_in);
     for doc in documentation() {
         assert!(doc.text.ends_with('.') && doc.text.len() < 120, "{doc:?}");
         let mut session = Session::new();

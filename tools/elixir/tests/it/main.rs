@@ -1,6 +1,6 @@
-//! The tests of the expression language: one program, a module for each subject.
+//! Integration tests for the expression language, built as one binary with a module per topic.
 
-#![allow(clippy::unwrap_used, reason = "a test ends where a step fails")]
+#![allow(clippy::unwrap_used, reason = "tests should panic when a step fails")]
 
 mod documented;
 mod expressions;

@@ -1,4 +1,4 @@
-//! Whatever the text: it is read or refused without a panic, and what is read is written such that it reads the same.
+//! Property tests: no input causes a panic, and formatting and parsing round-trip.
 
 use beamline_elixir::complete::cursor;
 use beamline_elixir::{
@@ -12,8 +12,8 @@ fn expr(kind: Kind) -> Expr {
     Expr::new(kind, Span::default())
 }
 
-/// Pieces that texts of the language are made of, whole and broken.
-fn soup() -> impl Strategy<Value = String> {
+/// Generates random sequences of syntax fragments, both valid and invalid.
+fn token_soup() -> impl Strategy<Value = String> {
     let pieces = [
         "a",
         "b",
@@ -117,7 +117,7 @@ fn atom() -> impl Strategy<Value = Atom> {
         "a", "ok", "nil", "true", "do", "end", "a b", "Elixir.A", "é", "+", "..", "{}", "a@b", "A", "", "\"", "a\nb",
         "#{",
     ];
-    prop::sample::select(texts).prop_map(|text| Atom::new(text).expect("short"))
+    prop::sample::select(texts).prop_map(|text| Atom::new(text).expect("the atom is short enough"))
 }
 
 fn text() -> impl Strategy<Value = Vec<u8>> {
@@ -125,10 +125,10 @@ fn text() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof!["[ -~é\n\t\"'#{}\\\\]{1,8}".prop_map(String::into_bytes), bytes]
 }
 
-/// Texts of a part each or with code between them.
+/// Generates the parts of a string with an optional interpolation.
 fn parts(code: impl Strategy<Value = Expr>) -> impl Strategy<Value = Vec<Part>> {
     (prop::option::of(text()), prop::option::of(code), prop::option::of(text())).prop_map(|(before, code, after)| {
-        // Two texts in a row would be one.
+        // Two adjacent literal parts would parse as one.
         let after = after.filter(|_| code.is_some());
         before.map(Part::Text).into_iter().chain(code.map(Part::Code)).chain(after.map(Part::Text)).collect()
     })
@@ -161,7 +161,7 @@ const BINARY: [&str; 22] = [
 
 fn clause(inner: BoxedStrategy<Expr>) -> impl Strategy<Value = Clause> {
     let arguments = prop::collection::vec(
-        inner.clone().prop_filter("a block is no pattern", |one| {
+        inner.clone().prop_filter("clauses and guards are not valid patterns", |one| {
             !matches!(one.kind, Kind::Clauses(_) | Kind::Binary("when", ..))
         }),
         1..3,
@@ -209,7 +209,7 @@ fn branch(inner: BoxedStrategy<Expr>) -> BoxedStrategy<Expr> {
         (boxed(), name()).prop_map(|(left, name)| expr(Kind::Dot(left, name))),
         (boxed(), boxed()).prop_map(|(left, key)| expr(Kind::Access(left, key))),
         (prop::sample::select(vec!["!", "not", "-", "+", "^", "&"]), boxed())
-            // Where parentheses are around a negation it is a block of one, as in Elixir.
+            // As in Elixir, a parenthesised negation parses as a one-element block.
             .prop_map(|(operator, operand)| (matches!(operator, "!" | "not"), expr(Kind::Unary(operator, operand))))
             .prop_map(|(negation, unary)| if negation { expr(Kind::Block(vec![unary])) } else { unary }),
         (prop::sample::select(BINARY.to_vec()), boxed(), boxed())
@@ -227,8 +227,8 @@ fn tree() -> impl Strategy<Value = Expr> {
     leaf().boxed().prop_recursive(5, 40, 4, branch)
 }
 
-/// The same cases in each run, others with `PROPTEST_RNG_SEED`: what the formatter gets wrong in a rare corner is found by who
-/// looks for it, not by who changed something else.
+/// Uses a fixed seed, so that a rare formatter bug cannot fail an unrelated change. Set `PROPTEST_RNG_SEED` to explore
+/// other cases.
 fn config() -> ProptestConfig {
     let seed = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
     ProptestConfig {
@@ -243,7 +243,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn any_text_is_read_or_refused(text in any::<String>()) {
+    fn arbitrary_input_does_not_panic(text in any::<String>()) {
         let _ = parse(&text);
         let _ = cursor(&text);
         let parts = highlight(&text);
@@ -251,13 +251,13 @@ proptest! {
     }
 
     #[test]
-    fn what_is_read_is_written_the_same(text in soup()) {
+    fn parsed_source_round_trips(text in token_soup()) {
         let _ = (highlight(&text), cursor(&text));
         match parse(&text) {
             Ok(expression) => {
-                let written = format(&expression);
-                let again = parse(&written);
-                prop_assert_eq!(again.as_ref(), Ok(&expression), "{} is {}", text, written);
+                let formatted = format(&expression);
+                let reparsed = parse(&formatted);
+                prop_assert_eq!(reparsed.as_ref(), Ok(&expression), "{} was formatted as {}", text, formatted);
             }
             Err(error) => {
                 let (line, column) = error.position(&text);
@@ -267,14 +267,14 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_reads_the_same(expression in tree()) {
-        let written = format(&expression);
-        let again = parse(&written);
-        prop_assert_eq!(again.as_ref(), Ok(&expression), "{}", written);
+    fn generated_expressions_round_trip(expression in tree()) {
+        let formatted = format(&expression);
+        let reparsed = parse(&formatted);
+        prop_assert_eq!(reparsed.as_ref(), Ok(&expression), "{}", formatted);
     }
 
     #[test]
-    fn any_text_is_run_within_its_limits(text in soup()) {
+    fn evaluation_terminates_within_limits(text in token_soup()) {
         let limits = Limits { steps: 20_000, memory_bytes: 4 << 20, ..Limits::default() };
         let mut session = Session::new().with_limits(limits);
         if let Ok(mut evaluation) = session.start(&text) {
@@ -290,7 +290,7 @@ proptest! {
 }
 
 #[test]
-fn nesting_ends_at_its_limit_and_not_at_the_stacks() {
+fn deep_nesting_does_not_overflow_the_stack() {
     let many = 30_000;
     for (open, middle, close) in [
         ("(", "1", ")"),

@@ -1,4 +1,4 @@
-//! Joining, pairing and grouping by place.
+//! The `Enum` functions that join, zip, chunk and collect.
 
 use super::super::support::{argument, vector};
 use super::super::text::text_of;
@@ -8,8 +8,8 @@ use crate::exception::Exception;
 use crate::library::{Cx, Outcome, Task, natives};
 use crate::value::{Data, Value};
 
-/// The texts of items with another between them.
-fn joined(cx: &Cx<'_>, items: &[Value], joiner: Option<&Value>) -> Outcome {
+/// Converts the items to strings and joins them with `joiner`.
+fn join(cx: &Cx<'_>, items: &[Value], joiner: Option<&Value>) -> Outcome {
     let joiner = match joiner {
         None => Vec::new(),
         Some(joiner) => text_of(cx, joiner)?.as_bytes().unwrap_or_default().to_vec(),
@@ -45,8 +45,7 @@ fn unzip(cx: &Cx<'_>, source: &Value) -> Outcome {
     Ok(cx.heap.pair(cx.heap.list(left), cx.heap.list(right)))
 }
 
-/// `Enum.chunk_every/2..4`
-fn chunked(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn chunk_every(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let items = vector(cx, &arguments[0])?;
     let step = arguments.get(2).or(arguments.get(1));
     let leftover = arguments.get(3).cloned().unwrap_or_else(Value::empty_list);
@@ -54,8 +53,9 @@ fn chunked(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
         value.and_then(Value::as_integer).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0)
     };
     let (Some(size), Some(step)) = (positive(arguments.get(1)), positive(step)) else {
-        let full = [arguments[0].clone(), argument(arguments, 1), step.cloned().unwrap_or(Value::NIL), leftover];
-        return Err(cx.clause("Enum.chunk_every", &full));
+        let with_defaults =
+            [arguments[0].clone(), argument(arguments, 1), step.cloned().unwrap_or(Value::NIL), leftover];
+        return Err(cx.clause("Enum.chunk_every", &with_defaults));
     };
     let mut chunks = Vec::new();
     let mut start = 0;
@@ -82,8 +82,8 @@ fn chunked(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     Ok(cx.heap.list(chunks))
 }
 
-/// Neighbours with the same key together.
-fn chunked_by(cx: &Cx<'_>, items: Vec<Value>, keys: Vec<Value>) -> Outcome {
+/// Groups consecutive items that have the same key.
+fn chunk_by(cx: &Cx<'_>, items: Vec<Value>, keys: Vec<Value>) -> Outcome {
     let mut chunks: Vec<(Value, Vec<Value>)> = Vec::new();
     for (item, key) in items.into_iter().zip(keys) {
         match chunks.last_mut() {
@@ -94,12 +94,12 @@ fn chunked_by(cx: &Cx<'_>, items: Vec<Value>, keys: Vec<Value>) -> Outcome {
     Ok(cx.heap.list(chunks.into_iter().map(|(_, chunk)| cx.heap.list(chunk)).collect()))
 }
 
-fn numbered(cx: &Cx<'_>, items: Vec<Value>, offset: i64) -> Vec<Value> {
+fn with_index(cx: &Cx<'_>, items: Vec<Value>, offset: i64) -> Vec<Value> {
     let number = |(place, item)| cx.heap.pair(item, Value::integer(offset.saturating_add(place as i64)));
     items.into_iter().enumerate().map(number).collect()
 }
 
-/// Puts items into a map, a list, a set or a text.
+/// Collects items into a map, list, set or binary.
 pub(crate) fn into(cx: &Cx<'_>, items: Vec<Value>, target: &Value) -> Outcome {
     match &target.0 {
         Data::List(_) => {
@@ -146,10 +146,10 @@ fn map_then(
 }
 
 natives! { "Enum";
-    "join" 1..2 heavy => Pure |cx, arguments| joined(cx, &vector(cx, &arguments[0])?, arguments.get(1)),
+    "join" 1..2 heavy => Pure |cx, arguments| join(cx, &vector(cx, &arguments[0])?, arguments.get(1)),
     "map_join" 2..3 heavy => Task |cx, arguments| {
         let (joiner, function) = if arguments.len() == 3 { (Some(argument(&arguments, 1)), 2) } else { (None, 1) };
-        map_then(cx, &arguments[0], &arguments[function], move |cx, results| joined(cx, &results, joiner.as_ref()))
+        map_then(cx, &arguments[0], &arguments[function], move |cx, results| join(cx, &results, joiner.as_ref()))
     },
     "intersperse" 2 heavy => Pure |cx, arguments| {
         let mut all = Vec::new();
@@ -184,19 +184,19 @@ natives! { "Enum";
     "with_index" 1..2 heavy => Task |cx, arguments| {
         let items = vector(cx, &arguments[0])?;
         match arguments.get(1) {
-            None => Ok(Task::Done(cx.heap.list(numbered(cx, items, 0)))),
+            None => Ok(Task::Done(cx.heap.list(with_index(cx, items, 0)))),
             Some(offset) if offset.as_integer().is_some() => {
-                Ok(Task::Done(cx.heap.list(numbered(cx, items, offset.as_integer().unwrap_or(0)))))
+                Ok(Task::Done(cx.heap.list(with_index(cx, items, offset.as_integer().unwrap_or(0)))))
             }
             Some(function) => {
-                let pairs = numbered(cx, items, 0);
+                let pairs = with_index(cx, items, 0);
                 let each = Each::new(cx, Items::All(pairs.into_iter()), function.clone(), |cx, _, results| Ok(cx.heap.list(results)));
                 walk(each.pass(|_, pair| pair.as_tuple().map(<[Value]>::to_vec).unwrap_or_default()))
             }
         }
     },
-    "chunk_every" 2..4 heavy => Pure chunked,
-    "chunk_by" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, chunked_by)?),
+    "chunk_every" 2..4 heavy => Pure chunk_every,
+    "chunk_by" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, chunk_by)?),
     "into" 2..3 heavy => Task |cx, arguments| match arguments.as_slice() {
         [source, target] => Ok(Task::Done(into(cx, vector(cx, source)?, target)?)),
         _ => {

@@ -1,11 +1,11 @@
-//! Parts of what is enumerable: by place, by number, by function.
+//! The `Enum` functions that select elements by index, count or predicate.
 
 use std::sync::Arc;
 
 use beamline_term::ExportFun;
 
 use super::super::operator::Key;
-use super::super::support::{argument, empty_error, out_of_bounds, place, range_length, vector};
+use super::super::support::{argument, empty_error, out_of_bounds, range_length, resolve_index, vector};
 use super::super::walk::{Each, Items, Once};
 use super::{each, keyed, walk};
 use crate::exception::Exception;
@@ -16,8 +16,8 @@ fn count(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<i64, Exception>
     arguments.get(1).and_then(Value::as_integer).ok_or_else(|| cx.clause(&format!("Enum.{name}"), arguments))
 }
 
-/// So many from the beginning, or, if negative, from the end; where the two parts meet.
-fn cut(length: usize, count: i64) -> usize {
+/// Returns the index that splits off the first `count` elements, or the last ones if `count` is negative.
+fn split_index(length: usize, count: i64) -> usize {
     if count >= 0 {
         usize::try_from(count).unwrap_or(usize::MAX).min(length)
     } else {
@@ -30,10 +30,10 @@ fn at(cx: &Cx<'_>, arguments: &[Value]) -> Result<Option<Value>, Exception> {
         return Err(cx.clause("Enum.at", &[arguments[0].clone(), arguments[1].clone(), argument(arguments, 2)]));
     };
     let items = vector(cx, &arguments[0])?;
-    Ok(place(index, items.len()).and_then(|place| items.get(place)).cloned())
+    Ok(resolve_index(index, items.len()).and_then(|index| items.get(index)).cloned())
 }
 
-/// `Enum.slice/2` with a range and `Enum.slice/3`.
+/// Returns the start, end and step selected by the arguments of `Enum.slice/2` or `Enum.slice/3`.
 pub(crate) fn slice_bounds(length: usize, arguments: &[Value]) -> Option<(usize, usize, usize)> {
     let length = length as i64;
     match arguments {
@@ -62,13 +62,13 @@ fn slice(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
 
 fn split(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let mut first = vector(cx, &arguments[0])?;
-    let at = cut(first.len(), count(cx, "split", arguments)?);
+    let at = split_index(first.len(), count(cx, "split", arguments)?);
     let second = first.split_off(at);
     Ok(cx.heap.pair(cx.heap.list(first), cx.heap.list(second)))
 }
 
-/// How many stand before the first that stops a walk.
-fn before_stop(items: usize, results: &[Value]) -> usize {
+/// Returns the number of items before the first falsy result.
+fn truthy_prefix_len(items: usize, results: &[Value]) -> usize {
     if results.last().is_some_and(|last| !last.is_truthy()) { items - 1 } else { items }
 }
 
@@ -80,7 +80,7 @@ fn partition(cx: &Cx<'_>, items: Vec<Value>, results: Vec<Value>) -> Outcome {
     Ok(cx.heap.pair(cx.heap.list(yes), cx.heap.list(no)))
 }
 
-/// Items whose keys came before are left out.
+/// Keeps the first item for each key.
 fn unique(cx: &Cx<'_>, pairs: Vec<(Value, Value)>) -> Value {
     let mut seen = std::collections::BTreeSet::new();
     cx.heap.list(pairs.into_iter().filter(|(key, _)| seen.insert(Key(key.clone()))).map(|(_, item)| item).collect())
@@ -91,16 +91,15 @@ fn deduplicated(cx: &Cx<'_>, mut pairs: Vec<(Value, Value)>) -> Value {
     cx.heap.list(pairs.into_iter().map(|(_, item)| item).collect())
 }
 
-fn with_self(items: Vec<Value>) -> Vec<(Value, Value)> {
+fn keyed_by_self(items: Vec<Value>) -> Vec<(Value, Value)> {
     items.into_iter().map(|item| (item.clone(), item)).collect()
 }
 
-/// The items from the stop on: all that were passed from there, and the rest of the source.
 fn drop_while(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let all = vector(cx, &arguments[0])?;
     walk(
         each(cx, &arguments, move |cx, items, results| {
-            Ok(cx.heap.list(all[before_stop(items.len(), &results)..].to_vec()))
+            Ok(cx.heap.list(all[truthy_prefix_len(items.len(), &results)..].to_vec()))
         })?
         .until(false),
     )
@@ -110,7 +109,7 @@ fn split_while(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let mut all = vector(cx, &arguments[0])?;
     walk(
         each(cx, &arguments, move |cx, items, results| {
-            let rest = all.split_off(before_stop(items.len(), &results));
+            let rest = all.split_off(truthy_prefix_len(items.len(), &results));
             Ok(cx.heap.pair(cx.heap.list(all), cx.heap.list(rest)))
         })?
         .until(false),
@@ -132,7 +131,7 @@ fn map_every(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     walk(Each::new(cx, Items::All(chosen.into_iter()), argument(arguments, 2), finish).results_only())
 }
 
-/// `Enum.random/1`: chance is the host's, who is asked for a place.
+/// Implements `Enum.random/1` by asking the host for a random index.
 fn random(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let (range, all) = match arguments[0].as_range() {
         Some(range) => (Some(range), Vec::new()),
@@ -161,20 +160,20 @@ natives! { "Enum";
     "take" 2 heavy => Pure |cx, arguments| {
         let number = count(cx, "take", arguments)?;
         if let (Some((first, _, step)), true) = (arguments[0].as_range(), number >= 0) {
-            // Of a long range only as much as is taken.
+            // Only generate the requested part of a range, which may be huge.
             let items = super::items(cx, &arguments[0])?;
             let _ = (first, step);
             cx.room(usize::try_from(number).unwrap_or(usize::MAX).saturating_mul(if number > 1_000_000 { 40 } else { 1 }))?;
             return Ok(cx.heap.list(items.take(usize::try_from(number).unwrap_or(usize::MAX)).collect()));
         }
         let mut items = vector(cx, &arguments[0])?;
-        let at = cut(items.len(), number);
+        let at = split_index(items.len(), number);
         Ok(cx.heap.list(if number < 0 { items.split_off(at) } else { items.truncate(at); items }))
     },
     "drop" 2 heavy => Pure |cx, arguments| {
         let number = count(cx, "drop", arguments)?;
         let mut items = vector(cx, &arguments[0])?;
-        let at = cut(items.len(), number);
+        let at = split_index(items.len(), number);
         Ok(cx.heap.list(if number < 0 { items.truncate(at); items } else { items.split_off(at) }))
     },
     "take_every" 2 heavy => Pure |cx, arguments| {
@@ -195,12 +194,12 @@ natives! { "Enum";
         items.extend(tail);
         Ok(cx.heap.list(items))
     },
-    "uniq" 1 heavy => Pure |cx, arguments| Ok(unique(cx, with_self(vector(cx, &arguments[0])?))),
+    "uniq" 1 heavy => Pure |cx, arguments| Ok(unique(cx, keyed_by_self(vector(cx, &arguments[0])?))),
     "uniq_by" 2 heavy => Task |cx, arguments| keyed(cx, &arguments, |cx, pairs| Ok(unique(cx, pairs))),
-    "dedup" 1 heavy => Pure |cx, arguments| Ok(deduplicated(cx, with_self(vector(cx, &arguments[0])?))),
+    "dedup" 1 heavy => Pure |cx, arguments| Ok(deduplicated(cx, keyed_by_self(vector(cx, &arguments[0])?))),
     "dedup_by" 2 heavy => Task |cx, arguments| keyed(cx, &arguments, |cx, pairs| Ok(deduplicated(cx, pairs))),
     "take_while" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, mut items, results| {
-        items.truncate(before_stop(items.len(), &results));
+        items.truncate(truthy_prefix_len(items.len(), &results));
         Ok(cx.heap.list(items))
     })?.until(false)),
     "drop_while" 2 heavy => Task drop_while,

@@ -1,21 +1,21 @@
-//! `Float`.
+//! The `Float` module.
 
 use super::super::{Cx, Outcome, natives, text_of};
 use crate::exception::Exception;
 use crate::value::{Data, Value};
 
-/// Rounds to so many decimal digits, by the exact value of the float, halves away from zero.
+/// Rounds the float's exact value to the requested number of decimal places. Ties round away from zero.
 fn rounded(cx: &Cx<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64) -> Outcome {
-    let full = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(0))];
-    let wrong = || cx.clause(&format!("Float.{name}"), &full);
-    let number = match &full[0].0 {
+    let with_defaults = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(0))];
+    let wrong = || cx.clause(&format!("Float.{name}"), &with_defaults);
+    let number = match &with_defaults[0].0 {
         Data::Float(number) => *number,
         Data::Integer(_) | Data::Big(_) if name != "round" => return Err(wrong()),
         _ => return Err(wrong()),
     };
-    let digits = full[1].as_integer().filter(|digits| (0..=15).contains(digits));
+    let digits = with_defaults[1].as_integer().filter(|digits| (0..=15).contains(digits));
     let Some(digits) = digits else {
-        return match full[1].as_integer() {
+        return match with_defaults[1].as_integer() {
             Some(digits) => Err(Exception::argument(format!("precision {digits} is out of valid range of 0..15"))),
             None => Err(wrong()),
         };
@@ -26,15 +26,15 @@ fn rounded(cx: &Cx<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64)
     if number.abs() >= 1.0e15 || number == 0.0 {
         return Ok(Value::float(number));
     }
-    // The exact decimal expansion, cut at the wanted digit, tells which way to go.
+    // The remaining digits of the exact decimal expansion determine the rounding direction.
     let exact = format!("{:.1100}", number.abs());
     let (whole, fraction) = exact.split_once('.').unwrap_or((&exact, ""));
     let (kept, rest) = fraction.split_at(digits as usize);
-    let more = rest.bytes().any(|digit| digit != b'0');
+    let has_remainder = rest.bytes().any(|digit| digit != b'0');
     let negative = number < 0.0;
     let up = match name {
-        "ceil" => more && !negative,
-        "floor" => more && negative,
+        "ceil" => has_remainder && !negative,
+        "floor" => has_remainder && negative,
         _ => rest.as_bytes().first().is_some_and(|digit| *digit >= b'5'),
     };
     let mut scaled: beamline_term::BigInt = format!("{whole}{kept}").parse().unwrap_or_default();
@@ -47,7 +47,7 @@ fn rounded(cx: &Cx<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64)
     Ok(Value::float(if negative { -result } else { result }))
 }
 
-/// `Float.parse/1`
+/// Implements `Float.parse/1`.
 fn parse(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let bytes = arguments[0].as_bytes().ok_or_else(|| cx.clause("Float.parse", arguments))?;
     let digits =
@@ -71,7 +71,7 @@ fn parse(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
     let text = String::from_utf8_lossy(&bytes[..end]);
     match text.parse::<f64>().ok().filter(|number| number.is_finite()) {
         Some(number) => Ok(cx.heap.pair(Value::float(number), cx.heap.binary(&bytes[end..]))),
-        None => Err(Exception::argument("the value is out of the range of floats")),
+        None => Err(Exception::argument("the value is out of range for a float")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `MapSet`.
+//! The `MapSet` module.
 
 use super::super::operator::member;
 use super::super::support::vector;
@@ -14,15 +14,15 @@ fn elements(cx: &Cx<'_>, name: &str, arguments: &[Value], place: usize) -> Resul
     }
 }
 
-fn has(cx: &Cx<'_>, set: &Value, element: &Value) -> bool {
+fn contains(cx: &Cx<'_>, set: &Value, element: &Value) -> bool {
     member(cx, element, set).is_ok_and(|found| found.is_truthy())
 }
 
-/// Those of the first set that are in the second, or that are not.
+/// Returns the intersection of two sets if `wanted` is true, and their difference otherwise.
 fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome {
     elements(cx, name, arguments, 1)?;
-    let own = elements(cx, name, arguments, 0)?;
-    Ok(cx.heap.set(own.into_iter().filter(|element| has(cx, &arguments[1], element) == wanted).collect()))
+    let left = elements(cx, name, arguments, 0)?;
+    Ok(cx.heap.set(left.into_iter().filter(|element| contains(cx, &arguments[1], element) == wanted).collect()))
 }
 
 natives! { "MapSet";
@@ -59,14 +59,14 @@ natives! { "MapSet";
     "intersection" 2 heavy => Pure |cx, arguments| select(cx, "intersection", arguments, true),
     "difference" 2 heavy => Pure |cx, arguments| select(cx, "difference", arguments, false),
     "subset?" 2 heavy => Pure |cx, arguments| {
-        let own = elements(cx, "subset?", arguments, 0)?;
+        let left = elements(cx, "subset?", arguments, 0)?;
         elements(cx, "subset?", arguments, 1)?;
-        Ok(Value::bool(own.iter().all(|element| has(cx, &arguments[1], element))))
+        Ok(Value::bool(left.iter().all(|element| contains(cx, &arguments[1], element))))
     },
     "disjoint?" 2 heavy => Pure |cx, arguments| {
-        let own = elements(cx, "disjoint?", arguments, 0)?;
+        let left = elements(cx, "disjoint?", arguments, 0)?;
         elements(cx, "disjoint?", arguments, 1)?;
-        Ok(Value::bool(!own.iter().any(|element| has(cx, &arguments[1], element))))
+        Ok(Value::bool(!left.iter().any(|element| contains(cx, &arguments[1], element))))
     },
     "equal?" 2 heavy => Pure |_, arguments| Ok(Value::bool(arguments[0] == arguments[1])),
 }
