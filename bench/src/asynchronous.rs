@@ -1,4 +1,4 @@
-//! The frame of a rival that uses tokio: the runtime that `#[tokio::main]` gives, and many callers at a time.
+//! The shared harness for tokio-based rivals: a default multi-threaded runtime and concurrent callers.
 
 use std::future::Future;
 use std::process::ExitCode;
@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use crate::protocol::{self, Command, Error, Limit, Report, Role, say};
 
-/// The driver's commands, read on a thread of their own.
+/// The driver's commands, read from stdin on a dedicated thread.
 pub struct Commands(mpsc::UnboundedReceiver<Command>);
 
 impl Commands {
@@ -18,69 +18,71 @@ impl Commands {
         Commands(receiver)
     }
 
-    /// The next one; none when the driver is done.
+    /// Returns the next command, or `None` once the driver closes stdin.
     pub async fn next(&mut self) -> Option<Command> {
         self.0.recv().await
     }
 }
 
-/// Runs a rival in its role. `serve` starts a server and gives its address; `client` connects, says `ready` and obeys.
-pub fn main<Serve, Serving, Kept, Client, Obeying>(serve: Serve, client: Client) -> ExitCode
+/// Runs a rival in the role given on the command line.
+///
+/// `serve` starts a server and returns its address. `client` connects, prints `ready` and executes commands.
+pub fn main<Serve, ServeFuture, Server, Client, ClientFuture>(serve: Serve, client: Client) -> ExitCode
 where
-    Serve: FnOnce() -> Serving,
-    Serving: Future<Output = Result<(String, Kept), Error>>,
-    Client: FnOnce(String, Commands) -> Obeying,
-    Obeying: Future<Output = Result<(), Error>>,
+    Serve: FnOnce() -> ServeFuture,
+    ServeFuture: Future<Output = Result<(String, Server), Error>>,
+    Client: FnOnce(String, Commands) -> ClientFuture,
+    ClientFuture: Future<Output = Result<(), Error>>,
 {
-    main_with(serve, client, |_| async { Err("serve, or client ADDRESS".into()) })
+    main_with(serve, client, |_| async { Err("expected `serve` or `client ADDRESS`".into()) })
 }
 
-/// As [`main`], with roles of the rival's own.
-pub fn main_with<Serve, Serving, Kept, Client, Obeying, Other, Doing>(
+/// Runs a rival like [`main`], passing any other role to `other`.
+pub fn main_with<Serve, ServeFuture, Server, Client, ClientFuture, Other, OtherFuture>(
     serve: Serve,
     client: Client,
     other: Other,
 ) -> ExitCode
 where
-    Serve: FnOnce() -> Serving,
-    Serving: Future<Output = Result<(String, Kept), Error>>,
-    Client: FnOnce(String, Commands) -> Obeying,
-    Obeying: Future<Output = Result<(), Error>>,
-    Other: FnOnce(Vec<String>) -> Doing,
-    Doing: Future<Output = Result<(), Error>>,
+    Serve: FnOnce() -> ServeFuture,
+    ServeFuture: Future<Output = Result<(String, Server), Error>>,
+    Client: FnOnce(String, Commands) -> ClientFuture,
+    ClientFuture: Future<Output = Result<(), Error>>,
+    Other: FnOnce(Vec<String>) -> OtherFuture,
+    OtherFuture: Future<Output = Result<(), Error>>,
 {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("no runtime: {error}");
+            eprintln!("cannot start the tokio runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
     let result = match Role::of_arguments() {
-        Role::Serve => runtime.block_on(serve()).map(|(address, kept)| {
+        Role::Serve => runtime.block_on(serve()).map(|(address, server)| {
             say(format_args!("ready {address}"));
             protocol::wait_for_end();
-            drop(kept);
+            drop(server);
         }),
         Role::Client(address) => runtime.block_on(client(address, Commands::new())),
         Role::Other(arguments) => runtime.block_on(other(arguments)),
     };
-    // What still runs is of no interest to anybody.
+    // Do not wait for the remaining tasks.
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            say(format_args!("failed {error}"));
+            protocol::say_result(Err(error));
             ExitCode::FAILURE
         }
     }
 }
 
-/// One caller of many, each call after the last; what each took, in nanoseconds.
-pub async fn caller<Call, Calling>(start: Instant, limit: Limit, call: Call) -> Result<Vec<u64>, Error>
+/// Makes sequential calls until `limit` is reached, and returns their latencies in nanoseconds.
+pub async fn caller<Call, CallFuture>(start: Instant, limit: Limit, call: Call) -> Result<Vec<u64>, Error>
 where
-    Call: Fn() -> Calling,
-    Calling: Future<Output = Result<(), Error>>,
+    Call: Fn() -> CallFuture,
+    CallFuture: Future<Output = Result<(), Error>>,
 {
     let (mut latencies, mut before) = (Vec::new(), start);
     while !limit.reached(latencies.len() as u64, before - start) {
@@ -92,11 +94,11 @@ where
     Ok(latencies)
 }
 
-/// So many callers at a time, each a task.
-pub async fn calls<Call, Calling>(callers: usize, limit: Limit, call: Call) -> Result<Report, Error>
+/// Runs `callers` concurrent callers, each in a separate task.
+pub async fn calls<Call, CallFuture>(callers: usize, limit: Limit, call: Call) -> Result<Report, Error>
 where
-    Call: Fn() -> Calling + Clone + Send + Sync + 'static,
-    Calling: Future<Output = Result<(), Error>> + Send + 'static,
+    Call: Fn() -> CallFuture + Clone + Send + Sync + 'static,
+    CallFuture: Future<Output = Result<(), Error>> + Send + 'static,
 {
     let start = Instant::now();
     let spawn = |_| tokio::spawn(caller(start, limit.share(callers), call.clone()));
@@ -108,11 +110,15 @@ where
     Ok(Report::timed("calls", latencies, start.elapsed()))
 }
 
-/// Connects so many times. `connect` gives what it took; what follows (closing) is not measured.
-pub async fn connects<Connect, Connecting>(count: usize, pause: Duration, mut connect: Connect) -> Result<Report, Error>
+/// Connects `count` times. `connect` returns its own timing, so that it can exclude closing the connection.
+pub async fn connects<Connect, ConnectFuture>(
+    count: usize,
+    pause: Duration,
+    mut connect: Connect,
+) -> Result<Report, Error>
 where
-    Connect: FnMut() -> Connecting,
-    Connecting: Future<Output = Result<Duration, Error>>,
+    Connect: FnMut() -> ConnectFuture,
+    ConnectFuture: Future<Output = Result<Duration, Error>>,
 {
     let start = Instant::now();
     let mut latencies = Vec::with_capacity(count);

@@ -1,4 +1,5 @@
-%% OTP as a rival: speaks the line protocol of lib.rs, and has the names of rival_beamline, so that either calls the other.
+%% The OTP rival. It implements the line protocol in lib.rs and uses the same names as rival_beamline, so each can call
+%% the other.
 -module(bench).
 -behaviour(gen_server).
 -export([main/1, echo/1]).
@@ -11,26 +12,26 @@ role("serve", []) ->
     {ok, _} = gen_server:start({local, server}, ?MODULE, [], []),
     register(echo, spawn(fun echo_loop/0)),
     register(sink, spawn(fun() -> sink(0) end)),
-    say("ready ~s", [node()]),
-    lines(fun(_) -> say("failed: a server takes no commands", []) end);
+    reply("ready ~s", [node()]),
+    lines(fun(_) -> reply("failed: a server takes no commands", []) end);
 role("client", [Address]) ->
     Node = list_to_atom(Address),
     true = net_kernel:connect_node(Node),
-    say("ready", []),
-    lines(fun(Line) -> obey(Node, string:lexemes(Line, " \n")) end);
+    reply("ready", []),
+    lines(fun(Line) -> execute(Node, string:lexemes(Line, " \n")) end);
 role("mesh", []) ->
-    say("ready ~s", [node()]),
+    reply("ready ~s", [node()]),
     Names = string:lexemes(io:get_line(""), " \n"),
     Others = [list_to_atom(Name) || Name <- Names] -- [node()],
     Dialing = [spawn_monitor(fun() -> net_kernel:connect_node(Other) end) || Other <- Others],
     [receive {'DOWN', Monitor, process, _, _} -> ok end || {_, Monitor} <- Dialing],
     until_full(Others),
-    say("full", []),
+    reply("full", []),
     global:sync(),
-    say("synced", []),
+    reply("synced", []),
     lines(fun(Line) -> names(string:lexemes(Line, " \n")) end).
 
-%% Names are given one after the other, each to a process of its own; taking them away again is not counted.
+%% Registers names one at a time, each for a new process. Unregistering is not timed.
 names(["register", Count]) ->
     Start = now_ns(),
     Latencies = [registration({bench, Number}) || Number <- lists:seq(1, list_to_integer(Count))],
@@ -40,7 +41,7 @@ names(["whereis", Count]) ->
     yes = global:register_name(bench_looked_up, Pid),
     Start = now_ns(),
     look_up(list_to_integer(Count), Pid),
-    say("calls ~s ~b 0 0", [Count, now_ns() - Start]),
+    reply("calls ~s ~b 0 0", [Count, now_ns() - Start]),
     global:unregister_name(bench_looked_up),
     exit(Pid, kill).
 
@@ -69,29 +70,29 @@ until_full(Others) ->
             until_full(Others)
     end.
 
-lines(Take) ->
+lines(Handle) ->
     case io:get_line("") of
-        Line when is_list(Line) -> Take(Line), lines(Take);
+        Line when is_list(Line) -> Handle(Line), lines(Handle);
         _ -> erlang:halt(0, [{flush, false}])
     end.
 
-say(Format, Arguments) ->
+reply(Format, Arguments) ->
     io:put_chars(io_lib:format(Format ++ "\n", Arguments)).
 
-obey(Node, ["calls", Kind, Callers, Limit]) ->
+execute(Node, ["calls", Kind, Callers, Limit]) ->
     case call(list_to_atom(Kind), Node) of
-        none -> say("failed OTP has no calls of the kind ~s", [Kind]);
+        none -> reply("failed unsupported call kind: ~s", [Kind]);
         Call -> calls(Call, list_to_integer(Callers), limit(Limit))
     end;
-obey(Node, ["oneway", Size, Limit]) ->
+execute(Node, ["oneway", Size, Limit]) ->
     one_way(Node, list_to_integer(Size), limit(Limit));
-obey(Node, ["connect", Count, Pause]) ->
+execute(Node, ["connect", Count, Pause]) ->
     {time, Between} = limit(Pause),
     connects(Node, list_to_integer(Count), Between div 1000000);
-obey(_, Words) ->
-    say("failed: I do not know ~p", [Words]).
+execute(_, Words) ->
+    reply("failed: unknown command ~p", [Words]).
 
-%% The tag is the unit's last letter: ms or x.
+%% A limit ends in its unit: ms or x.
 limit(Text) ->
     case lists:reverse(Text) of
         "sm" ++ Digits -> {time, 1000000 * list_to_integer(lists:reverse(Digits))};
@@ -131,7 +132,7 @@ caller(Call, Limit, Start, Before, Count, Latencies) ->
 report(Word, Latencies, Elapsed) ->
     Sorted = list_to_tuple(lists:sort(Latencies)),
     At = fun(Share) -> element(1 + trunc((tuple_size(Sorted) - 1) * Share), Sorted) end,
-    say("~s ~b ~b ~b ~b", [Word, tuple_size(Sorted), Elapsed, At(0.5), At(0.99)]).
+    reply("~s ~b ~b ~b ~b", [Word, tuple_size(Sorted), Elapsed, At(0.5), At(0.99)]).
 
 one_way(Node, Size, Limit) ->
     Message = binary:copy(<<7>>, Size),
@@ -140,9 +141,9 @@ one_way(Node, Size, Limit) ->
     Count = send_until(Node, Message, Batch, Limit, Start, 0),
     {sink, Node} ! {done, self()},
     receive
-        Count -> say("oneway ~b ~b", [Count, now_ns() - Start]);
-        Other -> say("failed ~p of ~b messages arrived", [Other, Count])
-    after 60000 -> say("failed no answer of the sink", [])
+        Count -> reply("oneway ~b ~b", [Count, now_ns() - Start]);
+        Other -> reply("failed ~p of ~b messages arrived", [Other, Count])
+    after 60000 -> reply("failed the sink did not reply", [])
     end.
 
 send_until(Node, Message, Batch, Limit, Start, Count) ->

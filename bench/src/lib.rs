@@ -1,15 +1,17 @@
-//! What the rivals share: a line protocol on stdin and stdout, so that one driver can measure programs of any language.
+//! The line protocol that all rivals implement on stdin and stdout, so that one driver can measure programs in any
+//! language.
 //!
 //! `RIVAL serve` prints `ready ADDRESS` and serves until its stdin closes. `RIVAL client ADDRESS` connects, prints
-//! `ready`, and answers each command on stdin with one line:
+//! `ready` and replies to each command on stdin with one line:
 //!
-//! | command | answer |
+//! | command | reply |
 //! | --- | --- |
 //! | `calls KIND CALLERS LIMIT` | `calls COUNT NANOSECONDS P50 P99`, latencies in nanoseconds |
-//! | `oneway SIZE LIMIT` | `oneway COUNT NANOSECONDS`, until the receiver said that it had them all |
-//! | `connect COUNT PAUSEms` | `connect COUNT NANOSECONDS P50 P99`, of connecting anew |
+//! | `oneway SIZE LIMIT` | `oneway COUNT NANOSECONDS`, timed until the receiver confirms every message |
+//! | `connect COUNT PAUSEms` | `connect COUNT NANOSECONDS P50 P99`, for establishing new connections |
 //!
-//! LIMIT is `400ms` or `1000x`. What a rival cannot do it answers with `failed WHY`. `bench.erl` speaks the same.
+//! `LIMIT` is a duration (`400ms`) or a count (`1000x`). A rival that cannot execute a command replies with
+//! `failed REASON`. `bench.erl` implements the same protocol.
 #![cfg(feature = "network")]
 
 pub mod asynchronous;

@@ -1,24 +1,26 @@
-//! The commands and answers, and reading them from stdin. Knows nothing of how a rival works.
+//! The commands and replies of the line protocol, independent of any rival.
 
 use std::io::{BufRead, Write};
 use std::time::{Duration, Instant};
 
-/// Any error of a rival: it is only printed.
+use beamline::node::ErrorChain;
+
+/// An error in a rival. It is only ever printed.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// What this process is to be.
+/// The role that this process runs in.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Role {
     /// Serves until stdin closes.
     Serve,
-    /// Connects to this address and obeys.
+    /// Connects to this address and executes commands.
     Client(String),
-    /// Something that only this rival knows, with its arguments.
+    /// A rival-specific role, with its arguments.
     Other(Vec<String>),
 }
 
 impl Role {
-    /// As the command line says.
+    /// Parses the role from the command line.
     pub fn of_arguments() -> Role {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
@@ -29,12 +31,12 @@ impl Role {
     }
 }
 
-/// When to stop measuring.
+/// The condition that ends a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// After this time.
+    /// Stop after this duration.
     Time(Duration),
-    /// After this many, over all callers; for counting instructions.
+    /// Stop after this many operations across all callers. Useful for counting instructions.
     Count(u64),
 }
 
@@ -46,7 +48,7 @@ impl Limit {
         Some(Limit::Count(text.strip_suffix('x')?.parse().ok()?))
     }
 
-    /// The part of one of so many callers.
+    /// Returns one caller's share of the limit.
     pub fn share(self, callers: usize) -> Limit {
         match self {
             Limit::Time(time) => Limit::Time(time),
@@ -54,7 +56,7 @@ impl Limit {
         }
     }
 
-    /// Whether it is reached.
+    /// Returns whether the limit has been reached.
     pub fn reached(self, count: u64, elapsed: Duration) -> bool {
         match self {
             Limit::Time(time) => elapsed >= time,
@@ -63,14 +65,14 @@ impl Limit {
     }
 }
 
-/// What the driver asks for.
+/// A command from the driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// Calls of a kind, by so many callers at a time.
+    /// Make calls of the given kind from `callers` concurrent callers.
     Calls { kind: String, callers: usize, limit: Limit },
-    /// Messages of this many bytes, unanswered.
+    /// Send one-way messages of `size` bytes.
     OneWay { size: usize, limit: Limit },
-    /// Connecting anew, so many times, with a pause between, so that the peer has noticed that the last one is closed.
+    /// Connect `count` times, pausing in between so that the peer notices each disconnect.
     Connect { count: usize, pause: Duration },
 }
 
@@ -91,17 +93,17 @@ impl Command {
     }
 }
 
-/// An answer.
+/// The result of a command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Report {
-    /// How many in what time, and what one took.
+    /// An operation count with the elapsed time and latency percentiles.
     Timed { word: &'static str, count: u64, elapsed: Duration, p50: u64, p99: u64 },
-    /// How many in what time.
+    /// An operation count with the elapsed time.
     Counted { count: u64, elapsed: Duration },
 }
 
 impl Report {
-    /// From the time that each took, in nanoseconds.
+    /// Builds a report from individual latencies in nanoseconds.
     pub fn timed(word: &'static str, mut latencies: Vec<u64>, elapsed: Duration) -> Report {
         latencies.sort_unstable();
         let at = |share: f64| {
@@ -123,27 +125,27 @@ impl std::fmt::Display for Report {
     }
 }
 
-/// Says a line to the driver.
+/// Writes a line to the driver.
 pub fn say(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
-    // A driver that is gone is seen when stdin closes.
+    // Write errors can be ignored: if the driver has exited, stdin closes too.
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }
 
-/// Says how a command ended.
+/// Writes a result to the driver. An error is reported with its causes.
 pub fn say_result(result: Result<Report, Error>) {
     match result {
         Ok(report) => say(report),
-        Err(error) => say(format_args!("failed {}", error.to_string().replace('\n', " "))),
+        Err(error) => say(format_args!("failed {}", ErrorChain(&*error).to_string().replace('\n', " "))),
     }
 }
 
-/// Reads commands until stdin closes, which ends the process when it is a server.
-pub fn read_commands(mut take: impl FnMut(Command)) {
+/// Passes each command to `handle` until stdin closes.
+pub fn read_commands(mut handle: impl FnMut(Command)) {
     for line in std::io::stdin().lock().lines().map_while(Result::ok) {
         match Command::parse(&line) {
-            Some(command) => take(command),
-            None => say(format_args!("failed: I do not know `{line}`")),
+            Some(command) => handle(command),
+            None => say(format_args!("failed: unknown command `{line}`")),
         }
     }
 }
@@ -153,7 +155,7 @@ pub fn wait_for_end() {
     read_commands(|_| say("failed: a server takes no commands"));
 }
 
-/// Calls one at a time on this thread.
+/// Makes sequential calls on this thread until `limit` is reached.
 pub fn calls(limit: Limit, mut call: impl FnMut() -> Result<(), Error>) -> Result<Report, Error> {
     let start = Instant::now();
     let (mut latencies, mut before) = (Vec::new(), start);

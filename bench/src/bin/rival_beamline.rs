@@ -1,5 +1,7 @@
-//! Beamline as its users use it: `bench:echo/1` in the function table, `server` in the form of `gen_server`, `echo`, which
-//! sends back what it is sent, and `sink`, which counts. `bench.erl` has the same names, so either calls the other.
+//! The Beamline rival, written against the public API.
+//!
+//! It exports `bench:echo/1` and registers three processes: `server` handles `gen_server` calls, `echo` sends messages
+//! back, and `sink` counts them. `bench.erl` uses the same names, so each can call the other.
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
@@ -18,9 +20,9 @@ const COOKIE: &str = "bench";
 fn main() -> ExitCode {
     asynchronous::main_with(serve, client, |arguments| async move {
         match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
-            ["many", count, address] => many(count.parse()?, address.parse()?).await,
+            ["many", count, address] => idle_clients(count.parse()?, address.parse()?).await,
             ["mesh", name] => mesh(name).await,
-            _ => Err("serve; client NODE; many COUNT NODE; mesh NAME".into()),
+            _ => Err("expected `serve`, `client NODE`, `many COUNT NODE` or `mesh NAME`".into()),
         }
     })
 }
@@ -33,16 +35,16 @@ fn builder(role: &str) -> NodeBuilder {
 async fn serve() -> Result<(String, Node), Error> {
     let module = Module::new("bench").function("echo", |value: i64| async move { Ok(value) });
     let node = builder("server").module(module).start().await?;
-    let taken = |_| "a name is taken";
-    node.register("server", &node.spawn(answer_requests)).map_err(taken)?;
-    let own = node.clone();
-    node.register("echo", &node.spawn(|process| echo(own, process))).map_err(taken)?;
-    let own = node.clone();
-    node.register("sink", &node.spawn(|process| sink(own, process))).map_err(taken)?;
+    let taken = |_| "the name is already registered";
+    node.register("server", &node.spawn(serve_requests)).map_err(taken)?;
+    let handle = node.clone();
+    node.register("echo", &node.spawn(|process| echo(handle, process))).map_err(taken)?;
+    let handle = node.clone();
+    node.register("sink", &node.spawn(|process| sink(handle, process))).map_err(taken)?;
     Ok((node.name().to_string(), node))
 }
 
-async fn answer_requests(mut process: Process) {
+async fn serve_requests(mut process: Process) {
     while let Some(message) = process.receive().await {
         let Ok(term) = message.term() else { continue };
         if let Ok(request) = Request::from_term(term) {
@@ -51,7 +53,7 @@ async fn answer_requests(mut process: Process) {
     }
 }
 
-/// `{From, Value}` is answered with `Value`.
+/// Replies to `{From, Value}` with `Value`.
 async fn echo(node: Node, mut process: Process) {
     while let Some(message) = process.receive().await {
         if let Ok((from, value)) = message.decode::<(Pid, i64)>() {
@@ -60,7 +62,7 @@ async fn echo(node: Node, mut process: Process) {
     }
 }
 
-/// Counts binaries until `{done, From}` asks how many there were.
+/// Counts binaries, and replies to `{done, From}` with the count.
 async fn sink(node: Node, mut process: Process) {
     let mut count = 0_i64;
     while let Some(message) = process.receive().await {
@@ -76,8 +78,8 @@ async fn sink(node: Node, mut process: Process) {
     }
 }
 
-/// A process that hands on the numbers it is sent.
-fn ear(node: &Node) -> (Pid, mpsc::UnboundedReceiver<i64>) {
+/// Spawns a process that forwards the integers it receives to a channel.
+fn spawn_forwarder(node: &Node) -> (Pid, mpsc::UnboundedReceiver<i64>) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let pid = node.spawn(|mut process: Process| async move {
         while let Some(message) = process.receive().await {
@@ -111,58 +113,58 @@ async fn calls(node: &Node, peer: &NodeName, kind: &str, callers: usize, limit: 
         "erpc" => {
             let call = move || {
                 let call = node.call::<i64>(&peer, ("bench", "echo"), (42,));
-                async move { expect(call.await?) }
+                async move { check_reply(call.await?) }
             };
             asynchronous::calls(callers, limit, call).await
         }
         "gen_server" => {
             let call = move || {
                 let call = node.call_server::<i64>((atom("server"), &peer), 42);
-                async move { expect(call.await?) }
+                async move { check_reply(call.await?) }
             };
             asynchronous::calls(callers, limit, call).await
         }
         "send" => {
-            // Each caller is a process with a mailbox, as in Erlang. They share a stock from which each call takes one.
-            let stock: VecDeque<_> = (0..callers).map(|_| ear(&node)).collect();
-            let stock = Arc::new(std::sync::Mutex::new(stock));
+            // As in Erlang, each caller needs a process with a mailbox. A call borrows one from a shared pool.
+            let pool: VecDeque<_> = (0..callers).map(|_| spawn_forwarder(&node)).collect();
+            let pool = Arc::new(std::sync::Mutex::new(pool));
             let call = move || {
-                let (node, peer, stock) = (node.clone(), peer.clone(), Arc::clone(&stock));
+                let (node, peer, pool) = (node.clone(), peer.clone(), Arc::clone(&pool));
                 async move {
-                    let taken = stock.lock().map_err(|_| "poisoned")?.pop_front();
-                    let (pid, mut ear) = taken.ok_or("more callers than processes")?;
+                    let taken = pool.lock().map_err(|_| "poisoned")?.pop_front();
+                    let (pid, mut replies) = taken.ok_or("more callers than processes")?;
                     node.send(("echo", &peer), &(pid.clone(), 42)).await?;
-                    let answer = ear.recv().await.ok_or("no answer")?;
-                    stock.lock().map_err(|_| "poisoned")?.push_back((pid, ear));
-                    expect(answer)
+                    let reply = replies.recv().await.ok_or("the reply process exited")?;
+                    pool.lock().map_err(|_| "poisoned")?.push_back((pid, replies));
+                    check_reply(reply)
                 }
             };
             asynchronous::calls(callers, limit, call).await
         }
-        _ => Err(format!("Beamline has no calls of the kind {kind}").into()),
+        _ => Err(format!("unsupported call kind: {kind}").into()),
     }
 }
 
-fn expect(answer: i64) -> Result<(), Error> {
-    if answer == 42 { Ok(()) } else { Err(format!("{answer} is not 42").into()) }
+fn check_reply(reply: i64) -> Result<(), Error> {
+    if reply == 42 { Ok(()) } else { Err(format!("expected 42, got {reply}").into()) }
 }
 
 async fn one_way(node: &Node, peer: &NodeName, size: usize, limit: Limit) -> Result<Report, Error> {
-    let (pid, mut answers) = ear(node);
+    let (pid, mut replies) = spawn_forwarder(node);
     let (node, peer) = (node.clone(), peer.clone());
-    // On a task, as a program would: the runtime's own threads are quicker than the one that waits for it.
+    // Send from a task, as an application would. Worker threads are faster than the thread in `block_on`.
     let sending = tokio::spawn(async move {
         let message = Term::from(vec![7_u8; size]);
         let start = Instant::now();
         let mut count = 0;
         while !limit.reached(count, start.elapsed()) {
-            for _ in 0..batch(size) {
+            for _ in 0..batch_size(size) {
                 node.send(("sink", &peer), &message).await?;
             }
-            count += batch(size);
+            count += batch_size(size);
         }
         node.send(("sink", &peer), &(atom("done"), pid)).await?;
-        let arrived = tokio::time::timeout(Duration::from_secs(60), answers.recv()).await?;
+        let arrived = tokio::time::timeout(Duration::from_secs(60), replies.recv()).await?;
         match arrived {
             Some(arrived) if arrived as u64 == count => Ok(Report::Counted { count, elapsed: start.elapsed() }),
             arrived => Err(format!("{arrived:?} of {count} messages arrived").into()),
@@ -171,8 +173,8 @@ async fn one_way(node: &Node, peer: &NodeName, size: usize, limit: Limit) -> Res
     sending.await?
 }
 
-/// How many messages are sent between two looks at the clock.
-fn batch(size: usize) -> u64 {
+/// Returns the number of messages to send between clock reads.
+fn batch_size(size: usize) -> u64 {
     if size > 4096 { 1 } else { 64 }
 }
 
@@ -189,8 +191,8 @@ async fn connects(node: &Node, peer: &NodeName, count: usize, pause: Duration) -
     .await
 }
 
-/// So many hidden nodes in this process, each connected to that node, idle until stdin closes.
-async fn many(count: usize, peer: NodeName) -> Result<(), Error> {
+/// Connects `count` hidden nodes to `peer` and keeps them idle until stdin closes.
+async fn idle_clients(count: usize, peer: NodeName) -> Result<(), Error> {
     let mut nodes = Vec::new();
     for number in 0..count {
         let name = format!("many_{}_{number}@127.0.0.1", std::process::id());
@@ -204,8 +206,10 @@ async fn many(count: usize, peer: NodeName) -> Result<(), Error> {
     Ok(())
 }
 
-/// One node of many: prints `ready NAME`; told the names of all on one line, it connects to each, as libcluster does;
-/// prints `full` when it lists them all and `synced` when `global` is in sync.
+/// Runs one node of a mesh.
+///
+/// It prints `ready NAME`, reads a line of node names and connects to each, like libcluster. It then prints `full` once
+/// all are connected, and `synced` once `global` is in sync.
 async fn mesh(name: &str) -> Result<(), Error> {
     let node = Node::builder(format!("{name}@127.0.0.1")).cookie(COOKIE).epmd(Epmd::from_env()).start().await?;
     say(format_args!("ready {}", node.name()));
@@ -220,7 +224,7 @@ async fn mesh(name: &str) -> Result<(), Error> {
         .iter()
         .map(|other| {
             let (node, other) = (node.clone(), other.clone());
-            // Who cannot be reached now connects to us, or is tried again below.
+            // If this fails, the peer either connects to us or is retried below.
             tokio::spawn(async move { _ = node.connect(&other).await })
         })
         .collect();
@@ -245,8 +249,8 @@ async fn mesh(name: &str) -> Result<(), Error> {
         match line.split_whitespace().collect::<Vec<_>>().as_slice() {
             [] => return Ok(()),
             ["register", count] => say_result(registrations(&node, count.parse()?).await),
-            ["whereis", count] => say_result(look_ups(&node, count.parse()?).await),
-            _ => say("failed: a mesh knows register COUNT and whereis COUNT"),
+            ["whereis", count] => say_result(lookups(&node, count.parse()?).await),
+            _ => say("failed: expected `register COUNT` or `whereis COUNT`"),
         }
     }
 }
@@ -255,7 +259,7 @@ async fn idle(mut process: Process) {
     while process.receive().await.is_some() {}
 }
 
-/// Names are given one after the other, each to a process of its own; taking them away again is not counted.
+/// Registers names one at a time, each for a new process. Unregistering is not timed.
 async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
     let begun = Instant::now();
     let mut latencies = Vec::new();
@@ -270,13 +274,13 @@ async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
     Ok(Report::timed("calls", latencies, begun.elapsed()))
 }
 
-async fn look_ups(node: &Node, count: u64) -> Result<Report, Error> {
+async fn lookups(node: &Node, count: u64) -> Result<Report, Error> {
     let (name, pid) = (Term::from(atom("bench_looked_up")), node.spawn(idle));
     node.global().register(name.clone(), &pid).await?;
     let begun = Instant::now();
     for _ in 0..count {
         if node.global().whereis(&name).is_none() {
-            return Err("the name is not there".into());
+            return Err("the name is not registered".into());
         }
     }
     let elapsed = begun.elapsed();

@@ -1,4 +1,5 @@
-//! erl_dist, client only: sends to `sink` of an Erlang node, and connects anew, epmd asked first.
+//! The erl_dist rival (client only). It sends to `sink` on an Erlang node, and times connections including the epmd
+//! lookup.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use erl_dist::term::{Atom, Binary, FixInteger, Pid, Term, Tuple};
 use smol::net::TcpStream;
 
 struct Connection {
-    own: Pid,
+    pid: Pid,
     sender: Sender<TcpStream>,
     receiver: Receiver<TcpStream>,
 }
@@ -20,7 +21,7 @@ struct Connection {
 fn main() -> ExitCode {
     let result = match Role::of_arguments() {
         Role::Client(address) => smol::block_on(client(&address)),
-        _ => Err("client NODE".into()),
+        _ => Err("expected `client NODE`".into()),
     };
     if let Err(error) = result {
         say(format_args!("failed {error}"));
@@ -30,17 +31,17 @@ fn main() -> ExitCode {
 }
 
 async fn connect(address: &str) -> Result<Connection, Error> {
-    let (name, host) = address.split_once('@').ok_or("a node has a host")?;
+    let (name, host) = address.split_once('@').ok_or("the node name has no host")?;
     let epmd: u16 = std::env::var("ERL_EPMD_PORT").map_or(Ok(4369), |port| port.parse())?;
     let entry = EpmdClient::new(TcpStream::connect((host, epmd)).await?).get_node(name).await?;
-    let stream = TcpStream::connect((host, entry.ok_or("no such node")?.port)).await?;
-    let own = format!("erl_dist_client_{}@127.0.0.1", std::process::id());
-    let local = LocalNode::new(own.parse()?, Creation::random());
+    let stream = TcpStream::connect((host, entry.ok_or("the node is not registered with epmd")?.port)).await?;
+    let local_name = format!("erl_dist_client_{}@127.0.0.1", std::process::id());
+    let local = LocalNode::new(local_name.parse()?, Creation::random());
     let mut handshake = ClientSideHandshake::new(stream, local.clone(), "bench");
     handshake.execute_send_name(erl_dist::LOWEST_DISTRIBUTION_PROTOCOL_VERSION).await?;
     let (stream, peer) = handshake.execute_rest(true).await?;
     let (sender, receiver) = channel(stream, local.flags & peer.flags);
-    Ok(Connection { own: Pid::new(own, 1, 0, local.creation.get()), sender, receiver })
+    Ok(Connection { pid: Pid::new(local_name, 1, 0, local.creation.get()), sender, receiver })
 }
 
 async fn client(address: &str) -> Result<(), Error> {
@@ -73,23 +74,23 @@ async fn one_way(connection: &mut Connection, size: usize, limit: Limit) -> Resu
     let mut count = 0;
     while !limit.reached(count, start.elapsed()) {
         let message = Term::from(Binary { bytes: vec![7; size] });
-        connection.sender.send(Message::reg_send(connection.own.clone(), Atom::from("sink"), message)).await?;
+        connection.sender.send(Message::reg_send(connection.pid.clone(), Atom::from("sink"), message)).await?;
         count += 1;
     }
-    let done = Tuple { elements: vec![Atom::from("done").into(), connection.own.clone().into()] };
-    connection.sender.send(Message::reg_send(connection.own.clone(), Atom::from("sink"), done.into())).await?;
+    let done = Tuple { elements: vec![Atom::from("done").into(), connection.pid.clone().into()] };
+    connection.sender.send(Message::reg_send(connection.pid.clone(), Atom::from("sink"), done.into())).await?;
     loop {
         match connection.receiver.recv().await? {
-            Message::Send(message) => return counted(&message.message, count, start),
-            Message::SendSender(message) => return counted(&message.message, count, start),
-            // Ticks, and what `global` says to a visible node.
+            Message::Send(message) => return check_count(&message.message, count, start),
+            Message::SendSender(message) => return check_count(&message.message, count, start),
+            // Ignore ticks and the messages that `global` sends to visible nodes.
             _ => {}
         }
     }
 }
 
-fn counted(answer: &Term, count: u64, start: Instant) -> Result<Report, Error> {
-    match answer {
+fn check_count(reply: &Term, count: u64, start: Instant) -> Result<Report, Error> {
+    match reply {
         Term::FixInteger(FixInteger { value }) if i64::from(*value) == count as i64 => {
             Ok(Report::Counted { count, elapsed: start.elapsed() })
         }

@@ -1,5 +1,7 @@
-//! erl_rpc, client only: calls `bench:echo/1` of an Erlang node. It writes a message in several parts without TCP_NODELAY
-//! and so waits for the peer's delayed acknowledgement, unless the route says `quickack 1`.
+//! The erl_rpc rival (client only). It calls `bench:echo/1` on an Erlang node.
+//!
+//! The crate sends a message in several writes without TCP_NODELAY, so it stalls on the peer's delayed ACK unless the
+//! route sets `quickack 1`.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -14,7 +16,7 @@ use smol::net::TcpStream;
 fn main() -> ExitCode {
     let result = match Role::of_arguments() {
         Role::Client(address) => smol::block_on(client(&address)),
-        _ => Err("client NODE".into()),
+        _ => Err("expected `client NODE`".into()),
     };
     if let Err(error) = result {
         say(format_args!("failed {error}"));
@@ -24,10 +26,12 @@ fn main() -> ExitCode {
 }
 
 async fn client(address: &str) -> Result<(), Error> {
-    let (name, host) = address.split_once('@').ok_or("a node has a host")?;
+    let (name, host) = address.split_once('@').ok_or("the node name has no host")?;
     let epmd: u16 = std::env::var("ERL_EPMD_PORT").map_or(Ok(4369), |port| port.parse())?;
     let entry = EpmdClient::new(TcpStream::connect((host, epmd)).await?).get_node(name).await?;
-    let client = RpcClient::connect_with_port(address, entry.ok_or("no such node")?.port, "bench").await?;
+    let client =
+        RpcClient::connect_with_port(address, entry.ok_or("the node is not registered with epmd")?.port, "bench")
+            .await?;
     let handle = client.handle();
     smol::spawn(async {
         if let Err(error) = client.run().await {
@@ -39,7 +43,7 @@ async fn client(address: &str) -> Result<(), Error> {
     protocol::read_commands(|command| {
         say_result(match command {
             Command::Calls { callers, limit, .. } => smol::block_on(calls(&handle, callers, limit)),
-            Command::OneWay { .. } | Command::Connect { .. } => Err("erl_rpc only calls".into()),
+            Command::OneWay { .. } | Command::Connect { .. } => Err("erl_rpc only supports calls".into()),
         });
     });
     Ok(())
@@ -64,6 +68,6 @@ async fn call(mut handle: RpcClientHandle) -> Result<(), Error> {
     let arguments = List::from(vec![FixInteger::from(42).into()]);
     match handle.call("bench".into(), "echo".into(), arguments).await? {
         Term::FixInteger(FixInteger { value: 42 }) => Ok(()),
-        other => Err(format!("{other} is not 42").into()),
+        other => Err(format!("expected 42, got {other}").into()),
     }
 }

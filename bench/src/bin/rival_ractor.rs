@@ -1,4 +1,4 @@
-//! ractor_cluster: a remote actor, found in a process group, that gives back what it is asked and counts what it is sent.
+//! The ractor_cluster rival: a remote actor, found through a process group, that echoes calls and counts casts.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -27,8 +27,8 @@ impl Actor for Worker {
     type State = u64;
     type Arguments = ();
 
-    async fn pre_start(&self, own: ActorRef<Message>, (): ()) -> Result<u64, ActorProcessingErr> {
-        pg::join(GROUP.to_owned(), vec![own.get_cell()]);
+    async fn pre_start(&self, myself: ActorRef<Message>, (): ()) -> Result<u64, ActorProcessingErr> {
+        pg::join(GROUP.to_owned(), vec![myself.get_cell()]);
         Ok(0)
     }
 
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     asynchronous::main(serve, client)
 }
 
-/// A node on a free port.
+/// Starts a node on a free port.
 async fn node(name: &str) -> Result<(ActorRef<ractor_cluster::NodeServerMessage>, u16), Error> {
     let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let server = NodeServer::new(
@@ -89,7 +89,7 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
                     async move {
                         match worker.call(|port| Message::Echo(42, port), None).await? {
                             CallResult::Success(42) => Ok(()),
-                            other => Err(format!("{other:?} is not 42").into()),
+                            other => Err(format!("expected 42, got {other:?}").into()),
                         }
                     }
                 };
@@ -102,14 +102,14 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
     Ok(())
 }
 
-/// Its queue has no bound, so a run of a given time queues what is sent for a minute; a number of messages is asked for
-/// by the time that one has taken so far.
+/// Sends messages in acknowledged batches. ractor's queue is unbounded, so an unthrottled run would queue a minute's
+/// worth of messages.
 async fn one_way(worker: &ActorRef<Message>, size: usize, limit: Limit) -> Result<Report, Error> {
     let worker = worker.clone();
     let sending = tokio::spawn(async move {
         let start = Instant::now();
         let mut count = 0_u64;
-        // A window of at most 16 MB or 10 000 messages, then one question: is all there?
+        // Send at most 16 MB or 10 000 messages, then confirm that they all arrived.
         let window = (16 << 20 >> size.ilog2()).clamp(4, 10_000);
         while !limit.reached(count, start.elapsed()) {
             for _ in 0..window {

@@ -1,4 +1,4 @@
-//! The limit with blocking sockets: 20 bytes there and back; messages with one write each; a connection and one round trip.
+//! The blocking-socket baseline: 20-byte round trips, one write per message, and a connection plus one round trip.
 
 use std::io::{BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -13,7 +13,7 @@ fn main() -> ExitCode {
     let result = match Role::of_arguments() {
         Role::Serve => serve(),
         Role::Client(address) => client(&address),
-        Role::Other(_) => Err("serve, or client ADDRESS".into()),
+        Role::Other(_) => Err("expected `serve` or `client ADDRESS`".into()),
     };
     if let Err(error) = result {
         say(format_args!("failed {error}"));
@@ -27,15 +27,15 @@ fn serve() -> Result<(), Error> {
     say(format_args!("ready {}", listener.local_addr()?));
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
-            std::thread::spawn(move || answer(stream));
+            std::thread::spawn(move || handle_connection(stream));
         }
     });
     protocol::wait_for_end();
     Ok(())
 }
 
-/// The first byte says what the connection is for.
-fn answer(mut stream: TcpStream) -> std::io::Result<()> {
+/// Serves one connection. Its first byte selects echoing or counting.
+fn handle_connection(mut stream: TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let mut purpose = [0];
     stream.read_exact(&mut purpose)?;
@@ -49,7 +49,7 @@ fn answer(mut stream: TcpStream) -> std::io::Result<()> {
     }
 }
 
-/// Counts messages, each after its length; at one of length 0 says how many there were.
+/// Counts length-prefixed messages, and replies to an empty message with the count.
 fn count(stream: TcpStream) -> std::io::Result<()> {
     let mut writer = stream.try_clone()?;
     let mut reader = BufReader::with_capacity(256 << 10, stream);
@@ -82,7 +82,7 @@ fn client(address: &str) -> Result<(), Error> {
     protocol::read_commands(|command| {
         say_result(match command {
             Command::Calls { callers: 1, limit, .. } => protocol::calls(limit, || round_trip(&mut calling)),
-            Command::Calls { .. } => Err("a blocking socket has one caller".into()),
+            Command::Calls { .. } => Err("a blocking socket supports only one caller".into()),
             Command::OneWay { size, limit } => one_way(&mut sending, size, limit),
             Command::Connect { count, pause } => connects(address, count, pause),
         });

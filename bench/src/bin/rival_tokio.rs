@@ -1,5 +1,5 @@
-//! The limit with tokio: numbered requests of 20 bytes by many callers over one connection, both ends writing once for all
-//! that is at hand. It has no names, no terms, no timeouts and no processes: less cannot be done.
+//! The tokio baseline: many callers send numbered 20-byte requests over one connection, and both ends batch their
+//! writes. It has no names, terms, timeouts or processes, so it does the minimum possible work.
 
 use std::collections::HashMap;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, oneshot};
 
-/// A length, a number, a payload.
+/// The size of a frame: length, request number and payload.
 const FRAME: usize = 20;
 
 fn main() -> ExitCode {
@@ -24,13 +24,13 @@ async fn serve() -> Result<(String, ()), Error> {
     let address = listener.local_addr()?.to_string();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream));
+            tokio::spawn(handle_connection(stream));
         }
     });
     Ok((address, ()))
 }
 
-async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
+async fn handle_connection(mut stream: TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {
@@ -44,7 +44,7 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
     }
 }
 
-/// What callers, writer and reader share.
+/// The state shared by the callers, the writer and the reader.
 #[derive(Default)]
 struct Mux {
     state: Mutex<State>,
@@ -55,7 +55,7 @@ struct Mux {
 struct State {
     out: Vec<u8>,
     next: u64,
-    waiting: HashMap<u64, oneshot::Sender<u64>>,
+    pending: HashMap<u64, oneshot::Sender<u64>>,
 }
 
 impl Mux {
@@ -65,14 +65,14 @@ impl Mux {
             let (sender, receiver) = oneshot::channel();
             let number = state.next;
             state.next += 1;
-            state.waiting.insert(number, sender);
+            state.pending.insert(number, sender);
             state.out.extend_from_slice(&16_u32.to_be_bytes());
             state.out.extend_from_slice(&number.to_be_bytes());
             state.out.extend_from_slice(&value.to_be_bytes());
             receiver
         };
         self.wake.notify_one();
-        if receiver.await? == value { Ok(()) } else { Err("another answer".into()) }
+        if receiver.await? == value { Ok(()) } else { Err("the reply does not match the request".into()) }
     }
 }
 
@@ -86,7 +86,7 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
         let mut batch = Vec::new();
         loop {
             writing.wake.notified().await;
-            // All who are ready to call do so first, and share the write.
+            // Let every ready caller queue its request, so that they share one write.
             tokio::task::yield_now().await;
             std::mem::swap(&mut batch, &mut writing.state.lock().unwrap_or_else(PoisonError::into_inner).out);
             if !batch.is_empty() && writer.write_all(&batch).await.is_err() {
@@ -103,8 +103,8 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
             while buffer.len() >= FRAME {
                 buffer.advance(4);
                 let (number, value) = (buffer.get_u64(), buffer.get_u64());
-                if let Some(waiting) = state.waiting.remove(&number) {
-                    _ = waiting.send(value);
+                if let Some(pending) = state.pending.remove(&number) {
+                    _ = pending.send(value);
                 }
             }
             drop(state);

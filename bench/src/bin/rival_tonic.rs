@@ -1,4 +1,5 @@
-//! tonic: a unary method that gives back its argument, written as `tonic-build` would generate it, since protoc may be missing.
+//! The tonic rival: a unary echo method. The code that `tonic-build` would generate is written out, so protoc is not
+//! needed.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -71,7 +72,7 @@ async fn serve() -> Result<(String, ()), Error> {
     Ok((format!("http://{address}"), ()))
 }
 
-/// TCP_NODELAY, which `serve` sets by itself, but not for a listener that is given.
+/// An extension that sets TCP_NODELAY. tonic's `serve` does this automatically, but `serve_with_incoming` does not.
 trait NoDelay {
     fn map_nodelay(self) -> impl tonic::codegen::tokio_stream::Stream<Item = std::io::Result<tokio::net::TcpStream>>;
 }
@@ -107,6 +108,6 @@ async fn call(channel: Channel) -> Result<(), Error> {
     grpc.ready().await?;
     let path = PathAndQuery::from_static("/bench.Bench/Echo");
     let request = Request::new(Number { value: 42 });
-    let answer: Response<Number> = grpc.unary(request, path, ProstCodec::default()).await?;
-    if answer.get_ref().value == 42 { Ok(()) } else { Err("another answer".into()) }
+    let reply: Response<Number> = grpc.unary(request, path, ProstCodec::default()).await?;
+    if reply.get_ref().value == 42 { Ok(()) } else { Err("the reply does not match the request".into()) }
 }

@@ -1,6 +1,7 @@
-//! serde straight to and from bytes, beside the way through terms that it saves, and beside erltf_serde: the best of some
-//! rounds, with the allocations of one run. `cargo run --release --manifest-path bench/Cargo.toml --bin serde`; exits with 1
-//! where serde takes a quarter longer than building, or writing, the same terms.
+//! Compares direct serde encoding and decoding with plain terms and with erltf_serde.
+//!
+//! It prints the best time of several rounds and the allocations per run, and exits with 1 if serde is more than 25%
+//! slower than plain terms. Run it with `cargo run --release --manifest-path bench/Cargo.toml --bin serde`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::hint::black_box;
@@ -12,30 +13,29 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Counts what is allocated.
-struct Counting;
+struct CountingAllocator;
 
 static COUNT: AtomicU64 = AtomicU64::new(0);
 
-// SAFETY: every call goes to the system's allocator as it is.
-unsafe impl GlobalAlloc for Counting {
+// SAFETY: every call is forwarded unchanged to the system allocator.
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         COUNT.fetch_add(1, Ordering::Relaxed);
         unsafe { System.alloc(layout) }
     }
-    unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         COUNT.fetch_add(1, Ordering::Relaxed);
-        unsafe { System.realloc(place, layout, size) }
+        unsafe { System.realloc(pointer, layout, size) }
     }
-    unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
-        unsafe { System.dealloc(place, layout) }
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        unsafe { System.dealloc(pointer, layout) }
     }
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// A call of a GenServer, with the parts that Erlang puts around it.
+/// A `GenServer` request in its `$gen_call` envelope.
 type Call = (Atom, (Pid, Term), Request);
 
 #[derive(Serialize, Deserialize)]
@@ -52,7 +52,7 @@ struct Options {
 #[derive(Serialize, Deserialize)]
 struct Row(#[serde(with = "beamline_term::serde::keyword")] Fields);
 
-/// One row of the property lists of `terms`.
+/// One row of the property list that the `terms` benchmark uses.
 #[derive(Serialize, Deserialize)]
 struct Fields {
     id: i64,
@@ -61,7 +61,7 @@ struct Fields {
     at: (u16, u8, u8),
 }
 
-/// The same as a map, which erltf_serde knows too.
+/// A similar record encoded as a map, which erltf_serde also supports.
 #[derive(Serialize, Deserialize)]
 struct User {
     id: i64,
@@ -71,7 +71,7 @@ struct User {
     parent: Option<i64>,
 }
 
-/// The best time of one run in this round, and the allocations of one.
+/// Returns the mean time in microseconds and the number of allocations for one run.
 fn measure(mut run: impl FnMut()) -> (f64, u64) {
     let before = COUNT.load(Ordering::Relaxed);
     run();
@@ -87,23 +87,23 @@ fn measure(mut run: impl FnMut()) -> (f64, u64) {
     ((start.elapsed() / times).as_secs_f64() * 1e6, allocations)
 }
 
-/// Prints a line; whether serde keeps up in both directions.
+/// Prints one row, and returns whether serde is within 25% of plain terms in both directions.
 fn compare<T: Serialize + DeserializeOwned>(name: &str, value: &T, rival: bool) -> bool {
-    let bytes = Bytes::from(terms::to_bytes(value).expect("it can be written"));
-    let term = Term::decode(&bytes).expect("a term");
+    let bytes = Bytes::from(terms::to_bytes(value).expect("the value serializes"));
+    let term = Term::decode(&bytes).expect("the term decodes");
     let mut best = [(f64::MAX, 0); 6];
     let mut out = Vec::with_capacity(bytes.len() + 64);
     for _ in 0..9 {
-        let mut note = |place: usize, one: (f64, u64)| best[place] = (best[place].0.min(one.0), one.1);
-        note(
+        let mut record = |column: usize, sample: (f64, u64)| best[column] = (best[column].0.min(sample.0), sample.1);
+        record(
             0,
             measure(|| {
                 out.clear();
-                terms::write(black_box(value), &mut out).expect("it can be written");
+                terms::write(black_box(value), &mut out).expect("the value serializes");
                 black_box(&out);
             }),
         );
-        note(
+        record(
             1,
             measure(|| {
                 out.clear();
@@ -111,13 +111,21 @@ fn compare<T: Serialize + DeserializeOwned>(name: &str, value: &T, rival: bool) 
                 black_box(&out);
             }),
         );
-        note(3, measure(|| drop(black_box(terms::from_bytes::<T>(black_box(&bytes)).expect("it can be read")))));
-        note(4, measure(|| drop(black_box(Term::decode(black_box(&bytes)).expect("a term")))));
+        record(
+            3,
+            measure(|| drop(black_box(terms::from_bytes::<T>(black_box(&bytes)).expect("the value deserializes")))),
+        );
+        record(4, measure(|| drop(black_box(Term::decode(black_box(&bytes)).expect("the term decodes")))));
         if rival {
-            note(2, measure(|| drop(black_box(erltf_serde::to_bytes(black_box(value)).expect("it can be written")))));
-            note(
+            record(
+                2,
+                measure(|| drop(black_box(erltf_serde::to_bytes(black_box(value)).expect("the value serializes")))),
+            );
+            record(
                 5,
-                measure(|| drop(black_box(erltf_serde::from_bytes::<T>(black_box(&bytes)).expect("it can be read")))),
+                measure(|| {
+                    drop(black_box(erltf_serde::from_bytes::<T>(black_box(&bytes)).expect("the value deserializes")))
+                }),
             );
         }
     }
@@ -131,7 +139,7 @@ fn compare<T: Serialize + DeserializeOwned>(name: &str, value: &T, rival: bool) 
 
 fn main() {
     let pid = Pid::new(atom("some_service@10.20.30.40"), 100, 0, Creation::new(1_700_000_000));
-    let reference = Reference::at(pid.origin(), &[1, 2, 3, 4, 5]).expect("5 words");
+    let reference = Reference::at(pid.origin(), &[1, 2, 3, 4, 5]).expect("a reference can have 5 words");
     let tag = Term::improper([atom("alias").into()], reference.into());
     let call: Call = (atom("$gen_call"), (pid, tag), Request::Get("some key".into(), Options { timeout: 5000 }, 1.5));
     let fields =
@@ -144,7 +152,7 @@ fn main() {
     println!("{:32} {:^44} {:^44}", "", "write", "read");
     let titles = ["serde", "terms alone", "erltf_serde"].map(|title| format!("{title:14}")).join(" ");
     println!("{:32} {titles} {titles}", "");
-    let faster = [
+    let passed = [
         compare("$gen_call, 196 B", &call, false),
         compare("80 property lists, 8.5 KB", &rows, false),
         compare("100 structs as maps", &users, true),
@@ -154,8 +162,8 @@ fn main() {
             true,
         ),
     ];
-    if faster.contains(&false) {
-        println!("serde is behind");
+    if passed.contains(&false) {
+        println!("serde is more than 25% slower than plain terms");
         std::process::exit(1);
     }
 }

@@ -1,4 +1,4 @@
-//! Calls: one at a time on one core, which is the length of the CPU's path; and by many callers on one connection.
+//! The `calls` and `mixed` suites: single-caller latency, and throughput with many callers on one connection.
 
 use crate::peer::{Lab, Program};
 use crate::results::Page;
@@ -6,14 +6,14 @@ use crate::rounds::{Pairs, Row, Sample, Set};
 use crate::table::{Aims, Bound, Table, maybe, rate};
 use crate::{Error, Options, machine};
 
-const LIMIT: &str = "tokio, multiplexed";
+const BASELINE: &str = "tokio, multiplexed";
 const BEAMLINE: &str = "Beamline `call`";
 const OTP: &str = "OTP `erpc`";
 const RUST_TO_OTP: &str = "Beamline `call` to OTP";
 
 const ROWS: [Row; 13] = [
     Row::new("raw std TCP", Program::Std, "echo"),
-    Row::new(LIMIT, Program::Tokio, "echo"),
+    Row::new(BASELINE, Program::Tokio, "echo"),
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
     Row::new("Beamline `call_server`", Program::Beamline, "gen_server"),
     Row::new("Beamline `send` echo", Program::Beamline, "send"),
@@ -36,13 +36,13 @@ const MIXED: [Row; 9] = [
     Row::to("OTP `rpc` to Beamline", Program::Otp, Program::Beamline, "rpc"),
     Row::to("OTP `erpc` to Beamline", Program::Otp, Program::Beamline, "erpc"),
     Row::to("OTP `gen_server` to Beamline", Program::Otp, Program::Beamline, "gen_server"),
-    Row::to("OTP `!` echo of Beamline", Program::Otp, Program::Beamline, "send"),
+    Row::to("OTP `!` echo to Beamline", Program::Otp, Program::Beamline, "send"),
     Row::new(OTP, Program::Otp, "erpc"),
     Row::new("OTP `gen_server`", Program::Otp, "gen_server"),
 ];
 
-/// The last core, so that what the system does on the first is not in the way; and the first two.
-fn places() -> Vec<(&'static str, &'static str)> {
+/// Returns the CPU sets to measure on. The single-core run avoids core 0, where system work would interfere.
+fn cpu_sets() -> Vec<(&'static str, &'static str)> {
     match machine::cores() {
         1 => vec![("one core", "0")],
         _ => vec![("one core", "1"), ("two cores", "0,1")],
@@ -50,27 +50,27 @@ fn places() -> Vec<(&'static str, &'static str)> {
 }
 
 pub fn calls(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
-    for (place, cores) in places() {
+    for (cpu_label, cores) in cpu_sets() {
         let mut pairs = Pairs::new(lab, cores);
         for callers in &options.callers {
-            let set = measure(&mut pairs, &ROWS, *callers, options, page, place);
-            page.say(&aims(&set, *callers, place));
+            let set = measure(&mut pairs, &ROWS, *callers, options, page, cpu_label);
+            page.say(&aims(&set, *callers, cpu_label));
         }
     }
     Ok(())
 }
 
 pub fn mixed(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
-    for (place, cores) in places() {
+    for (cpu_label, cores) in cpu_sets() {
         let mut pairs = Pairs::new(lab, cores);
         for callers in [1, 64] {
-            let set = measure(&mut pairs, &MIXED, callers, options, page, place);
-            if callers == 1 && place == "one core" {
+            let set = measure(&mut pairs, &MIXED, callers, options, page, cpu_label);
+            if callers == 1 && cpu_label == "one core" {
                 let mut aims = Aims::new(set.noisy);
                 let micros = set.median(RUST_TO_OTP, |sample| sample.p50 / 1e3);
                 aims.check("Rust to OTP, p50 in µs", micros, Bound::AtMost(35.0), Bound::AtMost(35.0));
                 let ratio = set.ratio(RUST_TO_OTP, OTP, |sample| sample.p50);
-                aims.check("the same to OTP's `erpc`", ratio, Bound::AtMost(0.875), Bound::AtMost(0.875));
+                aims.check("Rust to OTP, p50 vs OTP `erpc`", ratio, Bound::AtMost(0.875), Bound::AtMost(0.875));
                 page.say(&aims.finish());
             }
         }
@@ -84,19 +84,19 @@ fn measure(
     callers: usize,
     options: &Options,
     page: &mut Page,
-    place: &str,
+    cpu_label: &str,
 ) -> Set {
-    eprintln!("{callers} at a time, {place}");
+    eprintln!("Concurrency {callers}, {cpu_label}");
     let set = pairs.measure(rows, options, |row, limit| format!("calls {} {callers} {limit}", row.kind));
-    page.say(&format!("### {callers} at a time, {place}\n\n{}\n\n{}", heading(&set), table(&set)));
+    page.say(&format!("### Concurrency {callers}, {cpu_label}\n\n{}\n\n{}", heading(&set), table(&set)));
     set
 }
 
-/// How many rounds the medians are of.
+/// Describes how many rounds the medians are based on.
 pub fn heading(set: &Set) -> String {
     if set.noisy {
         format!(
-            "**No quiet round** in {}: others kept the machine busy. Times and rates are worth little here; CPU time is.",
+            "**No quiet round** in {}: other processes kept the machine busy. Only the CPU time is reliable.",
             set.rounds
         )
     } else {
@@ -106,7 +106,7 @@ pub fn heading(set: &Set) -> String {
 
 fn table(set: &Set) -> String {
     let mut table =
-        Table::new(&["", "calls/s", "to limit", "p50 µs", "to limit", "p99 µs", "CPU µs a call, both ends"]);
+        Table::new(&["", "calls/s", "vs baseline", "p50 µs", "vs baseline", "p99 µs", "CPU µs per call, both ends"]);
     for measured in &set.rows {
         let label = measured.row.label;
         if let Some(failed) = &measured.failed {
@@ -117,9 +117,9 @@ fn table(set: &Set) -> String {
         table.row(&[
             label.to_owned(),
             rate(set.median(label, Sample::rate)),
-            maybe(set.ratio(label, LIMIT, Sample::rate)),
+            maybe(set.ratio(label, BASELINE, Sample::rate)),
             maybe(set.median(label, |sample| sample.p50 / 1e3)),
-            maybe(set.ratio(label, LIMIT, |sample| sample.p50)),
+            maybe(set.ratio(label, BASELINE, |sample| sample.p50)),
             maybe(set.median(label, |sample| sample.p99 / 1e3)),
             maybe(set.median(label, |sample| sample.cpu / sample.count * 1e6)),
         ]);
@@ -127,23 +127,23 @@ fn table(set: &Set) -> String {
     table.finish()
 }
 
-fn aims(set: &Set, callers: usize, place: &str) -> String {
+fn aims(set: &Set, callers: usize, cpu_label: &str) -> String {
     use Bound::{AtLeast, AtMost};
     let mut aims = Aims::new(set.noisy);
     if callers == 1 {
-        if place == "one core" {
-            let ratio = set.ratio(BEAMLINE, LIMIT, |sample| sample.p50);
-            aims.check("p50 to the limit", ratio, AtMost(1.3), AtMost(1.15));
+        if cpu_label == "one core" {
+            let ratio = set.ratio(BEAMLINE, BASELINE, |sample| sample.p50);
+            aims.check("p50 vs baseline", ratio, AtMost(1.3), AtMost(1.15));
         }
         return aims.finish();
     }
     let (must, goal) = if callers == 256 { (0.4, 0.6) } else { (0.5, 0.75) };
-    let ratio = set.ratio(BEAMLINE, LIMIT, Sample::rate);
-    aims.check("calls/s to the limit", ratio, AtLeast(must), AtLeast(goal));
-    let over = set.ratio(BEAMLINE, "OTP `rpc`", Sample::rate);
+    let ratio = set.ratio(BEAMLINE, BASELINE, Sample::rate);
+    aims.check("calls/s vs baseline", ratio, AtLeast(must), AtLeast(goal));
+    let vs_otp = set.ratio(BEAMLINE, "OTP `rpc`", Sample::rate);
     match callers {
-        64 => aims.check("calls/s to OTP's `rpc`", over, AtLeast(2.5), AtLeast(3.5)),
-        256 => aims.check("calls/s to OTP's `rpc`", over, AtLeast(4.0), AtLeast(7.0)),
+        64 => aims.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(2.5), AtLeast(3.5)),
+        256 => aims.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(4.0), AtLeast(7.0)),
         _ => {}
     }
     aims.finish()

@@ -1,4 +1,4 @@
-//! What machine this is, and how busy it is with work that is not ours.
+//! Describes the machine and measures its background load.
 
 use std::collections::HashMap;
 use std::fs;
@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 /// Linux counts CPU time in hundredths of a second.
 const TICK: Duration = Duration::from_millis(10);
 
-/// What a command prints, on one line; nothing if it cannot be run.
+/// Returns a command's stdout as a single line, or `None` if the command fails.
 pub fn says(program: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program).args(arguments).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).trim().replace('\n', " "))
 }
 
-/// How many cores this process may use.
+/// Returns the number of cores available to this process.
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The CPU's name.
+/// Returns the CPU's model name.
 pub fn cpu() -> String {
     let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = text.lines().find_map(|line| line.strip_prefix("model name"));
@@ -28,7 +28,7 @@ pub fn cpu() -> String {
         .map_or_else(|| "an unknown CPU".to_owned(), |(_, name)| name.to_owned())
 }
 
-/// OTP's release, `25.3`, if `erl` is installed.
+/// Returns the OTP version, such as `25.3`, if `erl` is installed.
 pub fn otp() -> Option<String> {
     const VERSION: &str = "\
         {ok, V} = file:read_file(filename:join([code:root_dir(), \"releases\", erlang:system_info(otp_release), \
@@ -36,13 +36,14 @@ pub fn otp() -> Option<String> {
     says("erl", &["-noshell", "-eval", VERSION])
 }
 
-/// The CPU time of these processes so far, of all their threads.
+/// Returns the total CPU time used by all threads of these processes.
 pub fn used_by(processes: impl IntoIterator<Item = u32>) -> Duration {
     processes
         .into_iter()
         .filter_map(|id| {
             let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-            // The name may have spaces; what follows its bracket has none. utime and stime are fields 14 and 15.
+            // The name can contain spaces, so split after its closing parenthesis. utime and stime are fields 14 and
+            // 15.
             let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
             let ticks = fields.get(11)?.parse::<u32>().ok()? + fields.get(12)?.parse::<u32>().ok()?;
             Some(TICK * ticks)
@@ -50,13 +51,14 @@ pub fn used_by(processes: impl IntoIterator<Item = u32>) -> Duration {
         .sum()
 }
 
-/// The CPU time so far of each process but these and this one, as the scheduler counts it: a mesh of ten is whole within one of
-/// the ticks by which [`used_by`] does.
+/// Returns the CPU time of every process except `ours` and the driver.
+///
+/// This reads scheduler statistics, because a ten-node mesh forms within one of the ticks that [`used_by`] counts.
 fn used_by_others(ours: &[u32]) -> HashMap<u32, Duration> {
-    let own = std::process::id();
+    let driver = std::process::id();
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let processes = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    processes.filter(|id| *id != own && !ours.contains(id)).map(|id| (id, runtime(id))).collect()
+    processes.filter(|id| *id != driver && !ours.contains(id)).map(|id| (id, runtime(id))).collect()
 }
 
 fn runtime(process: u32) -> Duration {
@@ -68,7 +70,7 @@ fn runtime(process: u32) -> Duration {
     Duration::from_nanos(nanoseconds.sum())
 }
 
-/// Watches for a while how much CPU others use.
+/// A measurement of CPU usage over an interval.
 pub struct Watch {
     start: Instant,
     others: HashMap<u32, Duration>,
@@ -76,23 +78,23 @@ pub struct Watch {
     processes: Vec<u32>,
 }
 
-/// What a [`Watch`] saw.
+/// The CPU usage that a [`Watch`] measured.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
-    /// Cores that others kept busy.
+    /// The average number of cores used by other processes.
     pub foreign: f64,
-    /// CPU time of the watched processes.
+    /// The CPU time of the benchmarked processes.
     pub ours: Duration,
 }
 
 impl Watch {
-    /// From now on; these processes, and this one, are not others.
+    /// Starts measuring. These processes and the driver do not count as background load.
     pub fn start(processes: Vec<u32>) -> Watch {
         let ours = used_by(processes.iter().copied());
         Watch { others: used_by_others(&processes), start: Instant::now(), ours, processes }
     }
 
-    /// Until now.
+    /// Stops measuring and returns the usage since the start.
     pub fn stop(self) -> Seen {
         let elapsed = self.start.elapsed().as_secs_f64().max(0.001);
         let ours = used_by(self.processes.iter().copied()).saturating_sub(self.ours);
@@ -103,9 +105,9 @@ impl Watch {
     }
 }
 
-/// Waits for a moment in which others are quiet, but not long.
-pub fn wait_for_quiet(limit: f64, patience: Duration) {
-    let end = Instant::now() + patience;
+/// Waits up to `timeout` for the background load to drop to `limit` cores.
+pub fn wait_for_quiet(limit: f64, timeout: Duration) {
+    let end = Instant::now() + timeout;
     while Instant::now() < end {
         let watch = Watch::start(Vec::new());
         std::thread::sleep(Duration::from_millis(200));

@@ -1,5 +1,7 @@
-//! The driver: starts pairs of programs, pins them, gives them commands in turn, and writes down what they say.
-//! See `bench/README.md`; `cargo xtask bench` builds and runs it.
+//! The benchmark driver. It starts client and server pairs, pins them to cores, sends them commands and records the
+//! results.
+//!
+//! `cargo xtask bench` builds and runs it. See `bench/README.md`.
 
 mod calls;
 mod machine;
@@ -21,33 +23,33 @@ type Error = Box<dyn std::error::Error>;
 const USAGE: &str = "\
 Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
 
-  calls     Calls, one at a time and by many callers, beside every rival
-  mixed     Rust calls OTP, OTP calls Rust
-  oneway    Messages to a remote process
-  connect   Connecting with a node, epmd asked first
-  memory    An idle node, and an idle connection
-  mesh      A full mesh of many nodes on this machine
-  names     Registering and looking up names of the cluster
-  terms     Encoding and decoding beside OTP, eetf and erltf
-  serde     serde beside terms and erltf_serde
-  all       All of them [default]
+  calls     Call latency and throughput, compared with every rival
+  mixed     Calls from Rust to OTP and from OTP to Rust
+  oneway    One-way messages to a remote process
+  connect   Time to connect to a node, including the epmd lookup
+  memory    Memory used by an idle node and an idle connection
+  mesh      Time to form a full mesh of nodes on this machine
+  names     Registering and looking up global names
+  terms     Encoding and decoding, compared with OTP, eetf and erltf
+  serde     serde, compared with plain terms and erltf_serde
+  all       All suites [default]
 
-  --rounds N   Rounds that must be quiet before a median is taken [default: 5]
-  --callers N  How many callers at a time, in `calls` [default: 1,16,64,256]
-  --quick      2 short rounds, fewer sizes and callers: whether it works, not how fast it is";
+  --rounds N   Number of quiet rounds to take the median of [default: 5]
+  --callers N  Numbers of concurrent callers for `calls` [default: 1,16,64,256]
+  --quick      Run a smoke test: 2 short rounds with fewer sizes and callers";
 
-/// What the command line asks for.
+/// The command-line options.
 pub struct Options {
-    /// Quiet rounds wanted.
+    /// The number of quiet rounds to collect.
     pub rounds: usize,
-    /// How many callers at a time are measured.
+    /// The concurrency levels to measure.
     pub callers: Vec<usize>,
-    /// Short and few.
+    /// Whether to run a short smoke test.
     pub quick: bool,
 }
 
 impl Options {
-    /// How long one measurement lasts.
+    /// Returns the duration of one measurement.
     pub fn limit(&self) -> &'static str {
         if self.quick { "150ms" } else { "400ms" }
     }
@@ -86,16 +88,16 @@ fn parse(arguments: &[String]) -> Result<(Vec<&'static str>, Options), String> {
             "--callers" => {
                 let numbers = rest.next().map_or("", String::as_str).split(',').map(|number| number.parse().ok());
                 let numbers: Option<Vec<usize>> = numbers.map(|number| number.filter(|number| *number > 0)).collect();
-                options.callers = numbers.ok_or("--callers needs numbers, as in 1,16")?;
+                options.callers = numbers.ok_or("--callers needs positive numbers, as in 1,16")?;
             }
             "--rounds" => {
                 let number = rest.next().and_then(|number| number.parse().ok()).filter(|number| *number > 0);
-                options.rounds = number.ok_or("--rounds needs a number")?;
+                options.rounds = number.ok_or("--rounds needs a positive number")?;
             }
             "all" => suites.extend(SUITES),
             other => match SUITES.iter().find(|suite| **suite == other) {
                 Some(suite) => suites.push(*suite),
-                None => return Err(format!("I do not know `{other}`")),
+                None => return Err(format!("unknown suite or option `{other}`")),
             },
         }
     }

@@ -1,4 +1,4 @@
-//! Memory: a node that does nothing, and what each idle connection adds to it. It does not depend on how busy others are.
+//! The `memory` suite: the footprint of an idle node and of each idle connection. Background load does not affect it.
 
 use std::fs;
 use std::thread::sleep;
@@ -9,15 +9,15 @@ use crate::results::Page;
 use crate::table::{Aims, Bound, Table, figure, maybe};
 use crate::{Error, Options};
 
-/// A figure of `/proc/ID/status`: kB for sizes.
+/// Reads a numeric field from `/proc/ID/status`. Sizes are in kB.
 fn status(id: u32, key: &str) -> Option<f64> {
     let text = fs::read_to_string(format!("/proc/{id}/status")).ok()?;
     let line = text.lines().find(|line| line.starts_with(key))?;
     line.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Resident memory in kB, once it has stayed the same for a second.
-fn settled(id: u32) -> Option<f64> {
+/// Returns the resident memory in kB, once it has been stable for a second.
+fn stable_rss(id: u32) -> Option<f64> {
     let end = Instant::now() + Duration::from_secs(15);
     let (mut last, mut since) = (0.0, Instant::now());
     while Instant::now() < end && since.elapsed() < Duration::from_secs(1) {
@@ -38,38 +38,39 @@ pub fn memory(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error
         ("tonic, server", Program::Tonic),
         ("ractor_cluster", Program::Ractor),
     ];
-    let mut table = Table::new(&["idle, two cores", "RSS MB", "threads", "KB each idle connection"]);
-    let mut own = (None, None);
+    let mut table = Table::new(&["idle, two cores", "RSS MB", "threads", "KB per idle connection"]);
+    let mut ours = (None, None);
     for (label, program) in rivals {
         if !lab.has(program, Network::Usual) {
             continue;
         }
         let node = lab.start(program, &["serve"], None, Network::Usual)?;
-        let before = settled(node.id());
+        let before = stable_rss(node.id());
         let threads = status(node.id(), "Threads:");
-        let mut each = None;
-        // Who speaks the protocol is given many hidden nodes of one process, so that all serve the same clients.
+        let mut per_connection = None;
+        // Connect hidden nodes from one Beamline process, so that both servers handle the same clients.
         if matches!(program, Program::Beamline | Program::Otp) {
             let arguments = ["many", &count.to_string(), &node.address];
             let many = lab.start(Program::Beamline, &arguments, None, Network::Usual)?;
-            each = settled(node.id()).zip(before).map(|(after, before)| (after - before) / f64::from(count));
+            per_connection =
+                stable_rss(node.id()).zip(before).map(|(after, before)| (after - before) / f64::from(count));
             drop(many);
         }
         if program == Program::Beamline {
-            own = (before.map(|kilobytes| kilobytes / 1024.0), each);
+            ours = (before.map(|kilobytes| kilobytes / 1024.0), per_connection);
         }
         let threads = threads.map_or_else(|| "–".to_owned(), |threads| format!("{threads:.0}"));
         table.row(&[
             label.to_owned(),
             maybe(before.map(|kb| kb / 1024.0)),
             threads,
-            each.map_or("–".to_owned(), figure),
+            per_connection.map_or("–".to_owned(), figure),
         ]);
     }
     page.say(&format!("{count} idle connections.\n\n{}", table.finish()));
     let mut aims = Aims::new(false);
-    aims.check("an idle node, MB", own.0, Bound::AtMost(8.0), Bound::AtMost(6.0));
-    aims.check("an idle connection, KB", own.1, Bound::AtMost(16.0), Bound::AtMost(10.0));
+    aims.check("idle node, MB", ours.0, Bound::AtMost(8.0), Bound::AtMost(6.0));
+    aims.check("idle connection, KB", ours.1, Bound::AtMost(16.0), Bound::AtMost(10.0));
     page.say(&aims.finish());
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Messages that nobody answers, until the receiver says that it counted them all; and connecting anew.
+//! The `oneway` and `connect` suites: message throughput without replies, and the time to establish a connection.
 
 use crate::calls::heading;
 use crate::peer::{Lab, Program};
@@ -38,7 +38,7 @@ pub fn one_way(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Erro
     for size in sizes {
         eprintln!("messages of {size} bytes");
         let set = pairs.measure(&ROWS, options, |_, limit| format!("oneway {size} {limit}"));
-        let mut table = Table::new(&["", "messages/s", "GB/s", "to raw", "to OTP", "CPU µs a message, both ends"]);
+        let mut table = Table::new(&["", "messages/s", "GB/s", "vs raw", "vs OTP", "CPU µs per message, both ends"]);
         for measured in &set.rows {
             let label = measured.row.label;
             let cpu = |sample: &Sample| sample.cpu / sample.count * 1e6;
@@ -66,21 +66,21 @@ fn aims(set: &Set, size: usize) -> String {
         16 => aims.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.2), AtLeast(3.0)),
         256 => aims.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.0), AtLeast(2.0)),
         4096 => aims.check("GB/s", rate.map(|rate| rate * 4096.0 / 1e9), AtLeast(1.2), AtLeast(2.0)),
-        65_536 => aims.check("to OTP", over_otp, AtLeast(0.9), AtLeast(1.1)),
+        65_536 => aims.check("vs OTP", over_otp, AtLeast(0.9), AtLeast(1.1)),
         _ => {
             let over_raw = set.ratio(BEAMLINE, RAW, Sample::rate);
-            aims.check("to OTP", over_otp, AtLeast(0.75), AtLeast(1.0));
+            aims.check("vs OTP", over_otp, AtLeast(0.75), AtLeast(1.0));
             let next = [RACTOR, ERL_DIST].iter().filter_map(|label| set.median(label, Sample::rate));
-            let over_next = rate.zip(next.reduce(f64::max)).map(|(own, next)| own / next);
-            aims.check("to the next Rust crate", over_next, AtLeast(2.0), AtLeast(2.0));
-            aims.check("to raw", over_raw, AtLeast(0.5), AtLeast(1.0));
+            let over_next = rate.zip(next.reduce(f64::max)).map(|(ours, next)| ours / next);
+            aims.check("vs the fastest other Rust crate", over_next, AtLeast(2.0), AtLeast(2.0));
+            aims.check("vs raw", over_raw, AtLeast(0.5), AtLeast(1.0));
         }
     }
     aims.finish()
 }
 
-/// What a processor and its caches have forgotten after 50 ms of idleness makes connecting twice as slow, for all. The figures
-/// to beat were measured where a raw connection took 0.11 ms, which is what it takes after 5.
+/// The pauses between connections, in milliseconds. After 50 ms the CPU and its caches are cold, which makes every
+/// rival twice as slow. The targets assume that a raw connection takes 0.11 ms, as it does after 5 ms.
 const PAUSES: [u64; 2] = [50, WARM];
 const WARM: u64 = 5;
 
@@ -96,10 +96,10 @@ fn connect_after(pause: u64, lab: &Lab, options: &Options, page: &mut Page) -> R
     let mut pairs = Pairs::new(lab, two_cores());
     let count = if options.quick { 5 } else { 750 / pause };
     let set = pairs.measure(&CONNECTS, options, |_, limit| {
-        // Warming up needs only one.
+        // The warm-up only needs one connection.
         format!("connect {} {pause}ms", if limit == "50ms" { 1 } else { count })
     });
-    let mut table = Table::new(&["", "p50 ms", "p99 ms", "p50 to raw"]);
+    let mut table = Table::new(&["", "p50 ms", "p99 ms", "p50 vs raw"]);
     for measured in &set.rows {
         let label = measured.row.label;
         let p50 = maybe(set.median(label, |sample| sample.p50 / 1e6));
@@ -118,7 +118,7 @@ fn connect_after(pause: u64, lab: &Lab, options: &Options, page: &mut Page) -> R
         aims.check("p50 in ms", millis, Bound::AtMost(0.45), Bound::AtMost(0.35));
     }
     let over_raw = set.ratio(BEAMLINE, CONNECTS[0].label, |sample| sample.p50);
-    aims.check("p50 to raw", over_raw, Bound::AtMost(4.1), Bound::AtMost(3.2));
+    aims.check("p50 vs raw", over_raw, Bound::AtMost(4.1), Bound::AtMost(3.2));
     page.say(&aims.finish());
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! Starting rivals as servers and clients, on the cores and in the network that a row wants, and talking with them.
-//! Whatever happens to the driver, they end when their stdin closes.
+//! Starts rivals on the requested cores and network, and exchanges lines with them.
+//!
+//! Rivals exit when their stdin closes, so they never outlive the driver.
 
 use std::cell::Cell;
 use std::io::{BufRead, BufReader, Write};
@@ -12,13 +13,12 @@ use std::time::{Duration, Instant};
 use crate::Error;
 use crate::machine::{self, Watch};
 
-/// An answer that takes longer is taken never to come.
-const PATIENCE: Duration = Duration::from_secs(90);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// How what a rival says begins.
-const ANSWERS: [&str; 7] = ["ready", "calls", "oneway", "connect", "full", "synced", "failed"];
+/// The prefixes that identify a protocol line in a rival's output.
+const REPLY_PREFIXES: [&str; 7] = ["ready", "calls", "oneway", "connect", "full", "synced", "failed"];
 
-/// A rival.
+/// An implementation under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     Beamline,
@@ -31,16 +31,16 @@ pub enum Program {
     ErlDist,
 }
 
-/// Which network a pair talks over.
+/// The network between a client and its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Network {
-    /// The machine's loopback.
+    /// The host's loopback interface.
     Usual,
-    /// A loopback of our own that acknowledges at once, so that who forgot TCP_NODELAY does not stall.
+    /// A private loopback without delayed ACKs, so that programs that omit TCP_NODELAY do not stall.
     QuickAck,
 }
 
-/// Where things are, and what there is on this machine.
+/// The benchmark environment: available programs, epmd instances and networks.
 pub struct Lab {
     folder: PathBuf,
     beam: Option<PathBuf>,
@@ -48,17 +48,17 @@ pub struct Lab {
     quick_ack: Option<Namespace>,
     epmds: Vec<Peer>,
     counter: Cell<u32>,
-    /// OTP's release.
+    /// The installed OTP version.
     pub otp: Option<String>,
-    /// What cannot be measured here, and why.
+    /// The rows that cannot be measured on this machine, with the reasons.
     pub skipped: Vec<String>,
 }
 
 impl Lab {
-    /// Looks around, compiles the Erlang part, starts an epmd of our own.
+    /// Detects the available tools, compiles the Erlang rival and starts a private epmd.
     pub fn open() -> Result<Lab, Error> {
-        let own = std::env::current_exe()?;
-        let folder = own.parent().ok_or("a program is in a folder")?.to_owned();
+        let executable = std::env::current_exe()?;
+        let folder = executable.parent().ok_or("the executable has no parent directory")?.to_owned();
         let mut lab = Lab {
             beam: None,
             epmd_port: TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port(),
@@ -76,16 +76,15 @@ impl Lab {
             lab.skipped.push("OTP, erl_rpc, erl_dist and mixed pairs: need `erl` and `erlc`".to_owned());
         }
         if !lab.folder.join("rival_ractor").is_file() {
-            lab.skipped.push(
-                "ractor_cluster: was not built (feature `ractor`; its TLS library needs a C compiler)".to_owned(),
-            );
+            lab.skipped
+                .push("ractor_cluster: not built (feature `ractor`; its TLS library needs a C compiler)".to_owned());
         }
         match Namespace::open() {
             Ok(namespace) => lab.quick_ack = Some(namespace),
-            Err(why) => lab.skipped.push(format!("erl_rpc and erl_dist without their stall: {why}")),
+            Err(why) => lab.skipped.push(format!("erl_rpc and erl_dist with `quickack 1`: {why}")),
         }
         for network in [Network::Usual, Network::QuickAck] {
-            if lab.beam.is_some() && lab.offers(network) {
+            if lab.beam.is_some() && lab.has_network(network) {
                 let mut command = lab.command("epmd", None, network);
                 command.args(["-port", &lab.epmd_port.to_string()]);
                 lab.epmds.push(Peer::start(command)?);
@@ -100,18 +99,18 @@ impl Lab {
         compiled.is_ok_and(|status| status.success()).then(|| self.folder.clone())
     }
 
-    /// Watches these processes. epmd serves them, and is none of the others.
+    /// Starts measuring CPU usage. epmd counts as part of the benchmark rather than as background load.
     pub fn watch(&self, processes: impl IntoIterator<Item = u32>) -> Watch {
         Watch::start(processes.into_iter().chain(self.epmds.iter().map(Peer::id)).collect())
     }
 
-    fn offers(&self, network: Network) -> bool {
+    fn has_network(&self, network: Network) -> bool {
         network == Network::Usual || self.quick_ack.is_some()
     }
 
-    /// Whether this rival can run here.
+    /// Returns whether this rival can run on this machine.
     pub fn has(&self, program: Program, network: Network) -> bool {
-        self.offers(network)
+        self.has_network(network)
             && match program {
                 Program::Otp => self.beam.is_some(),
                 Program::ErlRpc | Program::ErlDist => self.beam.is_some() && self.binary(program).is_file(),
@@ -131,7 +130,7 @@ impl Lab {
         })
     }
 
-    /// A program in that network, on those cores.
+    /// Builds a command that runs `program` on the given cores and network.
     fn command(&self, program: impl AsRef<std::ffi::OsStr>, cores: Option<&str>, network: Network) -> Command {
         let mut words: Vec<&str> = Vec::new();
         if let (Network::QuickAck, Some(namespace)) = (network, &self.quick_ack) {
@@ -152,7 +151,7 @@ impl Lab {
         command
     }
 
-    /// Starts a rival with these arguments, `serve` for instance, and waits until it is ready.
+    /// Starts a rival and waits until it is ready.
     pub fn start(
         &self,
         program: Program,
@@ -162,12 +161,13 @@ impl Lab {
     ) -> Result<Peer, Error> {
         let mut peer = self.launch(program, arguments, cores, network)?;
         let line = peer.line()?;
-        let address = line.strip_prefix("ready").ok_or_else(|| format!("{program:?} {arguments:?} said: {line}"))?;
+        let address =
+            line.strip_prefix("ready").ok_or_else(|| format!("cannot start {program:?} {arguments:?}: {line}"))?;
         peer.address = address.trim().to_owned();
         Ok(peer)
     }
 
-    /// As [`start`](Lab::start), without waiting.
+    /// Starts a rival like [`start`](Lab::start), but does not wait for it.
     pub fn launch(
         &self,
         program: Program,
@@ -191,16 +191,17 @@ impl Lab {
     }
 }
 
-/// A network namespace with nothing but a loopback; needs root.
+/// A network namespace with only a loopback interface. Creating one needs root.
 struct Namespace(String);
 
 impl Namespace {
     fn open() -> Result<Namespace, String> {
         let name = format!("beamline-bench-{}", std::process::id());
         let ip = |arguments: &[&str]| {
-            let output = Command::new("ip").args(arguments).output().map_err(|error| format!("`ip`: {error}"))?;
-            let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            if output.status.success() { Ok(()) } else { Err(format!("`ip {}` says: {said}", arguments.join(" "))) }
+            let output =
+                Command::new("ip").args(arguments).output().map_err(|error| format!("cannot run `ip`: {error}"))?;
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            if output.status.success() { Ok(()) } else { Err(format!("`ip {}` failed: {stderr}", arguments.join(" "))) }
         };
         ip(&["netns", "add", &name])?;
         let namespace = Namespace(name);
@@ -226,7 +227,7 @@ pub struct Peer {
     child: Child,
     stdin: Option<ChildStdin>,
     lines: Receiver<String>,
-    /// What it said after `ready`.
+    /// The address from the rival's `ready` line.
     pub address: String,
 }
 
@@ -235,11 +236,11 @@ impl Peer {
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = spawned.map_err(|error| format!("cannot run {command:?}: {error}"))?;
         let (sender, lines) = channel();
-        let (stdin, stdout) = (child.stdin.take(), child.stdout.take().ok_or("it has no stdout")?);
+        let (stdin, stdout) = (child.stdin.take(), child.stdout.take().ok_or("the child process has no stdout")?);
         std::thread::spawn(move || {
             let lines = BufReader::new(stdout).lines().map_while(Result::ok);
             // OTP's logger writes to stdout too.
-            for line in lines.filter(|line| ANSWERS.iter().any(|answer| line.starts_with(answer))) {
+            for line in lines.filter(|line| REPLY_PREFIXES.iter().any(|prefix| line.starts_with(prefix))) {
                 if sender.send(line).is_err() {
                     return;
                 }
@@ -248,26 +249,29 @@ impl Peer {
         Ok(Peer { child, stdin, lines, address: String::new() })
     }
 
-    /// Its process.
+    /// Returns the OS process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What it says next.
+    /// Waits for the next protocol line.
     pub fn line(&mut self) -> Result<String, Error> {
-        Ok(self.lines.recv_timeout(PATIENCE).map_err(|error| format!("no answer of process {}: {error}", self.id()))?)
+        Ok(self
+            .lines
+            .recv_timeout(REPLY_TIMEOUT)
+            .map_err(|error| format!("no reply from process {}: {error}", self.id()))?)
     }
 
-    /// Tells it a line.
+    /// Writes a line to the rival's stdin.
     pub fn tell(&mut self, line: &str) -> Result<(), Error> {
-        let stdin = self.stdin.as_mut().ok_or("its stdin is closed")?;
+        let stdin = self.stdin.as_mut().ok_or("the rival's stdin is closed")?;
         writeln!(stdin, "{line}")?;
         Ok(stdin.flush()?)
     }
 }
 
 impl Peer {
-    /// Ends it at once, without waiting until it has.
+    /// Kills the process without waiting for it to exit.
     pub fn kill(&mut self) {
         _ = self.child.kill();
     }

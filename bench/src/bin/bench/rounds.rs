@@ -1,5 +1,6 @@
-//! Rounds: in each, every row of a set is measured once, one after the other, so that what the machine does hits all alike.
-//! A round in which others used more than 0.4 of a core does not count.
+//! Runs measurements in rounds. Each round measures every row once, so background load affects all rows equally.
+//!
+//! A round is discarded if other processes used more than 0.4 of a core.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,35 +9,35 @@ use crate::machine;
 use crate::peer::{Lab, Network, Peer, Program};
 use crate::{Error, Options};
 
-/// Cores that others may use.
-const FOREIGN: f64 = 0.4;
+/// The maximum background load in a quiet round, in cores.
+const MAX_BACKGROUND_LOAD: f64 = 0.4;
 
-/// How many rounds are tried for each that is wanted.
+/// The maximum number of attempts per requested round.
 const ATTEMPTS: usize = 3;
 
-/// Who is measured.
+/// A client and server combination to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     pub label: &'static str,
     pub client: Program,
     pub server: Program,
     pub network: Network,
-    /// What the client is asked for: the kind of call.
+    /// The kind of call that the client makes.
     pub kind: &'static str,
 }
 
 impl Row {
-    /// A rival with itself.
+    /// Creates a row with the same program as client and server.
     pub const fn new(label: &'static str, program: Program, kind: &'static str) -> Row {
         Row { label, client: program, server: program, network: Network::Usual, kind }
     }
 
-    /// A client with another server.
+    /// Creates a row with different client and server programs.
     pub const fn to(label: &'static str, client: Program, server: Program, kind: &'static str) -> Row {
         Row { label, client, server, network: Network::Usual, kind }
     }
 
-    /// The same where nothing stalls.
+    /// Returns a copy of this row that runs without delayed ACKs.
     pub const fn quick_ack(self, label: &'static str) -> Row {
         Row { label, network: Network::QuickAck, ..self }
     }
@@ -47,7 +48,7 @@ impl Row {
 pub struct Sample {
     pub count: f64,
     pub seconds: f64,
-    /// Nanoseconds; 0 for messages.
+    /// The median latency in nanoseconds, or 0 for one-way messages.
     pub p50: f64,
     pub p99: f64,
     /// CPU time of both ends, in seconds.
@@ -55,48 +56,48 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Calls or messages a second.
+    /// Returns the calls or messages per second.
     pub fn rate(&self) -> f64 {
         self.count / self.seconds
     }
 }
 
-/// What was measured of a row; one sample a round, in the order of the rounds.
+/// The samples for one row, in round order.
 pub struct Measured {
     pub row: Row,
     pub samples: Vec<Sample>,
-    /// Why there is none.
+    /// The reason why the row has no samples.
     pub failed: Option<String>,
 }
 
-/// A set of rows, measured.
+/// The results for a set of rows.
 pub struct Set {
     pub rows: Vec<Measured>,
-    /// How many rounds count.
+    /// The number of rounds included.
     pub rounds: usize,
-    /// No round was quiet, and these are all that there were.
+    /// Whether the results come from noisy rounds because no round was quiet.
     pub noisy: bool,
 }
 
 impl Set {
-    /// The row of this label, if it was measured.
+    /// Returns the row with this label, if it has samples.
     pub fn find(&self, label: &str) -> Option<&Measured> {
         self.rows.iter().find(|measured| measured.row.label == label && !measured.samples.is_empty())
     }
 
-    /// The median of a value over the rounds.
+    /// Returns the median of a metric across rounds.
     pub fn median(&self, label: &str, value: impl Fn(&Sample) -> f64) -> Option<f64> {
         median(self.find(label)?.samples.iter().map(value).collect())
     }
 
-    /// The median over the rounds of the ratio to another row in the same round.
+    /// Returns the median of the per-round ratios between two rows.
     pub fn ratio(&self, label: &str, to: &str, value: impl Fn(&Sample) -> f64) -> Option<f64> {
-        let (own, other) = (self.find(label)?, self.find(to)?);
-        median(own.samples.iter().zip(&other.samples).map(|(own, other)| value(own) / value(other)).collect())
+        let (this, other) = (self.find(label)?, self.find(to)?);
+        median(this.samples.iter().zip(&other.samples).map(|(this, other)| value(this) / value(other)).collect())
     }
 }
 
-/// The middle one.
+/// Returns the median, or `None` if there are no values.
 pub fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
@@ -107,11 +108,11 @@ pub fn median(mut values: Vec<f64>) -> Option<f64> {
     }
 }
 
-/// Running pairs on some cores, each started when a row first needs it.
+/// The clients and servers pinned to one CPU set. Each is started on first use.
 pub struct Pairs<'a> {
     lab: &'a Lab,
     cores: &'a str,
-    // Dropped before the servers, which they would miss.
+    // Declared first so that the clients are dropped before their servers.
     clients: HashMap<String, Peer>,
     servers: HashMap<String, Peer>,
 }
@@ -121,7 +122,7 @@ impl<'a> Pairs<'a> {
         Pairs { lab, cores, servers: HashMap::new(), clients: HashMap::new() }
     }
 
-    /// Starts what a row needs, and warms it up.
+    /// Starts a row's client and server if necessary, and warms them up.
     fn prepare(&mut self, row: &Row, command: &str) -> Result<(), Error> {
         let (server_key, client_key) = keys(row);
         if !self.servers.contains_key(&server_key) {
@@ -133,36 +134,36 @@ impl<'a> Pairs<'a> {
             let client = self.lab.start(row.client, &["client", &address], Some(self.cores), row.network)?;
             self.clients.insert(client_key, client);
         }
-        self.ask(row, command).map(drop)
+        self.take_sample(row, command).map(drop)
     }
 
-    /// One measurement, and how many cores others used meanwhile.
-    fn ask(&mut self, row: &Row, command: &str) -> Result<(Sample, f64), Error> {
+    /// Takes one sample and returns it with the background load in cores.
+    fn take_sample(&mut self, row: &Row, command: &str) -> Result<(Sample, f64), Error> {
         let (server_key, client_key) = keys(row);
-        let server = self.servers.get(&server_key).ok_or("no server")?.id();
-        let client = self.clients.get_mut(&client_key).ok_or("no client")?;
+        let server = self.servers.get(&server_key).ok_or("the server is not running")?.id();
+        let client = self.clients.get_mut(&client_key).ok_or("the client is not running")?;
         let watch = self.lab.watch([server, client.id()]);
         client.tell(command)?;
         let line = client.line()?;
-        let seen = watch.stop();
+        let usage = watch.stop();
         if let Some(why) = line.strip_prefix("failed") {
             return Err(why.trim().into());
         }
         let numbers: Vec<f64> = line.split_whitespace().skip(1).filter_map(|word| word.parse().ok()).collect();
         let at = |index: usize| numbers.get(index).copied().unwrap_or_default();
         if numbers.len() < 2 || at(0) == 0.0 {
-            return Err(format!("it said: {line}").into());
+            return Err(format!("unexpected reply: {line}").into());
         }
-        let (seconds, cpu) = (at(1) / 1e9, seen.ours.as_secs_f64());
-        Ok((Sample { count: at(0), seconds, p50: at(2), p99: at(3), cpu }, seen.foreign))
+        let (seconds, cpu) = (at(1) / 1e9, usage.ours.as_secs_f64());
+        Ok((Sample { count: at(0), seconds, p50: at(2), p99: at(3), cpu }, usage.foreign))
     }
 
-    /// Measures a set. `command` gives what the client of a row is told, for so long or so many.
+    /// Measures all rows. `command` builds the client's command from a row and a time or count limit.
     pub fn measure(&mut self, rows: &[Row], options: &Options, command: impl Fn(&Row, &str) -> String) -> Set {
         let mut measured: Vec<Measured> = Vec::new();
         for row in rows {
             let failed = if !self.lab.has(row.client, row.network) || !self.lab.has(row.server, row.network) {
-                Some("not on this machine".to_owned())
+                Some("not available on this machine".to_owned())
             } else {
                 self.prepare(row, &command(row, "50ms")).err().map(|error| error.to_string())
             };
@@ -170,14 +171,14 @@ impl<'a> Pairs<'a> {
         }
         let (mut quiet, mut noisy) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds * ATTEMPTS {
-            machine::wait_for_quiet(FOREIGN, Duration::from_secs(if options.quick { 1 } else { 3 }));
+            machine::wait_for_quiet(MAX_BACKGROUND_LOAD, Duration::from_secs(if options.quick { 1 } else { 3 }));
             let (round, foreign) = self.round(&mut measured, options, &command);
-            if foreign <= FOREIGN {
+            if foreign <= MAX_BACKGROUND_LOAD {
                 quiet.push(round)
             } else {
                 noisy.push(round)
             }
-            eprintln!("  round {}: others used {foreign:.2} of a core", quiet.len() + noisy.len());
+            eprintln!("  round {}: other processes used {foreign:.2} of a core", quiet.len() + noisy.len());
             if quiet.len() == options.rounds || (options.quick && quiet.len() + noisy.len() == options.rounds) {
                 break;
             }
@@ -193,21 +194,21 @@ impl<'a> Pairs<'a> {
         Set { rows: measured, rounds: count, noisy: is_noisy }
     }
 
-    /// Every row once; the most that others used while one was measured.
+    /// Measures every row once, and returns the samples with the peak background load.
     fn round(
         &mut self,
         rows: &mut [Measured],
         options: &Options,
         command: &impl Fn(&Row, &str) -> String,
     ) -> (Vec<Option<Sample>>, f64) {
-        let mut most = 0.0_f64;
+        let mut peak_load = 0.0_f64;
         let samples = rows.iter_mut().map(|measured| {
             if measured.failed.is_some() {
                 return None;
             }
-            match self.ask(&measured.row, &command(&measured.row, options.limit())) {
+            match self.take_sample(&measured.row, &command(&measured.row, options.limit())) {
                 Ok((sample, foreign)) => {
-                    most = most.max(foreign);
+                    peak_load = peak_load.max(foreign);
                     Some(sample)
                 }
                 Err(error) => {
@@ -216,11 +217,11 @@ impl<'a> Pairs<'a> {
                 }
             }
         });
-        (samples.collect(), most)
+        (samples.collect(), peak_load)
     }
 }
 
-/// Rows of the same programs share them.
+/// Returns the server and client keys. Rows with the same programs and network share processes.
 fn keys(row: &Row) -> (String, String) {
     let server = format!("{:?} {:?}", row.server, row.network);
     let client = format!("{:?} {server}", row.client);

@@ -1,6 +1,6 @@
-//! Markdown tables and how figures are written in them.
+//! Markdown tables and number formatting.
 
-/// A table under construction.
+/// A Markdown table builder.
 pub struct Table {
     lines: Vec<String>,
 }
@@ -20,7 +20,7 @@ impl Table {
     }
 }
 
-/// Three digits that count.
+/// Formats a number with about three significant digits.
 pub fn figure(value: f64) -> String {
     match value.abs() {
         large if large >= 100.0 => format!("{value:.0}"),
@@ -29,12 +29,12 @@ pub fn figure(value: f64) -> String {
     }
 }
 
-/// As [`figure`]; a dash for nothing.
+/// Formats a number like [`figure`], or a dash for `None`.
 pub fn maybe(value: Option<f64>) -> String {
     value.map_or_else(|| "–".to_owned(), figure)
 }
 
-/// Thousands and millions a second.
+/// Formats a rate with a `k` or `M` suffix.
 pub fn rate(value: Option<f64>) -> String {
     match value {
         None => "–".to_owned(),
@@ -44,7 +44,7 @@ pub fn rate(value: Option<f64>) -> String {
     }
 }
 
-/// A bound that a value is held to.
+/// A threshold for a measured value.
 #[derive(Clone, Copy)]
 pub enum Bound {
     AtMost(f64),
@@ -69,31 +69,38 @@ impl std::fmt::Display for Bound {
     }
 }
 
-/// What we aim at, and whether it is reached.
+/// A table of performance targets and whether each was met.
 pub struct Aims {
     table: Table,
-    /// The values were measured while others were busy.
+    /// Whether the values come from noisy rounds.
     noisy: bool,
 }
 
 impl Aims {
     pub fn new(noisy: bool) -> Aims {
-        Aims { table: Table::new(&["aim", "value", "must", "", "goal", ""]), noisy }
+        Aims { table: Table::new(&["target", "value", "required", "", "goal", ""]), noisy }
     }
 
-    /// `value` is none where something it needs is missing.
-    pub fn check(&mut self, what: &str, value: Option<f64>, must: Bound, goal: Bound) {
+    /// Adds a target. `value` is `None` if it could not be measured.
+    pub fn check(&mut self, label: &str, value: Option<f64>, must: Bound, goal: Bound) {
         let verdict = |bound: Bound| match value {
             None => "not measured",
             Some(_) if self.noisy => "no quiet round",
             Some(value) if bound.holds(value) => "met",
             Some(_) => "**missed**",
         };
-        let (must_is, goal_is) = (verdict(must).to_owned(), verdict(goal).to_owned());
-        self.table.row(&[what.to_owned(), maybe(value), must.to_string(), must_is, goal.to_string(), goal_is]);
+        let (required_verdict, goal_verdict) = (verdict(must).to_owned(), verdict(goal).to_owned());
+        self.table.row(&[
+            label.to_owned(),
+            maybe(value),
+            must.to_string(),
+            required_verdict,
+            goal.to_string(),
+            goal_verdict,
+        ]);
     }
 
-    /// Nothing if nothing was checked.
+    /// Returns the table, or an empty string if it has no targets.
     pub fn finish(self) -> String {
         if self.table.lines.len() > 2 { self.table.finish() } else { String::new() }
     }

@@ -1,4 +1,5 @@
-%% Times OTP's own codec on demand: a line "encode FILE", "iovec FILE" or "decode FILE" is answered with nanoseconds.
+%% Times OTP's codec. Reads "encode FILE", "iovec FILE" or "decode FILE" from stdin and replies with nanoseconds per
+%% run.
 -module(beamline_terms).
 -export([main/0]).
 
@@ -9,7 +10,7 @@ main() ->
             [What, File] = string:split(string:trim(Line), " "),
             {ok, Bytes} = file:read_file(File),
             Self = self(),
-            %% A process of its own, so that no run pays for another's garbage.
+            %% Use a new process, so that no run has to collect another run's garbage.
             Runner = spawn(fun() -> Self ! {self(), time(list_to_atom(What), Bytes)} end),
             receive {Runner, Time} -> io:format("~w~n", [Time]) end,
             main()
@@ -19,7 +20,7 @@ time(decode, Bytes) -> measure(fun(N) -> decode(N, Bytes, none) end);
 time(encode, Bytes) -> Term = binary_to_term(Bytes), measure(fun(N) -> encode(N, Term, none) end);
 time(iovec, Bytes) -> Term = binary_to_term(Bytes), measure(fun(N) -> iovec(N, Term, none) end).
 
-%% The best of ten turns of a millisecond, since other processes take theirs in between.
+%% Takes the best of ten 1 ms batches, to filter out interruptions by other processes.
 measure(Run) ->
     Once = max(run(Run, 3) / 3, 20),
     Times = min(max(round(1_000_000 / Once), 1), 20_000),
@@ -30,7 +31,7 @@ run(Run, Times) ->
     Run(Times),
     erlang:monotonic_time(nanosecond) - Start.
 
-%% Each result is handed on, or the compiler would leave out what nobody uses.
+%% Each result is passed on so that the compiler cannot optimise the call away.
 decode(0, _, Result) -> Result;
 decode(N, Bytes, _) -> decode(N - 1, Bytes, binary_to_term(Bytes)).
 

@@ -1,8 +1,10 @@
-//! Encoding and decoding of terms by Beamline, OTP, eetf and erltf, and a bare copy of the bytes: `cargo xtask bench terms`.
+//! Compares term encoding and decoding in Beamline, OTP, eetf and erltf with a plain copy: `cargo xtask bench terms`.
 //!
-//! Within a round each takes its turn on each term; what is shown is the median of the rounds, and the median of the rounds'
-//! ratios, which a busy machine moves least. Allocations are counted apart. Exits with 1 where a rival is faster that must
-//! not be. `terms ROUNDS` takes another number of rounds; `terms encode|decode NAME TIMES` only runs Beamline, for a profiler.
+//! Each round measures every codec on every term. The table shows median times and the median of the per-round ratios,
+//! which is least affected by background load. Allocations are counted separately. The program exits with 1 if Beamline
+//! loses to a rival that it is required to beat.
+//!
+//! `terms ROUNDS` sets the number of rounds. `terms encode|decode NAME TIMES` runs only Beamline, for profiling.
 
 mod allocations;
 mod otp;
@@ -21,21 +23,21 @@ use bytes::Bytes;
 use otp::Otp;
 use report::{Direction, Row};
 
-/// The time of one run, in nanoseconds: the best of ten turns of a millisecond, since other processes take theirs in between.
+/// Returns the nanoseconds per run. Takes the best of ten 1 ms batches, to filter out interruptions by other processes.
 fn measure(mut run: impl FnMut()) -> f64 {
     let start = Instant::now();
     (0..3).for_each(|_| run());
     let once = (start.elapsed() / 3).max(Duration::from_nanos(20));
     let times = (Duration::from_millis(1).as_nanos() / once.as_nanos()).clamp(1, 20_000) as u32;
-    let turn = |_| {
+    let batch = |_| {
         let start = Instant::now();
         (0..times).for_each(|_| run());
         start.elapsed().as_nanos() as f64 / f64::from(times)
     };
-    (0..10).map(turn).fold(f64::MAX, f64::min)
+    (0..10).map(batch).fold(f64::MAX, f64::min)
 }
 
-struct Contest {
+struct Case {
     term: Term,
     bytes: Bytes,
     eetf: eetf::Term,
@@ -45,33 +47,33 @@ struct Contest {
     decode: Row,
 }
 
-/// Where the copy of a binary is the whole work, the encoders that can avoid it do.
-const BY_REFERENCE: usize = 64 << 10;
+/// The binary size from which encoders use their zero-copy API, if they have one. Copying would dominate otherwise.
+const ZERO_COPY_THRESHOLD: usize = 64 << 10;
 
-impl Contest {
-    fn new(name: &'static str, term: Term) -> Contest {
+impl Case {
+    fn new(name: &'static str, term: Term) -> Case {
         let bytes = Bytes::from(term.encode());
-        let eetf = eetf::Term::decode(&bytes[..]).expect("eetf reads it");
-        let erltf = erltf::decode(&bytes).expect("erltf reads it");
+        let eetf = eetf::Term::decode(&bytes[..]).expect("eetf decodes the term");
+        let erltf = erltf::decode(&bytes).expect("erltf decodes the term");
         assert_eq!(Term::decode(&bytes).as_ref(), Ok(&term));
         let (encode, decode) = (Row::new(name, Direction::Encode), Row::new(name, Direction::Decode));
-        Contest { term, bytes, eetf, erltf, file: None, encode, decode }
+        Case { term, bytes, eetf, erltf, file: None, encode, decode }
     }
 
     fn is_large_binary(&self) -> bool {
-        self.term.as_binary().is_some_and(|binary| binary.len() >= BY_REFERENCE)
+        self.term.as_binary().is_some_and(|binary| binary.len() >= ZERO_COPY_THRESHOLD)
     }
 
     fn round(&mut self, otp: Option<&mut Otp>) {
-        let room = self.bytes.len() + 64;
-        let (mut out, mut rope) = (Vec::with_capacity(room), Rope::new());
+        let capacity = self.bytes.len() + 64;
+        let (mut out, mut rope) = (Vec::with_capacity(capacity), Rope::new());
         let ours = match self.is_large_binary() {
             true => measure(|| encode_by_reference(&mut rope, &self.term)),
             false => measure(|| encode_into(&mut out, &self.term)),
         };
         let eetf = measure(|| {
             out.clear();
-            black_box(&self.eetf).encode(&mut out).expect("a buffer takes it");
+            black_box(&self.eetf).encode(&mut out).expect("eetf encodes the term");
             black_box(&out);
         });
         let erltf = measure(|| drop(black_box(erltf::encode(black_box(&self.erltf)))));
@@ -81,15 +83,15 @@ impl Contest {
             black_box(&out);
         });
         let decode = measure(|| decode(&self.bytes));
-        let their_decode = measure(|| drop(black_box(eetf::Term::decode(black_box(&self.bytes[..])))));
-        let other_decode = measure(|| drop(black_box(erltf::decode(black_box(&self.bytes)))));
-        let way = if self.is_large_binary() { "iovec" } else { "encode" };
+        let eetf_decode = measure(|| drop(black_box(eetf::Term::decode(black_box(&self.bytes[..])))));
+        let erltf_decode = measure(|| drop(black_box(erltf::decode(black_box(&self.bytes)))));
+        let operation = if self.is_large_binary() { "iovec" } else { "encode" };
         let (otp_encode, otp_decode) = match (otp, &self.file) {
-            (Some(otp), Some(file)) => (Some(otp.measure(way, file)), Some(otp.measure("decode", file))),
+            (Some(otp), Some(file)) => (Some(otp.measure(operation, file)), Some(otp.measure("decode", file))),
             _ => (None, None),
         };
-        self.encode.note(ours, [otp_encode, Some(eetf), Some(erltf), Some(copy)]);
-        self.decode.note(decode, [otp_decode, Some(their_decode), Some(other_decode), Some(copy)]);
+        self.encode.record(ours, [otp_encode, Some(eetf), Some(erltf), Some(copy)]);
+        self.decode.record(decode, [otp_decode, Some(eetf_decode), Some(erltf_decode), Some(copy)]);
     }
 
     fn count(&mut self) {
@@ -122,10 +124,10 @@ fn decode(bytes: &Bytes) {
     drop(black_box(Term::decode(black_box(bytes))));
 }
 
-/// Runs Beamline alone.
+/// Runs only Beamline, for profiling.
 fn profile(direction: &str, name: &str, times: u32) -> ExitCode {
     let payloads = payloads::payloads();
-    let Some((_, term)) = payloads.iter().find(|(own, _)| own.contains(name)) else {
+    let Some((_, term)) = payloads.iter().find(|(label, _)| label.contains(name)) else {
         eprintln!("no such term: {name}");
         return ExitCode::from(2);
     };
@@ -149,15 +151,14 @@ fn main() -> ExitCode {
         _ => return ExitCode::from(2),
     };
     let mut otp = Otp::start().inspect_err(|reason| println!("OTP is not measured: {reason}")).ok();
-    let mut contests: Vec<Contest> =
-        payloads::payloads().into_iter().map(|(name, term)| Contest::new(name, term)).collect();
-    for (place, contest) in contests.iter_mut().enumerate() {
-        contest.file = otp.as_ref().map(|otp| otp.file(place, &contest.bytes));
-        contest.count();
+    let mut cases: Vec<Case> = payloads::payloads().into_iter().map(|(name, term)| Case::new(name, term)).collect();
+    for (index, case) in cases.iter_mut().enumerate() {
+        case.file = otp.as_ref().map(|otp| otp.file(index, &case.bytes));
+        case.count();
     }
     for _ in 0..rounds {
-        contests.iter_mut().for_each(|contest| contest.round(otp.as_mut()));
+        cases.iter_mut().for_each(|case| case.round(otp.as_mut()));
     }
-    let rows: Vec<Row> = contests.into_iter().flat_map(|contest| [contest.encode, contest.decode]).collect();
+    let rows: Vec<Row> = cases.into_iter().flat_map(|case| [case.encode, case.decode]).collect();
     if report::print(&rows) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -1,4 +1,4 @@
-//! OTP's own codec, in a node that waits for work: its module is compiled, so that the JIT is measured and no interpreter.
+//! Runs OTP's codec in a child process. The module is compiled so that it measures the JIT rather than the interpreter.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -9,22 +9,22 @@ const MODULE: &str = include_str!("beamline_terms.erl");
 pub struct Otp {
     child: Child,
     requests: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    replies: BufReader<ChildStdout>,
     folder: PathBuf,
 }
 
 impl Otp {
-    /// Starts it, or tells why there is none.
+    /// Compiles the module and starts `erl`. The error explains why OTP is unavailable.
     pub fn start() -> Result<Otp, String> {
         let folder = std::env::temp_dir().join(format!("beamline-bench-{}", std::process::id()));
-        let failed = |what: &'static str| move |error: std::io::Error| format!("{what}: {error}");
-        std::fs::create_dir_all(&folder).map_err(failed("a folder"))?;
-        std::fs::write(folder.join("beamline_terms.erl"), MODULE).map_err(failed("the module"))?;
+        let failed = |operation: &'static str| move |error: std::io::Error| format!("{operation}: {error}");
+        std::fs::create_dir_all(&folder).map_err(failed("cannot create a temporary directory"))?;
+        std::fs::write(folder.join("beamline_terms.erl"), MODULE).map_err(failed("cannot write the module"))?;
         let compiled = Command::new("erlc").arg("beamline_terms.erl").current_dir(&folder).status();
-        if !compiled.map_err(failed("erlc"))?.success() {
-            return Err("erlc does not compile the module".to_owned());
+        if !compiled.map_err(failed("cannot run erlc"))?.success() {
+            return Err("erlc failed to compile the module".to_owned());
         }
-        // One scheduler that does not spin: while others are measured it is to be still.
+        // Use one scheduler without busy waiting, so that OTP is idle while the other codecs are measured.
         let mut child = Command::new("erl")
             .args(["-noshell", "+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"])
             .args(["-s", "beamline_terms", "main"])
@@ -32,25 +32,25 @@ impl Otp {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .map_err(failed("erl"))?;
-        let requests = child.stdin.take().ok_or("erl has no input")?;
-        let answers = BufReader::new(child.stdout.take().ok_or("erl has no output")?);
-        Ok(Otp { child, requests, answers, folder })
+            .map_err(failed("cannot run erl"))?;
+        let requests = child.stdin.take().ok_or("erl has no stdin")?;
+        let replies = BufReader::new(child.stdout.take().ok_or("erl has no stdout")?);
+        Ok(Otp { child, requests, replies, folder })
     }
 
-    /// A file that holds these bytes.
+    /// Writes `bytes` to a temporary file and returns its path.
     pub fn file(&self, name: usize, bytes: &[u8]) -> PathBuf {
         let path = self.folder.join(format!("{name}.etf"));
-        std::fs::write(&path, bytes).expect("the folder is ours");
+        std::fs::write(&path, bytes).expect("the temporary directory is writable");
         path
     }
 
-    /// The nanoseconds that one run takes: `encode`, `iovec` or `decode`.
-    pub fn measure(&mut self, what: &str, file: &Path) -> f64 {
-        writeln!(self.requests, "{what} {}", file.display()).expect("erl reads");
+    /// Returns the nanoseconds per run of `encode`, `iovec` or `decode`.
+    pub fn measure(&mut self, operation: &str, file: &Path) -> f64 {
+        writeln!(self.requests, "{operation} {}", file.display()).expect("erl accepts the request");
         let mut line = String::new();
-        self.answers.read_line(&mut line).expect("erl answers");
-        line.trim().parse().expect("a number")
+        self.replies.read_line(&mut line).expect("erl replies");
+        line.trim().parse().expect("the reply is a number")
     }
 }
 

@@ -1,11 +1,11 @@
-//! The terms that are measured: what nodes send each other, and the shapes that other codecs are slow at.
+//! The terms to measure: typical messages between nodes, and shapes that other codecs handle slowly.
 
 use beamline_term::{Atom, Creation, Pid, Reference, Term, atom};
 
 pub fn payloads() -> Vec<(&'static str, Term)> {
     let node = atom("some_service@10.20.30.40");
     let pid = Pid::new(node.clone(), 100, 0, Creation::new(1_700_000_000));
-    let reference = Reference::at(pid.origin(), &[1, 2, 3, 4, 5]).expect("5 words");
+    let reference = Reference::at(pid.origin(), &[1, 2, 3, 4, 5]).expect("a reference can have 5 words");
     let row = |number: i64| -> Term {
         Term::list([
             (atom("id"), number).into(),
@@ -14,7 +14,7 @@ pub fn payloads() -> Vec<(&'static str, Term)> {
             (atom("at"), (2024, 2, 29)).into(),
         ])
     };
-    let key = |number: usize| Term::Atom(Atom::new(&format!("key_{number}")).expect("short"));
+    let key = |number: usize| Term::Atom(Atom::new(&format!("key_{number}")).expect("the atom is short enough"));
     vec![
         ("{ok, 42, <<\"abc\">>}", (atom("ok"), 42, "abc").into()),
         (

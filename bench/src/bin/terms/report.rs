@@ -1,4 +1,4 @@
-//! The table, and the verdict.
+//! Prints the results table and decides whether the benchmark passed.
 
 const RIVALS: [&str; 4] = ["OTP", "eetf", "erltf", "a copy"];
 
@@ -8,7 +8,7 @@ pub enum Direction {
     Decode,
 }
 
-/// One term in one direction.
+/// The timings for encoding or decoding one term.
 pub struct Row {
     name: &'static str,
     direction: Direction,
@@ -22,18 +22,19 @@ impl Row {
         Row { name, direction, allocations: 0, ours: Vec::new(), theirs: Default::default() }
     }
 
-    /// Takes the nanoseconds of one round.
-    pub fn note(&mut self, ours: f64, theirs: [Option<f64>; RIVALS.len()]) {
+    /// Records one round's timings in nanoseconds.
+    pub fn record(&mut self, ours: f64, theirs: [Option<f64>; RIVALS.len()]) {
         self.ours.push(ours);
         self.theirs.iter_mut().zip(theirs).for_each(|(all, one)| all.extend(one));
     }
 
-    /// What Beamline takes for each nanosecond of a rival.
+    /// Returns the median ratio of Beamline's time to a rival's.
     fn ratio(&self, rival: usize) -> Option<f64> {
         median(self.ours.iter().zip(&self.theirs[rival]).map(|(ours, theirs)| ours / theirs))
     }
 
-    /// The rivals that have to be slower: all codecs, but OTP where it only has to make cells of lists.
+    /// Returns whether Beamline must be faster than this rival. That applies to every codec, except OTP when it only
+    /// has to allocate list cells.
     fn must_beat(&self, rival: usize) -> bool {
         match RIVALS[rival] {
             "a copy" => false,
@@ -58,9 +59,9 @@ fn micros(nanoseconds: Option<f64>) -> String {
     }
 }
 
-/// Prints the table; whether Beamline is ahead of all that it must be ahead of.
+/// Prints the table, and returns whether Beamline beat every rival that it must beat.
 pub fn print(rows: &[Row]) -> bool {
-    println!("Microseconds, and in brackets what Beamline takes of a rival's time.\n");
+    println!("Times are in microseconds. In brackets: Beamline's time divided by the rival's.\n");
     println!("| term | | Beamline | allocations | {} |", RIVALS.join(" | "));
     println!("| --- | --- | --- | --- | {} |", RIVALS.map(|_| "---").join(" | "));
     let mut behind = Vec::new();
@@ -76,7 +77,7 @@ pub fn print(rows: &[Row]) -> bool {
         println!("| {} | {direction} | {ours} | {} | {} |", row.name, row.allocations, cells.join(" | "));
         for rival in (0..RIVALS.len()).filter(|rival| row.must_beat(*rival)) {
             if let Some(ratio) = row.ratio(rival).filter(|ratio| *ratio >= 1.0) {
-                behind.push(format!("{direction} of {} behind {} ({ratio:.2})", row.name, RIVALS[rival]));
+                behind.push(format!("{direction} of {} is slower than {} ({ratio:.2})", row.name, RIVALS[rival]));
             }
         }
     }
