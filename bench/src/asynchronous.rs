@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
-use crate::protocol::{self, Command, Error, Limit, Report, Role, say};
+use crate::protocol::{self, Command, Error, Limit, Report, Role, print_line};
 
 /// The driver's commands, read from stdin on a dedicated thread.
 pub struct Commands(mpsc::UnboundedReceiver<Command>);
@@ -58,10 +58,10 @@ where
             return ExitCode::FAILURE;
         }
     };
-    let result = match Role::of_arguments() {
+    let result = match Role::from_args() {
         Role::Serve => runtime.block_on(serve()).map(|(address, server)| {
-            say(format_args!("ready {address}"));
-            protocol::wait_for_end();
+            print_line(format_args!("ready {address}"));
+            protocol::wait_for_eof();
             drop(server);
         }),
         Role::Client(address) => runtime.block_on(client(address, Commands::new())),
@@ -72,7 +72,7 @@ where
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            protocol::say_result(Err(error));
+            protocol::print_result(Err(error));
             ExitCode::FAILURE
         }
     }

@@ -21,7 +21,7 @@ pub enum Role {
 
 impl Role {
     /// Parses the role from the command line.
-    pub fn of_arguments() -> Role {
+    pub fn from_args() -> Role {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
             ["serve"] => Role::Serve,
@@ -126,17 +126,17 @@ impl std::fmt::Display for Report {
 }
 
 /// Writes a line to the driver.
-pub fn say(line: impl std::fmt::Display) {
+pub fn print_line(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
     // Write errors can be ignored: if the driver has exited, stdin closes too.
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }
 
 /// Writes a result to the driver. An error is reported with its causes.
-pub fn say_result(result: Result<Report, Error>) {
+pub fn print_result(result: Result<Report, Error>) {
     match result {
-        Ok(report) => say(report),
-        Err(error) => say(format_args!("failed {}", ErrorChain(&*error).to_string().replace('\n', " "))),
+        Ok(report) => print_line(report),
+        Err(error) => print_line(format_args!("failed {}", ErrorChain(&*error).to_string().replace('\n', " "))),
     }
 }
 
@@ -145,14 +145,14 @@ pub fn read_commands(mut handle: impl FnMut(Command)) {
     for line in std::io::stdin().lock().lines().map_while(Result::ok) {
         match Command::parse(&line) {
             Some(command) => handle(command),
-            None => say(format_args!("failed: unknown command `{line}`")),
+            None => print_line(format_args!("failed: unknown command `{line}`")),
         }
     }
 }
 
 /// Blocks until the driver closes our stdin.
-pub fn wait_for_end() {
-    read_commands(|_| say("failed: a server takes no commands"));
+pub fn wait_for_eof() {
+    read_commands(|_| print_line("failed: a server takes no commands"));
 }
 
 /// Makes sequential calls on this thread until `limit` is reached.

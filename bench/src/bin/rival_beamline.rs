@@ -12,7 +12,7 @@ use beamline::node::{Epmd, Module, Node, NodeBuilder, NodeSet, Process, Request}
 use beamline::proto::NodeName;
 use beamline::term::{Pid, Term, atom};
 use beamline_bench::asynchronous::{self, Commands};
-use beamline_bench::protocol::{Command, Error, Limit, Report, say, say_result};
+use beamline_bench::protocol::{Command, Error, Limit, Report, print_line, print_result};
 use tokio::sync::mpsc;
 
 const COOKIE: &str = "bench";
@@ -96,9 +96,9 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
     let node = builder("client").start().await?;
     let peer: NodeName = address.parse()?;
     node.connect(&peer).await?;
-    say("ready");
+    print_line("ready");
     while let Some(command) = commands.next().await {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { kind, callers, limit } => calls(&node, &peer, &kind, callers, limit).await,
             Command::OneWay { size, limit } => one_way(&node, &peer, size, limit).await,
             Command::Connect { count, pause } => connects(&node, &peer, count, pause).await,
@@ -201,8 +201,8 @@ async fn idle_clients(count: usize, peer: NodeName) -> Result<(), Error> {
         node.connect(&peer).await?;
         nodes.push(node);
     }
-    say(format_args!("ready {count}"));
-    tokio::task::spawn_blocking(beamline_bench::protocol::wait_for_end).await?;
+    print_line(format_args!("ready {count}"));
+    tokio::task::spawn_blocking(beamline_bench::protocol::wait_for_eof).await?;
     Ok(())
 }
 
@@ -212,7 +212,7 @@ async fn idle_clients(count: usize, peer: NodeName) -> Result<(), Error> {
 /// all are connected, and `synced` once `global` is in sync.
 async fn mesh(name: &str) -> Result<(), Error> {
     let node = Node::builder(format!("{name}@127.0.0.1")).cookie(COOKIE).epmd(Epmd::from_env()).start().await?;
-    say(format_args!("ready {}", node.name()));
+    print_line(format_args!("ready {}", node.name()));
     let line = tokio::task::spawn_blocking(|| {
         let mut line = String::new();
         std::io::stdin().read_line(&mut line).map(|_| line)
@@ -237,9 +237,9 @@ async fn mesh(name: &str) -> Result<(), Error> {
             _ = node.connect(other).await;
         }
     }
-    say("full");
+    print_line("full");
     node.global().sync().await;
-    say("synced");
+    print_line("synced");
     loop {
         let line = tokio::task::spawn_blocking(|| {
             let mut line = String::new();
@@ -248,9 +248,9 @@ async fn mesh(name: &str) -> Result<(), Error> {
         let line = line.await??;
         match line.split_whitespace().collect::<Vec<_>>().as_slice() {
             [] => return Ok(()),
-            ["register", count] => say_result(registrations(&node, count.parse()?).await),
-            ["whereis", count] => say_result(lookups(&node, count.parse()?).await),
-            _ => say("failed: expected `register COUNT` or `whereis COUNT`"),
+            ["register", count] => print_result(registrations(&node, count.parse()?).await),
+            ["whereis", count] => print_result(lookups(&node, count.parse()?).await),
+            _ => print_line("failed: expected `register COUNT` or `whereis COUNT`"),
         }
     }
 }
@@ -261,7 +261,7 @@ async fn idle(mut process: Process) {
 
 /// Registers names one at a time, each for a new process. Unregistering is not timed.
 async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut latencies = Vec::new();
     for number in 0..count {
         let (name, pid) = (Term::from((atom("bench"), number)), node.spawn(idle));
@@ -271,19 +271,19 @@ async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
         node.global().unregister(name).await;
         node.exit(&pid, atom("kill"));
     }
-    Ok(Report::timed("calls", latencies, begun.elapsed()))
+    Ok(Report::timed("calls", latencies, started.elapsed()))
 }
 
 async fn lookups(node: &Node, count: u64) -> Result<Report, Error> {
     let (name, pid) = (Term::from(atom("bench_looked_up")), node.spawn(idle));
     node.global().register(name.clone(), &pid).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     for _ in 0..count {
         if node.global().whereis(&name).is_none() {
             return Err("the name is not registered".into());
         }
     }
-    let elapsed = begun.elapsed();
+    let elapsed = started.elapsed();
     node.global().unregister(name).await;
     node.exit(&pid, atom("kill"));
     Ok(Report::Timed { word: "calls", count, elapsed, p50: 0, p99: 0 })

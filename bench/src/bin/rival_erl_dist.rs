@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, say, say_result};
+use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, print_line, print_result};
 use erl_dist::epmd::EpmdClient;
 use erl_dist::handshake::ClientSideHandshake;
 use erl_dist::message::{Message, Receiver, Sender, channel};
@@ -19,12 +19,12 @@ struct Connection {
 }
 
 fn main() -> ExitCode {
-    let result = match Role::of_arguments() {
+    let result = match Role::from_args() {
         Role::Client(address) => smol::block_on(client(&address)),
         _ => Err("expected `client NODE`".into()),
     };
     if let Err(error) = result {
-        say(format_args!("failed {error}"));
+        print_line(format_args!("failed {error}"));
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
@@ -47,9 +47,9 @@ async fn connect(address: &str) -> Result<Connection, Error> {
 async fn client(address: &str) -> Result<(), Error> {
     let mut connection = None;
     connect(address).await?;
-    say("ready");
+    print_line("ready");
     protocol::read_commands(|command| {
-        say_result(smol::block_on(async {
+        print_result(smol::block_on(async {
             match command {
                 Command::Calls { .. } => Err("see rival_erl_rpc".into()),
                 Command::OneWay { size, limit } => {

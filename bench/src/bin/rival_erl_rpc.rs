@@ -7,19 +7,19 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use beamline_bench::asynchronous::caller;
-use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, say, say_result};
+use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, print_line, print_result};
 use erl_dist::epmd::EpmdClient;
 use erl_dist::term::{FixInteger, List, Term};
 use erl_rpc::{RpcClient, RpcClientHandle};
 use smol::net::TcpStream;
 
 fn main() -> ExitCode {
-    let result = match Role::of_arguments() {
+    let result = match Role::from_args() {
         Role::Client(address) => smol::block_on(client(&address)),
         _ => Err("expected `client NODE`".into()),
     };
     if let Err(error) = result {
-        say(format_args!("failed {error}"));
+        print_line(format_args!("failed {error}"));
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
@@ -39,9 +39,9 @@ async fn client(address: &str) -> Result<(), Error> {
         }
     })
     .detach();
-    say("ready");
+    print_line("ready");
     protocol::read_commands(|command| {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { callers, limit, .. } => smol::block_on(calls(&handle, callers, limit)),
             Command::OneWay { .. } | Command::Connect { .. } => Err("erl_rpc only supports calls".into()),
         });

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use beamline_bench::asynchronous::{self, Commands};
-use beamline_bench::protocol::{Command, Error, Limit, Report, say, say_result};
+use beamline_bench::protocol::{Command, Error, Limit, Report, print_line, print_result};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, pg, rpc::CallResult};
 use ractor_cluster::node::NodeConnectionMode;
 use ractor_cluster::{NodeServer, RactorClusterMessage};
@@ -79,9 +79,9 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
         }
     })
     .await?;
-    say("ready");
+    print_line("ready");
     while let Some(command) = commands.next().await {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { callers, limit, .. } => {
                 let worker = worker.clone();
                 let call = move || {

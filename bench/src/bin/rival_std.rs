@@ -5,18 +5,18 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, say, say_result};
+use beamline_bench::protocol::{self, Command, Error, Limit, Report, Role, print_line, print_result};
 
 const FRAME: usize = 20;
 
 fn main() -> ExitCode {
-    let result = match Role::of_arguments() {
+    let result = match Role::from_args() {
         Role::Serve => serve(),
         Role::Client(address) => client(&address),
         Role::Other(_) => Err("expected `serve` or `client ADDRESS`".into()),
     };
     if let Err(error) = result {
-        say(format_args!("failed {error}"));
+        print_line(format_args!("failed {error}"));
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
@@ -24,13 +24,13 @@ fn main() -> ExitCode {
 
 fn serve() -> Result<(), Error> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    say(format_args!("ready {}", listener.local_addr()?));
+    print_line(format_args!("ready {}", listener.local_addr()?));
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
             std::thread::spawn(move || handle_connection(stream));
         }
     });
-    protocol::wait_for_end();
+    protocol::wait_for_eof();
     Ok(())
 }
 
@@ -78,9 +78,9 @@ fn connect(address: &str, purpose: u8) -> std::io::Result<TcpStream> {
 fn client(address: &str) -> Result<(), Error> {
     let mut calling = connect(address, b'c')?;
     let mut sending = connect(address, b'o')?;
-    say("ready");
+    print_line("ready");
     protocol::read_commands(|command| {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { callers: 1, limit, .. } => protocol::calls(limit, || round_trip(&mut calling)),
             Command::Calls { .. } => Err("a blocking socket supports only one caller".into()),
             Command::OneWay { size, limit } => one_way(&mut sending, size, limit),

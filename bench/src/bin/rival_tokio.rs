@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use beamline_bench::asynchronous::{self, Commands};
-use beamline_bench::protocol::{Command, Error, say, say_result};
+use beamline_bench::protocol::{Command, Error, print_line, print_result};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -111,9 +111,9 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
             buffer.reserve(64 << 10);
         }
     });
-    say("ready");
+    print_line("ready");
     while let Some(command) = commands.next().await {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { callers, limit, .. } => {
                 let mux = Arc::clone(&mux);
                 let call = move || {

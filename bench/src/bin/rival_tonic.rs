@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::task::{Context, Poll};
 
 use beamline_bench::asynchronous::{self, Commands};
-use beamline_bench::protocol::{Command, Error, say, say_result};
+use beamline_bench::protocol::{Command, Error, print_line, print_result};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::{Body, BoxFuture, Service, StdError, http};
@@ -90,9 +90,9 @@ impl NoDelay for TcpListenerStream {
 
 async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
     let channel = Endpoint::from_shared(address)?.connect().await?;
-    say("ready");
+    print_line("ready");
     while let Some(command) = commands.next().await {
-        say_result(match command {
+        print_result(match command {
             Command::Calls { callers, limit, .. } => {
                 let channel = channel.clone();
                 asynchronous::calls(callers, limit, move || call(channel.clone())).await

@@ -1,9 +1,9 @@
 //! The `calls` and `mixed` suites: single-caller latency, and throughput with many callers on one connection.
 
-use crate::peer::{Lab, Program};
-use crate::results::Page;
-use crate::rounds::{Pairs, Row, Sample, Set};
-use crate::table::{Aims, Bound, Table, maybe, rate};
+use crate::peer::{Program, Testbed};
+use crate::results::ResultsSection;
+use crate::rounds::{Measurements, Pairs, Row, Sample};
+use crate::table::{Bound, Table, Targets, format_optional, rate};
 use crate::{Error, Options, machine};
 
 const BASELINE: &str = "tokio, multiplexed";
@@ -49,29 +49,29 @@ fn cpu_sets() -> Vec<(&'static str, &'static str)> {
     }
 }
 
-pub fn calls(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn calls(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     for (cpu_label, cores) in cpu_sets() {
-        let mut pairs = Pairs::new(lab, cores);
+        let mut pairs = Pairs::new(testbed, cores);
         for callers in &options.callers {
-            let set = measure(&mut pairs, &ROWS, *callers, options, page, cpu_label);
-            page.say(&aims(&set, *callers, cpu_label));
+            let set = measure(&mut pairs, &ROWS, *callers, options, results, cpu_label);
+            results.append(&targets(&set, *callers, cpu_label));
         }
     }
     Ok(())
 }
 
-pub fn mixed(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn mixed(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     for (cpu_label, cores) in cpu_sets() {
-        let mut pairs = Pairs::new(lab, cores);
+        let mut pairs = Pairs::new(testbed, cores);
         for callers in [1, 64] {
-            let set = measure(&mut pairs, &MIXED, callers, options, page, cpu_label);
+            let set = measure(&mut pairs, &MIXED, callers, options, results, cpu_label);
             if callers == 1 && cpu_label == "one core" {
-                let mut aims = Aims::new(set.noisy);
+                let mut targets = Targets::new(set.noisy);
                 let micros = set.median(RUST_TO_OTP, |sample| sample.p50 / 1e3);
-                aims.check("Rust to OTP, p50 in µs", micros, Bound::AtMost(35.0), Bound::AtMost(35.0));
+                targets.check("Rust to OTP, p50 in µs", micros, Bound::AtMost(35.0), Bound::AtMost(35.0));
                 let ratio = set.ratio(RUST_TO_OTP, OTP, |sample| sample.p50);
-                aims.check("Rust to OTP, p50 vs OTP `erpc`", ratio, Bound::AtMost(0.875), Bound::AtMost(0.875));
-                page.say(&aims.finish());
+                targets.check("Rust to OTP, p50 vs OTP `erpc`", ratio, Bound::AtMost(0.875), Bound::AtMost(0.875));
+                results.append(&targets.finish());
             }
         }
     }
@@ -83,17 +83,17 @@ fn measure(
     rows: &[Row],
     callers: usize,
     options: &Options,
-    page: &mut Page,
+    results: &mut ResultsSection,
     cpu_label: &str,
-) -> Set {
+) -> Measurements {
     eprintln!("Concurrency {callers}, {cpu_label}");
     let set = pairs.measure(rows, options, |row, limit| format!("calls {} {callers} {limit}", row.kind));
-    page.say(&format!("### Concurrency {callers}, {cpu_label}\n\n{}\n\n{}", heading(&set), table(&set)));
+    results.append(&format!("### Concurrency {callers}, {cpu_label}\n\n{}\n\n{}", heading(&set), table(&set)));
     set
 }
 
 /// Describes how many rounds the medians are based on.
-pub fn heading(set: &Set) -> String {
+pub fn heading(set: &Measurements) -> String {
     if set.noisy {
         format!(
             "**No quiet round** in {}: other processes kept the machine busy. Only the CPU time is reliable.",
@@ -104,7 +104,7 @@ pub fn heading(set: &Set) -> String {
     }
 }
 
-fn table(set: &Set) -> String {
+fn table(set: &Measurements) -> String {
     let mut table =
         Table::new(&["", "calls/s", "vs baseline", "p50 µs", "vs baseline", "p99 µs", "CPU µs per call, both ends"]);
     for measured in &set.rows {
@@ -117,34 +117,34 @@ fn table(set: &Set) -> String {
         table.row(&[
             label.to_owned(),
             rate(set.median(label, Sample::rate)),
-            maybe(set.ratio(label, BASELINE, Sample::rate)),
-            maybe(set.median(label, |sample| sample.p50 / 1e3)),
-            maybe(set.ratio(label, BASELINE, |sample| sample.p50)),
-            maybe(set.median(label, |sample| sample.p99 / 1e3)),
-            maybe(set.median(label, |sample| sample.cpu / sample.count * 1e6)),
+            format_optional(set.ratio(label, BASELINE, Sample::rate)),
+            format_optional(set.median(label, |sample| sample.p50 / 1e3)),
+            format_optional(set.ratio(label, BASELINE, |sample| sample.p50)),
+            format_optional(set.median(label, |sample| sample.p99 / 1e3)),
+            format_optional(set.median(label, |sample| sample.cpu / sample.count * 1e6)),
         ]);
     }
     table.finish()
 }
 
-fn aims(set: &Set, callers: usize, cpu_label: &str) -> String {
+fn targets(set: &Measurements, callers: usize, cpu_label: &str) -> String {
     use Bound::{AtLeast, AtMost};
-    let mut aims = Aims::new(set.noisy);
+    let mut targets = Targets::new(set.noisy);
     if callers == 1 {
         if cpu_label == "one core" {
             let ratio = set.ratio(BEAMLINE, BASELINE, |sample| sample.p50);
-            aims.check("p50 vs baseline", ratio, AtMost(1.3), AtMost(1.15));
+            targets.check("p50 vs baseline", ratio, AtMost(1.3), AtMost(1.15));
         }
-        return aims.finish();
+        return targets.finish();
     }
-    let (must, goal) = if callers == 256 { (0.4, 0.6) } else { (0.5, 0.75) };
+    let (required, goal) = if callers == 256 { (0.4, 0.6) } else { (0.5, 0.75) };
     let ratio = set.ratio(BEAMLINE, BASELINE, Sample::rate);
-    aims.check("calls/s vs baseline", ratio, AtLeast(must), AtLeast(goal));
+    targets.check("calls/s vs baseline", ratio, AtLeast(required), AtLeast(goal));
     let vs_otp = set.ratio(BEAMLINE, "OTP `rpc`", Sample::rate);
     match callers {
-        64 => aims.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(2.5), AtLeast(3.5)),
-        256 => aims.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(4.0), AtLeast(7.0)),
+        64 => targets.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(2.5), AtLeast(3.5)),
+        256 => targets.check("calls/s vs OTP `rpc`", vs_otp, AtLeast(4.0), AtLeast(7.0)),
         _ => {}
     }
-    aims.finish()
+    targets.finish()
 }

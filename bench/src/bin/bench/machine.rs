@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const TICK: Duration = Duration::from_millis(10);
 
 /// Returns a command's stdout as a single line, or `None` if the command fails.
-pub fn says(program: &str, arguments: &[&str]) -> Option<String> {
+pub fn command_output(program: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program).args(arguments).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).trim().replace('\n', " "))
 }
@@ -33,11 +33,11 @@ pub fn otp() -> Option<String> {
     const VERSION: &str = "\
         {ok, V} = file:read_file(filename:join([code:root_dir(), \"releases\", erlang:system_info(otp_release), \
         \"OTP_VERSION\"])), io:put_chars(V), halt().";
-    says("erl", &["-noshell", "-eval", VERSION])
+    command_output("erl", &["-noshell", "-eval", VERSION])
 }
 
 /// Returns the total CPU time used by all threads of these processes.
-pub fn used_by(processes: impl IntoIterator<Item = u32>) -> Duration {
+pub fn cpu_time(processes: impl IntoIterator<Item = u32>) -> Duration {
     processes
         .into_iter()
         .filter_map(|id| {
@@ -53,8 +53,8 @@ pub fn used_by(processes: impl IntoIterator<Item = u32>) -> Duration {
 
 /// Returns the CPU time of every process except `ours` and the driver.
 ///
-/// This reads scheduler statistics, because a ten-node mesh forms within one of the ticks that [`used_by`] counts.
-fn used_by_others(ours: &[u32]) -> HashMap<u32, Duration> {
+/// This reads scheduler statistics, because a ten-node mesh forms within one of the ticks that [`cpu_time`] counts.
+fn background_cpu_times(ours: &[u32]) -> HashMap<u32, Duration> {
     let driver = std::process::id();
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let processes = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -71,37 +71,37 @@ fn runtime(process: u32) -> Duration {
 }
 
 /// A measurement of CPU usage over an interval.
-pub struct Watch {
+pub struct CpuMeter {
     start: Instant,
     others: HashMap<u32, Duration>,
     ours: Duration,
     processes: Vec<u32>,
 }
 
-/// The CPU usage that a [`Watch`] measured.
+/// The CPU usage that a [`CpuMeter`] measured.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen {
+pub struct CpuUsage {
     /// The average number of cores used by other processes.
-    pub foreign: f64,
+    pub background_load: f64,
     /// The CPU time of the benchmarked processes.
     pub ours: Duration,
 }
 
-impl Watch {
+impl CpuMeter {
     /// Starts measuring. These processes and the driver do not count as background load.
-    pub fn start(processes: Vec<u32>) -> Watch {
-        let ours = used_by(processes.iter().copied());
-        Watch { others: used_by_others(&processes), start: Instant::now(), ours, processes }
+    pub fn start(processes: Vec<u32>) -> CpuMeter {
+        let ours = cpu_time(processes.iter().copied());
+        CpuMeter { others: background_cpu_times(&processes), start: Instant::now(), ours, processes }
     }
 
     /// Stops measuring and returns the usage since the start.
-    pub fn stop(self) -> Seen {
+    pub fn stop(self) -> CpuUsage {
         let elapsed = self.start.elapsed().as_secs_f64().max(0.001);
-        let ours = used_by(self.processes.iter().copied()).saturating_sub(self.ours);
+        let ours = cpu_time(self.processes.iter().copied()).saturating_sub(self.ours);
         let before = |id| self.others.get(id).copied().unwrap_or_default();
-        let others = used_by_others(&self.processes);
+        let others = background_cpu_times(&self.processes);
         let others: Duration = others.iter().map(|(id, now)| now.saturating_sub(before(id))).sum();
-        Seen { foreign: others.as_secs_f64() / elapsed, ours }
+        CpuUsage { background_load: others.as_secs_f64() / elapsed, ours }
     }
 }
 
@@ -109,9 +109,9 @@ impl Watch {
 pub fn wait_for_quiet(limit: f64, timeout: Duration) {
     let end = Instant::now() + timeout;
     while Instant::now() < end {
-        let watch = Watch::start(Vec::new());
+        let meter = CpuMeter::start(Vec::new());
         std::thread::sleep(Duration::from_millis(200));
-        if watch.stop().foreign <= limit {
+        if meter.stop().background_load <= limit {
             return;
         }
     }

@@ -16,7 +16,7 @@ mod table;
 
 use std::process::ExitCode;
 
-use peer::Lab;
+use peer::Testbed;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -108,19 +108,19 @@ fn parse(arguments: &[String]) -> Result<(Vec<&'static str>, Options), String> {
 }
 
 fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
-    let lab = Lab::open()?;
+    let testbed = Testbed::open()?;
     for suite in suites {
-        let mut page = results::Page::new(suite, options, &lab);
+        let mut section = results::ResultsSection::new(suite, options, &testbed);
         match *suite {
-            "calls" => calls::calls(&lab, options, &mut page)?,
-            "mixed" => calls::mixed(&lab, options, &mut page)?,
-            "oneway" => one_way::one_way(&lab, options, &mut page)?,
-            "connect" => one_way::connect(&lab, options, &mut page)?,
-            "memory" => memory::memory(&lab, options, &mut page)?,
-            "names" => names::names(&lab, options, &mut page)?,
-            _ => mesh::mesh(&lab, options, &mut page)?,
+            "calls" => calls::calls(&testbed, options, &mut section)?,
+            "mixed" => calls::mixed(&testbed, options, &mut section)?,
+            "oneway" => one_way::one_way(&testbed, options, &mut section)?,
+            "connect" => one_way::connect(&testbed, options, &mut section)?,
+            "memory" => memory::memory(&testbed, options, &mut section)?,
+            "names" => names::names(&testbed, options, &mut section)?,
+            _ => mesh::mesh(&testbed, options, &mut section)?,
         }
-        page.finish()?;
+        section.finish()?;
     }
     Ok(())
 }

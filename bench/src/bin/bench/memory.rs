@@ -4,9 +4,9 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::peer::{Lab, Network, Program};
-use crate::results::Page;
-use crate::table::{Aims, Bound, Table, figure, maybe};
+use crate::peer::{Network, Program, Testbed};
+use crate::results::ResultsSection;
+use crate::table::{Bound, Table, Targets, format_number, format_optional};
 use crate::{Error, Options};
 
 /// Reads a numeric field from `/proc/ID/status`. Sizes are in kB.
@@ -30,7 +30,7 @@ fn stable_rss(id: u32) -> Option<f64> {
     Some(last)
 }
 
-pub fn memory(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     let count = if options.quick { 50 } else { 200 };
     let rivals = [
         ("Beamline", Program::Beamline),
@@ -41,17 +41,17 @@ pub fn memory(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error
     let mut table = Table::new(&["idle, two cores", "RSS MB", "threads", "KB per idle connection"]);
     let mut ours = (None, None);
     for (label, program) in rivals {
-        if !lab.has(program, Network::Usual) {
+        if !testbed.has(program, Network::Loopback) {
             continue;
         }
-        let node = lab.start(program, &["serve"], None, Network::Usual)?;
+        let node = testbed.start(program, &["serve"], None, Network::Loopback)?;
         let before = stable_rss(node.id());
         let threads = status(node.id(), "Threads:");
         let mut per_connection = None;
         // Connect hidden nodes from one Beamline process, so that both servers handle the same clients.
         if matches!(program, Program::Beamline | Program::Otp) {
             let arguments = ["many", &count.to_string(), &node.address];
-            let many = lab.start(Program::Beamline, &arguments, None, Network::Usual)?;
+            let many = testbed.start(Program::Beamline, &arguments, None, Network::Loopback)?;
             per_connection =
                 stable_rss(node.id()).zip(before).map(|(after, before)| (after - before) / f64::from(count));
             drop(many);
@@ -62,15 +62,15 @@ pub fn memory(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error
         let threads = threads.map_or_else(|| "–".to_owned(), |threads| format!("{threads:.0}"));
         table.row(&[
             label.to_owned(),
-            maybe(before.map(|kb| kb / 1024.0)),
+            format_optional(before.map(|kb| kb / 1024.0)),
             threads,
-            per_connection.map_or("–".to_owned(), figure),
+            per_connection.map_or("–".to_owned(), format_number),
         ]);
     }
-    page.say(&format!("{count} idle connections.\n\n{}", table.finish()));
-    let mut aims = Aims::new(false);
-    aims.check("idle node, MB", ours.0, Bound::AtMost(8.0), Bound::AtMost(6.0));
-    aims.check("idle connection, KB", ours.1, Bound::AtMost(16.0), Bound::AtMost(10.0));
-    page.say(&aims.finish());
+    results.append(&format!("{count} idle connections.\n\n{}", table.finish()));
+    let mut targets = Targets::new(false);
+    targets.check("idle node, MB", ours.0, Bound::AtMost(8.0), Bound::AtMost(6.0));
+    targets.check("idle connection, KB", ours.1, Bound::AtMost(16.0), Bound::AtMost(10.0));
+    results.append(&targets.finish());
     Ok(())
 }

@@ -5,20 +5,20 @@
 
 use std::time::{Duration, Instant};
 
-use crate::peer::{Lab, Network, Peer, Program};
-use crate::results::Page;
+use crate::peer::{Network, Peer, Program, Testbed};
+use crate::results::ResultsSection;
 use crate::rounds::median;
-use crate::table::{Aims, Bound, Table, maybe};
+use crate::table::{Bound, Table, Targets, format_optional};
 use crate::{Error, Options, machine};
 
 struct MeshSample {
     full: f64,
     synced: f64,
-    foreign: f64,
+    background_load: f64,
 }
 
 /// Starts `size` nodes, which then wait for the list of names.
-fn start(lab: &Lab, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
+fn start(testbed: &Testbed, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
     let mut nodes: Vec<Peer> = Vec::new();
     // Start in batches, because OTP nodes take minutes to boot all at once on two cores.
     for numbers in (0..size).collect::<Vec<_>>().chunks(8) {
@@ -27,10 +27,10 @@ fn start(lab: &Lab, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
             let name = format!("mesh_{number}_{}", std::process::id());
             let arguments = ["mesh", &name];
             let arguments = if program == Program::Otp { &arguments[..1] } else { &arguments };
-            starting.push(lab.launch(program, arguments, None, Network::Usual)?);
+            starting.push(testbed.launch(program, arguments, None, Network::Loopback)?);
         }
         for mut peer in starting {
-            let line = peer.line()?;
+            let line = peer.read_line()?;
             peer.address = line.strip_prefix("ready ").ok_or("a mesh node did not report `ready`")?.to_owned();
             nodes.push(peer);
         }
@@ -41,41 +41,41 @@ fn start(lab: &Lab, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
 /// Sends the names to all nodes. Returns the seconds until the mesh is complete, and until `global` is in sync.
 fn join(nodes: &mut [Peer]) -> Result<(f64, f64), Error> {
     let names: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
-    let begun = Instant::now();
+    let started = Instant::now();
     let names = names.join(" ");
     for node in nodes.iter_mut() {
-        node.tell(&names)?;
+        node.send_line(&names)?;
     }
     for node in nodes.iter_mut() {
-        node.line()?;
+        node.read_line()?;
     }
-    let full = begun.elapsed().as_secs_f64();
+    let full = started.elapsed().as_secs_f64();
     for node in nodes {
-        node.line()?;
+        node.read_line()?;
     }
-    Ok((full, begun.elapsed().as_secs_f64()))
+    Ok((full, started.elapsed().as_secs_f64()))
 }
 
 /// Starts a full mesh and waits until `global` is in sync.
-pub fn start_synced(lab: &Lab, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
-    let mut nodes = start(lab, program, size)?;
+pub fn start_synced(testbed: &Testbed, program: Program, size: usize) -> Result<Vec<Peer>, Error> {
+    let mut nodes = start(testbed, program, size)?;
     join(&mut nodes)?;
     Ok(nodes)
 }
 
-fn measure_mesh(lab: &Lab, program: Program, size: usize) -> Result<MeshSample, Error> {
-    let mut nodes = start(lab, program, size)?;
+fn measure_mesh(testbed: &Testbed, program: Program, size: usize) -> Result<MeshSample, Error> {
+    let mut nodes = start(testbed, program, size)?;
     machine::wait_for_quiet(0.4, Duration::from_secs(5));
-    let watch = lab.watch(nodes.iter().map(Peer::id));
+    let meter = testbed.start_cpu_meter(nodes.iter().map(Peer::id));
     let joined = join(&mut nodes);
-    let foreign = watch.stop().foreign;
+    let background_load = meter.stop().background_load;
     // Kill all nodes at once. Otherwise every survivor would report each stopped node to all the others.
     nodes.iter_mut().for_each(Peer::kill);
     let (full, synced) = joined?;
-    Ok(MeshSample { full, synced, foreign })
+    Ok(MeshSample { full, synced, background_load })
 }
 
-pub fn mesh(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn mesh(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     let sizes: &[usize] = if options.quick { &[10] } else { &[10, 20, 40, 80, 200] };
     let columns = [
         "nodes",
@@ -86,24 +86,25 @@ pub fn mesh(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> 
         "quiet rounds",
     ];
     let mut table = Table::new(&columns);
-    let mut aims = Vec::new();
+    let mut targets = Vec::new();
     for size in sizes {
         // OTP needs half a minute for 80 nodes, and more would exhaust the machine's memory.
-        let has_otp = *size <= 80 && lab.has(Program::Otp, Network::Usual);
+        let has_otp = *size <= 80 && testbed.has(Program::Otp, Network::Loopback);
         let rounds = if *size >= 40 { options.rounds.min(2) } else { options.rounds.min(3) };
         let (mut quiet, mut all) = (Vec::new(), Vec::new());
         for round in 0..rounds {
-            let ours = measure_mesh(lab, Program::Beamline, *size)?;
-            let otp = has_otp.then(|| measure_mesh(lab, Program::Otp, *size)).transpose();
+            let ours = measure_mesh(testbed, Program::Beamline, *size)?;
+            let otp = has_otp.then(|| measure_mesh(testbed, Program::Otp, *size)).transpose();
             let otp = otp.unwrap_or_else(|error| {
                 eprintln!("cannot measure an OTP mesh of {size} nodes: {error}");
                 None
             });
-            let foreign = otp.as_ref().map_or(ours.foreign, |otp| otp.foreign.max(ours.foreign));
-            eprintln!("mesh of {size}, round {}: other processes used {foreign:.2} of a core", round + 1);
+            let background_load =
+                otp.as_ref().map_or(ours.background_load, |otp| otp.background_load.max(ours.background_load));
+            eprintln!("mesh of {size}, round {}: other processes used {background_load:.2} of a core", round + 1);
             let values =
                 [Some(ours.full), Some(ours.synced), otp.as_ref().map(|otp| otp.full), otp.map(|otp| otp.synced)];
-            if foreign <= 0.4 {
+            if background_load <= 0.4 {
                 quiet.push(values);
             }
             all.push(values);
@@ -111,24 +112,29 @@ pub fn mesh(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> 
         let noisy = quiet.is_empty();
         let used = if noisy { &all } else { &quiet };
         let median_of = |column: usize| median(used.iter().filter_map(|values| values[column]).collect());
-        let cells = [0, 1, 2, 3].map(|column| maybe(median_of(column)));
+        let cells = [0, 1, 2, 3].map(|column| format_optional(median_of(column)));
         let rounds = if noisy { format!("none of {}", all.len()) } else { quiet.len().to_string() };
         table.row(&[vec![size.to_string()], cells.to_vec(), vec![rounds]].concat());
-        aims.push((*size, noisy, median_of(0), median_of(1).zip(median_of(3)).map(|(ours, otp)| ours / otp)));
+        targets.push((*size, noisy, median_of(0), median_of(1).zip(median_of(3)).map(|(ours, otp)| ours / otp)));
     }
-    page.say(&table.finish());
-    for (size, noisy, full, sync) in aims {
-        let mut aim = Aims::new(noisy);
+    results.append(&table.finish());
+    for (size, noisy, full, sync) in targets {
+        let mut target = Targets::new(noisy);
         match size {
-            40 => aim.check("40 nodes: fully connected, s", full, Bound::AtMost(0.6), Bound::AtMost(0.6)),
-            80 => aim.check("80 nodes: fully connected, s", full, Bound::AtMost(2.5), Bound::AtMost(2.5)),
-            200 => aim.check("200 nodes: fully connected, s", full, Bound::AtMost(10.0), Bound::AtMost(10.0)),
+            40 => target.check("40 nodes: fully connected, s", full, Bound::AtMost(0.6), Bound::AtMost(0.6)),
+            80 => target.check("80 nodes: fully connected, s", full, Bound::AtMost(2.5), Bound::AtMost(2.5)),
+            200 => target.check("200 nodes: fully connected, s", full, Bound::AtMost(10.0), Bound::AtMost(10.0)),
             _ => {}
         }
         if sync.is_some() {
-            aim.check(&format!("{size} nodes: `global` in sync, vs OTP"), sync, Bound::AtMost(1.0), Bound::AtMost(1.0));
+            target.check(
+                &format!("{size} nodes: `global` in sync, vs OTP"),
+                sync,
+                Bound::AtMost(1.0),
+                Bound::AtMost(1.0),
+            );
         }
-        page.say(&aim.finish());
+        results.append(&target.finish());
     }
     Ok(())
 }

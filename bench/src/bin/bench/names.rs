@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use crate::machine;
 use crate::mesh::start_synced;
-use crate::peer::{Lab, Network, Peer, Program};
-use crate::results::Page;
+use crate::peer::{Network, Peer, Program, Testbed};
+use crate::results::ResultsSection;
 use crate::rounds::median;
-use crate::table::{Aims, Bound, Table, maybe, rate};
+use crate::table::{Bound, Table, Targets, format_optional, rate};
 use crate::{Error, Options};
 
 /// Runs a command on the first node. Returns the operations per second and the median latency in milliseconds.
 fn run_command(mesh: &mut [Peer], command: &str) -> Result<(f64, f64), Error> {
     let node = mesh.first_mut().ok_or("the mesh has no nodes")?;
-    node.tell(command)?;
-    let line = node.line()?;
+    node.send_line(command)?;
+    let line = node.read_line()?;
     let numbers: Vec<f64> = line.split_whitespace().skip(1).filter_map(|word| word.parse().ok()).collect();
     match numbers.as_slice() {
         [count, elapsed, p50, ..] => Ok((count / elapsed * 1e9, p50 / 1e6)),
@@ -22,28 +22,31 @@ fn run_command(mesh: &mut [Peer], command: &str) -> Result<(f64, f64), Error> {
     }
 }
 
-pub fn names(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn names(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     let columns = ["nodes", "Beamline: registering, ms", "OTP, ms", "Beamline: lookups/s", "OTP", "quiet rounds"];
     let mut table = Table::new(&columns);
-    let mut aims = Vec::new();
+    let mut targets = Vec::new();
     let count = if options.quick { 20 } else { 200 };
     for size in [2, 5, 10] {
-        let mut beamline = start_synced(lab, Program::Beamline, size)?;
-        let otp = lab.has(Program::Otp, Network::Usual).then(|| start_synced(lab, Program::Otp, size)).transpose()?;
+        let mut beamline = start_synced(testbed, Program::Beamline, size)?;
+        let otp = testbed
+            .has(Program::Otp, Network::Loopback)
+            .then(|| start_synced(testbed, Program::Otp, size))
+            .transpose()?;
         let mut otp = otp.unwrap_or_default();
         let (mut quiet, mut all) = (Vec::new(), Vec::new());
         for round in 0..options.rounds {
             machine::wait_for_quiet(0.4, Duration::from_secs(3));
-            let watch = lab.watch(beamline.iter().chain(&otp).map(Peer::id));
+            let meter = testbed.start_cpu_meter(beamline.iter().chain(&otp).map(Peer::id));
             let register = format!("register {count}");
             let (_, ours) = run_command(&mut beamline, &register)?;
             let (our_lookups, _) = run_command(&mut beamline, "whereis 100000")?;
             let theirs = if otp.is_empty() { None } else { Some(run_command(&mut otp, &register)?.1) };
             let their_lookups = if otp.is_empty() { None } else { Some(run_command(&mut otp, "whereis 100000")?.0) };
-            let foreign = watch.stop().foreign;
-            eprintln!("names on {size}, round {}: other processes used {foreign:.2} of a core", round + 1);
+            let background_load = meter.stop().background_load;
+            eprintln!("names on {size}, round {}: other processes used {background_load:.2} of a core", round + 1);
             let values = [Some(ours), theirs, Some(our_lookups), their_lookups];
-            if foreign <= 0.4 {
+            if background_load <= 0.4 {
                 quiet.push(values);
             }
             all.push(values);
@@ -53,16 +56,22 @@ pub fn names(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error>
         let median_of = |column: usize| median(used.iter().filter_map(|values| values[column]).collect());
         let ratio = median(used.iter().filter_map(|values| Some(values[0]? / values[1]?)).collect());
         let rounds = if noisy { format!("none of {}", all.len()) } else { quiet.len().to_string() };
-        let cells = [maybe(median_of(0)), maybe(median_of(1)), rate(median_of(2)), rate(median_of(3)), rounds];
+        let cells = [
+            format_optional(median_of(0)),
+            format_optional(median_of(1)),
+            rate(median_of(2)),
+            rate(median_of(3)),
+            rounds,
+        ];
         table.row(&[vec![size.to_string()], cells.to_vec()].concat());
-        aims.push((size, noisy, ratio));
+        targets.push((size, noisy, ratio));
     }
-    page.say(&table.finish());
-    for (size, noisy, ratio) in aims {
-        let mut aim = Aims::new(noisy);
-        let must = if size == 2 { 0.75 } else { 0.6 };
-        aim.check(&format!("{size} nodes: registering, vs OTP"), ratio, Bound::AtMost(must), Bound::AtMost(0.5));
-        page.say(&aim.finish());
+    results.append(&table.finish());
+    for (size, noisy, ratio) in targets {
+        let mut target = Targets::new(noisy);
+        let required = if size == 2 { 0.75 } else { 0.6 };
+        target.check(&format!("{size} nodes: registering, vs OTP"), ratio, Bound::AtMost(required), Bound::AtMost(0.5));
+        results.append(&target.finish());
     }
     Ok(())
 }

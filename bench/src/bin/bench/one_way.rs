@@ -1,10 +1,10 @@
 //! The `oneway` and `connect` suites: message throughput without replies, and the time to establish a connection.
 
 use crate::calls::heading;
-use crate::peer::{Lab, Program};
-use crate::results::Page;
-use crate::rounds::{Pairs, Row, Sample, Set};
-use crate::table::{Aims, Bound, Table, maybe, rate};
+use crate::peer::{Program, Testbed};
+use crate::results::ResultsSection;
+use crate::rounds::{Measurements, Pairs, Row, Sample};
+use crate::table::{Bound, Table, Targets, format_optional, rate};
 use crate::{Error, Options};
 
 const BEAMLINE: &str = "Beamline";
@@ -32,9 +32,9 @@ const CONNECTS: [Row; 7] = [
     Row::to(ERL_DIST, Program::ErlDist, Program::Otp, "").quick_ack("erl_dist to OTP, `quickack 1`"),
 ];
 
-pub fn one_way(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn one_way(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     let sizes: &[usize] = if options.quick { &[16, 65_536] } else { &[16, 256, 4096, 65_536, 1 << 20] };
-    let mut pairs = Pairs::new(lab, two_cores());
+    let mut pairs = Pairs::new(testbed, two_cores());
     for size in sizes {
         eprintln!("messages of {size} bytes");
         let set = pairs.measure(&ROWS, options, |_, limit| format!("oneway {size} {limit}"));
@@ -45,38 +45,38 @@ pub fn one_way(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Erro
             table.row(&[
                 label.to_owned(),
                 measured.failed.clone().unwrap_or_else(|| rate(set.median(label, Sample::rate))),
-                maybe(set.median(label, |sample| sample.rate() * *size as f64 / 1e9)),
-                maybe(set.ratio(label, RAW, Sample::rate)),
-                maybe(set.ratio(label, OTP, Sample::rate)),
-                maybe(set.median(label, cpu)),
+                format_optional(set.median(label, |sample| sample.rate() * *size as f64 / 1e9)),
+                format_optional(set.ratio(label, RAW, Sample::rate)),
+                format_optional(set.ratio(label, OTP, Sample::rate)),
+                format_optional(set.median(label, cpu)),
             ]);
         }
-        page.say(&format!("### {size} bytes, two cores\n\n{}\n\n{}", heading(&set), table.finish()));
-        page.say(&aims(&set, *size));
+        results.append(&format!("### {size} bytes, two cores\n\n{}\n\n{}", heading(&set), table.finish()));
+        results.append(&targets(&set, *size));
     }
     Ok(())
 }
 
-fn aims(set: &Set, size: usize) -> String {
+fn targets(set: &Measurements, size: usize) -> String {
     use Bound::AtLeast;
-    let mut aims = Aims::new(set.noisy);
+    let mut targets = Targets::new(set.noisy);
     let rate = set.median(BEAMLINE, Sample::rate);
     let over_otp = set.ratio(BEAMLINE, OTP, Sample::rate);
     match size {
-        16 => aims.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.2), AtLeast(3.0)),
-        256 => aims.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.0), AtLeast(2.0)),
-        4096 => aims.check("GB/s", rate.map(|rate| rate * 4096.0 / 1e9), AtLeast(1.2), AtLeast(2.0)),
-        65_536 => aims.check("vs OTP", over_otp, AtLeast(0.9), AtLeast(1.1)),
+        16 => targets.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.2), AtLeast(3.0)),
+        256 => targets.check("million messages/s", rate.map(|rate| rate / 1e6), AtLeast(1.0), AtLeast(2.0)),
+        4096 => targets.check("GB/s", rate.map(|rate| rate * 4096.0 / 1e9), AtLeast(1.2), AtLeast(2.0)),
+        65_536 => targets.check("vs OTP", over_otp, AtLeast(0.9), AtLeast(1.1)),
         _ => {
             let over_raw = set.ratio(BEAMLINE, RAW, Sample::rate);
-            aims.check("vs OTP", over_otp, AtLeast(0.75), AtLeast(1.0));
+            targets.check("vs OTP", over_otp, AtLeast(0.75), AtLeast(1.0));
             let next = [RACTOR, ERL_DIST].iter().filter_map(|label| set.median(label, Sample::rate));
             let over_next = rate.zip(next.reduce(f64::max)).map(|(ours, next)| ours / next);
-            aims.check("vs the fastest other Rust crate", over_next, AtLeast(2.0), AtLeast(2.0));
-            aims.check("vs raw", over_raw, AtLeast(0.5), AtLeast(1.0));
+            targets.check("vs the fastest other Rust crate", over_next, AtLeast(2.0), AtLeast(2.0));
+            targets.check("vs raw", over_raw, AtLeast(0.5), AtLeast(1.0));
         }
     }
-    aims.finish()
+    targets.finish()
 }
 
 /// The pauses between connections, in milliseconds. After 50 ms the CPU and its caches are cold, which makes every
@@ -84,16 +84,16 @@ fn aims(set: &Set, size: usize) -> String {
 const PAUSES: [u64; 2] = [50, WARM];
 const WARM: u64 = 5;
 
-pub fn connect(lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
+pub fn connect(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     for pause in PAUSES {
         eprintln!("after {pause} ms");
-        connect_after(pause, lab, options, page)?;
+        connect_after(pause, testbed, options, results)?;
     }
     Ok(())
 }
 
-fn connect_after(pause: u64, lab: &Lab, options: &Options, page: &mut Page) -> Result<(), Error> {
-    let mut pairs = Pairs::new(lab, two_cores());
+fn connect_after(pause: u64, testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
+    let mut pairs = Pairs::new(testbed, two_cores());
     let count = if options.quick { 5 } else { 750 / pause };
     let set = pairs.measure(&CONNECTS, options, |_, limit| {
         // The warm-up only needs one connection.
@@ -102,24 +102,24 @@ fn connect_after(pause: u64, lab: &Lab, options: &Options, page: &mut Page) -> R
     let mut table = Table::new(&["", "p50 ms", "p99 ms", "p50 vs raw"]);
     for measured in &set.rows {
         let label = measured.row.label;
-        let p50 = maybe(set.median(label, |sample| sample.p50 / 1e6));
-        let p99 = maybe(set.median(label, |sample| sample.p99 / 1e6));
-        let to_raw = maybe(set.ratio(label, CONNECTS[0].label, |sample| sample.p50));
+        let p50 = format_optional(set.median(label, |sample| sample.p50 / 1e6));
+        let p99 = format_optional(set.median(label, |sample| sample.p99 / 1e6));
+        let to_raw = format_optional(set.ratio(label, CONNECTS[0].label, |sample| sample.p50));
         table.row(&[label.to_owned(), measured.failed.clone().unwrap_or(p50), p99, to_raw]);
     }
-    page.say(&format!(
+    results.append(&format!(
         "### After a pause of {pause} ms\n\nEach round connects {count} times. {}\n\n{}",
         heading(&set),
         table.finish()
     ));
-    let mut aims = Aims::new(set.noisy);
+    let mut targets = Targets::new(set.noisy);
     if pause == WARM {
         let millis = set.median(BEAMLINE, |sample| sample.p50 / 1e6);
-        aims.check("p50 in ms", millis, Bound::AtMost(0.45), Bound::AtMost(0.35));
+        targets.check("p50 in ms", millis, Bound::AtMost(0.45), Bound::AtMost(0.35));
     }
     let over_raw = set.ratio(BEAMLINE, CONNECTS[0].label, |sample| sample.p50);
-    aims.check("p50 vs raw", over_raw, Bound::AtMost(4.1), Bound::AtMost(3.2));
-    page.say(&aims.finish());
+    targets.check("p50 vs raw", over_raw, Bound::AtMost(4.1), Bound::AtMost(3.2));
+    results.append(&targets.finish());
     Ok(())
 }
 

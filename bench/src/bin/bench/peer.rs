@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use crate::Error;
-use crate::machine::{self, Watch};
+use crate::machine::{self, CpuMeter};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -35,13 +35,13 @@ pub enum Program {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Network {
     /// The host's loopback interface.
-    Usual,
+    Loopback,
     /// A private loopback without delayed ACKs, so that programs that omit TCP_NODELAY do not stall.
     QuickAck,
 }
 
 /// The benchmark environment: available programs, epmd instances and networks.
-pub struct Lab {
+pub struct Testbed {
     folder: PathBuf,
     beam: Option<PathBuf>,
     epmd_port: u16,
@@ -54,12 +54,12 @@ pub struct Lab {
     pub skipped: Vec<String>,
 }
 
-impl Lab {
+impl Testbed {
     /// Detects the available tools, compiles the Erlang rival and starts a private epmd.
-    pub fn open() -> Result<Lab, Error> {
+    pub fn open() -> Result<Testbed, Error> {
         let executable = std::env::current_exe()?;
         let folder = executable.parent().ok_or("the executable has no parent directory")?.to_owned();
-        let mut lab = Lab {
+        let mut testbed = Testbed {
             beam: None,
             epmd_port: TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port(),
             quick_ack: None,
@@ -69,28 +69,29 @@ impl Lab {
             skipped: Vec::new(),
             folder,
         };
-        if lab.otp.is_some() {
-            lab.beam = lab.compile();
+        if testbed.otp.is_some() {
+            testbed.beam = testbed.compile();
         }
-        if lab.beam.is_none() {
-            lab.skipped.push("OTP, erl_rpc, erl_dist and mixed pairs: need `erl` and `erlc`".to_owned());
+        if testbed.beam.is_none() {
+            testbed.skipped.push("OTP, erl_rpc, erl_dist and mixed pairs: need `erl` and `erlc`".to_owned());
         }
-        if !lab.folder.join("rival_ractor").is_file() {
-            lab.skipped
+        if !testbed.folder.join("rival_ractor").is_file() {
+            testbed
+                .skipped
                 .push("ractor_cluster: not built (feature `ractor`; its TLS library needs a C compiler)".to_owned());
         }
         match Namespace::open() {
-            Ok(namespace) => lab.quick_ack = Some(namespace),
-            Err(why) => lab.skipped.push(format!("erl_rpc and erl_dist with `quickack 1`: {why}")),
+            Ok(namespace) => testbed.quick_ack = Some(namespace),
+            Err(reason) => testbed.skipped.push(format!("erl_rpc and erl_dist with `quickack 1`: {reason}")),
         }
-        for network in [Network::Usual, Network::QuickAck] {
-            if lab.beam.is_some() && lab.has_network(network) {
-                let mut command = lab.command("epmd", None, network);
-                command.args(["-port", &lab.epmd_port.to_string()]);
-                lab.epmds.push(Peer::start(command)?);
+        for network in [Network::Loopback, Network::QuickAck] {
+            if testbed.beam.is_some() && testbed.has_network(network) {
+                let mut command = testbed.command("epmd", None, network);
+                command.args(["-port", &testbed.epmd_port.to_string()]);
+                testbed.epmds.push(Peer::start(command)?);
             }
         }
-        Ok(lab)
+        Ok(testbed)
     }
 
     fn compile(&self) -> Option<PathBuf> {
@@ -100,12 +101,12 @@ impl Lab {
     }
 
     /// Starts measuring CPU usage. epmd counts as part of the benchmark rather than as background load.
-    pub fn watch(&self, processes: impl IntoIterator<Item = u32>) -> Watch {
-        Watch::start(processes.into_iter().chain(self.epmds.iter().map(Peer::id)).collect())
+    pub fn start_cpu_meter(&self, processes: impl IntoIterator<Item = u32>) -> CpuMeter {
+        CpuMeter::start(processes.into_iter().chain(self.epmds.iter().map(Peer::id)).collect())
     }
 
     fn has_network(&self, network: Network) -> bool {
-        network == Network::Usual || self.quick_ack.is_some()
+        network == Network::Loopback || self.quick_ack.is_some()
     }
 
     /// Returns whether this rival can run on this machine.
@@ -160,14 +161,14 @@ impl Lab {
         network: Network,
     ) -> Result<Peer, Error> {
         let mut peer = self.launch(program, arguments, cores, network)?;
-        let line = peer.line()?;
+        let line = peer.read_line()?;
         let address =
             line.strip_prefix("ready").ok_or_else(|| format!("cannot start {program:?} {arguments:?}: {line}"))?;
         peer.address = address.trim().to_owned();
         Ok(peer)
     }
 
-    /// Starts a rival like [`start`](Lab::start), but does not wait for it.
+    /// Starts a rival like [`start`](Testbed::start), but does not wait for it.
     pub fn launch(
         &self,
         program: Program,
@@ -255,7 +256,7 @@ impl Peer {
     }
 
     /// Waits for the next protocol line.
-    pub fn line(&mut self) -> Result<String, Error> {
+    pub fn read_line(&mut self) -> Result<String, Error> {
         Ok(self
             .lines
             .recv_timeout(REPLY_TIMEOUT)
@@ -263,7 +264,7 @@ impl Peer {
     }
 
     /// Writes a line to the rival's stdin.
-    pub fn tell(&mut self, line: &str) -> Result<(), Error> {
+    pub fn send_line(&mut self, line: &str) -> Result<(), Error> {
         let stdin = self.stdin.as_mut().ok_or("the rival's stdin is closed")?;
         writeln!(stdin, "{line}")?;
         Ok(stdin.flush()?)

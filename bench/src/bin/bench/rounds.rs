@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::machine;
-use crate::peer::{Lab, Network, Peer, Program};
+use crate::peer::{Network, Peer, Program, Testbed};
 use crate::{Error, Options};
 
 /// The maximum background load in a quiet round, in cores.
@@ -29,12 +29,12 @@ pub struct Row {
 impl Row {
     /// Creates a row with the same program as client and server.
     pub const fn new(label: &'static str, program: Program, kind: &'static str) -> Row {
-        Row { label, client: program, server: program, network: Network::Usual, kind }
+        Row { label, client: program, server: program, network: Network::Loopback, kind }
     }
 
     /// Creates a row with different client and server programs.
     pub const fn to(label: &'static str, client: Program, server: Program, kind: &'static str) -> Row {
-        Row { label, client, server, network: Network::Usual, kind }
+        Row { label, client, server, network: Network::Loopback, kind }
     }
 
     /// Returns a copy of this row that runs without delayed ACKs.
@@ -63,7 +63,7 @@ impl Sample {
 }
 
 /// The samples for one row, in round order.
-pub struct Measured {
+pub struct RowSamples {
     pub row: Row,
     pub samples: Vec<Sample>,
     /// The reason why the row has no samples.
@@ -71,17 +71,17 @@ pub struct Measured {
 }
 
 /// The results for a set of rows.
-pub struct Set {
-    pub rows: Vec<Measured>,
+pub struct Measurements {
+    pub rows: Vec<RowSamples>,
     /// The number of rounds included.
     pub rounds: usize,
     /// Whether the results come from noisy rounds because no round was quiet.
     pub noisy: bool,
 }
 
-impl Set {
+impl Measurements {
     /// Returns the row with this label, if it has samples.
-    pub fn find(&self, label: &str) -> Option<&Measured> {
+    pub fn find(&self, label: &str) -> Option<&RowSamples> {
         self.rows.iter().find(|measured| measured.row.label == label && !measured.samples.is_empty())
     }
 
@@ -110,7 +110,7 @@ pub fn median(mut values: Vec<f64>) -> Option<f64> {
 
 /// The clients and servers pinned to one CPU set. Each is started on first use.
 pub struct Pairs<'a> {
-    lab: &'a Lab,
+    testbed: &'a Testbed,
     cores: &'a str,
     // Declared first so that the clients are dropped before their servers.
     clients: HashMap<String, Peer>,
@@ -118,20 +118,20 @@ pub struct Pairs<'a> {
 }
 
 impl<'a> Pairs<'a> {
-    pub fn new(lab: &'a Lab, cores: &'a str) -> Pairs<'a> {
-        Pairs { lab, cores, servers: HashMap::new(), clients: HashMap::new() }
+    pub fn new(testbed: &'a Testbed, cores: &'a str) -> Pairs<'a> {
+        Pairs { testbed, cores, servers: HashMap::new(), clients: HashMap::new() }
     }
 
     /// Starts a row's client and server if necessary, and warms them up.
     fn prepare(&mut self, row: &Row, command: &str) -> Result<(), Error> {
         let (server_key, client_key) = keys(row);
         if !self.servers.contains_key(&server_key) {
-            let server = self.lab.start(row.server, &["serve"], Some(self.cores), row.network)?;
+            let server = self.testbed.start(row.server, &["serve"], Some(self.cores), row.network)?;
             self.servers.insert(server_key.clone(), server);
         }
         if !self.clients.contains_key(&client_key) {
             let address = self.servers[&server_key].address.clone();
-            let client = self.lab.start(row.client, &["client", &address], Some(self.cores), row.network)?;
+            let client = self.testbed.start(row.client, &["client", &address], Some(self.cores), row.network)?;
             self.clients.insert(client_key, client);
         }
         self.take_sample(row, command).map(drop)
@@ -142,12 +142,12 @@ impl<'a> Pairs<'a> {
         let (server_key, client_key) = keys(row);
         let server = self.servers.get(&server_key).ok_or("the server is not running")?.id();
         let client = self.clients.get_mut(&client_key).ok_or("the client is not running")?;
-        let watch = self.lab.watch([server, client.id()]);
-        client.tell(command)?;
-        let line = client.line()?;
-        let usage = watch.stop();
-        if let Some(why) = line.strip_prefix("failed") {
-            return Err(why.trim().into());
+        let meter = self.testbed.start_cpu_meter([server, client.id()]);
+        client.send_line(command)?;
+        let line = client.read_line()?;
+        let usage = meter.stop();
+        if let Some(reason) = line.strip_prefix("failed") {
+            return Err(reason.trim().into());
         }
         let numbers: Vec<f64> = line.split_whitespace().skip(1).filter_map(|word| word.parse().ok()).collect();
         let at = |index: usize| numbers.get(index).copied().unwrap_or_default();
@@ -155,30 +155,30 @@ impl<'a> Pairs<'a> {
             return Err(format!("unexpected reply: {line}").into());
         }
         let (seconds, cpu) = (at(1) / 1e9, usage.ours.as_secs_f64());
-        Ok((Sample { count: at(0), seconds, p50: at(2), p99: at(3), cpu }, usage.foreign))
+        Ok((Sample { count: at(0), seconds, p50: at(2), p99: at(3), cpu }, usage.background_load))
     }
 
     /// Measures all rows. `command` builds the client's command from a row and a time or count limit.
-    pub fn measure(&mut self, rows: &[Row], options: &Options, command: impl Fn(&Row, &str) -> String) -> Set {
-        let mut measured: Vec<Measured> = Vec::new();
+    pub fn measure(&mut self, rows: &[Row], options: &Options, command: impl Fn(&Row, &str) -> String) -> Measurements {
+        let mut measured: Vec<RowSamples> = Vec::new();
         for row in rows {
-            let failed = if !self.lab.has(row.client, row.network) || !self.lab.has(row.server, row.network) {
+            let failed = if !self.testbed.has(row.client, row.network) || !self.testbed.has(row.server, row.network) {
                 Some("not available on this machine".to_owned())
             } else {
                 self.prepare(row, &command(row, "50ms")).err().map(|error| error.to_string())
             };
-            measured.push(Measured { row: *row, samples: Vec::new(), failed });
+            measured.push(RowSamples { row: *row, samples: Vec::new(), failed });
         }
         let (mut quiet, mut noisy) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds * ATTEMPTS {
             machine::wait_for_quiet(MAX_BACKGROUND_LOAD, Duration::from_secs(if options.quick { 1 } else { 3 }));
-            let (round, foreign) = self.round(&mut measured, options, &command);
-            if foreign <= MAX_BACKGROUND_LOAD {
+            let (round, background_load) = self.round(&mut measured, options, &command);
+            if background_load <= MAX_BACKGROUND_LOAD {
                 quiet.push(round)
             } else {
                 noisy.push(round)
             }
-            eprintln!("  round {}: other processes used {foreign:.2} of a core", quiet.len() + noisy.len());
+            eprintln!("  round {}: other processes used {background_load:.2} of a core", quiet.len() + noisy.len());
             if quiet.len() == options.rounds || (options.quick && quiet.len() + noisy.len() == options.rounds) {
                 break;
             }
@@ -191,13 +191,13 @@ impl<'a> Pairs<'a> {
                 measured.samples.extend(sample.filter(|_| measured.failed.is_none()));
             }
         }
-        Set { rows: measured, rounds: count, noisy: is_noisy }
+        Measurements { rows: measured, rounds: count, noisy: is_noisy }
     }
 
     /// Measures every row once, and returns the samples with the peak background load.
     fn round(
         &mut self,
-        rows: &mut [Measured],
+        rows: &mut [RowSamples],
         options: &Options,
         command: &impl Fn(&Row, &str) -> String,
     ) -> (Vec<Option<Sample>>, f64) {
@@ -207,8 +207,8 @@ impl<'a> Pairs<'a> {
                 return None;
             }
             match self.take_sample(&measured.row, &command(&measured.row, options.limit())) {
-                Ok((sample, foreign)) => {
-                    peak_load = peak_load.max(foreign);
+                Ok((sample, background_load)) => {
+                    peak_load = peak_load.max(background_load);
                     Some(sample)
                 }
                 Err(error) => {

@@ -21,7 +21,7 @@ impl Table {
 }
 
 /// Formats a number with about three significant digits.
-pub fn figure(value: f64) -> String {
+pub fn format_number(value: f64) -> String {
     match value.abs() {
         large if large >= 100.0 => format!("{value:.0}"),
         middle if middle >= 10.0 => format!("{value:.1}"),
@@ -29,18 +29,18 @@ pub fn figure(value: f64) -> String {
     }
 }
 
-/// Formats a number like [`figure`], or a dash for `None`.
-pub fn maybe(value: Option<f64>) -> String {
-    value.map_or_else(|| "–".to_owned(), figure)
+/// Formats a number like [`format_number`], or a dash for `None`.
+pub fn format_optional(value: Option<f64>) -> String {
+    value.map_or_else(|| "–".to_owned(), format_number)
 }
 
 /// Formats a rate with a `k` or `M` suffix.
 pub fn rate(value: Option<f64>) -> String {
     match value {
         None => "–".to_owned(),
-        Some(value) if value >= 1e6 => format!("{}M", figure(value / 1e6)),
-        Some(value) if value >= 1e3 => format!("{}k", figure(value / 1e3)),
-        Some(value) => figure(value),
+        Some(value) if value >= 1e6 => format!("{}M", format_number(value / 1e6)),
+        Some(value) if value >= 1e3 => format!("{}k", format_number(value / 1e3)),
+        Some(value) => format_number(value),
     }
 }
 
@@ -70,30 +70,30 @@ impl std::fmt::Display for Bound {
 }
 
 /// A table of performance targets and whether each was met.
-pub struct Aims {
+pub struct Targets {
     table: Table,
     /// Whether the values come from noisy rounds.
     noisy: bool,
 }
 
-impl Aims {
-    pub fn new(noisy: bool) -> Aims {
-        Aims { table: Table::new(&["target", "value", "required", "", "goal", ""]), noisy }
+impl Targets {
+    pub fn new(noisy: bool) -> Targets {
+        Targets { table: Table::new(&["target", "value", "required", "", "goal", ""]), noisy }
     }
 
     /// Adds a target. `value` is `None` if it could not be measured.
-    pub fn check(&mut self, label: &str, value: Option<f64>, must: Bound, goal: Bound) {
+    pub fn check(&mut self, label: &str, value: Option<f64>, required: Bound, goal: Bound) {
         let verdict = |bound: Bound| match value {
             None => "not measured",
             Some(_) if self.noisy => "no quiet round",
             Some(value) if bound.holds(value) => "met",
             Some(_) => "**missed**",
         };
-        let (required_verdict, goal_verdict) = (verdict(must).to_owned(), verdict(goal).to_owned());
+        let (required_verdict, goal_verdict) = (verdict(required).to_owned(), verdict(goal).to_owned());
         self.table.row(&[
             label.to_owned(),
-            maybe(value),
-            must.to_string(),
+            format_optional(value),
+            required.to_string(),
             required_verdict,
             goal.to_string(),
             goal_verdict,
