@@ -32,11 +32,11 @@ pub(crate) struct Layout {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Length {
     /// The default for the segment's type: 8 for integers, 64 for floats and the full length for binaries.
-    Usual,
+    Default,
     Fixed(usize),
     /// Computed at run time. In construction, this indexes the sizes that follow the values on the stack. In a pattern,
     /// it is a variable slot.
-    Given(usize),
+    Dynamic(usize),
 }
 
 /// A segment of a bitstring being constructed.
@@ -131,9 +131,9 @@ pub(crate) fn build(
     };
     for (segment, value) in segments.iter().zip(values) {
         let length = match segment.length {
-            Length::Usual => None,
+            Length::Default => None,
             Length::Fixed(length) => Some(length),
-            Length::Given(index) => {
+            Length::Dynamic(index) => {
                 let given = values.get(segments.len() + index);
                 let length = given.and_then(Value::as_integer).and_then(|length| usize::try_from(length).ok());
                 Some(length.ok_or_else(|| Exception::argument("argument error"))?)
@@ -277,9 +277,9 @@ pub(crate) fn matches(fields: &[Field], value: &Value, slots: &mut [Value], heap
 fn read(field: &Field, reader: &mut Reader<'_>, slots: &[Value], heap: &Heap) -> Option<Value> {
     let layout = field.layout;
     let length = match field.length {
-        Length::Usual => None,
+        Length::Default => None,
         Length::Fixed(length) => Some(length),
-        Length::Given(slot) => Some(usize::try_from(slots.get(slot)?.as_integer()?).ok()?),
+        Length::Dynamic(slot) => Some(usize::try_from(slots.get(slot)?.as_integer()?).ok()?),
     };
     let bits = match length {
         Some(length) => Some(length.checked_mul(layout.unit)?),

@@ -52,7 +52,7 @@ pub(crate) enum Op {
     KeepIfFalsy(usize),
     KeepIfTruthy(usize),
     /// Checks that the left operand of `and` or `or` is a boolean. Keeps it and jumps if it determines the result.
-    Decides(&'static str, usize),
+    ShortCircuit(&'static str, usize),
     /// Matches the top value without popping it, or raises a `MatchError`.
     Match(Box<Pattern>),
     /// Pops the top value and jumps if it does not match.

@@ -91,20 +91,20 @@ impl Compiler<'_> {
     }
 
     /// Emits a jump with a placeholder target and returns its address for `patch_jump`.
-    fn jump(&mut self, op: Op) -> usize {
+    fn emit_jump(&mut self, op: Op) -> usize {
         self.emit(op);
         self.next_address() - 1
     }
 
     /// Points a previously emitted jump at the next operation.
-    fn land(&mut self, jump: usize) {
+    fn patch_jump(&mut self, jump: usize) {
         let next_address = self.next_address();
         if let Some(
             Op::Jump(to)
             | Op::JumpIfFalsy(to)
             | Op::KeepIfFalsy(to)
             | Op::KeepIfTruthy(to)
-            | Op::Decides(_, to)
+            | Op::ShortCircuit(_, to)
             | Op::TryMatch(_, to)
             | Op::GuardBegin(to)
             | Op::GuardCheck(to),
@@ -155,7 +155,7 @@ impl Compiler<'_> {
     }
 
     /// Compiles sibling expressions, which cannot see each other's bindings, and returns their count.
-    fn side_by_side<'e>(&mut self, expressions: impl IntoIterator<Item = &'e Expr>) -> Result<usize> {
+    fn operands<'e>(&mut self, expressions: impl IntoIterator<Item = &'e Expr>) -> Result<usize> {
         let before = self.function().scope.len();
         let (mut bound, mut count) = (Vec::new(), 0);
         for expression in expressions {
@@ -180,7 +180,7 @@ impl Compiler<'_> {
             Kind::Binary(operator, left, right) => return self.binary(operator, left, right, span),
             Kind::Dot(left, name) => return self.dot(left, name),
             Kind::Access(left, key) => {
-                self.side_by_side([left.as_ref(), key.as_ref()])?;
+                self.operands([left.as_ref(), key.as_ref()])?;
                 return self.native("Elixir.Access", "get", 2, span);
             }
             Kind::Placeholder(number) => return self.placeholder(*number, span),
@@ -231,10 +231,10 @@ impl Compiler<'_> {
             return Err(Exception::compile(span, message, "give it a name to use its value"));
         }
         // A bare name such as `self` or `node` is a call.
-        if self.is_known(name, 0) {
+        if self.is_callable(name, 0) {
             return self.local(name, &[], span);
         }
-        let help = self.session.refusal(name).map_or_else(|| self.nearest_variable(name), str::to_owned);
+        let help = self.session.unsupported_hint(name).map_or_else(|| self.nearest_variable(name), str::to_owned);
         Err(Exception::compile(span, format!("undefined variable \"{name}\""), help))
     }
 

@@ -12,10 +12,18 @@ use crate::highlight::{Highlight, highlight};
 use crate::library;
 use crate::value::Value;
 
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `CursorContext`")]
+pub use CursorContext as Place;
+
+/// A deprecated alias of [`NodeSymbols`].
+#[deprecated(since = "0.2.0", note = "use `NodeSymbols`")]
+pub type Known = NodeSymbols;
+
 /// The kind of word before the cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Place {
+pub enum CursorContext {
     /// A variable, or a function without a module.
     Local {
         /// The text typed so far.
@@ -53,17 +61,17 @@ pub enum Place {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
     /// The kind of word.
-    pub place: Place,
+    pub place: CursorContext,
     /// The byte offset at which the word starts. A candidate replaces the text from here to the cursor.
     pub start: usize,
 }
 
 /// The names that the host fetched from its node for completion. Built-in names do not need to be included.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct NodeSymbols {
     /// Module atoms, such as `Elixir.AppB` or `lists`.
     pub modules: Vec<String>,
-    /// The names and arities of the functions in the module named by [`Place::Function`].
+    /// The names and arities of the functions in the module named by [`CursorContext::Function`].
     pub functions: Vec<(String, usize)>,
     /// Node names.
     pub nodes: Vec<String>,
@@ -108,19 +116,19 @@ const KEYWORDS: [&str; 20] = [
 /// Classifies the word before the cursor. `before` is the input up to the cursor.
 ///
 /// ```
-/// use beamline_elixir::complete::{Place, cursor};
+/// use beamline_elixir::complete::{CursorContext, cursor};
 /// let cursor = cursor("nodes |> Enum.ma");
-/// assert_eq!(cursor.place, Place::Function { module: "Elixir.Enum".into(), prefix: "ma".into() });
+/// assert_eq!(cursor.place, CursorContext::Function { module: "Elixir.Enum".into(), prefix: "ma".into() });
 /// assert_eq!(cursor.start, 9);
 /// ```
 pub fn cursor(before: &str) -> Cursor {
     if let Some((start, prefix)) = open_quoted_atom(before) {
-        return Cursor { place: Place::Atom { prefix: prefix.to_owned() }, start };
+        return Cursor { place: CursorContext::Atom { prefix: prefix.to_owned() }, start };
     }
     let end = before.len();
     let inside = highlight(before).into_iter().rev().find(|(span, _)| span.end >= end && !span.is_empty());
     if let Some((_, Highlight::String | Highlight::Comment | Highlight::Number)) = inside {
-        return Cursor { place: Place::Nothing, start: end };
+        return Cursor { place: CursorContext::Nothing, start: end };
     }
     let is_part = |next: char| {
         next == '_' || next == '@' || next == ':' || next == '.' || next.is_alphanumeric() || "?!".contains(next)
@@ -141,24 +149,24 @@ fn open_quoted_atom(before: &str) -> Option<(usize, &str)> {
     (!inner.contains('"') && quotes.is_multiple_of(2)).then_some((at, inner))
 }
 
-fn classify(word: &str) -> Place {
+fn classify(word: &str) -> CursorContext {
     if let Some(atom) = word.strip_prefix(':') {
         return match atom.rsplit_once('.') {
-            Some((module, prefix)) => Place::Function { module: module.to_owned(), prefix: prefix.to_owned() },
-            None => Place::Atom { prefix: atom.to_owned() },
+            Some((module, prefix)) => CursorContext::Function { module: module.to_owned(), prefix: prefix.to_owned() },
+            None => CursorContext::Atom { prefix: atom.to_owned() },
         };
     }
     let capital = |text: &str| text.starts_with(|first: char| first.is_ascii_uppercase());
     match word.rsplit_once('.') {
         Some((left, prefix)) if capital(left) && !capital(prefix) => {
-            Place::Function { module: format!("Elixir.{left}"), prefix: prefix.to_owned() }
+            CursorContext::Function { module: format!("Elixir.{left}"), prefix: prefix.to_owned() }
         }
-        None | Some(_) if capital(word) => Place::Module { prefix: word.to_owned() },
+        None | Some(_) if capital(word) => CursorContext::Module { prefix: word.to_owned() },
         Some((left, prefix)) if !left.is_empty() && !left.contains('.') => {
-            Place::Field { variable: left.to_owned(), prefix: prefix.to_owned() }
+            CursorContext::Field { variable: left.to_owned(), prefix: prefix.to_owned() }
         }
-        None => Place::Local { prefix: word.to_owned() },
-        Some(_) => Place::Nothing,
+        None => CursorContext::Local { prefix: word.to_owned() },
+        Some(_) => CursorContext::Nothing,
     }
 }
 
@@ -168,26 +176,26 @@ impl Session {
     /// `before` is the input up to the cursor. A function appears once for each arity.
     ///
     /// ```
-    /// use beamline_elixir::{Session, complete::Known};
+    /// use beamline_elixir::{Session, complete::NodeSymbols};
     /// use beamline_term::term;
     ///
     /// let mut session = Session::new();
     /// session.bind("node_count", &term!(3)).unwrap();
-    /// let texts = |before: &str, symbols: &Known| -> Vec<String> {
+    /// let texts = |before: &str, symbols: &NodeSymbols| -> Vec<String> {
     ///     session.complete(before, symbols).into_iter().map(|candidate| candidate.text).collect()
     /// };
-    /// assert_eq!(texts("1 + node_", &Known::default()), ["node_count"]);
-    /// assert_eq!(texts("Enum.map_r", &Known::default()), ["Enum.map_reduce"]);
+    /// assert_eq!(texts("1 + node_", &NodeSymbols::default()), ["node_count"]);
+    /// assert_eq!(texts("Enum.map_r", &NodeSymbols::default()), ["Enum.map_reduce"]);
     ///
-    /// let symbols = Known { nodes: vec!["app_b@127.0.0.1".into()], ..Known::default() };
+    /// let symbols = NodeSymbols { nodes: vec!["app_b@127.0.0.1".into()], ..NodeSymbols::default() };
     /// assert_eq!(texts("Node.ping(:app", &symbols), [r#":"app_b@127.0.0.1""#]);
     /// ```
-    pub fn complete(&self, before: &str, symbols: &Known) -> Vec<Candidate> {
+    pub fn complete(&self, before: &str, symbols: &NodeSymbols) -> Vec<Candidate> {
         let mut candidates = BTreeSet::new();
         match cursor(before).place {
-            Place::Local { prefix } => self.locals(&prefix, &mut candidates),
-            Place::Module { prefix } => modules(&prefix, symbols, &mut candidates),
-            Place::Function { module, prefix } => {
+            CursorContext::Local { prefix } => self.locals(&prefix, &mut candidates),
+            CursorContext::Module { prefix } => modules(&prefix, symbols, &mut candidates),
+            CursorContext::Function { module, prefix } => {
                 functions(&module, &prefix, symbols, &mut candidates);
                 if let Some(alias) = module.strip_prefix("Elixir.")
                     && prefix.is_empty()
@@ -195,9 +203,9 @@ impl Session {
                     modules(&format!("{alias}."), symbols, &mut candidates);
                 }
             }
-            Place::Atom { prefix } => atoms(&prefix, symbols, &mut candidates),
-            Place::Field { variable, prefix } => self.fields(&variable, &prefix, symbols, &mut candidates),
-            Place::Nothing => {}
+            CursorContext::Atom { prefix } => atoms(&prefix, symbols, &mut candidates),
+            CursorContext::Field { variable, prefix } => self.fields(&variable, &prefix, symbols, &mut candidates),
+            CursorContext::Nothing => {}
         }
         candidates.into_iter().collect()
     }
@@ -205,13 +213,13 @@ impl Session {
     fn locals(&self, prefix: &str, candidates: &mut BTreeSet<Candidate>) {
         let variables = self.bindings().map(|(name, _)| (name.to_owned(), name.to_owned(), CandidateKind::Variable));
         let built_in = library::all().filter(|native| native.module == "Kernel").flat_map(|native| {
-            (native.least..=native.most)
+            (native.min_arity..=native.max_arity)
                 .map(|arity| (native.name.to_owned(), format!("{}/{arity}", native.name), CandidateKind::Function))
         });
-        let offered =
-            self.offered().map(|(name, arity)| (name.to_owned(), format!("{name}/{arity}"), CandidateKind::Function));
+        let helpers =
+            self.helpers().map(|(name, arity)| (name.to_owned(), format!("{name}/{arity}"), CandidateKind::Function));
         let words = KEYWORDS.iter().map(|word| ((*word).to_owned(), (*word).to_owned(), CandidateKind::Word));
-        for (text, shown, kind) in variables.chain(built_in).chain(offered).chain(words) {
+        for (text, shown, kind) in variables.chain(built_in).chain(helpers).chain(words) {
             // Skip operators.
             if text.starts_with(prefix) && text.starts_with(|first: char| first == '_' || first.is_alphabetic()) {
                 candidates.insert(Candidate { text, shown, kind });
@@ -219,7 +227,7 @@ impl Session {
         }
     }
 
-    fn fields(&self, variable: &str, prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+    fn fields(&self, variable: &str, prefix: &str, symbols: &NodeSymbols, candidates: &mut BTreeSet<Candidate>) {
         let Some(value) = self.get(variable) else {
             return;
         };
@@ -244,7 +252,7 @@ impl Session {
 }
 
 /// Adds the modules that start with `prefix`, each completed up to the next dot.
-fn modules(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+fn modules(prefix: &str, symbols: &NodeSymbols, candidates: &mut BTreeSet<Candidate>) {
     let remote = symbols.modules.iter().filter_map(|module| module.strip_prefix("Elixir."));
     let built_in = library::all().map(|native| native.module);
     for module in remote.chain(built_in).filter(|module| module.starts_with(prefix) && module.len() > prefix.len()) {
@@ -255,7 +263,7 @@ fn modules(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) 
     }
 }
 
-fn functions(module: &str, prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+fn functions(module: &str, prefix: &str, symbols: &NodeSymbols, candidates: &mut BTreeSet<Candidate>) {
     let alias = module.strip_prefix("Elixir.");
     let left = alias.map_or_else(
         || Value::atom(beamline_term::Atom::new(module).unwrap_or(beamline_term::atom("nil"))).to_string(),
@@ -264,7 +272,7 @@ fn functions(module: &str, prefix: &str, symbols: &Known, candidates: &mut BTree
     let built_in =
         library::all().filter(|native| alias == Some(native.module) || (module == "erlang" && native.erlang));
     let built_in =
-        built_in.flat_map(|native| (native.least..=native.most).map(|arity| (native.name.to_owned(), arity)));
+        built_in.flat_map(|native| (native.min_arity..=native.max_arity).map(|arity| (native.name.to_owned(), arity)));
     for (name, arity) in built_in.chain(symbols.functions.iter().cloned()).filter(|(name, _)| name.starts_with(prefix))
     {
         let text = format!("{left}.{}", function_name(&name));
@@ -272,7 +280,7 @@ fn functions(module: &str, prefix: &str, symbols: &Known, candidates: &mut BTree
     }
 }
 
-fn atoms(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
+fn atoms(prefix: &str, symbols: &NodeSymbols, candidates: &mut BTreeSet<Candidate>) {
     let erlang = symbols.modules.iter().filter(|module| !module.starts_with("Elixir."));
     let erlang = erlang.map(|module| (module.as_str(), CandidateKind::Module));
     let nodes = symbols.nodes.iter().map(|node| (node.as_str(), CandidateKind::Node));
@@ -289,7 +297,7 @@ fn atoms(prefix: &str, symbols: &Known, candidates: &mut BTreeSet<Candidate>) {
 mod tests {
     use super::*;
 
-    fn texts(before: &str, symbols: &Known) -> Vec<String> {
+    fn texts(before: &str, symbols: &NodeSymbols) -> Vec<String> {
         let mut session = Session::new();
         session
             .bind("state", &beamline_term::term!(%{peers: [], name: "a", "x" => 1}))
@@ -301,8 +309,8 @@ mod tests {
         texts
     }
 
-    fn symbols() -> Known {
-        Known {
+    fn symbols() -> NodeSymbols {
+        NodeSymbols {
             modules: ["Elixir.AppB", "Elixir.AppB.Worker", "Elixir.AppB.Worker.State", "lists", "logger"]
                 .map(Into::into)
                 .into(),
@@ -314,23 +322,24 @@ mod tests {
     #[test]
     fn classifies_word_before_cursor() {
         let place = |before: &str| cursor(before).place;
-        let function = |module: &str, prefix: &str| Place::Function { module: module.into(), prefix: prefix.into() };
-        assert_eq!(place("x = no"), Place::Local { prefix: "no".into() });
-        assert_eq!(place(""), Place::Local { prefix: String::new() });
-        assert_eq!(place("[En"), Place::Module { prefix: "En".into() });
-        assert_eq!(place("App.Wo"), Place::Module { prefix: "App.Wo".into() });
+        let function =
+            |module: &str, prefix: &str| CursorContext::Function { module: module.into(), prefix: prefix.into() };
+        assert_eq!(place("x = no"), CursorContext::Local { prefix: "no".into() });
+        assert_eq!(place(""), CursorContext::Local { prefix: String::new() });
+        assert_eq!(place("[En"), CursorContext::Module { prefix: "En".into() });
+        assert_eq!(place("App.Wo"), CursorContext::Module { prefix: "App.Wo".into() });
         assert_eq!(place("&Enum.ma"), function("Elixir.Enum", "ma"));
         assert_eq!(place("App.B.f"), function("Elixir.App.B", "f"));
         assert_eq!(place(":lists.ma"), function("lists", "ma"));
-        assert_eq!(place("f(:o"), Place::Atom { prefix: "o".into() });
-        assert_eq!(place("f(:\"app"), Place::Atom { prefix: "app".into() });
-        assert_eq!(place("1..le"), Place::Local { prefix: "le".into() });
-        assert_eq!(place("<<x::bi"), Place::Local { prefix: "bi".into() });
-        assert_eq!(place("s.pe"), Place::Field { variable: "s".into(), prefix: "pe".into() });
-        assert_eq!(place("\"some te"), Place::Nothing);
-        assert_eq!(place("1 # no"), Place::Nothing);
-        assert_eq!(place("12"), Place::Nothing);
-        assert_eq!(place("\"#{En"), Place::Module { prefix: "En".into() });
+        assert_eq!(place("f(:o"), CursorContext::Atom { prefix: "o".into() });
+        assert_eq!(place("f(:\"app"), CursorContext::Atom { prefix: "app".into() });
+        assert_eq!(place("1..le"), CursorContext::Local { prefix: "le".into() });
+        assert_eq!(place("<<x::bi"), CursorContext::Local { prefix: "bi".into() });
+        assert_eq!(place("s.pe"), CursorContext::Field { variable: "s".into(), prefix: "pe".into() });
+        assert_eq!(place("\"some te"), CursorContext::Nothing);
+        assert_eq!(place("1 # no"), CursorContext::Nothing);
+        assert_eq!(place("12"), CursorContext::Nothing);
+        assert_eq!(place("\"#{En"), CursorContext::Module { prefix: "En".into() });
     }
 
     #[test]
@@ -343,7 +352,7 @@ mod tests {
         assert_eq!(texts("Node.ping(:\"app_a", &symbols()), [":\"app_a@127.0.0.1\""]);
         assert_eq!(texts(":l", &symbols()), [":lists", ":logger"]);
         assert_eq!(texts("un", &symbols()), ["unless"]);
-        assert_eq!(texts("String.upc", &Known::default()), ["String.upcase"]);
+        assert_eq!(texts("String.upc", &NodeSymbols::default()), ["String.upcase"]);
         assert!(texts("\"un", &symbols()).is_empty());
     }
 }

@@ -76,8 +76,8 @@ impl SyntaxError {
     /// let report = miette::Report::new(error.with_source(source));
     /// assert_eq!(report.to_string(), "unexpected `)`");
     /// ```
-    pub fn with_source(self, source: &str) -> Explained {
-        Explained { error: self, text: source.to_owned() }
+    pub fn with_source(self, source: &str) -> SyntaxDiagnostic {
+        SyntaxDiagnostic { error: self, text: source.to_owned() }
     }
 }
 
@@ -92,14 +92,14 @@ pub(crate) fn position(source: &str, offset: usize) -> (usize, usize) {
 /// A [`SyntaxError`] together with its source text, for rendering with miette.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{error}")]
-pub struct Explained {
+pub struct SyntaxDiagnostic {
     /// The error.
     pub error: SyntaxError,
     /// The source text that failed to parse.
     pub text: String,
 }
 
-impl Diagnostic for Explained {
+impl Diagnostic for SyntaxDiagnostic {
     fn code<'a>(&'a self) -> Option<Box<dyn std::fmt::Display + 'a>> {
         Some(Box::new(match &self.error {
             SyntaxError::Incomplete { .. } => "incomplete",

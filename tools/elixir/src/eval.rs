@@ -11,7 +11,7 @@ use beamline_term::{Atom, Term};
 
 use crate::code::Code;
 use crate::exception::Exception;
-use crate::library::{Cx, Walk};
+use crate::library::{Context, Coroutine};
 use crate::limits::Limits;
 use crate::value::{Heap, Value};
 pub use host::Host;
@@ -20,7 +20,7 @@ pub use session::{EvalError, Session};
 /// A function call for the host to perform.
 ///
 /// It refers either to a function that is not built in or, if it has no module, to a helper registered with
-/// [`Session::offer`].
+/// [`Session::register_helper`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Call {
     /// The module's atom, such as `Elixir.Node` or `erlang`. `self()` and `node()` arrive as `erlang:self/0` and
@@ -87,8 +87,8 @@ impl Evaluation<'_> {
     /// Returns the byte offset in the source of the top-level expression that is running or ran last.
     ///
     /// After an error, this identifies the expression that failed.
-    pub fn place(&self) -> usize {
-        self.machine.place
+    pub fn source_offset(&self) -> usize {
+        self.machine.source_offset
     }
 
     /// Returns the number of steps executed so far.
@@ -110,7 +110,7 @@ struct Machine {
     steps: u64,
     slice: u32,
     /// The byte offset of the current top-level expression.
-    place: usize,
+    source_offset: usize,
     state: State,
     /// The top-level variable slots, set when the program finishes.
     variables: Option<Vec<Value>>,
@@ -126,7 +126,7 @@ enum State {
 
 enum Frame {
     Code(CodeFrame),
-    Walk { walk: Box<dyn Walk>, begun: bool },
+    Coroutine { coroutine: Box<dyn Coroutine>, started: bool },
 }
 
 struct CodeFrame {
@@ -150,7 +150,7 @@ impl Machine {
             elixir,
             steps,
             slice: STEPS_PER_SLICE,
-            place: 0,
+            source_offset: 0,
             state: State::Ready,
             variables: None,
         };
@@ -188,7 +188,7 @@ impl Machine {
                     return Event::Done(Ok(self.stack.pop().unwrap_or(Value::NIL)));
                 }
                 Some(Frame::Code(frame)) => self.code(frame),
-                Some(Frame::Walk { walk, begun }) => self.walk(walk, begun),
+                Some(Frame::Coroutine { coroutine, started }) => self.coroutine(coroutine, started),
             };
             match flow {
                 Ok(None) => {}
@@ -214,7 +214,7 @@ impl Machine {
         if !matches!(self.state, State::AwaitingReply) {
             return;
         }
-        self.state = match result.map(|term| self.heap.of_term(&term, self.limits.value_depth)) {
+        self.state = match result.map(|term| self.heap.import_term(&term, self.limits.value_depth)) {
             Ok(Ok(value)) => match self.check(&value) {
                 Ok(()) => {
                     self.stack.push(value);
@@ -234,8 +234,8 @@ impl Machine {
     /// Deducts `steps` from the budget, or fails if too few remain.
     fn spend(&mut self, steps: u64) -> Result<(), Exception> {
         match self.steps.checked_sub(steps) {
-            Some(left) => {
-                self.steps = left;
+            Some(remaining_steps) => {
+                self.steps = remaining_steps;
                 Ok(())
             }
             None => Err(Exception::Limit { what: "the number of steps", limit: self.limits.steps }),
@@ -255,13 +255,13 @@ impl Machine {
         Ok(())
     }
 
-    fn context<T>(&mut self, call: impl FnOnce(&Cx<'_>) -> Result<T, Exception>) -> Result<T, Exception> {
-        let context = Cx {
+    fn context<T>(&mut self, call: impl FnOnce(&Context<'_>) -> Result<T, Exception>) -> Result<T, Exception> {
+        let context = Context {
             heap: &self.heap,
             limits: &self.limits,
             elixir: self.elixir,
             spent: std::cell::Cell::new(0),
-            left: self.steps,
+            remaining_steps: self.steps,
         };
         let result = call(&context);
         let spent = context.spent.get();

@@ -77,7 +77,7 @@ impl Exception {
     ///
     /// Such a call cannot be forwarded, even to a node that has the function. Returns `None` for modules that are not
     /// recognised as part of the standard library.
-    pub(crate) fn unknown(module: &str, function: &str, arity: usize) -> Option<Exception> {
+    pub(crate) fn unsupported(module: &str, function: &str, arity: usize) -> Option<Exception> {
         let alias = module.strip_prefix("Elixir.")?;
         let built_in: Vec<(&str, usize)> = crate::library::exports(module).collect();
         if built_in.is_empty() && !["Agent", "Stream", "Task"].contains(&alias) {
@@ -116,14 +116,14 @@ impl Exception {
     }
 
     /// Creates a `FunctionClauseError`.
-    pub(crate) fn clause(function: &str, arguments: &[Value], elixir: Elixir) -> Exception {
+    pub(crate) fn clause_error(function: &str, arguments: &[Value], elixir: Elixir) -> Exception {
         let function = format!("{function}/{}", arguments.len());
         let mut message = format!("no function clause matching in {function}");
         if !arguments.is_empty() {
             message.push_str(&format!("\n\nThe following arguments were given to {function}:\n"));
         }
-        for (place, argument) in arguments.iter().enumerate() {
-            message.push_str(&format!("\n    # {}\n    {}\n", place + 1, show(argument, elixir)));
+        for (index, argument) in arguments.iter().enumerate() {
+            message.push_str(&format!("\n    # {}\n    {}\n", index + 1, show(argument, elixir)));
         }
         Exception::error("FunctionClauseError", message)
     }
@@ -216,5 +216,5 @@ pub(crate) fn function_name(name: &str) -> String {
 
 /// Inspects a value for use in an error message.
 pub(crate) fn show(value: &Value, elixir: Elixir) -> String {
-    Inspect::new(&value.to_shown()).like(elixir).to_string()
+    Inspect::new(&value.to_printable_term()).like(elixir).to_string()
 }

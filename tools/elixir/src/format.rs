@@ -9,7 +9,7 @@ use std::fmt::{self, Write};
 
 use crate::ast::{Callee, Clause, Expr, Kind, Part};
 use crate::exception::function_name;
-use crate::token::binding;
+use crate::token::infix_precedence;
 use text::{is_key, is_name, quote};
 
 /// Formats an expression as source code.
@@ -62,8 +62,8 @@ fn ends_in_capture(expression: &Expr) -> bool {
 /// Returns the sections of an argument that can be printed as a `do` block.
 fn sections(argument: &Expr) -> Option<Vec<(&str, &Expr)>> {
     let pairs = argument.keywords()?;
-    let known = |(place, (key, _)): (usize, &(&beamline_term::Atom, &Expr))| {
-        SECTIONS.contains(&key.as_str()) && (place == 0) == (key.as_str() == "do")
+    let known = |(index, (key, _)): (usize, &(&beamline_term::Atom, &Expr))| {
+        SECTIONS.contains(&key.as_str()) && (index == 0) == (key.as_str() == "do")
     };
     pairs.iter().enumerate().all(known).then(|| pairs.iter().map(|(key, value)| (key.as_str(), *value)).collect())
 }
@@ -79,8 +79,8 @@ impl Printer {
     }
 
     fn separated<T>(&mut self, elements: &[T], separator: &str, mut each: impl FnMut(&mut Self, &T)) {
-        for (place, element) in elements.iter().enumerate() {
-            if place > 0 {
+        for (index, element) in elements.iter().enumerate() {
+            if index > 0 {
                 self.write(separator);
             }
             each(self, element);
@@ -303,11 +303,11 @@ impl Printer {
     }
 
     fn binary(&mut self, operator: &str, left: &Expr, right: &Expr) {
-        let (strength, to_right) = binding(operator).unwrap_or((0, false));
+        let (precedence, right_associative) = infix_precedence(operator).unwrap_or((0, false));
         let looser = |operand: &Expr, is_left: bool| match &operand.kind {
             Kind::Binary(other, ..) => {
-                let other = binding(other).map_or(0, |(other, _)| other);
-                other < strength || (other == strength && is_left == to_right)
+                let other = infix_precedence(other).map_or(0, |(other, _)| other);
+                other < precedence || (other == precedence && is_left == right_associative)
             }
             Kind::FullRange => true,
             // `not a in b` means `not (a in b)`.
@@ -389,8 +389,8 @@ impl Printer {
             Kind::Block(elements) if elements.is_empty() => {}
             Kind::Block(elements) if elements.len() > 1 => self.lines(elements),
             Kind::Clauses(clauses) => {
-                for (place, clause) in clauses.iter().enumerate() {
-                    if place > 0 {
+                for (index, clause) in clauses.iter().enumerate() {
+                    if index > 0 {
                         self.line();
                     }
                     self.clause(clause);
@@ -403,8 +403,8 @@ impl Printer {
     }
 
     fn lines(&mut self, elements: &[Expr]) {
-        for (place, element) in elements.iter().enumerate() {
-            if place > 0 {
+        for (index, element) in elements.iter().enumerate() {
+            if index > 0 {
                 self.line();
             }
             // A `..` at the start of a line would continue the previous line.

@@ -2,7 +2,7 @@
 
 use crate::lexer;
 use crate::limits::Limits;
-use crate::token::{Follow, Piece, Span, Tok, Token};
+use crate::token::{FollowedBy, Piece, Span, Tok, Token};
 
 /// The highlighting category of a span of source code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -77,9 +77,9 @@ pub fn highlight(source: &str) -> Vec<(Span, Highlight)> {
 }
 
 fn collect(tokens: &[Token], parts: &mut Vec<(Span, Highlight)>) {
-    for (place, token) in tokens.iter().enumerate() {
+    for (index, token) in tokens.iter().enumerate() {
         let after_dot =
-            place.checked_sub(1).and_then(|before| tokens.get(before)).is_some_and(|token| token.tok == Tok::Dot);
+            index.checked_sub(1).and_then(|before| tokens.get(before)).is_some_and(|token| token.tok == Tok::Dot);
         match &token.tok {
             Tok::Text(pieces, false) | Tok::Charlist(pieces, false) | Tok::QuotedKey(pieces) => {
                 quoted(token.span, pieces, Highlight::String, parts);
@@ -113,7 +113,7 @@ fn kind(tok: &Tok, after_dot: bool) -> Option<Highlight> {
         Tok::Text(..) | Tok::Charlist(..) | Tok::Sigil(_) | Tok::QuotedKey(_) => Highlight::String,
         Tok::Alias(_) => Highlight::Module,
         Tok::Identifier(name, _) if !after_dot && is_keyword(name) => Highlight::Keyword,
-        Tok::Identifier(_, Follow::Paren) | Tok::QuotedIdentifier(..) => Highlight::Function,
+        Tok::Identifier(_, FollowedBy::Paren) | Tok::QuotedIdentifier(..) => Highlight::Function,
         Tok::Identifier(..) if after_dot => Highlight::Function,
         Tok::Identifier(..) => Highlight::Variable,
         Tok::Printed(_) => Highlight::Identifier,
@@ -126,7 +126,7 @@ fn kind(tok: &Tok, after_dot: bool) -> Option<Highlight> {
         }
         Tok::CloseBrace | Tok::OpenBits | Tok::CloseBits | Tok::Percent | Tok::Comma => Highlight::Punctuation,
         Tok::Semicolon | Tok::Dot | Tok::DotCall => Highlight::Punctuation,
-        Tok::Line | Tok::Eof => return None,
+        Tok::Newline | Tok::Eof => return None,
     })
 }
 

@@ -9,12 +9,12 @@ mod word;
 
 use crate::error::SyntaxError;
 use crate::limits::Limits;
-use crate::token::{ATOM_OPERATORS, Follow, LATE_OPERATORS, OPERATORS, Span, Tok, Token, is_prefix_only};
+use crate::token::{ATOM_OPERATORS, FollowedBy, OPERATORS, SPECIAL_OPERATORS, Span, Tok, Token, is_prefix_only};
 
 type Result<T> = std::result::Result<T, SyntaxError>;
 
 /// An opening delimiter that has not been closed yet.
-struct Open {
+struct OpenDelimiter {
     name: &'static str,
     close: &'static str,
     span: Span,
@@ -26,7 +26,7 @@ pub(crate) struct Lexer<'a> {
     /// The offset added to every span. It is non-zero for heredoc bodies, which are lexed separately.
     base: usize,
     tokens: Vec<Token>,
-    open: Vec<Open>,
+    open: Vec<OpenDelimiter>,
     depth: usize,
     limits: &'a Limits,
     comments: Vec<Span>,
@@ -92,7 +92,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// Returns the span of the next character.
-    fn here(&self) -> Span {
+    fn next_char_span(&self) -> Span {
         Span::new(self.base + self.at, self.base + self.at + self.peek().map_or(0, char::len_utf8))
     }
 
@@ -107,7 +107,7 @@ impl<'a> Lexer<'a> {
 
     /// Removes a preceding newline token, because the next token continues the expression.
     fn join_lines(&mut self) {
-        if self.last() == Some(&Tok::Line) {
+        if self.last() == Some(&Tok::Newline) {
             self.tokens.pop();
         }
     }
@@ -142,8 +142,8 @@ impl<'a> Lexer<'a> {
             '\\' if self.rest().starts_with("\\\r\n") => self.at += 3,
             '\n' => {
                 self.at += 1;
-                if !matches!(self.last(), None | Some(Tok::Line | Tok::Semicolon)) {
-                    self.push(Tok::Line, start);
+                if !matches!(self.last(), None | Some(Tok::Newline | Tok::Semicolon)) {
+                    self.push(Tok::Newline, start);
                 }
             }
             ';' => {
@@ -165,9 +165,9 @@ impl<'a> Lexer<'a> {
             '(' => self.open_delimiter(Tok::OpenParen, "`(`", ")", 1),
             '[' => self.open_delimiter(Tok::OpenBracket, "`[`", "]", 1),
             '{' => self.open_delimiter(Tok::OpenBrace, "`{`", "}", 1),
-            ')' => self.finish(Tok::CloseParen, ")")?,
-            ']' => self.finish(Tok::CloseBracket, "]")?,
-            '}' => self.finish(Tok::CloseBrace, "}")?,
+            ')' => self.close_delimiter(Tok::CloseParen, ")")?,
+            ']' => self.close_delimiter(Tok::CloseBracket, "]")?,
+            '}' => self.close_delimiter(Tok::CloseBrace, "}")?,
             '%' if self.is_key_after("%{}".len()) && self.rest().starts_with("%{}") => {
                 self.at += 4;
                 self.push(Tok::Key("%{}".into()), start);
@@ -189,11 +189,11 @@ impl<'a> Lexer<'a> {
         let start = self.at;
         self.at += length;
         let span = self.span(start);
-        self.open.push(Open { name, close, span });
+        self.open.push(OpenDelimiter { name, close, span });
         self.tokens.push(Token { tok, span });
     }
 
-    fn finish(&mut self, tok: Tok, text: &'static str) -> Result<()> {
+    fn close_delimiter(&mut self, tok: Tok, text: &'static str) -> Result<()> {
         let start = self.at;
         let span = Span::new(self.base + start, self.base + start + text.len());
         match self.open.pop() {
@@ -216,7 +216,7 @@ impl<'a> Lexer<'a> {
     }
 
     fn unexpected(&self, character: char) -> SyntaxError {
-        SyntaxError::wrong(self.here(), format!("unexpected {character:?}"), "expected an expression")
+        SyntaxError::wrong(self.next_char_span(), format!("unexpected {character:?}"), "expected an expression")
     }
 
     /// Skips spaces, and marks a preceding identifier if a unary sign follows, as in `a -1`.
@@ -233,9 +233,9 @@ impl<'a> Lexer<'a> {
         if sign.is_some() && adjacent {
             let identifier = self.tokens.last_mut().map(|token| &mut token.tok);
             if let Some(Tok::Identifier(_, follow) | Tok::QuotedIdentifier(_, follow)) = identifier
-                && *follow == Follow::Plain
+                && *follow == FollowedBy::Plain
             {
-                *follow = Follow::Sign;
+                *follow = FollowedBy::Sign;
             }
         }
     }
@@ -268,11 +268,11 @@ impl<'a> Lexer<'a> {
     }
 
     /// Classifies the character after an identifier.
-    fn follow(&self) -> Follow {
+    fn follow(&self) -> FollowedBy {
         match self.peek() {
-            Some('(') => Follow::Paren,
-            Some('[') => Follow::Bracket,
-            _ => Follow::Plain,
+            Some('(') => FollowedBy::Paren,
+            Some('[') => FollowedBy::Bracket,
+            _ => FollowedBy::Plain,
         }
     }
 
@@ -301,7 +301,7 @@ impl<'a> Lexer<'a> {
             _ => {
                 self.push(Tok::Dot, start);
                 let rest = self.rest();
-                if let Some(operator) = operator_of(rest) {
+                if let Some(operator) = leading_operator(rest) {
                     let start = self.at;
                     self.at += operator.len();
                     let follow = self.follow();
@@ -331,7 +331,7 @@ impl<'a> Lexer<'a> {
             return Ok(());
         }
         if rest.starts_with(">>") && !rest.starts_with(">>>") {
-            return self.finish(Tok::CloseBits, ">>");
+            return self.close_delimiter(Tok::CloseBits, ">>");
         }
         if rest.starts_with("->") {
             self.at += 2;
@@ -339,7 +339,7 @@ impl<'a> Lexer<'a> {
             self.push(Tok::Arrow, start);
             return Ok(());
         }
-        let Some(operator) = operator_of(rest) else {
+        let Some(operator) = leading_operator(rest) else {
             return Err(self.unexpected(next));
         };
         if self.is_key_after(operator.len()) {
@@ -350,7 +350,7 @@ impl<'a> Lexer<'a> {
         self.at += operator.len();
         let captured = self.last() == Some(&Tok::Operator("&"));
         if captured && self.rest().trim_start_matches([' ', '\t']).starts_with('/') {
-            self.push(Tok::Identifier(operator.to_owned(), Follow::Plain), start);
+            self.push(Tok::Identifier(operator.to_owned(), FollowedBy::Plain), start);
         } else if operator == "&" && self.peek().is_some_and(|next| next.is_ascii_digit()) {
             self.push(Tok::Placeholder, start);
         } else {
@@ -364,16 +364,16 @@ impl<'a> Lexer<'a> {
 }
 
 /// Returns the operator at the start of `text`.
-fn operator_of(text: &str) -> Option<&'static str> {
-    OPERATORS.iter().chain(&LATE_OPERATORS).find(|operator| text.starts_with(**operator)).copied()
+fn leading_operator(text: &str) -> Option<&'static str> {
+    OPERATORS.iter().chain(&SPECIAL_OPERATORS).find(|operator| text.starts_with(**operator)).copied()
 }
 
 /// Returns the operator at the start of `text` that is valid as an atom.
-fn atom_operator_of(text: &str) -> Option<&'static str> {
+fn leading_atom_operator(text: &str) -> Option<&'static str> {
     let longer = ATOM_OPERATORS.iter().filter(|operator| operator.len() > 1 && text.starts_with(**operator));
     longer
         .copied()
         .next()
-        .or_else(|| operator_of(text))
+        .or_else(|| leading_operator(text))
         .or_else(|| ATOM_OPERATORS.iter().find(|operator| text.starts_with(**operator)).copied())
 }

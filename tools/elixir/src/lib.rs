@@ -110,6 +110,7 @@ mod bits;
 mod code;
 mod compile;
 pub mod complete;
+mod deprecated;
 mod error;
 mod eval;
 mod exception;
@@ -124,7 +125,9 @@ mod token;
 mod value;
 
 pub use ast::{Callee, Clause, Expr, Kind, Part, Sigil};
-pub use error::{Explained, SyntaxError};
+#[allow(deprecated, reason = "re-exports a deprecated alias")]
+pub use deprecated::Explained;
+pub use error::{SyntaxDiagnostic, SyntaxError};
 pub use eval::{Call, EvalError, Evaluation, Event, Host, Session};
 pub use exception::Exception;
 pub use format::source as format;

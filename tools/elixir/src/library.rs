@@ -4,6 +4,7 @@
 
 mod bitwise;
 pub(crate) mod calendar;
+mod coroutine;
 mod docs;
 mod enumerable;
 mod inspect;
@@ -19,7 +20,6 @@ mod sort;
 mod string;
 mod support;
 mod text;
-mod walk;
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -31,18 +31,18 @@ use beamline_term::inspect::Elixir;
 use crate::exception::Exception;
 use crate::limits::Limits;
 use crate::value::{Heap, Value};
+pub(crate) use coroutine::{Coroutine, Step};
 pub use docs::{Documentation, documentation};
-pub(crate) use text::{charlist, text_of};
-pub(crate) use walk::{Step, Walk};
+pub(crate) use text::{charlist, to_string};
 
-pub(crate) type Outcome = Result<Value, Exception>;
+pub(crate) type ValueResult = Result<Value, Exception>;
 
 /// A built-in function.
 pub(crate) struct Native {
     pub(crate) module: &'static str,
     pub(crate) name: &'static str,
-    pub(crate) least: usize,
-    pub(crate) most: usize,
+    pub(crate) min_arity: usize,
+    pub(crate) max_arity: usize,
     /// Whether a call costs steps in proportion to the size of its arguments.
     pub(crate) heavy: bool,
     /// Whether the function is also available under the same name in the `erlang` module.
@@ -52,15 +52,15 @@ pub(crate) struct Native {
 
 pub(crate) enum Body {
     /// Returns its result immediately.
-    Pure(fn(&Cx<'_>, &[Value]) -> Outcome),
+    Pure(fn(&Context<'_>, &[Value]) -> ValueResult),
     /// May call other functions or need the host.
-    Task(fn(&Cx<'_>, Vec<Value>) -> Result<Task, Exception>),
+    Task(fn(&Context<'_>, Vec<Value>) -> Result<Task, Exception>),
 }
 
 /// The work that the machine has to do to complete a built-in call.
 pub(crate) enum Task {
     Done(Value),
-    Walk(Box<dyn Walk>),
+    Coroutine(Box<dyn Coroutine>),
     /// Call a function value.
     Invoke(Value, Vec<Value>),
     /// Call a function by module and name.
@@ -72,32 +72,32 @@ pub(crate) enum Task {
 }
 
 /// The context passed to built-in functions.
-pub(crate) struct Cx<'a> {
+pub(crate) struct Context<'a> {
     pub(crate) heap: &'a Heap,
     pub(crate) limits: &'a Limits,
     pub(crate) elixir: Elixir,
     /// The extra steps that the current call has used.
     pub(crate) spent: Cell<u64>,
     /// The step budget that remained when the call started.
-    pub(crate) left: u64,
+    pub(crate) remaining_steps: u64,
 }
 
-impl Cx<'_> {
+impl Context<'_> {
     pub(crate) fn spend(&self, steps: usize) {
         self.spent.set(self.spent.get().saturating_add(steps as u64));
     }
 
-    /// Charges steps like [`Cx::spend`], but fails immediately if the budget is exhausted.
-    pub(crate) fn pay(&self, steps: usize) -> Result<(), Exception> {
+    /// Charges steps like [`Context::spend`], but fails immediately if the budget is exhausted.
+    pub(crate) fn try_spend(&self, steps: usize) -> Result<(), Exception> {
         self.spend(steps);
-        if self.spent.get() > self.left {
+        if self.spent.get() > self.remaining_steps {
             return Err(Exception::Limit { what: "the number of steps", limit: self.limits.steps });
         }
         Ok(())
     }
 
     /// Fails if allocating `bytes` more would exceed the memory limit.
-    pub(crate) fn room(&self, bytes: usize) -> Result<(), Exception> {
+    pub(crate) fn check_memory(&self, bytes: usize) -> Result<(), Exception> {
         if bytes > self.limits.memory_bytes.saturating_sub(self.heap.live()) {
             return Err(Exception::Limit { what: "the memory used by values", limit: self.limits.memory_bytes as u64 });
         }
@@ -109,8 +109,8 @@ impl Cx<'_> {
     }
 
     /// Creates a `FunctionClauseError`.
-    pub(crate) fn clause(&self, function: &str, arguments: &[Value]) -> Exception {
-        Exception::clause(function, arguments, self.elixir)
+    pub(crate) fn clause_error(&self, function: &str, arguments: &[Value]) -> Exception {
+        Exception::clause_error(function, arguments, self.elixir)
     }
 
     pub(crate) fn text(&self, text: impl Into<String>) -> Value {
@@ -120,13 +120,13 @@ impl Cx<'_> {
 
 /// Defines a module's `FUNCTIONS` table: `natives! { "Module"; "name" 1..2 heavy => Pure body, .. }`.
 macro_rules! natives {
-    ($module:literal; $($name:literal $least:literal $(..$most:literal)? $($flag:ident)* => $kind:ident $body:expr),* $(,)?) => {
+    ($module:literal; $($name:literal $min_arity:literal $(..$max_arity:literal)? $($flag:ident)* => $kind:ident $body:expr),* $(,)?) => {
         pub(in crate::library) const FUNCTIONS: &[crate::library::Native] = &[$(
             crate::library::Native {
                 module: $module,
                 name: $name,
-                least: $least,
-                most: { let most = $least; $(let most = $most + 0 * most;)? most },
+                min_arity: $min_arity,
+                max_arity: { let max_arity = $min_arity; $(let max_arity = $max_arity + 0 * max_arity;)? max_arity },
                 heavy: false $(|| crate::library::is_flag(stringify!($flag), "heavy"))*,
                 erlang: false $(|| crate::library::is_flag(stringify!($flag), "erlang"))*,
                 body: crate::library::Body::$kind($body),
@@ -206,7 +206,9 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Native> {
 /// assert!(beamline_elixir::functions().iter().any(|(module, name, arity)| (*module, *name, *arity) == ("Enum", "map", 2)));
 /// ```
 pub fn functions() -> Vec<(&'static str, &'static str, usize)> {
-    let each = |native: &'static Native| (native.least..=native.most).map(|arity| (native.module, native.name, arity));
+    let each = |native: &'static Native| {
+        (native.min_arity..=native.max_arity).map(|arity| (native.module, native.name, arity))
+    };
     let mut functions: Vec<_> = all().flat_map(each).collect();
     functions.sort_unstable();
     functions
@@ -216,14 +218,14 @@ pub fn functions() -> Vec<(&'static str, &'static str, usize)> {
 pub(crate) fn exports(module: &str) -> impl Iterator<Item = (&'static str, usize)> {
     let alias = module.strip_prefix("Elixir.");
     let in_module = move |native: &&Native| alias == Some(native.module) || (module == "erlang" && native.erlang);
-    all().filter(in_module).flat_map(|native| (native.least..=native.most).map(|arity| (native.name, arity)))
+    all().filter(in_module).flat_map(|native| (native.min_arity..=native.max_arity).map(|arity| (native.name, arity)))
 }
 
 /// Looks up a built-in function by module atom (such as `Elixir.Enum`), name and arity.
 pub(crate) fn find(module: &str, name: &str, arity: usize) -> Option<&'static Native> {
     let module = module.strip_prefix("Elixir.").or((module == "erlang").then_some(module))?;
     let named = index().get(&(module, name))?;
-    named.iter().find(|native| (native.least..=native.most).contains(&arity)).copied()
+    named.iter().find(|native| (native.min_arity..=native.max_arity).contains(&arity)).copied()
 }
 
 /// Looks up a `Kernel` function.

@@ -96,8 +96,8 @@ impl<'a> Parser<'a> {
         next
     }
 
-    fn skip_line(&mut self) {
-        self.accept(&Tok::Line);
+    fn skip_newline(&mut self) {
+        self.accept(&Tok::Newline);
     }
 
     fn expect(&mut self, tok: &Tok, expected: &str) -> Result<()> {
@@ -110,7 +110,7 @@ impl<'a> Parser<'a> {
         // An interpolation also ends in `Eof`; `parts` turns that case into a hard error.
         let at_end = match self.peek() {
             Tok::Eof => true,
-            Tok::Line => *self.peek_at(1) == Tok::Eof,
+            Tok::Newline => *self.peek_at(1) == Tok::Eof,
             _ => false,
         };
         if at_end {
@@ -182,7 +182,7 @@ impl<'a> Parser<'a> {
     /// Skips newlines and `;`, and returns whether there were any.
     fn separator(&mut self) -> bool {
         let before = self.at;
-        while matches!(self.peek(), Tok::Line | Tok::Semicolon) {
+        while matches!(self.peek(), Tok::Newline | Tok::Semicolon) {
             self.advance();
         }
         self.at > before

@@ -10,7 +10,7 @@ pub(crate) enum Pattern {
     Bind(usize),
     /// Matches the value of a variable that is pinned or was bound earlier in the same pattern.
     Same(usize),
-    Is(Value),
+    Literal(Value),
     Tuple(Vec<Pattern>),
     /// Matches the leading elements and an optional tail.
     List(Vec<Pattern>, Option<Box<Pattern>>),
@@ -22,7 +22,7 @@ pub(crate) enum Pattern {
 }
 
 pub(crate) enum Key {
-    Is(Value),
+    Literal(Value),
     Slot(usize),
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn matches(pattern: &Pattern, value: &Value, slots: &mut [Value], hea
         Pattern::Any => true,
         Pattern::Bind(slot) => slots.get_mut(*slot).map(|target| *target = value.clone()).is_some(),
         Pattern::Same(slot) => slots.get(*slot) == Some(value),
-        Pattern::Is(literal) => literal == value,
+        Pattern::Literal(literal) => literal == value,
         Pattern::Tuple(patterns) => match value.as_tuple() {
             Some(items) if items.len() == patterns.len() => {
                 patterns.iter().zip(items).all(|(pattern, item)| matches(pattern, item, slots, heap))
@@ -61,7 +61,7 @@ pub(crate) fn matches(pattern: &Pattern, value: &Value, slots: &mut [Value], hea
             };
             keys.iter().all(|(key, pattern)| {
                 let found = match key {
-                    Key::Is(key) => map.get(key),
+                    Key::Literal(key) => map.get(key),
                     Key::Slot(slot) => slots.get(*slot).and_then(|key| map.get(key)),
                 };
                 found.is_some_and(|value| matches(pattern, value, slots, heap))

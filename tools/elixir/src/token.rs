@@ -42,7 +42,7 @@ pub(crate) enum Piece {
 
 /// The input directly after an identifier, which determines how the identifier is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Follow {
+pub(crate) enum FollowedBy {
     /// Anything not listed below.
     Plain,
     /// A `(` with no space before it.
@@ -75,9 +75,9 @@ pub(crate) enum Tok {
     Charlist(Vec<Piece>, bool),
     Sigil(Box<SigilToken>),
     Alias(String),
-    Identifier(String, Follow),
+    Identifier(String, FollowedBy),
     /// A quoted name after a dot.
-    QuotedIdentifier(Vec<Piece>, Follow),
+    QuotedIdentifier(Vec<Piece>, FollowedBy),
     /// `name:`
     Key(String),
     /// `"name":`
@@ -102,7 +102,7 @@ pub(crate) enum Tok {
     Comma,
     Semicolon,
     /// A newline that can end an expression.
-    Line,
+    Newline,
     Dot,
     /// The dot of `fun.(x)`.
     DotCall,
@@ -130,7 +130,7 @@ pub(crate) const OPERATORS: [&str; 43] = [
 ];
 
 /// The single-character operators that need special handling.
-pub(crate) const LATE_OPERATORS: [&str; 3] = ["&", "=", "@"];
+pub(crate) const SPECIAL_OPERATORS: [&str; 3] = ["&", "=", "@"];
 
 /// Symbols that are valid as unquoted atoms and keys, although they are not identifiers.
 pub(crate) const ATOM_OPERATORS: [&str; 11] = ["..//", "...", "%{}", "<<>>", "{}", "->", "%", ".", "&", "=", "@"];
@@ -141,7 +141,7 @@ pub(crate) fn is_prefix_only(operator: &str) -> bool {
 }
 
 /// Returns a binary operator's precedence and whether it is right-associative, or `None` for other operators.
-pub(crate) fn binding(operator: &str) -> Option<(u16, bool)> {
+pub(crate) fn infix_precedence(operator: &str) -> Option<(u16, bool)> {
     Some(match operator {
         "<-" | "\\\\" => (40, false),
         "when" => (50, true),
@@ -166,7 +166,7 @@ pub(crate) fn binding(operator: &str) -> Option<(u16, bool)> {
 }
 
 /// Returns the precedence of a prefix operator.
-pub(crate) fn prefix_binding(operator: &str) -> u16 {
+pub(crate) fn prefix_precedence(operator: &str) -> u16 {
     match operator {
         "&" => 90,
         "@" => 320,
@@ -203,7 +203,7 @@ impl Tok {
             Tok::Percent => "`%`".into(),
             Tok::Comma => "`,`".into(),
             Tok::Semicolon => "`;`".into(),
-            Tok::Line => "end of the line".into(),
+            Tok::Newline => "end of the line".into(),
             Tok::Dot | Tok::DotCall => "`.`".into(),
             Tok::Arrow => "`->`".into(),
             Tok::Do => "`do`".into(),

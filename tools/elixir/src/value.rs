@@ -80,7 +80,7 @@ impl Size {
     }
 
     /// Returns the size of a container with these contents and `bytes` of overhead.
-    pub(crate) fn around(self, bytes: usize) -> Size {
+    pub(crate) fn nested(self, bytes: usize) -> Size {
         Size { depth: self.depth + 1, bytes: self.bytes.saturating_add(bytes) }
     }
 
@@ -90,7 +90,7 @@ impl Size {
 }
 
 /// The inline size of a value.
-pub(crate) const SLOT: usize = size_of::<Value>();
+pub(crate) const VALUE_SIZE: usize = size_of::<Value>();
 
 impl Value {
     pub(crate) const NIL: Value = Value(Data::Atom(Atom::from_static("nil")));
@@ -122,7 +122,7 @@ impl Value {
         Value(Data::Atom(atom))
     }
 
-    pub(crate) fn word(text: &'static str) -> Value {
+    pub(crate) fn static_atom(text: &'static str) -> Value {
         Value(Data::Atom(Atom::from_static(text)))
     }
 
@@ -224,7 +224,7 @@ impl Value {
 
     /// Returns a struct's name without the `Elixir.` prefix.
     pub(crate) fn struct_name(&self) -> Option<&str> {
-        self.as_map()?.get_word("__struct__")?.as_atom()?.as_str().strip_prefix("Elixir.")
+        self.as_map()?.get_field("__struct__")?.as_atom()?.as_str().strip_prefix("Elixir.")
     }
 
     /// Returns a range's `(first, last, step)`.
@@ -233,7 +233,7 @@ impl Value {
         if self.struct_name() != Some("Range") {
             return None;
         }
-        let field = |name| map.get_word(name)?.as_integer();
+        let field = |name| map.get_field(name)?.as_integer();
         let (first, last) = (field("first")?, field("last")?);
         Some((first, last, field("step").unwrap_or(if first <= last { 1 } else { -1 })))
     }
@@ -252,13 +252,13 @@ impl Value {
     }
 
     pub(crate) fn size(&self) -> Size {
-        let inline = Size { depth: 0, bytes: SLOT };
+        let inline = Size { depth: 0, bytes: VALUE_SIZE };
         match &self.0 {
             Data::Integer(_) | Data::Float(_) | Data::Export(_) | Data::Other(_) => inline,
-            Data::Atom(atom) => Size { depth: 0, bytes: SLOT + atom.as_str().len() },
-            Data::Big(number) => Size { depth: 0, bytes: SLOT + number.bits() as usize / 8 },
-            Data::Binary(bytes) => Size { depth: 0, bytes: SLOT + bytes.binary.len() },
-            Data::Bits(bits) => Size { depth: 0, bytes: SLOT + bits.bytes().len() },
+            Data::Atom(atom) => Size { depth: 0, bytes: VALUE_SIZE + atom.as_str().len() },
+            Data::Big(number) => Size { depth: 0, bytes: VALUE_SIZE + number.bits() as usize / 8 },
+            Data::Binary(bytes) => Size { depth: 0, bytes: VALUE_SIZE + bytes.binary.len() },
+            Data::Bits(bits) => Size { depth: 0, bytes: VALUE_SIZE + bits.bytes().len() },
             Data::Tuple(tuple) => tuple.size,
             Data::List(list) => list.size(),
             Data::Map(map) => map.size(),
@@ -295,7 +295,7 @@ impl Value {
     }
 
     /// Converts the value to a term for printing. Closures are replaced by placeholder `:erl_eval` funs.
-    pub fn to_shown(&self) -> Term {
+    pub fn to_printable_term(&self) -> Term {
         convert::to_term(self, true).unwrap_or(Term::atom("..."))
     }
 }
@@ -317,13 +317,13 @@ impl PartialEq for Value {
 impl std::fmt::Debug for Value {
     /// Formats like Elixir's `inspect`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        std::fmt::Debug::fmt(&self.to_shown(), f)
+        std::fmt::Debug::fmt(&self.to_printable_term(), f)
     }
 }
 
 impl std::fmt::Display for Value {
     /// Formats like Elixir's `inspect`. `{:#}` wraps lines at 80 columns.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        std::fmt::Display::fmt(&self.to_shown(), f)
+        std::fmt::Display::fmt(&self.to_printable_term(), f)
     }
 }

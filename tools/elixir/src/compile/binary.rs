@@ -94,7 +94,7 @@ impl Compiler<'_> {
                 let text = text.ok_or_else(|| Exception::compile(segment.span, "expected a string literal", ""))?;
                 for character in text.chars() {
                     values.push(Value::integer(i64::from(u32::from(character))).into());
-                    compiled.push(Segment { layout: Self::layout(&specifiers, Kind::Utf8), length: Length::Usual });
+                    compiled.push(Segment { layout: Self::layout(&specifiers, Kind::Utf8), length: Length::Default });
                 }
                 continue;
             }
@@ -113,13 +113,13 @@ impl Compiler<'_> {
                 _ => Kind::Integer,
             };
             let length = match specifiers.size {
-                None => Length::Usual,
+                None => Length::Default,
                 Some(Expr { kind: ExprKind::Integer(size), .. }) => {
                     Length::Fixed(usize::try_from(size).unwrap_or(usize::MAX))
                 }
                 Some(size) => {
                     sizes.push(size);
-                    Length::Given(sizes.len() - 1)
+                    Length::Dynamic(sizes.len() - 1)
                 }
             };
             values.push(SegmentValue::Code(value));
@@ -155,7 +155,7 @@ impl Compiler<'_> {
             }
             let default_kind = if matches!(value.kind, ExprKind::Float(_)) { Kind::Float } else { Kind::Integer };
             let length = match specifiers.size {
-                None => Length::Usual,
+                None => Length::Default,
                 Some(Expr { kind: ExprKind::Integer(size), .. }) => {
                     Length::Fixed(usize::try_from(size).unwrap_or(usize::MAX))
                 }
@@ -163,7 +163,7 @@ impl Compiler<'_> {
                     let slot = bound.iter().find(|(candidate, _)| candidate == name).map(|(_, slot)| *slot);
                     let slot = slot.or_else(|| self.resolve(name));
                     let message = format!("undefined variable \"{name}\"");
-                    Length::Given(slot.ok_or_else(|| Exception::compile(*span, message, "bind it first"))?)
+                    Length::Dynamic(slot.ok_or_else(|| Exception::compile(*span, message, "bind it first"))?)
                 }
                 Some(size) => {
                     let help = "bind the size to a variable first";
@@ -178,7 +178,7 @@ impl Compiler<'_> {
             fields.push(Field { layout: Self::layout(&specifiers, default_kind), length, pattern });
         }
         let is_unsized = |field: &Field| {
-            matches!(field.layout.kind, Kind::Binary | Kind::Bits) && matches!(field.length, Length::Usual)
+            matches!(field.layout.kind, Kind::Binary | Kind::Bits) && matches!(field.length, Length::Default)
         };
         if let Some((_, init)) = fields.split_last()
             && init.iter().any(is_unsized)
@@ -195,7 +195,7 @@ impl Compiler<'_> {
         let value = self.constant(text)?;
         let length = value.as_bytes().map_or(0, <[u8]>::len);
         let layout = Layout { kind: Kind::Binary, unit: 8, little: false, signed: false };
-        Ok(Field { layout, length: Length::Fixed(length), pattern: Pattern::Is(value) })
+        Ok(Field { layout, length: Length::Fixed(length), pattern: Pattern::Literal(value) })
     }
 
     /// Compiles the pattern `"text" <> rest`.
@@ -216,7 +216,7 @@ impl Compiler<'_> {
         }
         let pattern = self.subpattern(rest, bound)?;
         let layout = Layout { kind: Kind::Binary, unit: 8, little: false, signed: false };
-        fields.push(Field { layout, length: Length::Usual, pattern });
+        fields.push(Field { layout, length: Length::Default, pattern });
         Ok(fields)
     }
 }

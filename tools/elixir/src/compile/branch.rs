@@ -49,12 +49,12 @@ impl Compiler<'_> {
             std::mem::swap(&mut first, &mut second);
         }
         self.expression(condition)?;
-        let otherwise = self.jump(Op::JumpIfFalsy(0));
+        let otherwise = self.emit_jump(Op::JumpIfFalsy(0));
         self.branch(first)?;
-        let end = self.jump(Op::Jump(0));
-        self.land(otherwise);
+        let end = self.emit_jump(Op::Jump(0));
+        self.patch_jump(otherwise);
         self.branch(second)?;
-        self.land(end);
+        self.patch_jump(end);
         Ok(())
     }
 
@@ -66,7 +66,7 @@ impl Compiler<'_> {
     }
 
     pub(super) fn case(&mut self, subject: &Expr, sections: &Expr, span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         let sections = self.sections(sections, &["do"], span)?;
         let clauses = self.clauses(Self::section(&sections, "do"), span)?;
         self.expression(subject)?;
@@ -87,18 +87,18 @@ impl Compiler<'_> {
             let end = self.scoped(|compiler| {
                 compiler.emit(Op::Duplicate);
                 let pattern = compiler.pattern(pattern)?;
-                let mut misses = vec![compiler.jump(Op::TryMatch(Box::new(pattern), 0))];
+                let mut misses = vec![compiler.emit_jump(Op::TryMatch(Box::new(pattern), 0))];
                 misses.extend(compiler.guard(clause.guard.as_ref())?);
                 compiler.emit(Op::Pop);
                 compiler.expression(&clause.body)?;
-                let end = compiler.jump(Op::Jump(0));
-                misses.into_iter().for_each(|miss| compiler.land(miss));
+                let end = compiler.emit_jump(Op::Jump(0));
+                misses.into_iter().for_each(|miss| compiler.patch_jump(miss));
                 Ok(end)
             })?;
             ends.push(end);
         }
         self.emit(Op::Fail(failure));
-        ends.into_iter().for_each(|end| self.land(end));
+        ends.into_iter().for_each(|end| self.patch_jump(end));
         Ok(())
     }
 
@@ -110,23 +110,23 @@ impl Compiler<'_> {
         // `when a when b` passes if either guard does.
         if let Kind::Binary("when", first, second) = &guard.kind {
             let misses = self.guard(Some(first))?;
-            let passed = self.jump(Op::Jump(0));
-            misses.into_iter().for_each(|miss| self.land(miss));
+            let passed = self.emit_jump(Op::Jump(0));
+            misses.into_iter().for_each(|miss| self.patch_jump(miss));
             let misses = self.guard(Some(second))?;
-            self.land(passed);
+            self.patch_jump(passed);
             return Ok(misses);
         }
-        let begin = self.jump(Op::GuardBegin(0));
+        let begin = self.emit_jump(Op::GuardBegin(0));
         let outer = std::mem::replace(&mut self.guard, true);
         let result = self.expression(guard);
         self.guard = outer;
         result?;
-        let check = self.jump(Op::GuardCheck(0));
+        let check = self.emit_jump(Op::GuardCheck(0));
         Ok(vec![begin, check])
     }
 
     pub(super) fn cond(&mut self, sections: &Expr, span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         let sections = self.sections(sections, &["do"], span)?;
         let clauses = self.clauses(Self::section(&sections, "do"), span)?;
         let mut ends = Vec::new();
@@ -136,21 +136,21 @@ impl Compiler<'_> {
             };
             let end = self.scoped(|compiler| {
                 compiler.expression(condition)?;
-                let miss = compiler.jump(Op::JumpIfFalsy(0));
+                let miss = compiler.emit_jump(Op::JumpIfFalsy(0));
                 compiler.expression(&clause.body)?;
-                let end = compiler.jump(Op::Jump(0));
-                compiler.land(miss);
+                let end = compiler.emit_jump(Op::Jump(0));
+                compiler.patch_jump(miss);
                 Ok(end)
             })?;
             ends.push(end);
         }
         self.emit(Op::Fail(Failure::Cond));
-        ends.into_iter().for_each(|end| self.land(end));
+        ends.into_iter().for_each(|end| self.patch_jump(end));
         Ok(())
     }
 
     pub(super) fn with(&mut self, steps: &[Expr], sections: &Expr, span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         let sections = self.sections(sections, &["do", "else"], span)?;
         let mut misses = Vec::new();
         let end = self.scoped(|compiler| {
@@ -167,19 +167,19 @@ impl Compiler<'_> {
                 };
                 compiler.emit(Op::Duplicate);
                 let pattern = compiler.pattern(pattern)?;
-                misses.push(compiler.jump(Op::TryMatch(Box::new(pattern), 0)));
+                misses.push(compiler.emit_jump(Op::TryMatch(Box::new(pattern), 0)));
                 misses.extend(compiler.guard(guard)?);
                 compiler.emit(Op::Pop);
             }
             compiler.branch(Self::section(&sections, "do"))?;
-            Ok(compiler.jump(Op::Jump(0)))
+            Ok(compiler.emit_jump(Op::Jump(0)))
         })?;
-        misses.into_iter().for_each(|miss| self.land(miss));
+        misses.into_iter().for_each(|miss| self.patch_jump(miss));
         if let Some(otherwise) = Self::section(&sections, "else") {
             let clauses = self.clauses(Some(otherwise), span)?;
             self.match_clauses(clauses, Failure::With, span)?;
         }
-        self.land(end);
+        self.patch_jump(end);
         Ok(())
     }
 
@@ -192,13 +192,13 @@ impl Compiler<'_> {
                 _ => (pattern, None),
             };
             let pattern = compiler.pattern(pattern)?;
-            let mut misses = vec![compiler.jump(Op::TryMatch(Box::new(pattern), 0))];
+            let mut misses = vec![compiler.emit_jump(Op::TryMatch(Box::new(pattern), 0))];
             misses.extend(compiler.guard(guard)?);
             compiler.push(Value::TRUE);
-            let end = compiler.jump(Op::Jump(0));
-            misses.into_iter().for_each(|miss| compiler.land(miss));
+            let end = compiler.emit_jump(Op::Jump(0));
+            misses.into_iter().for_each(|miss| compiler.patch_jump(miss));
             compiler.push(Value::FALSE);
-            compiler.land(end);
+            compiler.patch_jump(end);
             Ok(())
         })
     }

@@ -41,24 +41,24 @@ impl Compiler<'_> {
             "|>" => return self.pipe(left, right, span),
             "&&" | "||" | "and" | "or" => {
                 self.expression(left)?;
-                let jump = self.jump(match operator {
+                let jump = self.emit_jump(match operator {
                     "&&" => Op::KeepIfFalsy(0),
                     "||" => Op::KeepIfTruthy(0),
-                    other => Op::Decides(other, 0),
+                    other => Op::ShortCircuit(other, 0),
                 });
                 self.scoped(|compiler| compiler.expression(right))?;
-                self.land(jump);
+                self.patch_jump(jump);
                 return Ok(());
             }
             ".." => {
-                self.side_by_side([left, right])?;
+                self.operands([left, right])?;
                 return self.native("Elixir.Kernel", "..", 2, span);
             }
             "//" => {
                 let Kind::Binary("..", first, last) = &left.kind else {
                     return Err(Exception::compile(span, "undefined function //2", "use `/` for division"));
                 };
-                self.side_by_side([first.as_ref(), last.as_ref(), right])?;
+                self.operands([first.as_ref(), last.as_ref(), right])?;
                 return self.native("Elixir.Kernel", "..//", 3, span);
             }
             "when" | "::" | "|" | "<-" | "\\\\" => {
@@ -78,7 +78,7 @@ impl Compiler<'_> {
             }
             _ => {}
         }
-        self.side_by_side([left, right])?;
+        self.operands([left, right])?;
         if library::kernel(operator, 2).is_none() {
             let message = format!("undefined function {operator}/2 (there is no such import)");
             return Err(Exception::compile(span, message, ""));
@@ -139,8 +139,8 @@ impl Compiler<'_> {
         match callee {
             Callee::Local(name) => self.local(name, arguments, span),
             Callee::Value(function) => {
-                self.not_in_guard(span)?;
-                self.side_by_side(std::iter::once(function.as_ref()).chain(arguments))?;
+                self.forbid_in_guard(span)?;
+                self.operands(std::iter::once(function.as_ref()).chain(arguments))?;
                 self.emit(Op::Apply(arguments.len()));
                 Ok(())
             }
@@ -157,8 +157,8 @@ impl Compiler<'_> {
                 match atom {
                     Some(atom) => self.remote(atom.as_str(), name, arguments, span),
                     None => {
-                        self.not_in_guard(span)?;
-                        self.side_by_side(std::iter::once(module.as_ref()).chain(arguments))?;
+                        self.forbid_in_guard(span)?;
+                        self.operands(std::iter::once(module.as_ref()).chain(arguments))?;
                         let name = self.atom(name, span)?;
                         self.emit(Op::Dynamic(name, arguments.len()));
                         Ok(())
@@ -176,14 +176,14 @@ impl Compiler<'_> {
         if module == "Elixir.Kernel" && library::kernel(name, arguments.len()).is_none() && is_special(name) {
             return self.local(name, arguments, span);
         }
-        self.side_by_side(arguments)?;
+        self.operands(arguments)?;
         match library::find(module, name, arguments.len()) {
             Some(native) if !self.guard || native.erlang || native.module == "Bitwise" => {
                 self.emit(Op::Call(native, arguments.len()));
             }
-            Some(_) => self.not_in_guard(span)?,
+            Some(_) => self.forbid_in_guard(span)?,
             None => {
-                self.not_in_guard(span)?;
+                self.forbid_in_guard(span)?;
                 let (module, name) = (self.atom(module, span)?, self.atom(name, span)?);
                 self.emit(Op::External(Some(module), name, arguments.len()));
             }
@@ -191,7 +191,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    pub(super) fn not_in_guard(&self, span: Span) -> Result<()> {
+    pub(super) fn forbid_in_guard(&self, span: Span) -> Result<()> {
         if self.guard {
             let help = "guards support comparisons, arithmetic, and, or, not, in, and functions such as is_atom/1 and \
                  length/1";
@@ -201,8 +201,10 @@ impl Compiler<'_> {
     }
 
     /// Returns whether `name/arity` can be called without a module.
-    pub(super) fn is_known(&self, name: &str, arity: usize) -> bool {
-        library::kernel(name, arity).is_some() || self.session.offers(name, arity) || (name, arity) == ("binding", 0)
+    pub(super) fn is_callable(&self, name: &str, arity: usize) -> bool {
+        library::kernel(name, arity).is_some()
+            || self.session.has_helper(name, arity)
+            || (name, arity) == ("binding", 0)
     }
 
     /// Compiles `name(..)`.
@@ -212,28 +214,28 @@ impl Compiler<'_> {
         }
         if let Some(native) = library::kernel(name, arguments.len()) {
             if self.guard && !is_allowed_in_guard(native) {
-                self.not_in_guard(span)?;
+                self.forbid_in_guard(span)?;
             }
-            self.side_by_side(arguments)?;
+            self.operands(arguments)?;
             self.emit(Op::Call(native, arguments.len()));
             return Ok(());
         }
         let arity = arguments.len();
-        if self.session.offers(name, arity) {
-            self.not_in_guard(span)?;
-            self.side_by_side(arguments)?;
+        if self.session.has_helper(name, arity) {
+            self.forbid_in_guard(span)?;
+            self.operands(arguments)?;
             let name = self.atom(name, span)?;
             self.emit(Op::External(None, name, arity));
             return Ok(());
         }
         let mut arities: Vec<String> = library::all()
             .filter(|native| native.module == "Kernel" && native.name == name)
-            .map(|native| format!("{name}/{}", native.most))
+            .map(|native| format!("{name}/{}", native.max_arity))
             .collect();
         arities.dedup();
         let help = match self.resolve(name) {
             Some(_) => format!("`{name}` is a variable; call it with a dot: {name}.(..)"),
-            None if let Some(reason) = self.session.refusal(name) => reason.to_owned(),
+            None if let Some(reason) = self.session.unsupported_hint(name) => reason.to_owned(),
             None if !arities.is_empty() => format!("did you mean {}?", arities.join(", ")),
             None => "qualify the function with its module: Mod.fun(..)".to_owned(),
         };

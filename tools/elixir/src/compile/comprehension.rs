@@ -10,7 +10,7 @@ use crate::value::Value;
 
 impl Compiler<'_> {
     pub(super) fn comprehension(&mut self, steps: &[Expr], sections: &Expr, span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         // In `for x <- y, into: z do .. end`, the options come before the block.
         let (mut steps, mut options) = (steps, sections.keywords().unwrap_or_default());
         if let Some((last, rest)) = steps.split_last()
@@ -38,9 +38,9 @@ impl Compiler<'_> {
         self.generator(steps, body, span)?;
         if let Some(uniq) = option("uniq") {
             self.expression(uniq)?;
-            let skip = self.jump(Op::JumpIfFalsy(0));
+            let skip = self.emit_jump(Op::JumpIfFalsy(0));
             self.native("Elixir.Enum", "uniq", 1, span)?;
-            self.land(skip);
+            self.patch_jump(skip);
         }
         if let Some(into) = option("into") {
             self.expression(into)?;
@@ -64,7 +64,7 @@ impl Compiler<'_> {
             compiler.emit(Op::Load(0));
             let pattern = compiler.pattern(pattern)?;
             let irrefutable = matches!(pattern, Pattern::Any | Pattern::Bind(_));
-            let mut misses = vec![compiler.jump(Op::TryMatch(Box::new(pattern), 0))];
+            let mut misses = vec![compiler.emit_jump(Op::TryMatch(Box::new(pattern), 0))];
             if irrefutable {
                 misses.clear();
             }
@@ -75,7 +75,7 @@ impl Compiler<'_> {
                     break;
                 }
                 compiler.expression(step)?;
-                misses.push(compiler.jump(Op::JumpIfFalsy(0)));
+                misses.push(compiler.emit_jump(Op::JumpIfFalsy(0)));
                 next += 1;
             }
             if next < rest.len() {
@@ -85,7 +85,7 @@ impl Compiler<'_> {
                 compiler.emit(Op::List(1, false));
             }
             compiler.emit(Op::Return);
-            misses.into_iter().for_each(|miss| compiler.land(miss));
+            misses.into_iter().for_each(|miss| compiler.patch_jump(miss));
             compiler.push(Value::empty_list());
             compiler.emit(Op::Return);
             Ok(())

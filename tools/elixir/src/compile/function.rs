@@ -14,7 +14,7 @@ use crate::value::{Data, Value, module_atom};
 
 impl Compiler<'_> {
     pub(super) fn closure(&mut self, clauses: &[Clause], span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         let arity = clauses.first().map_or(0, |clause| clause.arguments.len());
         if clauses.iter().any(|clause| clause.arguments.len() != arity) {
             let message = "cannot mix clauses with different arities in anonymous functions";
@@ -28,12 +28,12 @@ impl Compiler<'_> {
                     let patterns = compiler.patterns(&clause.arguments)?;
                     for (slot, pattern) in patterns.into_iter().enumerate() {
                         compiler.emit(Op::Load(slot));
-                        misses.push(compiler.jump(Op::TryMatch(Box::new(pattern), 0)));
+                        misses.push(compiler.emit_jump(Op::TryMatch(Box::new(pattern), 0)));
                     }
                     misses.extend(compiler.guard(clause.guard.as_ref())?);
                     compiler.expression(&clause.body)?;
                     compiler.emit(Op::Return);
-                    misses.into_iter().for_each(|miss| compiler.land(miss));
+                    misses.into_iter().for_each(|miss| compiler.patch_jump(miss));
                     Ok(())
                 })?;
             }
@@ -55,7 +55,7 @@ impl Compiler<'_> {
 
     /// Compiles `&operand`.
     pub(super) fn capture(&mut self, operand: &Expr, span: Span) -> Result<()> {
-        self.not_in_guard(span)?;
+        self.forbid_in_guard(span)?;
         if let Kind::Binary("/", name, arity) = &operand.kind
             && let Kind::Integer(arity) = &arity.kind
             && let Some(arity) = u8::try_from(arity).ok()

@@ -32,7 +32,7 @@ impl Compiler<'_> {
             Kind::Sigil(sigil) => self.sigil(sigil, span)?,
             Kind::Printed(text) => self.printed(text, span)?,
             Kind::Tuple(elements) => {
-                let count = self.side_by_side(elements)?;
+                let count = self.operands(elements)?;
                 self.emit(Op::Tuple(count));
             }
             Kind::List(elements) => self.list(elements)?,
@@ -130,8 +130,8 @@ impl Compiler<'_> {
 
     fn printed(&mut self, text: &str, span: Span) -> Result<()> {
         match printed(text) {
-            Some(Printed::Whole(term)) => {
-                let value = self.session.heap().of_term(&term, 1);
+            Some(Printed::Resolved(term)) => {
+                let value = self.session.heap().import_term(&term, 1);
                 self.push(value.unwrap_or(Value::NIL));
                 Ok(())
             }
@@ -156,11 +156,11 @@ impl Compiler<'_> {
 
     fn list(&mut self, elements: &[Expr]) -> Result<()> {
         let Some((Expr { kind: Kind::Binary("|", last, tail), .. }, init)) = elements.split_last() else {
-            let count = self.side_by_side(elements)?;
+            let count = self.operands(elements)?;
             self.emit(Op::List(count, false));
             return Ok(());
         };
-        let count = self.side_by_side(init.iter().chain([last.as_ref(), tail.as_ref()]))?;
+        let count = self.operands(init.iter().chain([last.as_ref(), tail.as_ref()]))?;
         self.emit(Op::List(count - 1, true));
         Ok(())
     }
@@ -179,7 +179,7 @@ impl Compiler<'_> {
                 }
             }
         }
-        self.side_by_side(operands)?;
+        self.operands(operands)?;
         self.emit(if base.is_some() { Op::Update(pairs.len()) } else { Op::Map(pairs.len()) });
         Ok(())
     }

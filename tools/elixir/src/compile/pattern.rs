@@ -49,7 +49,7 @@ impl Compiler<'_> {
             Kind::Binary("<>", ..) => Pattern::Bits(self.prefix_pattern(expression, bound)?),
             Kind::Binary("++", left, right) => self.concat_pattern(left, right, bound)?,
             Kind::Bits(segments) => Pattern::Bits(self.bits_pattern(segments, bound)?),
-            _ => Pattern::Is(self.constant(expression)?),
+            _ => Pattern::Literal(self.constant(expression)?),
         })
     }
 
@@ -109,7 +109,7 @@ impl Compiler<'_> {
                 return self.constant(operand);
             }
             Kind::Printed(text) => match crate::parser::printed(text) {
-                Some(crate::parser::Printed::Whole(term)) => heap.of_term(&term, 1).ok(),
+                Some(crate::parser::Printed::Resolved(term)) => heap.import_term(&term, 1).ok(),
                 _ => None,
             },
             Kind::Binary("..", first, last) => return self.range_constant(first, last),
@@ -146,7 +146,7 @@ impl Compiler<'_> {
             }
             Kind::Charlist(_) => {
                 let items = self.constant(left)?.to_items().unwrap_or_default();
-                items.into_iter().map(Pattern::Is).collect()
+                items.into_iter().map(Pattern::Literal).collect()
             }
             _ => {
                 return Err(Exception::compile(
@@ -181,7 +181,7 @@ impl Compiler<'_> {
                         let help = format!("to use the variable's value as the key, pin it: ^{name}");
                         return Err(Exception::compile(key.span, message, help));
                     }
-                    _ => Key::Is(self.key(key)?),
+                    _ => Key::Literal(self.key(key)?),
                 };
                 Ok((key, self.subpattern(value, bound)?))
             })
@@ -207,9 +207,9 @@ impl Compiler<'_> {
     }
 
     fn struct_pattern(&mut self, name: &Expr, map: &Expr, bound: &mut Vec<(String, usize)>) -> Result<Pattern> {
-        let key = Key::Is(Value::word("__struct__"));
+        let key = Key::Literal(Value::static_atom("__struct__"));
         let name_pattern = match &name.kind {
-            Kind::Alias(_) | Kind::Atom(_) => Pattern::Is(self.constant(name)?),
+            Kind::Alias(_) | Kind::Atom(_) => Pattern::Literal(self.constant(name)?),
             _ => Pattern::Module(Box::new(self.subpattern(name, bound)?)),
         };
         let Kind::Map(None, pairs) = &map.kind else {

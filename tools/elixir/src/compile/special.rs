@@ -48,13 +48,13 @@ impl Compiler<'_> {
     /// Compiles the call if it is a special form, and returns whether it was one.
     pub(super) fn special(&mut self, name: &str, arguments: &[Expr], span: Span) -> Result<bool> {
         if let Some((_, help)) = UNSUPPORTED.iter().find(|(unsupported, _)| *unsupported == name)
-            && !self.session.offers(name, arguments.len())
+            && !self.session.has_helper(name, arguments.len())
         {
             return Err(Exception::compile(span, format!("`{name}` is not supported"), *help));
         }
         match (name, arguments) {
             ("if" | "unless", [condition, sections]) => {
-                self.not_in_guard(span)?;
+                self.forbid_in_guard(span)?;
                 self.conditional(condition, sections, name == "if", span)?;
             }
             ("case", [subject, sections]) => self.case(subject, sections, span)?,
@@ -63,7 +63,7 @@ impl Compiler<'_> {
             ("for", [steps @ .., sections]) => self.comprehension(steps, sections, span)?,
             ("match?", [pattern, value]) => self.match_question(pattern, value)?,
             ("then", [value, function]) => {
-                self.side_by_side([function, value])?;
+                self.operands([function, value])?;
                 self.emit(Op::Apply(1));
             }
             ("tap", [value, function]) => {

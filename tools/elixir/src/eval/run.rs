@@ -8,7 +8,7 @@ use super::{Call, CodeFrame, Event, Frame, Machine};
 use crate::bits;
 use crate::code::{Failure, Op};
 use crate::exception::{Exception, show};
-use crate::library::{self, Body, Native, Step, Task, Walk};
+use crate::library::{self, Body, Coroutine, Native, Step, Task};
 use crate::pattern;
 use crate::value::{Data, Value};
 
@@ -91,7 +91,7 @@ impl Machine {
 
     fn operation(&mut self, op: &Op, frame: &mut CodeFrame) -> Result<Next, Exception> {
         match op {
-            Op::Begin(place) => self.place = *place,
+            Op::Begin(source_offset) => self.source_offset = *source_offset,
             Op::Push(value) => self.stack.push(value.clone()),
             Op::Load(slot) => {
                 let value = self.stack.get(frame.base + slot).cloned().unwrap_or(Value::NIL);
@@ -114,7 +114,7 @@ impl Machine {
                 }
                 self.pop();
             }
-            Op::Decides(operator, to) => return self.short_circuit(operator, *to),
+            Op::ShortCircuit(operator, to) => return self.short_circuit(operator, *to),
             Op::Match(pattern) => {
                 let value = self.top();
                 if !self.matches(pattern, &value, frame.base) {
@@ -194,7 +194,7 @@ impl Machine {
             Op::Struct(name) => {
                 let map = self.pop();
                 let mut pairs = map.as_map().map(|map| map.pairs().to_vec()).unwrap_or_default();
-                pairs.push((Value::word("__struct__"), Value::atom(name.clone())));
+                pairs.push((Value::static_atom("__struct__"), Value::atom(name.clone())));
                 self.spend(pairs.len() as u64)?;
                 self.heap.map(pairs)
             }
@@ -205,7 +205,7 @@ impl Machine {
             }
             Op::ToText => {
                 let value = self.pop();
-                self.context(|cx| library::text_of(cx, &value))?
+                self.context(|cx| library::to_string(cx, &value))?
             }
             Op::ToCharlist => {
                 let value = self.pop();
@@ -222,7 +222,8 @@ impl Machine {
                 self.context(|cx| library::operations::words(cx, &value, *modifier))?
             }
             Op::Bits(segments) => {
-                let given = segments.iter().filter(|segment| matches!(segment.length, bits::Length::Given(_))).count();
+                let given =
+                    segments.iter().filter(|segment| matches!(segment.length, bits::Length::Dynamic(_))).count();
                 let values = self.take(segments.len() + given);
                 let limit = self.limits.memory_bytes.saturating_sub(self.heap.live());
                 bits::build(segments, &values, &self.heap, limit, self.elixir)?
@@ -261,7 +262,7 @@ impl Machine {
             Failure::Cond => Exception::error("CondClauseError", "no cond clause evaluated to a truthy value"),
             Failure::Function => {
                 let arguments = self.stack.get(frame.base..frame.base + frame.code.arity).unwrap_or_default();
-                Exception::clause(":erl_eval.\"-inside-an-interpreted-fun-\"", arguments, self.elixir)
+                Exception::clause_error(":erl_eval.\"-inside-an-interpreted-fun-\"", arguments, self.elixir)
             }
         }
     }
@@ -368,7 +369,7 @@ impl Machine {
         let arguments = arguments.iter().map(Value::to_term).collect::<Result<Vec<_>, _>>();
         let arguments = arguments.map_err(|error| {
             let unknown =
-                module.as_ref().and_then(|module| Exception::unknown(module.as_str(), function.as_str(), count));
+                module.as_ref().and_then(|module| Exception::unsupported(module.as_str(), function.as_str(), count));
             unknown.unwrap_or_else(|| Exception::argument(error.to_string()))
         })?;
         Ok(Next::Suspend(Some(Event::Call(Call { module, function, arguments }))))
@@ -394,12 +395,12 @@ impl Machine {
     fn task(&mut self, task: Task) -> Result<Next, Exception> {
         match task {
             Task::Done(value) => self.push(value),
-            Task::Walk(walk) => {
+            Task::Coroutine(coroutine) => {
                 if self.frames.len() >= self.limits.call_depth {
                     let limit = self.limits.call_depth as u64;
                     return Err(Exception::Limit { what: "the call depth", limit });
                 }
-                self.frames.push(Frame::Walk { walk, begun: false });
+                self.frames.push(Frame::Coroutine { coroutine, started: false });
                 Ok(Next::Suspend(None))
             }
             Task::Invoke(function, arguments) => self.invoke(&function, arguments),
@@ -413,19 +414,19 @@ impl Machine {
     }
 
     /// Advances a higher-order built-in function by one step.
-    pub(super) fn walk(&mut self, mut walk: Box<dyn Walk>, begun: bool) -> Flow {
+    pub(super) fn coroutine(&mut self, mut coroutine: Box<dyn Coroutine>, started: bool) -> Flow {
         self.spend(1)?;
         self.slice = self.slice.saturating_sub(1);
         if self.slice == 0 {
-            self.frames.push(Frame::Walk { walk, begun });
+            self.frames.push(Frame::Coroutine { coroutine, started });
             return Ok(Some(Event::Pause));
         }
-        let last = begun.then(|| self.pop());
-        let step = self.context(|cx| walk.next(cx, last))?;
+        let last = started.then(|| self.pop());
+        let step = self.context(|cx| coroutine.next(cx, last))?;
         match step {
             Step::Done(value) => {
                 // Release the coroutine's memory charge first, because the result now accounts for that data.
-                drop(walk);
+                drop(coroutine);
                 self.push(value)?;
                 Ok(None)
             }
@@ -433,7 +434,7 @@ impl Machine {
                 self.check(&Value::NIL)?;
                 let depth = self.frames.len();
                 let next = self.invoke(&function, arguments)?;
-                self.frames.insert(depth, Frame::Walk { walk, begun: true });
+                self.frames.insert(depth, Frame::Coroutine { coroutine, started: true });
                 match next {
                     Next::Suspend(event) => Ok(event),
                     _ => Ok(None),

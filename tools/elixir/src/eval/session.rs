@@ -21,7 +21,7 @@ use crate::value::{Heap, Value};
 #[derive(Clone, Default)]
 pub struct Session {
     bindings: BTreeMap<String, Value>,
-    offered: BTreeSet<(String, usize)>,
+    helpers: BTreeSet<(String, usize)>,
     unsupported: BTreeMap<String, String>,
     heap: Heap,
     limits: Limits,
@@ -72,19 +72,19 @@ impl Session {
     ///
     /// The host receives `name(..)` as a [`Call`](super::Call) without a module. Unqualified names that are neither
     /// built in nor registered are rejected before evaluation starts.
-    pub fn offer(&mut self, name: &str, arity: usize) {
-        self.offered.insert((name.to_owned(), arity));
+    pub fn register_helper(&mut self, name: &str, arity: usize) {
+        self.helpers.insert((name.to_owned(), arity));
     }
 
     /// Sets the hint that is shown when an expression uses `name`, a helper that users might expect but the host does
     /// not provide.
-    pub fn refuse(&mut self, name: &str, reason: &str) {
+    pub fn mark_unsupported(&mut self, name: &str, reason: &str) {
         self.unsupported.insert(name.to_owned(), reason.to_owned());
     }
 
     /// Returns the names and arities of the registered helpers.
-    pub fn offered(&self) -> impl Iterator<Item = (&str, usize)> {
-        self.offered.iter().map(|(name, arity)| (name.as_str(), *arity))
+    pub fn helpers(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.helpers.iter().map(|(name, arity)| (name.as_str(), *arity))
     }
 
     /// Returns the variables and their values, sorted by name.
@@ -104,7 +104,7 @@ impl Session {
     pub fn bind(&mut self, name: &str, term: &Term) -> Result<(), Exception> {
         let depth = self.limits.value_depth;
         let too_deep = Exception::Limit { what: "the nesting depth of a value", limit: depth as u64 };
-        let value = self.heap.of_term(term, depth).map_err(|_| too_deep)?;
+        let value = self.heap.import_term(term, depth).map_err(|_| too_deep)?;
         let limit = self.limits.memory_bytes;
         if value.size().bytes > limit || self.heap.live() > limit {
             return Err(Exception::Limit { what: "the memory used by values", limit: limit as u64 });
@@ -156,11 +156,11 @@ impl Session {
         &self.heap
     }
 
-    pub(crate) fn refusal(&self, name: &str) -> Option<&str> {
+    pub(crate) fn unsupported_hint(&self, name: &str) -> Option<&str> {
         self.unsupported.get(name).map(String::as_str)
     }
 
-    pub(crate) fn offers(&self, name: &str, arity: usize) -> bool {
-        self.offered.contains(&(name.to_owned(), arity))
+    pub(crate) fn has_helper(&self, name: &str, arity: usize) -> bool {
+        self.helpers.contains(&(name.to_owned(), arity))
     }
 }

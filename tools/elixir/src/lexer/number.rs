@@ -1,4 +1,4 @@
-//! Lexes numbers in all bases, and character literals.
+//! Lexes number and character literals.
 
 use beamline_term::BigInt;
 
@@ -11,15 +11,15 @@ impl Lexer<'_> {
         let start = self.at;
         let rest = self.rest();
         for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2)] {
-            let digits = rest.strip_prefix(prefix).map(|digits| digits_of(digits, radix)).unwrap_or_default();
+            let digits = rest.strip_prefix(prefix).map(|digits| leading_digits(digits, radix)).unwrap_or_default();
             if !digits.is_empty() {
                 self.at += prefix.len() + digits.len();
                 return self.integer(digits, radix, start);
             }
         }
-        let whole = digits_of(rest, 10);
+        let whole = leading_digits(rest, 10);
         self.at += whole.len();
-        let fraction = self.rest().strip_prefix('.').map(|rest| digits_of(rest, 10)).unwrap_or_default();
+        let fraction = self.rest().strip_prefix('.').map(|rest| leading_digits(rest, 10)).unwrap_or_default();
         if fraction.is_empty() {
             self.integer(whole, 10, start)?;
         } else {
@@ -35,7 +35,11 @@ impl Lexer<'_> {
         match self.peek() {
             Some(next) if next.is_alphabetic() || next == '_' => {
                 let message = format!("unexpected {next:?} after the number {}", &self.source[start..self.at]);
-                Err(SyntaxError::wrong(self.here(), message, "expected a space or an operator after the number"))
+                Err(SyntaxError::wrong(
+                    self.next_char_span(),
+                    message,
+                    "expected a space or an operator after the number",
+                ))
             }
             _ => Ok(()),
         }
@@ -47,7 +51,7 @@ impl Lexer<'_> {
             return;
         };
         let unsigned = after.strip_prefix(['+', '-']).unwrap_or(after);
-        let digits = digits_of(unsigned, 10);
+        let digits = leading_digits(unsigned, 10);
         if !digits.is_empty() {
             self.at += 1 + (after.len() - unsigned.len()) + digits.len();
         }
@@ -98,7 +102,7 @@ impl Lexer<'_> {
 }
 
 /// Returns the digits at the start of `text`, which can be separated by single underscores.
-fn digits_of(text: &str, radix: u32) -> &str {
+fn leading_digits(text: &str, radix: u32) -> &str {
     let bytes = text.as_bytes();
     let is_digit = |at: usize| bytes.get(at).is_some_and(|byte| char::from(*byte).is_digit(radix));
     let mut end = 0;

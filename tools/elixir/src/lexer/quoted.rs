@@ -1,6 +1,6 @@
 //! Lexes strings, charlists, heredocs and sigils, including escapes and interpolation.
 
-use super::{Lexer, Open, Result};
+use super::{Lexer, OpenDelimiter, Result};
 use crate::error::SyntaxError;
 use crate::token::{Piece, SigilToken, Span, Tok, Token};
 
@@ -42,7 +42,13 @@ impl Lexer<'_> {
                 self.operator('~')?;
                 return Ok(true);
             }
-            _ => return Err(SyntaxError::wrong(self.here(), "unexpected `~`", "expected a sigil, as in ~s(text)")),
+            _ => {
+                return Err(SyntaxError::wrong(
+                    self.next_char_span(),
+                    "unexpected `~`",
+                    "expected a sigil, as in ~s(text)",
+                ));
+            }
         };
         let name = after[..name_end].to_owned();
         let raw = name.starts_with(|next: char| next.is_ascii_uppercase());
@@ -56,7 +62,11 @@ impl Lexer<'_> {
             Some(same @ ('|' | '/' | '"' | '\'')) => same,
             _ => {
                 let expected = "expected a delimiter after the sigil name: // || \"\" '' () [] {} <>";
-                return Err(SyntaxError::wrong(self.here(), format!("unexpected end of the sigil ~{name}"), expected));
+                return Err(SyntaxError::wrong(
+                    self.next_char_span(),
+                    format!("unexpected end of the sigil ~{name}"),
+                    expected,
+                ));
             }
         };
         let open = open.unwrap_or(close);
@@ -161,7 +171,7 @@ impl Lexer<'_> {
             self.tokens.push(Token { tok: Tok::Text(Vec::new(), false), span });
             self.tokens.extend(inner);
             run?;
-            let open = Open { name: "`#{`", close: "}", span: self.span(start) };
+            let open = OpenDelimiter { name: "`#{`", close: "}", span: self.span(start) };
             return Err(SyntaxError::incomplete(
                 open.span,
                 format!("the {} is missing its `{}`", open.name, open.close),
@@ -267,7 +277,7 @@ impl Lexer<'_> {
         let first = rest.trim_start_matches([' ', '\t', '\r']);
         let Some(body) = first.strip_prefix('\n') else {
             return Err(SyntaxError::wrong(
-                self.here(),
+                self.next_char_span(),
                 format!("unexpected text after `{close}`"),
                 "expected the end of the line",
             ));
@@ -308,7 +318,7 @@ impl Lexer<'_> {
     fn heredoc_body(&self, text: &str, at: usize, interpolate: bool) -> Result<Vec<Piece>> {
         let mut lexer = Lexer::new(text, self.base + at, self.depth + 1, self.limits);
         if lexer.depth > MAX_NESTING {
-            let span = self.here();
+            let span = self.next_char_span();
             return Err(SyntaxError::Limit { what: "the nesting depth of strings", limit: MAX_NESTING, span });
         }
         let (mut pieces, mut bytes) = (Vec::new(), Vec::new());

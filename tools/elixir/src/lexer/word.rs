@@ -1,8 +1,8 @@
 //! Lexes identifiers, reserved words, aliases and atoms.
 
-use super::{Lexer, Open, Result, atom_operator_of};
+use super::{Lexer, OpenDelimiter, Result, leading_atom_operator};
 use crate::error::SyntaxError;
-use crate::token::{Follow, Tok};
+use crate::token::{FollowedBy, Tok};
 
 const MAX_ATOM_CHARS: usize = 255;
 
@@ -11,14 +11,14 @@ impl Lexer<'_> {
         let start = self.at;
         let rest = self.rest();
         let first = self.peek().unwrap_or('_');
-        let body = name_of(rest, first.is_uppercase() && first.is_ascii());
+        let body = leading_name(rest, first.is_uppercase() && first.is_ascii());
         let end = body.len();
         let text = body.to_owned();
         if rest[end..].starts_with('@') {
             self.at += end;
             let message = "unexpected `@` in a name";
             return Err(SyntaxError::wrong(
-                self.here(),
+                self.next_char_span(),
                 message,
                 "put quotes around an atom that contains `@`, as in :\"app@host\"",
             ));
@@ -37,7 +37,7 @@ impl Lexer<'_> {
             self.at += end;
             let message = format!("unexpected `:` after `{text}`");
             return Err(SyntaxError::wrong(
-                self.here(),
+                self.next_char_span(),
                 message,
                 format!("add a space after the key: `{text}: value`"),
             ));
@@ -45,7 +45,7 @@ impl Lexer<'_> {
         if first.is_uppercase() {
             if !first.is_ascii() || !text.is_ascii() {
                 return Err(SyntaxError::wrong(
-                    self.here(),
+                    self.next_char_span(),
                     format!("unexpected `{text}`"),
                     "module names must be ASCII",
                 ));
@@ -67,18 +67,18 @@ impl Lexer<'_> {
         match text.as_str() {
             "fn" => {
                 let span = self.span(start);
-                self.open.push(Open { name: "`fn`", close: "end", span });
+                self.open.push(OpenDelimiter { name: "`fn`", close: "end", span });
                 self.push(Tok::Fn, start);
             }
             "do" => {
                 let span = self.span(start);
-                self.open.push(Open { name: "`do`", close: "end", span });
+                self.open.push(OpenDelimiter { name: "`do`", close: "end", span });
                 self.join_lines();
                 self.push(Tok::Do, start);
             }
             "end" => {
                 self.at = start;
-                self.finish(Tok::End, "end")?;
+                self.close_delimiter(Tok::End, "end")?;
             }
             "true" => self.push(Tok::Word("true"), start),
             "false" => self.push(Tok::Word("false"), start),
@@ -108,7 +108,7 @@ impl Lexer<'_> {
         self.join_lines();
         // `&and/2`
         if self.last() == Some(&Tok::Operator("&")) && self.rest().starts_with('/') {
-            return self.push(Tok::Identifier(text.to_owned(), Follow::Plain), start);
+            return self.push(Tok::Identifier(text.to_owned(), FollowedBy::Plain), start);
         }
         self.push(Tok::Operator(text), start);
     }
@@ -142,7 +142,7 @@ impl Lexer<'_> {
             return Ok(());
         }
         if next.is_some_and(|next| next.is_alphabetic() || next == '_') {
-            let text = atom_of(self.rest());
+            let text = leading_atom(self.rest());
             let (text, characters) = (text.to_owned(), text.chars().count());
             self.at += text.len();
             if characters > MAX_ATOM_CHARS {
@@ -151,7 +151,7 @@ impl Lexer<'_> {
             self.push(Tok::Atom(text), start);
             return Ok(());
         }
-        if let Some(operator) = atom_operator_of(self.rest()) {
+        if let Some(operator) = leading_atom_operator(self.rest()) {
             self.at += operator.len();
             self.push(Tok::Atom(operator.to_owned()), start);
             return Ok(());
@@ -162,14 +162,14 @@ impl Lexer<'_> {
 }
 
 /// Returns the name at the start of `text`, including a trailing `?` or `!` unless it is an alias.
-fn name_of(text: &str, alias: bool) -> &str {
+fn leading_name(text: &str, alias: bool) -> &str {
     let end = text.find(|next: char| !(next == '_' || next.is_alphanumeric())).unwrap_or(text.len());
     let has_suffix = text[end..].starts_with(['?', '!']) && !alias;
     &text[..end + usize::from(has_suffix)]
 }
 
 /// Returns the unquoted atom name at the start of `text`.
-fn atom_of(text: &str) -> &str {
+fn leading_atom(text: &str) -> &str {
     let end = text.find(|next: char| !(next == '_' || next == '@' || next.is_alphanumeric())).unwrap_or(text.len());
     let has_suffix = text[end..].starts_with(['?', '!']);
     &text[..end + usize::from(has_suffix)]

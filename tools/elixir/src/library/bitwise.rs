@@ -2,23 +2,28 @@
 
 use beamline_term::BigInt;
 
-use super::operator::{bad_arithmetic, checked};
-use super::{Cx, Outcome, natives};
+use super::operator::{bad_arithmetic, checked_integer};
+use super::{Context, ValueResult, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-fn binary_operation(cx: &Cx<'_>, name: &str, arguments: &[Value], operation: fn(BigInt, BigInt) -> BigInt) -> Outcome {
+fn binary_operation(
+    cx: &Context<'_>,
+    name: &str,
+    arguments: &[Value],
+    operation: fn(BigInt, BigInt) -> BigInt,
+) -> ValueResult {
     match arguments[0].to_big().zip(arguments[1].to_big()) {
         Some((one, two)) => Ok(Value::big(operation(one, two))),
         None => Err(bad_operands(cx, name, arguments)),
     }
 }
 
-fn bad_operands(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Exception {
+fn bad_operands(cx: &Context<'_>, name: &str, arguments: &[Value]) -> Exception {
     bad_arithmetic(cx, format_args!("Bitwise.{name}({}, {})", cx.show(&arguments[0]), cx.show(&arguments[1])))
 }
 
-fn shift(cx: &Cx<'_>, name: &str, arguments: &[Value], left: bool) -> Outcome {
+fn shift(cx: &Context<'_>, name: &str, arguments: &[Value], left: bool) -> ValueResult {
     let (Some(number), Some(by)) = (arguments[0].to_big(), arguments[1].as_integer()) else {
         return Err(bad_operands(cx, name, arguments));
     };
@@ -30,7 +35,7 @@ fn shift(cx: &Cx<'_>, name: &str, arguments: &[Value], left: bool) -> Outcome {
     if number == BigInt::ZERO {
         return Ok(Value::integer(0));
     }
-    checked(number << bits.min(1 << 20))
+    checked_integer(number << bits.min(1 << 20))
 }
 
 natives! { "Bitwise";

@@ -26,13 +26,14 @@ pub(crate) fn parse(heap: &Heap, sigil: &str, text: &str) -> Result<Value, Excep
         let text = beamline_term::Term::from(text);
         Exception::argument(format!("cannot parse {text} as {shown} for Calendar.ISO, reason: :{reason}"))
     })?;
-    fields.extend([("__struct__", Value::word(module)), ("calendar", Value::word("Elixir.Calendar.ISO"))]);
+    fields
+        .extend([("__struct__", Value::static_atom(module)), ("calendar", Value::static_atom("Elixir.Calendar.ISO"))]);
     if sigil == "U" {
         let zone = [("time_zone", heap.binary("Etc/UTC".to_owned())), ("zone_abbr", heap.binary("UTC".to_owned()))];
         fields.extend(zone);
         fields.extend([("utc_offset", Value::integer(0)), ("std_offset", Value::integer(0))]);
     }
-    Ok(heap.map(fields.into_iter().map(|(name, value)| (Value::word(name), value)).collect()))
+    Ok(heap.map(fields.into_iter().map(|(name, value)| (Value::static_atom(name), value)).collect()))
 }
 
 /// A cursor over the unparsed input.
@@ -55,9 +56,9 @@ impl Scanner<'_> {
     /// Parses three numbers with the given digit counts, separated by `separator`.
     fn numbers(&mut self, digits: [usize; 3], separator: char) -> Result<[i64; 3], Reason> {
         let mut numbers = [0; 3];
-        for (place, count) in digits.into_iter().enumerate() {
-            let follows = place == 0 || self.accept(&[separator]).is_some();
-            numbers[place] = self.digits(count).filter(|_| follows).ok_or("invalid_format")?;
+        for (index, count) in digits.into_iter().enumerate() {
+            let follows = index == 0 || self.accept(&[separator]).is_some();
+            numbers[index] = self.digits(count).filter(|_| follows).ok_or("invalid_format")?;
         }
         Ok(numbers)
     }

@@ -49,11 +49,11 @@ pub fn documentation() -> impl Iterator<Item = Documentation> {
 fn parse_line(module: &'static str, line: &'static str) -> Option<Documentation> {
     let mut columns = line.splitn(4, " | ");
     let (name, arities) = columns.next()?.rsplit_once('/')?;
-    let (least, most) = arities.split_once("..").unwrap_or((arities, arities));
+    let (min_arity, max_arity) = arities.split_once("..").unwrap_or((arities, arities));
     Some(Documentation {
         module,
         name,
-        arities: least.parse().ok()?..=most.parse().ok()?,
+        arities: min_arity.parse().ok()?..=max_arity.parse().ok()?,
         signature: columns.next()?,
         text: columns.next()?,
         example: columns.next()?,

@@ -5,11 +5,11 @@ pub(super) mod select;
 
 use std::cmp::Ordering;
 
+use super::coroutine::{Each, Items, Reduce};
 use super::operator::{add, member, multiply};
 use super::sort::{Order, extreme, sort};
-use super::support::{argument, empty_error, items, vector};
-use super::walk::{Each, Items, Reduce};
-use super::{Cx, Outcome, Task, natives};
+use super::support::{argument, collect_items, empty_error, items};
+use super::{Context, Task, ValueResult, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
@@ -19,20 +19,20 @@ fn zip(items: Vec<Value>, results: Vec<Value>) -> impl Iterator<Item = (Value, V
 
 /// Creates a coroutine that calls the second argument with each element of the first.
 fn each(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     arguments: &[Value],
-    finish: impl FnOnce(&Cx<'_>, Vec<Value>, Vec<Value>) -> Outcome + Send + 'static,
+    finish: impl FnOnce(&Context<'_>, Vec<Value>, Vec<Value>) -> ValueResult + Send + 'static,
 ) -> Result<Each, Exception> {
     Ok(Each::new(cx, items(cx, &arguments[0])?, argument(arguments, 1), finish))
 }
 
-fn walk(each: Each) -> Result<Task, Exception> {
-    Ok(Task::Walk(Box::new(each)))
+fn coroutine(each: Each) -> Result<Task, Exception> {
+    Ok(Task::Coroutine(Box::new(each)))
 }
 
 /// Keeps the items for which the truthiness of the function's result equals `wanted`.
-fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
-    walk(each(cx, arguments, move |cx, items, results| {
+fn keep(cx: &Context<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
+    coroutine(each(cx, arguments, move |cx, items, results| {
         Ok(cx.heap.list(
             zip(items, results).filter(|(_, result)| result.is_truthy() == wanted).map(|(item, _)| item).collect(),
         ))
@@ -41,20 +41,20 @@ fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exceptio
 
 /// Computes a key for each item and passes the `(key, item)` pairs to `finish`.
 fn keyed(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     arguments: &[Value],
-    finish: impl FnOnce(&Cx<'_>, Vec<(Value, Value)>) -> Outcome + Send + 'static,
+    finish: impl FnOnce(&Context<'_>, Vec<(Value, Value)>) -> ValueResult + Send + 'static,
 ) -> Result<Task, Exception> {
-    walk(each(cx, arguments, move |cx, items, results| finish(cx, results.into_iter().zip(items).collect()))?)
+    coroutine(each(cx, arguments, move |cx, items, results| finish(cx, results.into_iter().zip(items).collect()))?)
 }
 
-fn extreme_of(arguments: &[Value], cx: &Cx<'_>, wanted: Ordering) -> Outcome {
-    let pairs: Vec<_> = vector(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
+fn extreme_of(arguments: &[Value], cx: &Context<'_>, wanted: Ordering) -> ValueResult {
+    let pairs: Vec<_> = collect_items(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
     extreme(&pairs, wanted).cloned().ok_or_else(empty_error)
 }
 
 /// Implements `Enum.max/1..2` and `Enum.min/1..2`. The second argument is a fallback for empty input or a comparator.
-fn extreme_or(cx: &Cx<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task, Exception> {
+fn extreme_or(cx: &Context<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task, Exception> {
     let found = extreme_of(arguments, cx, wanted);
     match (arguments.get(1), arguments.get(1).and_then(Value::arity)) {
         (None, _) => Ok(Task::Done(found?)),
@@ -62,48 +62,50 @@ fn extreme_or(cx: &Cx<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task
         (Some(otherwise), Some(0)) => Ok(Task::Invoke(otherwise.clone(), Vec::new())),
         (Some(sorter), Some(2)) => {
             found?;
-            let pairs = vector(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
-            let first = |_: &Cx<'_>, items: Vec<Value>| items.into_iter().next().unwrap_or(Value::NIL);
+            let pairs = collect_items(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
+            let first = |_: &Context<'_>, items: Vec<Value>| items.into_iter().next().unwrap_or(Value::NIL);
             Ok(sort(cx, pairs, Order::By(sorter.clone()), first))
         }
-        _ => Err(cx.clause(if wanted == Ordering::Greater { "Enum.max" } else { "Enum.min" }, arguments)),
+        _ => Err(cx.clause_error(if wanted == Ordering::Greater { "Enum.max" } else { "Enum.min" }, arguments)),
     }
 }
 
-fn extreme_by(cx: &Cx<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task, Exception> {
+fn extreme_by(cx: &Context<'_>, arguments: &[Value], wanted: Ordering) -> Result<Task, Exception> {
     keyed(cx, arguments, move |_, pairs| extreme(&pairs, wanted).cloned().ok_or_else(empty_error))
 }
 
-fn reduce(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
+fn reduce(cx: &Context<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let mut items = items(cx, &arguments[0])?;
     let (accumulator, function) = match arguments {
         [_, function] => (items.next().ok_or_else(empty_error)?, function.clone()),
         _ => (argument(arguments, 1), argument(arguments, 2)),
     };
-    Ok(Task::Walk(Box::new(Reduce::new(cx, items, function, accumulator))))
+    Ok(Task::Coroutine(Box::new(Reduce::new(cx, items, function, accumulator))))
 }
 
 /// Groups values by key, preserving their order.
-fn grouped(cx: &Cx<'_>, pairs: Vec<(Value, Value)>) -> Value {
-    let mut groups: std::collections::BTreeMap<super::operator::Key, Vec<Value>> = std::collections::BTreeMap::new();
+fn grouped(cx: &Context<'_>, pairs: Vec<(Value, Value)>) -> Value {
+    let mut groups: std::collections::BTreeMap<super::operator::OrderedValue, Vec<Value>> =
+        std::collections::BTreeMap::new();
     for (key, value) in pairs {
-        groups.entry(super::operator::Key(key)).or_default().push(value);
+        groups.entry(super::operator::OrderedValue(key)).or_default().push(value);
     }
     cx.heap.map(groups.into_iter().map(|(key, values)| (key.0, cx.heap.list(values))).collect())
 }
 
-pub(super) fn frequencies(cx: &Cx<'_>, keys: Vec<Value>) -> Value {
-    let mut counts: std::collections::BTreeMap<super::operator::Key, usize> = std::collections::BTreeMap::new();
+pub(super) fn frequencies(cx: &Context<'_>, keys: Vec<Value>) -> Value {
+    let mut counts: std::collections::BTreeMap<super::operator::OrderedValue, usize> =
+        std::collections::BTreeMap::new();
     for key in keys {
-        *counts.entry(super::operator::Key(key)).or_default() += 1;
+        *counts.entry(super::operator::OrderedValue(key)).or_default() += 1;
     }
     cx.heap.map(counts.into_iter().map(|(key, count)| (key.0, Value::count(count))).collect())
 }
 
 /// Implements `Enum.any?/1..2` and `Enum.all?/1..2`.
-fn any_or_all(cx: &Cx<'_>, arguments: &[Value], any: bool) -> Result<Task, Exception> {
+fn any_or_all(cx: &Context<'_>, arguments: &[Value], any: bool) -> Result<Task, Exception> {
     if arguments.len() == 1 {
-        let items = vector(cx, &arguments[0])?;
+        let items = collect_items(cx, &arguments[0])?;
         let found = items.iter().any(|item| item.is_truthy() == any);
         return Ok(Task::Done(Value::bool(found == any)));
     }
@@ -111,12 +113,12 @@ fn any_or_all(cx: &Cx<'_>, arguments: &[Value], any: bool) -> Result<Task, Excep
         let found = results.last().is_some_and(|last| last.is_truthy() == any);
         Ok(Value::bool(found == any))
     })?;
-    walk(each.until(any).forget())
+    coroutine(each.until(any).discard_results())
 }
 
 /// Finds the first item for which the function is truthy, and returns `make(index, item, result)`.
 fn find(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     arguments: &[Value],
     make: fn(usize, Value, Value) -> Value,
     keep: bool,
@@ -126,22 +128,22 @@ fn find(
         _ => (&arguments[0], argument(arguments, 1), &arguments[2]),
     };
     let each = Each::new(cx, items(cx, source)?, function.clone(), move |_, mut items, mut results| {
-        let place = items.len().saturating_sub(1);
+        let index = items.len().saturating_sub(1);
         match items.pop().zip(results.pop()) {
-            Some((item, result)) if result.is_truthy() => Ok(make(place, item, result)),
+            Some((item, result)) if result.is_truthy() => Ok(make(index, item, result)),
             _ => Ok(default),
         }
     });
-    walk(if keep { each.until(true) } else { each.until(true).forget() })
+    coroutine(if keep { each.until(true) } else { each.until(true).discard_results() })
 }
 
-fn map_reduce(cx: &Cx<'_>, arguments: &[Value], adjust: fn(&mut Reduce)) -> Result<Task, Exception> {
+fn map_reduce(cx: &Context<'_>, arguments: &[Value], adjust: fn(&mut Reduce)) -> Result<Task, Exception> {
     let mut reduce = Reduce::new(cx, items(cx, &arguments[0])?, argument(arguments, 2), argument(arguments, 1));
     adjust(&mut reduce);
-    Ok(Task::Walk(Box::new(reduce)))
+    Ok(Task::Coroutine(Box::new(reduce)))
 }
 
-fn scan(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
+fn scan(cx: &Context<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let mut items = items(cx, &arguments[0])?;
     let (accumulator, function, first) = match arguments {
         [_, function] => match items.next() {
@@ -152,33 +154,33 @@ fn scan(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     };
     let mut reduce = Reduce::new(cx, items, function, accumulator);
     reduce.scanned = Some(first);
-    Ok(Task::Walk(Box::new(reduce)))
+    Ok(Task::Coroutine(Box::new(reduce)))
 }
 
-fn sorted(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
-    let pairs = vector(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
+fn sorted(cx: &Context<'_>, arguments: &[Value]) -> Result<Task, Exception> {
+    let pairs = collect_items(cx, &arguments[0])?.into_iter().map(|item| (item.clone(), item)).collect();
     Ok(sort(cx, pairs, Order::of(cx, arguments.get(1))?, |cx, items| cx.heap.list(items)))
 }
 
-fn sorted_by(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
+fn sorted_by(cx: &Context<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let order = Order::of(cx, arguments.get(2))?;
     // Compute the keys first, then sort by them.
     let each = each(cx, &arguments, |cx, items, results| {
         let pairs = zip(items, results).map(|(item, key)| cx.heap.pair(key, item)).collect();
         Ok(cx.heap.list(pairs))
     })?;
-    Ok(Task::Walk(Box::new(SortBy { each: Some(each), merge: None, order: Some(order) })))
+    Ok(Task::Coroutine(Box::new(SortBy { each: Some(each), merge: None, order: Some(order) })))
 }
 
 /// The coroutine for `Enum.sort_by/2..3`.
 struct SortBy {
     each: Option<Each>,
-    merge: Option<Box<dyn super::Walk>>,
+    merge: Option<Box<dyn super::Coroutine>>,
     order: Option<Order>,
 }
 
-impl super::Walk for SortBy {
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<super::Step, Exception> {
+impl super::Coroutine for SortBy {
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<super::Step, Exception> {
         if let Some(merge) = &mut self.merge {
             return merge.next(cx, last);
         }
@@ -193,7 +195,7 @@ impl super::Walk for SortBy {
         let pairs = pairs.to_items().unwrap_or_default();
         let pairs = pairs.iter().filter_map(Value::as_pair).map(|(key, item)| (key.clone(), item.clone())).collect();
         match sort(cx, pairs, self.order.take().unwrap_or(Order::Ascending), |cx, items| cx.heap.list(items)) {
-            Task::Walk(mut merge) => {
+            Task::Coroutine(mut merge) => {
                 let step = merge.next(cx, None);
                 self.merge = Some(merge);
                 step
@@ -205,49 +207,49 @@ impl super::Walk for SortBy {
 }
 
 natives! { "Enum";
-    "map" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, _, results| Ok(cx.heap.list(results)))?.results_only()),
+    "map" 2 heavy => Task |cx, arguments| coroutine(each(cx, &arguments, |cx, _, results| Ok(cx.heap.list(results)))?.results_only()),
     "filter" 2 heavy => Task |cx, arguments| keep(cx, &arguments, true),
     "reject" 2 heavy => Task |cx, arguments| keep(cx, &arguments, false),
-    "each" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |_, _, _| Ok(Value::OK))?.forget()),
-    "flat_map" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, _, results| {
+    "each" 2 heavy => Task |cx, arguments| coroutine(each(cx, &arguments, |_, _, _| Ok(Value::OK))?.discard_results()),
+    "flat_map" 2 heavy => Task |cx, arguments| coroutine(each(cx, &arguments, |cx, _, results| {
         let mut all = Vec::new();
         for result in &results {
-            let items = vector(cx, result)?;
+            let items = collect_items(cx, result)?;
             cx.spend(items.len() / 4);
-            cx.room((all.len() + items.len()).saturating_mul(crate::value::SLOT))?;
+            cx.check_memory((all.len() + items.len()).saturating_mul(crate::value::VALUE_SIZE))?;
             all.extend(items);
         }
         Ok(cx.heap.list(all))
     })?.results_only()),
     "reduce" 2..3 heavy => Task |cx, arguments| reduce(cx, &arguments),
     "map_reduce" 3 heavy => Task |cx, arguments| map_reduce(cx, &arguments, |reduce| reduce.mapped = Some(Vec::new())),
-    "reduce_while" 3 heavy => Task |cx, arguments| map_reduce(cx, &arguments, |reduce| reduce.guided = true),
+    "reduce_while" 3 heavy => Task |cx, arguments| map_reduce(cx, &arguments, |reduce| reduce.haltable = true),
     "scan" 2..3 heavy => Task |cx, arguments| scan(cx, &arguments),
     "all?" 1..2 heavy => Task |cx, arguments| any_or_all(cx, &arguments, false),
     "any?" 1..2 heavy => Task |cx, arguments| any_or_all(cx, &arguments, true),
     "find" 2..3 heavy => Task |cx, arguments| find(cx, &arguments, |_, item, _| item, false),
-    "find_index" 2 heavy => Task |cx, arguments| find(cx, &arguments, |place, _, _| Value::count(place), true),
+    "find_index" 2 heavy => Task |cx, arguments| find(cx, &arguments, |index, _, _| Value::count(index), true),
     "find_value" 2..3 heavy => Task |cx, arguments| find(cx, &arguments, |_, _, result| result, false),
     "count" 1..2 heavy => Task |cx, arguments| match arguments.as_slice() {
         [source] => match source.as_range() {
             Some((first, last, step)) => {
                 Ok(Task::Done(Value::big(super::support::range_length(first, last, step).into())))
             }
-            None => Ok(Task::Done(Value::count(vector(cx, source)?.len()))),
+            None => Ok(Task::Done(Value::count(collect_items(cx, source)?.len()))),
         },
-        _ => walk(each(cx, &arguments, |_, _, results| {
+        _ => coroutine(each(cx, &arguments, |_, _, results| {
             Ok(Value::count(results.iter().filter(|result| result.is_truthy()).count()))
         })?),
     },
     "sum" 1 heavy => Pure |cx, arguments| {
         items(cx, &arguments[0])?.try_fold(Value::integer(0), |sum, item| {
-            cx.pay(1)?;
+            cx.try_spend(1)?;
             add(cx, &item, &sum)
         })
     },
     "product" 1 heavy => Pure |cx, arguments| {
         items(cx, &arguments[0])?.try_fold(Value::integer(1), |all, item| {
-            cx.pay(1)?;
+            cx.try_spend(1)?;
             multiply(cx, &item, &all)
         })
     },
@@ -264,19 +266,19 @@ natives! { "Enum";
         [_, _] => keyed(cx, &arguments, |cx, pairs| Ok(grouped(cx, pairs))),
         _ => {
             let group_by = group_by(cx, &arguments[0], &arguments[1], &arguments[2])?;
-            Ok(Task::Walk(Box::new(group_by)))
+            Ok(Task::Coroutine(Box::new(group_by)))
         }
     },
-    "frequencies" 1 heavy => Pure |cx, arguments| Ok(frequencies(cx, vector(cx, &arguments[0])?)),
-    "frequencies_by" 2 heavy => Task |cx, arguments| walk(each(cx, &arguments, |cx, _, results| Ok(frequencies(cx, results)))?),
+    "frequencies" 1 heavy => Pure |cx, arguments| Ok(frequencies(cx, collect_items(cx, &arguments[0])?)),
+    "frequencies_by" 2 heavy => Task |cx, arguments| coroutine(each(cx, &arguments, |cx, _, results| Ok(frequencies(cx, results)))?),
     "member?" 2 heavy => Pure |cx, arguments| member(cx, &arguments[1], &arguments[0]),
-    "to_list" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(vector(cx, &arguments[0])?)),
+    "to_list" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(collect_items(cx, &arguments[0])?)),
     "empty?" 1 => Pure |cx, arguments| Ok(Value::bool(items(cx, &arguments[0])?.next().is_none())),
 }
 
 /// Implements `Enum.group_by/3`, which takes a key function and a value function.
-fn group_by(cx: &Cx<'_>, source: &Value, key: &Value, value: &Value) -> Result<GroupBy, Exception> {
-    let all = vector(cx, source)?;
+fn group_by(cx: &Context<'_>, source: &Value, key: &Value, value: &Value) -> Result<GroupBy, Exception> {
+    let all = collect_items(cx, source)?;
     let keys =
         Each::new(cx, Items::All(all.clone().into_iter()), key.clone(), |cx, _, results| Ok(cx.heap.list(results)));
     let values = Each::new(cx, Items::All(all.into_iter()), value.clone(), |cx, _, results| Ok(cx.heap.list(results)));
@@ -289,8 +291,8 @@ struct GroupBy {
     computed_keys: Vec<Value>,
 }
 
-impl super::Walk for GroupBy {
-    fn next(&mut self, cx: &Cx<'_>, mut last: Option<Value>) -> Result<super::Step, Exception> {
+impl super::Coroutine for GroupBy {
+    fn next(&mut self, cx: &Context<'_>, mut last: Option<Value>) -> Result<super::Step, Exception> {
         if let Some(keys) = &mut self.keys {
             match keys.next(cx, last.take())? {
                 super::Step::Done(all) => self.computed_keys = all.to_items().unwrap_or_default(),

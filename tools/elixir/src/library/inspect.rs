@@ -3,17 +3,17 @@
 use beamline_term::inspect::{Binaries, Charlists};
 use beamline_term::{Atom, Inspect};
 
-use super::Cx;
-use super::support::vector;
+use super::Context;
+use super::support::collect_items;
 use crate::exception::Exception;
 use crate::value::Value;
 
 /// Implements `inspect/2`.
-pub(super) fn inspected(cx: &Cx<'_>, value: &Value, options: &Value) -> Result<String, Exception> {
-    let term = value.to_shown();
+pub(super) fn inspected(cx: &Context<'_>, value: &Value, options: &Value) -> Result<String, Exception> {
+    let term = value.to_printable_term();
     let mut inspect = Inspect::new(&term).like(cx.elixir);
     let (mut is_pretty, mut width) = (false, 80);
-    for option in vector(cx, options)? {
+    for option in collect_items(cx, options)? {
         let Some((key, setting)) = option.as_pair() else {
             continue;
         };

@@ -2,13 +2,13 @@
 
 use super::inspect::inspected;
 use super::support::argument;
-use super::text::{chardata, iodata, text_of};
-use super::{Cx, Task, natives};
+use super::text::{chardata, iodata, to_string};
+use super::{Context, Task, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
 /// Returns the bytes that `IO.puts` or `IO.write` should print. Only the standard devices are accepted.
-fn output_bytes(cx: &Cx<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> {
+fn output_bytes(cx: &Context<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> {
     let data = match arguments {
         [device, _] if !(device.is_atom("stdio") || device.is_atom("standard_io") || device.is_atom("stderr")) => {
             let message = format!("cannot write to {}: only :stdio and :stderr are supported", cx.show(device));
@@ -21,23 +21,23 @@ fn output_bytes(cx: &Cx<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> 
     if data.as_list().is_some() && chardata(cx, data, &mut out)? {
         return Ok(out);
     }
-    Ok(text_of(cx, data)?.as_bytes().unwrap_or_default().to_vec())
+    Ok(to_string(cx, data)?.as_bytes().unwrap_or_default().to_vec())
 }
 
 /// Implements `IO.inspect/1..3`, which prints a value and returns it.
-fn inspect(cx: &Cx<'_>, arguments: &[Value]) -> Result<Task, Exception> {
+fn inspect(cx: &Context<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let (value, options) = match arguments {
         [value] => (value.clone(), Value::empty_list()),
         [value, options] => (value.clone(), options.clone()),
         _ => (argument(arguments, 1), argument(arguments, 2)),
     };
-    let label = super::kernel::access(cx, &options, &Value::word("label"), &Value::NIL)?;
+    let label = super::kernel::access(cx, &options, &Value::static_atom("label"), &Value::NIL)?;
     let mut text = Vec::new();
     if !label.is_nil() {
-        text.extend_from_slice(text_of(cx, &label)?.as_bytes().unwrap_or_default());
+        text.extend_from_slice(to_string(cx, &label)?.as_bytes().unwrap_or_default());
         text.extend_from_slice(b": ");
     }
-    let pretty = cx.heap.list(vec![cx.heap.pair(Value::word("pretty"), Value::TRUE)]);
+    let pretty = cx.heap.list(vec![cx.heap.pair(Value::static_atom("pretty"), Value::TRUE)]);
     let options = if options.as_list().is_some_and(|list| list.is_empty()) { pretty } else { options };
     text.extend_from_slice(inspected(cx, &value, &options)?.as_bytes());
     text.push(b'\n');
@@ -76,7 +76,7 @@ natives! { "IO";
         let mut out = Vec::new();
         match chardata(cx, &arguments[0], &mut out)? {
             true => Ok(cx.heap.binary(out)),
-            false => Err(cx.clause("IO.chardata_to_string", arguments)),
+            false => Err(cx.clause_error("IO.chardata_to_string", arguments)),
         }
     },
 }

@@ -2,22 +2,22 @@
 
 use beamline_term::{Atom, BigInt, Term};
 
+use super::coroutine::Once;
 use super::inspect::inspected;
 use super::operator::{bad_arithmetic, is_number};
-use super::support::{argument, bad_map, key_error, vector};
-use super::walk::Once;
-use super::{Cx, Outcome, Task, natives, text};
+use super::support::{argument, bad_map, collect_items, key_error};
+use super::{Context, Task, ValueResult, natives, text};
 use crate::exception::Exception;
 use crate::value::{Data, Value, compare_loosely};
 
 /// Implements `div/2` and `rem/2`.
 fn integer_division(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     (name, arguments): (&str, &[Value]),
     small: fn(i64, i64) -> Option<i64>,
     big: fn(BigInt, BigInt) -> BigInt,
-) -> Outcome {
-    let wrong = || bad_arithmetic(cx, format_args!("{name}({}, {})", cx.show(&arguments[0]), cx.show(&arguments[1])));
+) -> ValueResult {
+    let invalid = || bad_arithmetic(cx, format_args!("{name}({}, {})", cx.show(&arguments[0]), cx.show(&arguments[1])));
     if let (Some(one), Some(two)) = (arguments[0].as_integer(), arguments[1].as_integer())
         && let Some(result) = small(one, two)
     {
@@ -28,7 +28,7 @@ fn integer_division(
             cx.spend((one.bits() / 64 * (two.bits() / 64 + 1) / 16) as usize);
             Ok(Value::big(big(one, two)))
         }
-        _ => Err(wrong()),
+        _ => Err(invalid()),
     }
 }
 
@@ -41,7 +41,7 @@ fn float_to_integer(number: f64) -> Value {
     Value::big(format!("{number:.0}").parse().unwrap_or_default())
 }
 
-fn rounded(arguments: &[Value], round: fn(f64) -> f64) -> Outcome {
+fn rounded(arguments: &[Value], round: fn(f64) -> f64) -> ValueResult {
     match &arguments[0].0 {
         Data::Integer(_) | Data::Big(_) => Ok(arguments[0].clone()),
         Data::Float(number) => Ok(float_to_integer(round(*number))),
@@ -49,21 +49,21 @@ fn rounded(arguments: &[Value], round: fn(f64) -> f64) -> Outcome {
     }
 }
 
-fn is(arguments: &[Value], test: impl Fn(&Data) -> bool) -> Outcome {
+fn is(arguments: &[Value], test: impl Fn(&Data) -> bool) -> ValueResult {
     Ok(Value::bool(test(&arguments[0].0)))
 }
 
-fn is_other(arguments: &[Value], test: fn(&Term) -> bool) -> Outcome {
+fn is_other(arguments: &[Value], test: fn(&Term) -> bool) -> ValueResult {
     is(arguments, |data| matches!(data, Data::Other(term) if test(term)))
 }
 
 fn is_exception(value: &Value) -> bool {
     value.struct_name().is_some()
-        && value.as_map().is_some_and(|map| map.get_word("__exception__").is_some_and(|mark| mark.is_atom("true")))
+        && value.as_map().is_some_and(|map| map.get_field("__exception__").is_some_and(|mark| mark.is_atom("true")))
 }
 
 /// Implements `container[key]`.
-pub(super) fn access(cx: &Cx<'_>, container: &Value, key: &Value, default: &Value) -> Outcome {
+pub(super) fn access(cx: &Context<'_>, container: &Value, key: &Value, default: &Value) -> ValueResult {
     if container.is_nil() {
         return Ok(default.clone());
     }
@@ -75,7 +75,7 @@ pub(super) fn access(cx: &Cx<'_>, container: &Value, key: &Value, default: &Valu
         return Ok(map.get(key).unwrap_or(default).clone());
     }
     let Some(list) = container.as_list() else {
-        return Err(cx.clause("Access.get", &[container.clone(), key.clone(), default.clone()]));
+        return Err(cx.clause_error("Access.get", &[container.clone(), key.clone(), default.clone()]));
     };
     if key.as_atom().is_none() {
         let message = "the Access calls for keywords expect the key to be an atom, got: ";
@@ -86,7 +86,7 @@ pub(super) fn access(cx: &Cx<'_>, container: &Value, key: &Value, default: &Valu
 }
 
 /// Implements `put_in/3`.
-fn put_path(cx: &Cx<'_>, container: &Value, path: &[Value], value: &Value) -> Outcome {
+fn put_path(cx: &Context<'_>, container: &Value, path: &[Value], value: &Value) -> ValueResult {
     let Some((key, rest)) = path.split_first() else {
         return Ok(value.clone());
     };
@@ -110,17 +110,17 @@ fn put_path(cx: &Cx<'_>, container: &Value, path: &[Value], value: &Value) -> Ou
     Ok(cx.heap.list(items))
 }
 
-fn get_path(cx: &Cx<'_>, container: &Value, path: &[Value]) -> Outcome {
+fn get_path(cx: &Context<'_>, container: &Value, path: &[Value]) -> ValueResult {
     path.iter().try_fold(container.clone(), |inner, key| access(cx, &inner, key, &Value::NIL))
 }
 
-fn build_exception(cx: &Cx<'_>, arguments: &[Value]) -> Exception {
+fn build_exception(cx: &Context<'_>, arguments: &[Value]) -> Exception {
     let text = |value: &Value| value.as_bytes().map(|text| String::from_utf8_lossy(text).into_owned());
     let message = |options: &Value| {
-        text(options).or_else(|| text(&access(cx, options, &Value::word("message"), &Value::NIL).ok()?))
+        text(options).or_else(|| text(&access(cx, options, &Value::static_atom("message"), &Value::NIL).ok()?))
     };
     let exception = &arguments[0];
-    let message_field = exception.as_map().and_then(|map| map.get_word("message"));
+    let message_field = exception.as_map().and_then(|map| map.get_field("message"));
     if let Some(text) = exception.as_bytes() {
         return Exception::error("RuntimeError", String::from_utf8_lossy(text));
     }
@@ -214,7 +214,7 @@ natives! { "Kernel";
     },
     "binary_part" 3 erlang => Pure |cx, arguments| {
         let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
-        let number = |place: usize| arguments[place].as_integer().ok_or_else(|| Exception::bad_argument(place + 1, "not an integer"));
+        let number = |index: usize| arguments[index].as_integer().ok_or_else(|| Exception::bad_argument(index + 1, "not an integer"));
         let (start, length) = (number(1)?, number(2)?);
         let (start, length) = if length < 0 { (start.saturating_add(length), length.saturating_neg()) } else { (start, length) };
         let part = usize::try_from(start).ok().zip(usize::try_from(length).ok());
@@ -241,7 +241,7 @@ natives! { "Kernel";
         Ok(Value::bool(arity.is_some() && arguments.get(1).is_none_or(|wanted| wanted.as_integer() == arity.map(|arity| arity as i64))))
     },
     "is_struct" 1..2 => Pure |_, arguments| {
-        let map = arguments[0].as_map().and_then(|map| map.get_word("__struct__"));
+        let map = arguments[0].as_map().and_then(|map| map.get_field("__struct__"));
         let name = map.filter(|name| name.as_atom().is_some());
         Ok(Value::bool(name.is_some_and(|name| arguments.get(1).is_none_or(|wanted| wanted == name))))
     },
@@ -255,16 +255,16 @@ natives! { "Kernel";
         let options = arguments.get(1).cloned().unwrap_or_else(Value::empty_list);
         Ok(cx.text(inspected(cx, &arguments[0], &options)?))
     },
-    "to_string" 1 heavy => Pure |cx, arguments| text::text_of(cx, &arguments[0]),
+    "to_string" 1 heavy => Pure |cx, arguments| text::to_string(cx, &arguments[0]),
     "to_charlist" 1 heavy => Pure |cx, arguments| text::charlist(cx, &arguments[0]),
     "raise" 1..2 => Pure |cx, arguments| Err(build_exception(cx, arguments)),
-    "get_in" 2 => Pure |cx, arguments| get_path(cx, &arguments[0], &vector(cx, &arguments[1])?),
-    "put_in" 3 heavy => Pure |cx, arguments| put_path(cx, &arguments[0], &vector(cx, &arguments[1])?, &arguments[2]),
+    "get_in" 2 => Pure |cx, arguments| get_path(cx, &arguments[0], &collect_items(cx, &arguments[1])?),
+    "put_in" 3 heavy => Pure |cx, arguments| put_path(cx, &arguments[0], &collect_items(cx, &arguments[1])?, &arguments[2]),
     "update_in" 3 heavy => Task |cx, arguments| {
-        let path = vector(cx, &arguments[1])?;
+        let path = collect_items(cx, &arguments[1])?;
         let (container, old) = (arguments[0].clone(), get_path(cx, &arguments[0], &path)?);
         let once = Once::new(argument(&arguments, 2), vec![old], move |cx, new| put_path(cx, &container, &path, &new));
-        Ok(Task::Walk(Box::new(once)))
+        Ok(Task::Coroutine(Box::new(once)))
     },
 }
 
@@ -304,12 +304,12 @@ pub(super) mod small {
         natives! { "Access";
             "get" 2..3 => Pure |cx, arguments| access(cx, &arguments[0], &arguments[1], &argument(arguments, 2)),
             "fetch" 2 => Pure |cx, arguments| {
-                let missing = cx.heap.tuple(vec![Value::word("$missing")]);
+                let missing = cx.heap.tuple(vec![Value::static_atom("$missing")]);
                 let found = access(cx, &arguments[0], &arguments[1], &missing)?;
                 Ok(if found == missing { Value::ERROR } else { cx.heap.ok(found) })
             },
             "fetch!" 2 => Pure |cx, arguments| {
-                let missing = cx.heap.tuple(vec![Value::word("$missing")]);
+                let missing = cx.heap.tuple(vec![Value::static_atom("$missing")]);
                 let found = access(cx, &arguments[0], &arguments[1], &missing)?;
                 if found == missing { Err(key_error(cx, &arguments[1], &arguments[0])) } else { Ok(found) }
             },
@@ -335,17 +335,17 @@ pub(super) mod small {
 
     pub(in crate::library) mod range_functions {
         use super::*;
-        use crate::library::operator::stepped;
+        use crate::library::operator::stepped_range;
         use crate::library::support::range_length;
         natives! { "Range";
             "new" 2..3 => Pure |cx, arguments| {
                 let default = if arguments[0].as_integer() <= arguments[1].as_integer() { 1 } else { -1 };
                 let step = arguments.get(2).cloned().unwrap_or(Value::integer(default));
-                stepped(cx, &arguments[0], &arguments[1], &step)
+                stepped_range(cx, &arguments[0], &arguments[1], &step)
             },
             "size" 1 => Pure |cx, arguments| match arguments[0].as_range() {
                 Some((first, last, step)) => Ok(Value::big(range_length(first, last, step).into())),
-                None => Err(cx.clause("Range.size", arguments)),
+                None => Err(cx.clause_error("Range.size", arguments)),
             },
         }
     }

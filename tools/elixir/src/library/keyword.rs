@@ -1,14 +1,14 @@
 //! The `Keyword` module.
 
-use super::support::{argument, key_error, vector};
-use super::walk::Once;
-use super::{Cx, Outcome, Task, natives};
+use super::coroutine::Once;
+use super::support::{argument, collect_items, key_error};
+use super::{Context, Task, ValueResult, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-fn list(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exception> {
+fn list(cx: &Context<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exception> {
     let key = arguments.get(1).is_none_or(|key| key.as_atom().is_some() || key.as_list().is_some());
-    arguments[0].to_items().filter(|_| key).ok_or_else(|| cx.clause(&format!("Keyword.{name}"), arguments))
+    arguments[0].to_items().filter(|_| key).ok_or_else(|| cx.clause_error(&format!("Keyword.{name}"), arguments))
 }
 
 fn has_key(item: &Value, key: &Value) -> bool {
@@ -24,7 +24,7 @@ fn without(mut items: Vec<Value>, key: &Value) -> Vec<Value> {
     items
 }
 
-fn put(cx: &Cx<'_>, items: Vec<Value>, key: &Value, value: Value) -> Value {
+fn put(cx: &Context<'_>, items: Vec<Value>, key: &Value, value: Value) -> Value {
     let mut items = without(items, key);
     items.insert(0, cx.heap.pair(key.clone(), value));
     cx.heap.list(items)
@@ -37,34 +37,34 @@ fn is_keyword(value: &Value) -> bool {
 }
 
 /// Implements `Keyword.take/2` if `wanted` is true, and `Keyword.drop/2` otherwise.
-fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome {
-    let keys = vector(cx, &arguments[1])?;
+fn select(cx: &Context<'_>, name: &str, arguments: &[Value], wanted: bool) -> ValueResult {
+    let keys = collect_items(cx, &arguments[1])?;
     let mut items = list(cx, name, arguments)?;
     items.retain(|item| item.as_pair().is_some_and(|(key, _)| keys.contains(key)) == wanted);
     Ok(cx.heap.list(items))
 }
 
 /// Updates the first value for a key and removes its duplicates.
-fn update(cx: &Cx<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
+fn update(cx: &Context<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
     let mut items = list(cx, "update", &arguments)?;
     let key = arguments[1].clone();
-    let Some(place) = items.iter().position(|item| has_key(item, &key)) else {
+    let Some(index) = items.iter().position(|item| has_key(item, &key)) else {
         let default = default.ok_or_else(|| key_error(cx, &key, &arguments[0]))?;
         items.push(cx.heap.pair(key, default));
         return Ok(Task::Done(cx.heap.list(items)));
     };
     let old = find(&items, &key).cloned().unwrap_or(Value::NIL);
     let function = arguments.last().cloned().unwrap_or(Value::NIL);
-    Ok(Task::Walk(Box::new(Once::new(function, vec![old], move |cx, new| {
-        let rest = without(items.split_off(place + 1), &key);
-        items[place] = cx.heap.pair(key, new);
+    Ok(Task::Coroutine(Box::new(Once::new(function, vec![old], move |cx, new| {
+        let rest = without(items.split_off(index + 1), &key);
+        items[index] = cx.heap.pair(key, new);
         items.extend(rest);
         Ok(cx.heap.list(items))
     }))))
 }
 
 /// Checks that the first argument is a list, then delegates to the `Enum` function of the same name.
-fn delegate_to_enum(cx: &Cx<'_>, name: &'static str, arguments: Vec<Value>) -> Result<Task, Exception> {
+fn delegate_to_enum(cx: &Context<'_>, name: &'static str, arguments: Vec<Value>) -> Result<Task, Exception> {
     list(cx, name, &arguments[..1])?;
     let [module, name] = ["Elixir.Enum", name].map(beamline_term::Atom::from_static);
     Ok(Task::Dispatch(module, name, arguments))
@@ -76,8 +76,8 @@ natives! { "Keyword";
         Some(source) => {
             // For duplicate keys, the last value wins.
             let mut items: Vec<Value> = Vec::new();
-            for item in vector(cx, source)? {
-                let (key, _) = item.as_pair().ok_or_else(|| cx.clause("Keyword.new", arguments))?;
+            for item in collect_items(cx, source)? {
+                let (key, _) = item.as_pair().ok_or_else(|| cx.clause_error("Keyword.new", arguments))?;
                 items.retain(|candidate| !has_key(candidate, key));
                 items.push(item);
             }
@@ -125,12 +125,12 @@ natives! { "Keyword";
         Ok(cx.heap.list(items.iter().filter_map(Value::as_pair).map(|(_, value)| value.clone()).collect()))
     },
     "merge" 2 heavy => Pure |cx, arguments| {
-        let wrong = |value: &Value| {
+        let invalid = |value: &Value| {
             let message = format!("expected a keyword list as the first argument, got: {}", cx.show(value));
             Exception::argument(message)
         };
         let (mut items, second) = (list(cx, "merge", &arguments[..1])?, arguments[1].to_items());
-        let second = second.ok_or_else(|| wrong(&arguments[1]))?;
+        let second = second.ok_or_else(|| invalid(&arguments[1]))?;
         let keys: Vec<Value> = second.iter().filter_map(Value::as_pair).map(|(key, _)| key.clone()).collect();
         items.retain(|item| item.as_pair().is_none_or(|(key, _)| !keys.contains(key)));
         items.extend(second);

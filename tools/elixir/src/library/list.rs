@@ -1,24 +1,24 @@
 //! The `List` module.
 
-use super::support::{argument, resolve_index, vector};
-use super::walk::{Items, Once, Reduce};
-use super::{Cx, Outcome, Task, natives, text, text_of};
+use super::coroutine::{Items, Once, Reduce};
+use super::support::{argument, collect_items, resolve_index};
+use super::{Context, Task, ValueResult, natives, text, to_string};
 use crate::exception::Exception;
-use crate::value::{SLOT, Value, compare_loosely};
+use crate::value::{VALUE_SIZE, Value, compare_loosely};
 
-fn list(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exception> {
-    arguments[0].to_items().ok_or_else(|| cx.clause(&format!("List.{name}"), arguments))
+fn list(cx: &Context<'_>, name: &str, arguments: &[Value]) -> Result<Vec<Value>, Exception> {
+    arguments[0].to_items().ok_or_else(|| cx.clause_error(&format!("List.{name}"), arguments))
 }
 
-fn first_or_last(cx: &Cx<'_>, name: &str, arguments: &[Value], last: bool) -> Outcome {
+fn first_or_last(cx: &Context<'_>, name: &str, arguments: &[Value], last: bool) -> ValueResult {
     let full = [arguments[0].clone(), argument(arguments, 1)];
     let mut items = list(cx, name, &full)?;
     let item = if last { items.pop() } else { items.into_iter().next() };
     Ok(item.unwrap_or_else(|| argument(arguments, 1)))
 }
 
-fn flatten(cx: &Cx<'_>, value: &Value, out: &mut Vec<Value>) -> Result<(), Exception> {
-    let list = value.as_list().ok_or_else(|| cx.clause(":lists.flatten", std::slice::from_ref(value)))?;
+fn flatten(cx: &Context<'_>, value: &Value, out: &mut Vec<Value>) -> Result<(), Exception> {
+    let list = value.as_list().ok_or_else(|| cx.clause_error(":lists.flatten", std::slice::from_ref(value)))?;
     let mut iter = list.iter();
     for item in iter.by_ref() {
         if item.as_list().is_some() {
@@ -28,16 +28,16 @@ fn flatten(cx: &Cx<'_>, value: &Value, out: &mut Vec<Value>) -> Result<(), Excep
         }
     }
     match iter.tail() {
-        None => cx.room(out.len().saturating_mul(SLOT)),
-        Some(tail) => Err(cx.clause(":lists.do_flatten", &[tail.clone(), Value::empty_list()])),
+        None => cx.check_memory(out.len().saturating_mul(VALUE_SIZE)),
+        Some(tail) => Err(cx.clause_error(":lists.do_flatten", &[tail.clone(), Value::empty_list()])),
     }
 }
 
-fn index(cx: &Cx<'_>, name: &str, arguments: &[Value]) -> Result<i64, Exception> {
-    arguments[1].as_integer().ok_or_else(|| cx.clause(&format!("List.{name}"), arguments))
+fn index(cx: &Context<'_>, name: &str, arguments: &[Value]) -> Result<i64, Exception> {
+    arguments[1].as_integer().ok_or_else(|| cx.clause_error(&format!("List.{name}"), arguments))
 }
 
-fn insert(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn insert(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
     let mut items = list(cx, "insert_at", arguments)?;
     let at = index(cx, "insert_at", arguments)?;
     let length = items.len() as i64;
@@ -47,7 +47,7 @@ fn insert(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
 }
 
 /// Parses the zero-based tuple position that the `key*` functions take.
-fn position(cx: &Cx<'_>, value: &Value) -> Result<usize, Exception> {
+fn position(cx: &Context<'_>, value: &Value) -> Result<usize, Exception> {
     let _ = cx;
     value
         .as_integer()
@@ -55,7 +55,7 @@ fn position(cx: &Cx<'_>, value: &Value) -> Result<usize, Exception> {
         .ok_or_else(|| Exception::bad_argument(2, "out of range"))
 }
 
-fn find_by_key(cx: &Cx<'_>, arguments: &[Value]) -> Result<(Vec<Value>, Option<usize>), Exception> {
+fn find_by_key(cx: &Context<'_>, arguments: &[Value]) -> Result<(Vec<Value>, Option<usize>), Exception> {
     let items = arguments[0].to_items().ok_or_else(|| Exception::bad_argument(3, "not a list"))?;
     let at = position(cx, &arguments[2])?;
     let found = items.iter().position(|item| {
@@ -72,7 +72,7 @@ natives! { "List";
         let mut out = Vec::new();
         flatten(cx, &arguments[0], &mut out)?;
         if let Some(tail) = arguments.get(1) {
-            out.extend(vector(cx, tail)?);
+            out.extend(collect_items(cx, tail)?);
         }
         Ok(cx.heap.list(out))
     },
@@ -109,15 +109,15 @@ natives! { "List";
             return Ok(Task::Done(arguments[0].clone()));
         };
         let old = items[at].clone();
-        Ok(Task::Walk(Box::new(Once::new(arguments[2].clone(), vec![old], move |cx, new| {
+        Ok(Task::Coroutine(Box::new(Once::new(arguments[2].clone(), vec![old], move |cx, new| {
             items[at] = new;
             Ok(cx.heap.list(items))
         }))))
     },
     "duplicate" 2 => Pure |cx, arguments| {
         let count = arguments[1].as_integer().and_then(|count| usize::try_from(count).ok());
-        let count = count.ok_or_else(|| cx.clause("List.duplicate", arguments))?;
-        cx.room(count.saturating_mul(arguments[0].size().bytes.max(SLOT)))?;
+        let count = count.ok_or_else(|| cx.clause_error("List.duplicate", arguments))?;
+        cx.check_memory(count.saturating_mul(arguments[0].size().bytes.max(VALUE_SIZE)))?;
         cx.spend(count);
         Ok(cx.heap.list(vec![arguments[0].clone(); count]))
     },
@@ -130,11 +130,11 @@ natives! { "List";
         Ok(cx.heap.tuple(arguments[0].to_items().ok_or_else(|| Exception::bad_argument(1, "not a list"))?))
     },
     "to_string" 1 heavy => Pure |cx, arguments| match arguments[0].as_list() {
-        Some(_) => text_of(cx, &arguments[0]),
-        None => Err(cx.clause("List.to_string", arguments)),
+        Some(_) => to_string(cx, &arguments[0]),
+        None => Err(cx.clause_error("List.to_string", arguments)),
     },
     "to_charlist" 1 heavy => Pure |cx, arguments| {
-        let text = text_of(cx, &arguments[0])?;
+        let text = to_string(cx, &arguments[0])?;
         super::charlist(cx, &text)
     },
     "to_integer" 1..2 heavy => Pure |cx, arguments| {
@@ -144,7 +144,7 @@ natives! { "List";
         }
         let mut full = vec![cx.heap.binary(bytes)];
         full.extend(arguments.get(1).cloned());
-        super::string::integer_of(cx, &full, 1)
+        super::string::parse_integer(cx, &full, 1)
     },
     "to_atom" 1 heavy => Pure |cx, arguments| {
         let mut bytes = Vec::new();
@@ -157,7 +157,7 @@ natives! { "List";
         let columns = list(cx, "zip", &arguments)?.into_iter().map(|column| match column.as_tuple() {
             Some(items) => Ok(cx.heap.list(items.to_vec())),
             None if column.as_list().is_some() => Ok(column),
-            None => Err(cx.clause("List.to_list", &[column])),
+            None => Err(cx.clause_error("List.to_list", &[column])),
         });
         let columns = cx.heap.list(columns.collect::<Result<_, _>>()?);
         let [module, function] = ["Elixir.Enum", "zip"].map(beamline_term::Atom::from_static);
@@ -165,13 +165,13 @@ natives! { "List";
     },
     "foldl" 3 heavy => Task |cx, arguments| {
         let items = Items::All(list(cx, "foldl", &arguments)?.into_iter());
-        Ok(Task::Walk(Box::new(Reduce::new(cx, items, argument(&arguments, 2), argument(&arguments, 1)))))
+        Ok(Task::Coroutine(Box::new(Reduce::new(cx, items, argument(&arguments, 2), argument(&arguments, 1)))))
     },
     "foldr" 3 heavy => Task |cx, arguments| {
         let mut items = list(cx, "foldr", &arguments)?;
         items.reverse();
         let items = Items::All(items.into_iter());
-        Ok(Task::Walk(Box::new(Reduce::new(cx, items, argument(&arguments, 2), argument(&arguments, 1)))))
+        Ok(Task::Coroutine(Box::new(Reduce::new(cx, items, argument(&arguments, 2), argument(&arguments, 1)))))
     },
     "keyfind" 3..4 heavy => Pure |cx, arguments| {
         let (mut items, found) = find_by_key(cx, arguments)?;
@@ -204,12 +204,12 @@ natives! { "List";
         Ok(cx.heap.list(items))
     },
     "starts_with?" 2 heavy => Pure |cx, arguments| {
-        let (items, prefix) = (list(cx, "starts_with?", arguments)?, vector(cx, &arguments[1])?);
+        let (items, prefix) = (list(cx, "starts_with?", arguments)?, collect_items(cx, &arguments[1])?);
         Ok(Value::bool(items.starts_with(&prefix)))
     },
     "improper?" 1 heavy => Pure |cx, arguments| match arguments[0].as_list() {
         Some(list) => Ok(Value::bool(list.len().is_none())),
-        None => Err(cx.clause("List.improper?", arguments)),
+        None => Err(cx.clause_error("List.improper?", arguments)),
     },
     "ascii_printable?" 1..2 heavy => Pure |cx, arguments| {
         let items = list(cx, "ascii_printable?", arguments)?;

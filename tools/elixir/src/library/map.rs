@@ -2,47 +2,47 @@
 
 pub(super) mod set;
 
-use super::support::{argument, bad_map, key_error, vector};
-use super::walk::{Each, Items, Once};
-use super::{Cx, Outcome, Task, natives};
+use super::coroutine::{Each, Items, Once};
+use super::support::{argument, bad_map, collect_items, key_error};
+use super::{Context, Task, ValueResult, natives};
 use crate::exception::Exception;
 use crate::value::{Map, Value};
 
-fn map<'a>(cx: &Cx<'_>, arguments: &'a [Value]) -> Result<&'a Map, Exception> {
+fn map<'a>(cx: &Context<'_>, arguments: &'a [Value]) -> Result<&'a Map, Exception> {
     arguments[0].as_map().ok_or_else(|| bad_map(cx, &arguments[0]))
 }
 
 /// Returns a copy of the map with `key` set to `value`.
-fn put(cx: &Cx<'_>, map: &Map, key: &Value, value: &Value) -> Value {
+fn put(cx: &Context<'_>, map: &Map, key: &Value, value: &Value) -> Value {
     cx.spend(map.len() / 2);
     let mut pairs = map.pairs().to_vec();
     match map.find(key) {
-        Ok(place) => pairs[place].1 = value.clone(),
-        Err(place) => pairs.insert(place, (key.clone(), value.clone())),
+        Ok(index) => pairs[index].1 = value.clone(),
+        Err(index) => pairs.insert(index, (key.clone(), value.clone())),
     }
     cx.heap.sorted_map(pairs)
 }
 
-fn without(cx: &Cx<'_>, map: &Map, keys: &[Value]) -> Value {
+fn without(cx: &Context<'_>, map: &Map, keys: &[Value]) -> Value {
     cx.spend(map.len() / 2);
     let mut pairs = map.pairs().to_vec();
     if let [key] = keys {
-        if let Ok(place) = map.find(key) {
-            pairs.remove(place);
+        if let Ok(index) = map.find(key) {
+            pairs.remove(index);
         }
     } else {
-        let keys: std::collections::BTreeSet<_> = keys.iter().cloned().map(super::operator::Key).collect();
-        pairs.retain(|(key, _)| !keys.contains(&super::operator::Key(key.clone())));
+        let keys: std::collections::BTreeSet<_> = keys.iter().cloned().map(super::operator::OrderedValue).collect();
+        pairs.retain(|(key, _)| !keys.contains(&super::operator::OrderedValue(key.clone())));
     }
     cx.heap.sorted_map(pairs)
 }
 
-fn take(cx: &Cx<'_>, map: &Map, keys: &[Value]) -> Value {
+fn take(cx: &Context<'_>, map: &Map, keys: &[Value]) -> Value {
     cx.heap.map(keys.iter().filter_map(|key| map.get(key).map(|value| (key.clone(), value.clone()))).collect())
 }
 
 /// Builds a map from `{key, value}` tuples.
-fn from_pairs(cx: &Cx<'_>, items: Vec<Value>) -> Outcome {
+fn from_pairs(cx: &Context<'_>, items: Vec<Value>) -> ValueResult {
     let pairs = items.iter().map(|item| {
         let pair = item.as_pair().map(|(key, value)| (key.clone(), value.clone()));
         pair.ok_or_else(|| Exception::argument("argument error"))
@@ -50,21 +50,21 @@ fn from_pairs(cx: &Cx<'_>, items: Vec<Value>) -> Outcome {
     Ok(cx.heap.map(pairs.collect::<Result<_, _>>()?))
 }
 
-fn new(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
+fn new(cx: &Context<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     match arguments.as_slice() {
         [] => Ok(Task::Done(cx.heap.map(Vec::new()))),
         [source] if source.as_map().is_some() && source.struct_name().is_none() => Ok(Task::Done(source.clone())),
-        [source] => Ok(Task::Done(from_pairs(cx, vector(cx, source)?)?)),
+        [source] => Ok(Task::Done(from_pairs(cx, collect_items(cx, source)?)?)),
         _ => {
             let items = super::support::items(cx, &arguments[0])?;
-            Ok(Task::Walk(Box::new(Each::new(cx, items, argument(&arguments, 1), |cx, _, results| {
+            Ok(Task::Coroutine(Box::new(Each::new(cx, items, argument(&arguments, 1), |cx, _, results| {
                 from_pairs(cx, results)
             }))))
         }
     }
 }
 
-fn merge(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
+fn merge(cx: &Context<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
     let one = map(cx, &arguments)?;
     let two = arguments[1].as_map().ok_or_else(|| bad_map(cx, &arguments[1]))?;
     let mut pairs = one.pairs().to_vec();
@@ -83,39 +83,39 @@ fn merge(cx: &Cx<'_>, arguments: Vec<Value>) -> Result<Task, Exception> {
         pairs.extend(resolved);
         Ok(cx.heap.map(pairs))
     });
-    Ok(Task::Walk(Box::new(each.pass(|_, item| item.as_tuple().map(<[Value]>::to_vec).unwrap_or_default()))))
+    Ok(Task::Coroutine(Box::new(each.pass(|_, item| item.as_tuple().map(<[Value]>::to_vec).unwrap_or_default()))))
 }
 
 /// Applies a function to a key's value. If the key is missing, inserts `default` or raises a `KeyError`.
-fn update(cx: &Cx<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
+fn update(cx: &Context<'_>, arguments: Vec<Value>, default: Option<Value>) -> Result<Task, Exception> {
     let original = map(cx, &arguments)?.clone();
     let key = arguments[1].clone();
     let function = arguments.last().cloned().unwrap_or(Value::NIL);
     match (original.get(&key).cloned(), default) {
-        (Some(old), _) => {
-            Ok(Task::Walk(Box::new(Once::new(function, vec![old], move |cx, new| Ok(put(cx, &original, &key, &new))))))
-        }
+        (Some(old), _) => Ok(Task::Coroutine(Box::new(Once::new(function, vec![old], move |cx, new| {
+            Ok(put(cx, &original, &key, &new))
+        })))),
         (None, Some(default)) => Ok(Task::Done(put(cx, &original, &key, &default))),
         (None, None) => Err(key_error(cx, &key, &arguments[0])),
     }
 }
 
 /// Implements `Map.filter/2` if `wanted` is true, and `Map.reject/2` otherwise.
-fn keep(cx: &Cx<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
+fn keep(cx: &Context<'_>, arguments: &[Value], wanted: bool) -> Result<Task, Exception> {
     map(cx, arguments)?;
-    let items = Items::All(vector(cx, &arguments[0])?.into_iter());
+    let items = Items::All(collect_items(cx, &arguments[0])?.into_iter());
     let each = Each::new(cx, items, arguments[1].clone(), move |cx, items, results| {
         let kept =
             items.into_iter().zip(results).filter(|(_, result)| result.is_truthy() == wanted).map(|(item, _)| item);
         from_pairs(cx, kept.collect())
     });
-    Ok(Task::Walk(Box::new(each)))
+    Ok(Task::Coroutine(Box::new(each)))
 }
 
 natives! { "Map";
     "new" 0..2 heavy => Task new,
     "from_keys" 2 heavy => Pure |cx, arguments| {
-        Ok(cx.heap.map(vector(cx, &arguments[0])?.into_iter().map(|key| (key, arguments[1].clone())).collect()))
+        Ok(cx.heap.map(collect_items(cx, &arguments[0])?.into_iter().map(|key| (key, arguments[1].clone())).collect()))
     },
     "get" 2..3 => Pure |cx, arguments| Ok(map(cx, arguments)?.get(&arguments[1]).cloned().unwrap_or_else(|| argument(arguments, 2))),
     "fetch" 2 => Pure |cx, arguments| Ok(map(cx, arguments)?.get(&arguments[1]).map_or(Value::ERROR, |value| cx.heap.ok(value.clone()))),
@@ -137,10 +137,10 @@ natives! { "Map";
         None => Err(key_error(cx, &arguments[1], &arguments[0])),
     },
     "delete" 2 => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &arguments[1..2])),
-    "drop" 2 heavy => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &vector(cx, &arguments[1])?)),
-    "take" 2 heavy => Pure |cx, arguments| Ok(take(cx, map(cx, arguments)?, &vector(cx, &arguments[1])?)),
+    "drop" 2 heavy => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &collect_items(cx, &arguments[1])?)),
+    "take" 2 heavy => Pure |cx, arguments| Ok(take(cx, map(cx, arguments)?, &collect_items(cx, &arguments[1])?)),
     "split" 2 heavy => Pure |cx, arguments| {
-        let (map, keys) = (map(cx, arguments)?, vector(cx, &arguments[1])?);
+        let (map, keys) = (map(cx, arguments)?, collect_items(cx, &arguments[1])?);
         Ok(cx.heap.pair(take(cx, map, &keys), without(cx, map, &keys)))
     },
     "keys" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(map(cx, arguments)?.pairs().iter().map(|(key, _)| key.clone()).collect())),
@@ -173,12 +173,12 @@ natives! { "Map";
             None => {
                 let key = arguments[1].clone();
                 let once = Once::new(arguments[2].clone(), Vec::new(), move |cx, new| Ok(put(cx, &original, &key, &new)));
-                Ok(Task::Walk(Box::new(once)))
+                Ok(Task::Coroutine(Box::new(once)))
             }
         }
     },
     "filter" 2 heavy => Task |cx, arguments| keep(cx, &arguments, true),
     "reject" 2 heavy => Task |cx, arguments| keep(cx, &arguments, false),
     "equal?" 2 heavy => Pure |_, arguments| Ok(Value::bool(arguments[0] == arguments[1])),
-    "from_struct" 1 heavy => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &[Value::word("__struct__")])),
+    "from_struct" 1 heavy => Pure |cx, arguments| Ok(without(cx, map(cx, arguments)?, &[Value::static_atom("__struct__")])),
 }

@@ -3,12 +3,12 @@
 use beamline_term::Atom;
 
 use super::support::{bad_map, key_error};
-use super::{Cx, Outcome};
+use super::{Context, ValueResult};
 use crate::exception::Exception;
 use crate::value::Value;
 
 /// Implements `%{map | key: value}`. Every key must already exist.
-pub(crate) fn update(cx: &Cx<'_>, map: &Value, changes: &[Value]) -> Outcome {
+pub(crate) fn update(cx: &Context<'_>, map: &Value, changes: &[Value]) -> ValueResult {
     let original = map.as_map().ok_or_else(|| bad_map(cx, map))?;
     let mut pairs = original.pairs().to_vec();
     cx.spend(pairs.len());
@@ -20,7 +20,7 @@ pub(crate) fn update(cx: &Cx<'_>, map: &Value, changes: &[Value]) -> Outcome {
 }
 
 /// Splits the contents of a `~w` sigil into words.
-pub(crate) fn words(cx: &Cx<'_>, text: &Value, modifier: char) -> Outcome {
+pub(crate) fn words(cx: &Context<'_>, text: &Value, modifier: char) -> ValueResult {
     let text = String::from_utf8_lossy(text.as_bytes().unwrap_or_default()).into_owned();
     let words = super::string::split::words(&text).map(|word| match modifier {
         'a' => Atom::new(word).map(Value::atom).map_err(|error| Exception::argument(error.to_string())),

@@ -4,19 +4,19 @@ use std::cmp::Ordering;
 
 use beamline_term::BigInt;
 
-use super::{Cx, Outcome, Task, natives, support};
+use super::{Context, Task, ValueResult, natives, support};
 use crate::exception::Exception;
 use crate::value::{Data, Value, compare, compare_loosely};
 
 /// The maximum size of an integer. Beyond it, one operation could take as long as the entire step budget.
 const MAX_INTEGER_BITS: u64 = 1 << 18;
 
-pub(crate) fn bad_arithmetic(cx: &Cx<'_>, what: std::fmt::Arguments<'_>) -> Exception {
+pub(crate) fn bad_arithmetic(cx: &Context<'_>, what: std::fmt::Arguments<'_>) -> Exception {
     let _ = cx;
     Exception::error("ArithmeticError", format!("bad argument in arithmetic expression: {what}"))
 }
 
-fn bad_operands(cx: &Cx<'_>, operator: &str, one: &Value, two: &Value) -> Exception {
+fn bad_operands(cx: &Context<'_>, operator: &str, one: &Value, two: &Value) -> Exception {
     let shown = |value: &Value| cx.show(value);
     bad_arithmetic(cx, format_args!("{} {operator} {}", shown(one), shown(two)))
 }
@@ -37,7 +37,7 @@ pub(crate) fn is_number(value: &Value) -> bool {
 }
 
 /// Converts an integer to a value, or fails if it exceeds the size limit.
-pub(crate) fn checked(number: BigInt) -> Outcome {
+pub(crate) fn checked_integer(number: BigInt) -> ValueResult {
     if number.bits() > MAX_INTEGER_BITS {
         return Err(Exception::Limit { what: "the bit length of an integer", limit: MAX_INTEGER_BITS });
     }
@@ -45,12 +45,12 @@ pub(crate) fn checked(number: BigInt) -> Outcome {
 }
 
 fn arithmetic(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     (operator, one, two): (&str, &Value, &Value),
     small: fn(i64, i64) -> Option<i64>,
     big: fn(BigInt, BigInt) -> BigInt,
     float: fn(f64, f64) -> f64,
-) -> Outcome {
+) -> ValueResult {
     if let (Data::Integer(one), Data::Integer(two)) = (&one.0, &two.0)
         && let Some(result) = small(*one, *two)
     {
@@ -58,31 +58,31 @@ fn arithmetic(
     }
     if let (Some(left), Some(right)) = (one.to_big(), two.to_big()) {
         cx.spend(((left.bits() / 64 + 1) * (right.bits() / 64 + 1) / 16) as usize);
-        return checked(big(left, right));
+        return checked_integer(big(left, right));
     }
     let result = to_float(one).zip(to_float(two)).map(|(one, two)| float(one, two));
     result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad_operands(cx, operator, one, two))
 }
 
-pub(crate) fn add(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
+pub(crate) fn add(cx: &Context<'_>, one: &Value, two: &Value) -> ValueResult {
     arithmetic(cx, ("+", one, two), i64::checked_add, |one, two| one + two, |one, two| one + two)
 }
 
-pub(crate) fn subtract(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
+pub(crate) fn subtract(cx: &Context<'_>, one: &Value, two: &Value) -> ValueResult {
     arithmetic(cx, ("-", one, two), i64::checked_sub, |one, two| one - two, |one, two| one - two)
 }
 
-pub(crate) fn multiply(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
+pub(crate) fn multiply(cx: &Context<'_>, one: &Value, two: &Value) -> ValueResult {
     arithmetic(cx, ("*", one, two), i64::checked_mul, |one, two| one * two, |one, two| one * two)
 }
 
-fn divide(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
+fn divide(cx: &Context<'_>, one: &Value, two: &Value) -> ValueResult {
     let result = to_float(one).zip(to_float(two)).filter(|(_, two)| *two != 0.0).map(|(one, two)| one / two);
     result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(|| bad_operands(cx, "/", one, two))
 }
 
 /// Computes `base ** exponent`. The exponent must not be negative.
-pub(crate) fn power(cx: &Cx<'_>, base: &BigInt, exponent: &BigInt) -> Outcome {
+pub(crate) fn power(cx: &Context<'_>, base: &BigInt, exponent: &BigInt) -> ValueResult {
     if base.magnitude().bits() <= 1 {
         // 0, 1 and -1 stay small, whatever the exponent.
         let odd = exponent.bit(0);
@@ -103,10 +103,10 @@ pub(crate) fn power(cx: &Cx<'_>, base: &BigInt, exponent: &BigInt) -> Outcome {
         return Err(limit);
     }
     cx.spend(((bits / 64) * (bits / 64) / 16) as usize);
-    checked(base.pow(exponent))
+    checked_integer(base.pow(exponent))
 }
 
-fn raise_to(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
+fn raise_to(cx: &Context<'_>, one: &Value, two: &Value) -> ValueResult {
     if let (Some(base), Some(exponent)) = (one.to_big(), two.to_big())
         && exponent >= BigInt::ZERO
     {
@@ -117,24 +117,24 @@ fn raise_to(cx: &Cx<'_>, one: &Value, two: &Value) -> Outcome {
     result.filter(|result| result.is_finite()).map(Value::float).ok_or_else(plain)
 }
 
-fn order(test: fn(Ordering) -> bool, arguments: &[Value]) -> Outcome {
+fn order(test: fn(Ordering) -> bool, arguments: &[Value]) -> ValueResult {
     Ok(Value::bool(test(compare_loosely(&arguments[0], &arguments[1]))))
 }
 
-fn concatenate(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn concatenate(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
     let items = arguments[0].to_items().ok_or_else(|| Exception::argument("argument error"))?;
     Ok(cx.heap.list_onto(items, arguments[1].clone()))
 }
 
 /// Implements `--`. Each element on the right removes one occurrence from the left.
-fn difference(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn difference(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
     let both = arguments[0].to_items().zip(arguments[1].to_items());
     let (left, right) = both.ok_or_else(|| Exception::argument("argument error"))?;
-    let mut to_remove: std::collections::BTreeMap<Key, usize> = std::collections::BTreeMap::new();
+    let mut to_remove: std::collections::BTreeMap<OrderedValue, usize> = std::collections::BTreeMap::new();
     for item in right {
-        *to_remove.entry(Key(item)).or_default() += 1;
+        *to_remove.entry(OrderedValue(item)).or_default() += 1;
     }
-    let kept = left.into_iter().filter(|item| match to_remove.get_mut(&Key(item.clone())) {
+    let kept = left.into_iter().filter(|item| match to_remove.get_mut(&OrderedValue(item.clone())) {
         Some(count) if *count > 0 => {
             *count -= 1;
             false
@@ -146,41 +146,41 @@ fn difference(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
 
 /// A value wrapper that implements `Ord`, for use in B-tree maps and sets.
 #[derive(Clone)]
-pub(crate) struct Key(pub(crate) Value);
+pub(crate) struct OrderedValue(pub(crate) Value);
 
-impl PartialEq for Key {
-    fn eq(&self, other: &Key) -> bool {
+impl PartialEq for OrderedValue {
+    fn eq(&self, other: &OrderedValue) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for Key {}
+impl Eq for OrderedValue {}
 
-impl PartialOrd for Key {
-    fn partial_cmp(&self, other: &Key) -> Option<Ordering> {
+impl PartialOrd for OrderedValue {
+    fn partial_cmp(&self, other: &OrderedValue) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Key {
-    fn cmp(&self, other: &Key) -> Ordering {
+impl Ord for OrderedValue {
+    fn cmp(&self, other: &OrderedValue) -> Ordering {
         compare(&self.0, &other.0)
     }
 }
 
-fn join(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
-    if let Some(wrong) = arguments.iter().find(|argument| argument.as_bytes().is_none()) {
-        let message = format!("expected binary argument in <> operator but got: {}", cx.show(wrong));
+fn join(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
+    if let Some(invalid) = arguments.iter().find(|argument| argument.as_bytes().is_none()) {
+        let message = format!("expected binary argument in <> operator but got: {}", cx.show(invalid));
         return Err(Exception::argument(message));
     }
     let parts: Vec<&[u8]> = arguments.iter().filter_map(Value::as_bytes).collect();
     let length = parts.iter().map(|part| part.len()).sum();
-    cx.room(length)?;
+    cx.check_memory(length)?;
     cx.spend(length / 512);
     Ok(cx.heap.binary(parts.concat()))
 }
 
-fn range(cx: &Cx<'_>, first: &Value, last: &Value) -> Outcome {
+fn range(cx: &Context<'_>, first: &Value, last: &Value) -> ValueResult {
     if first.as_integer().is_none() || last.as_integer().is_none() {
         let shown = format!("{}..{}", cx.show(first), cx.show(last));
         let form = if is_float_or_atom(first) || is_float_or_atom(last) { "first..last//step" } else { "first..last" };
@@ -194,7 +194,7 @@ fn is_float_or_atom(value: &Value) -> bool {
     matches!(value.0, Data::Float(_) | Data::Atom(_))
 }
 
-pub(crate) fn stepped(cx: &Cx<'_>, first: &Value, last: &Value, step: &Value) -> Outcome {
+pub(crate) fn stepped_range(cx: &Context<'_>, first: &Value, last: &Value, step: &Value) -> ValueResult {
     if first.as_integer().is_none() || last.as_integer().is_none() {
         let shown = format!("{}..{}//{}", cx.show(first), cx.show(last), cx.show(step));
         let message = format!("ranges (first..last//step) expect both sides to be integers, got: {shown}");
@@ -208,7 +208,7 @@ pub(crate) fn stepped(cx: &Cx<'_>, first: &Value, last: &Value, step: &Value) ->
 }
 
 /// Returns whether `enumerable` contains `element`.
-pub(crate) fn member(cx: &Cx<'_>, element: &Value, enumerable: &Value) -> Outcome {
+pub(crate) fn member(cx: &Context<'_>, element: &Value, enumerable: &Value) -> ValueResult {
     if let Some((first, last, step)) = enumerable.as_range() {
         let inside = element.as_integer().is_some_and(|number| {
             let length = support::range_length(first, last, step);
@@ -219,10 +219,10 @@ pub(crate) fn member(cx: &Cx<'_>, element: &Value, enumerable: &Value) -> Outcom
         return Ok(Value::bool(inside));
     }
     if enumerable.struct_name() == Some("MapSet") {
-        let inner = enumerable.as_map().and_then(|map| map.get_word("map")).and_then(Value::as_map);
+        let inner = enumerable.as_map().and_then(|map| map.get_field("map")).and_then(Value::as_map);
         return Ok(Value::bool(inner.is_some_and(|inner| inner.get(element).is_some())));
     }
-    Ok(Value::bool(support::vector(cx, enumerable)?.contains(element)))
+    Ok(Value::bool(support::collect_items(cx, enumerable)?.contains(element)))
 }
 
 natives! { "Kernel";
@@ -259,23 +259,23 @@ natives! { "Kernel";
     "<>" 2 => Pure join,
     "=~" 2 heavy => Pure |cx, arguments| match (arguments[0].as_bytes(), arguments[1].as_bytes()) {
         (Some(text), Some(part)) => super::text::contains(cx, text, part).map(Value::bool),
-        _ => Err(cx.clause("Kernel.=~", arguments)),
+        _ => Err(cx.clause_error("Kernel.=~", arguments)),
     },
     "in" 2 heavy => Pure |cx, arguments| member(cx, &arguments[0], &arguments[1]),
     ".." 2 => Pure |cx, arguments| range(cx, &arguments[0], &arguments[1]),
-    "..//" 3 => Pure |cx, arguments| stepped(cx, &arguments[0], &arguments[1], &arguments[2]),
+    "..//" 3 => Pure |cx, arguments| stepped_range(cx, &arguments[0], &arguments[1], &arguments[2]),
     "throw" 1 erlang => Task |_, arguments| Err(match arguments[0].to_term() {
         Ok(term) => Exception::Throw(term),
-        Err(_) => Exception::Throw(arguments[0].to_shown()),
+        Err(_) => Exception::Throw(arguments[0].to_printable_term()),
     }),
     "exit" 1 => Task |_, arguments| Err(match arguments[0].to_term() {
         Ok(term) => Exception::Exit(term),
-        Err(_) => Exception::Exit(arguments[0].to_shown()),
+        Err(_) => Exception::Exit(arguments[0].to_printable_term()),
     }),
     "apply" 2..3 => Task |cx, arguments| match arguments.as_slice() {
         [function, list] => match list.to_items() {
             Some(items) => Ok(Task::Invoke(function.clone(), items)),
-            None => Err(cx.clause(":erlang.apply", &arguments)),
+            None => Err(cx.clause_error(":erlang.apply", &arguments)),
         },
         [module, function, list] => match (module.as_atom(), function.as_atom(), list.to_items()) {
             (Some(module), Some(function), Some(items)) => Ok(Task::Dispatch(module.clone(), function.clone(), items)),

@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use super::walk::{Step, Walk};
-use super::{Cx, Task};
+use super::coroutine::{Coroutine, Step};
+use super::{Context, Task};
 use crate::exception::Exception;
-use crate::value::{Charge, SLOT, Value, compare_loosely};
+use crate::value::{Charge, VALUE_SIZE, Value, compare_loosely};
 
 /// The sort order for `Enum.sort/2` and related functions.
 pub(crate) enum Order {
@@ -16,23 +16,23 @@ pub(crate) enum Order {
 }
 
 impl Order {
-    pub(crate) fn of(cx: &Cx<'_>, argument: Option<&Value>) -> Result<Order, Exception> {
+    pub(crate) fn of(cx: &Context<'_>, argument: Option<&Value>) -> Result<Order, Exception> {
         match argument {
             None => Ok(Order::Ascending),
             Some(word) if word.is_atom("asc") => Ok(Order::Ascending),
             Some(word) if word.is_atom("desc") => Ok(Order::Descending),
             Some(function) if function.arity().is_some() => Ok(Order::By(function.clone())),
-            Some(other) => Err(cx.clause("Enum.to_sort_fun", std::slice::from_ref(other))),
+            Some(other) => Err(cx.clause_error("Enum.to_sort_fun", std::slice::from_ref(other))),
         }
     }
 }
 
 /// Sorts items by their keys.
 pub(crate) fn sort(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     mut pairs: Vec<(Value, Value)>,
     order: Order,
-    finish: fn(&Cx<'_>, Vec<Value>) -> Value,
+    finish: fn(&Context<'_>, Vec<Value>) -> Value,
 ) -> Task {
     let length = pairs.len();
     cx.spend(length * (length.max(2).ilog2() as usize));
@@ -41,8 +41,8 @@ pub(crate) fn sort(
         // Swapping the operands, rather than reversing the result, keeps the sort stable.
         Order::Descending => pairs.sort_by(|one, two| compare_loosely(&two.0, &one.0)),
         Order::By(function) => {
-            let charge = cx.heap.charge(length * 4 * SLOT);
-            return Task::Walk(Box::new(MergeSort::new(pairs, function, finish, charge)));
+            let charge = cx.heap.charge(length * 4 * VALUE_SIZE);
+            return Task::Coroutine(Box::new(MergeSort::new(pairs, function, finish, charge)));
         }
     }
     Task::Done(finish(cx, pairs.into_iter().map(|(_, item)| item).collect()))
@@ -59,7 +59,7 @@ struct MergeSort {
     middle: usize,
     end: usize,
     function: Value,
-    finish: fn(&Cx<'_>, Vec<Value>) -> Value,
+    finish: fn(&Context<'_>, Vec<Value>) -> Value,
     _charge: Charge,
 }
 
@@ -67,7 +67,7 @@ impl MergeSort {
     fn new(
         from: Vec<(Value, Value)>,
         function: Value,
-        finish: fn(&Cx<'_>, Vec<Value>) -> Value,
+        finish: fn(&Context<'_>, Vec<Value>) -> Value,
         charge: Charge,
     ) -> MergeSort {
         let mut merge = MergeSort {
@@ -105,8 +105,8 @@ impl MergeSort {
     }
 }
 
-impl Walk for MergeSort {
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
+impl Coroutine for MergeSort {
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<Step, Exception> {
         if let Some(result) = last {
             if result.is_truthy() { self.take_left() } else { self.take_right() }
         }

@@ -5,16 +5,21 @@ pub(super) mod split;
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::support::resolve_index;
-use super::{Cx, Outcome, charlist, natives};
+use super::{Context, ValueResult, charlist, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
 /// Returns the argument at `index` as a string.
-pub(super) fn text<'a>(cx: &Cx<'_>, name: &str, arguments: &'a [Value], place: usize) -> Result<&'a str, Exception> {
-    let bytes = arguments.get(place).and_then(Value::as_bytes);
-    let bytes = bytes.ok_or_else(|| cx.clause(&format!("String.{name}"), arguments))?;
+pub(super) fn text<'a>(
+    cx: &Context<'_>,
+    name: &str,
+    arguments: &'a [Value],
+    index: usize,
+) -> Result<&'a str, Exception> {
+    let bytes = arguments.get(index).and_then(Value::as_bytes);
+    let bytes = bytes.ok_or_else(|| cx.clause_error(&format!("String.{name}"), arguments))?;
     std::str::from_utf8(bytes).map_err(|_| {
-        let shown = cx.show(&arguments[place]);
+        let shown = cx.show(&arguments[index]);
         Exception::argument(format!("the argument to String.{name} is not valid UTF-8: {shown}"))
     })
 }
@@ -23,7 +28,7 @@ fn graphemes(text: &str) -> Vec<&str> {
     text.graphemes(true).collect()
 }
 
-fn texts<'t>(cx: &Cx<'_>, texts: impl IntoIterator<Item = &'t str>) -> Value {
+fn texts<'t>(cx: &Context<'_>, texts: impl IntoIterator<Item = &'t str>) -> Value {
     cx.heap.list(texts.into_iter().map(|text| cx.text(text)).collect())
 }
 
@@ -32,8 +37,8 @@ fn with_defaults(arguments: &[Value], defaults: &[Value]) -> Vec<Value> {
     arguments.iter().chain(defaults.iter().skip(arguments.len().saturating_sub(1))).cloned().collect()
 }
 
-fn change_case(cx: &Cx<'_>, name: &str, arguments: &[Value], change: fn(&str) -> String) -> Outcome {
-    let full = with_defaults(arguments, &[Value::word("default")]);
+fn change_case(cx: &Context<'_>, name: &str, arguments: &[Value], change: fn(&str) -> String) -> ValueResult {
+    let full = with_defaults(arguments, &[Value::static_atom("default")]);
     Ok(cx.text(change(text(cx, name, &full, 0)?)))
 }
 
@@ -74,28 +79,28 @@ fn title_case(first: char) -> String {
     }
 }
 
-fn at(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn at(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
     let text = text(cx, "at", arguments, 0)?;
-    let index = arguments[1].as_integer().ok_or_else(|| cx.clause("String.at", arguments))?;
+    let index = arguments[1].as_integer().ok_or_else(|| cx.clause_error("String.at", arguments))?;
     let all = graphemes(text);
-    Ok(resolve_index(index, all.len()).map_or(Value::NIL, |place| cx.text(all[place])))
+    Ok(resolve_index(index, all.len()).map_or(Value::NIL, |index| cx.text(all[index])))
 }
 
-fn slice(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
+fn slice(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
     let all = graphemes(text(cx, "slice", arguments, 0)?);
     let bounds = super::enumerable::select::slice_bounds(all.len(), &arguments[1..]);
-    let (start, end, step) = bounds.ok_or_else(|| cx.clause("String.slice", arguments))?;
+    let (start, end, step) = bounds.ok_or_else(|| cx.clause_error("String.slice", arguments))?;
     let parts: Vec<&str> = all.get(start..end).unwrap_or_default().iter().step_by(step).copied().collect();
     Ok(cx.text(parts.concat()))
 }
 
 /// Implements `String.pad_leading/2..3` and `String.pad_trailing/2..3`.
-fn pad(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool) -> Outcome {
+fn pad(cx: &Context<'_>, name: &str, arguments: &[Value], leading: bool) -> ValueResult {
     let space = cx.text(" ");
     let full = with_defaults(arguments, &[Value::NIL, cx.heap.list(vec![space])]);
     let string = text(cx, name, &full, 0)?;
     let count = arguments[1].as_integer().and_then(|count| usize::try_from(count).ok());
-    let count = count.ok_or_else(|| cx.clause(&format!("String.{name}"), &full))?;
+    let count = count.ok_or_else(|| cx.clause_error(&format!("String.{name}"), &full))?;
     let padding = match arguments.get(2) {
         None => vec![" ".to_owned()],
         Some(padding) => match (padding.as_bytes(), padding.to_items()) {
@@ -103,12 +108,12 @@ fn pad(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool) -> Outcome {
             (None, Some(items)) => {
                 items.iter().filter_map(|item| super::support::string(item).map(|text| text.into_owned())).collect()
             }
-            (None, None) => return Err(cx.clause(&format!("String.{name}"), arguments)),
+            (None, None) => return Err(cx.clause_error(&format!("String.{name}"), arguments)),
         },
     };
     let missing = count.saturating_sub(string.graphemes(true).count());
     let longest = padding.iter().map(String::len).max().unwrap_or(0);
-    cx.room(missing.saturating_mul(longest))?;
+    cx.check_memory(missing.saturating_mul(longest))?;
     let pad: String = padding.iter().cycle().take(if longest == 0 { 0 } else { missing }).map(String::as_str).collect();
     Ok(cx.text(if leading { pad + string } else { string.to_owned() + &pad }))
 }
@@ -133,7 +138,7 @@ fn trimmed<'t>(text: &'t str, pattern: Option<&str>, leading: bool, trailing: bo
     }
 }
 
-fn trim(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool, trailing: bool) -> Outcome {
+fn trim(cx: &Context<'_>, name: &str, arguments: &[Value], leading: bool, trailing: bool) -> ValueResult {
     let string = text(cx, name, arguments, 0)?;
     let pattern = if arguments.len() > 1 { Some(text(cx, name, arguments, 1)?) } else { None };
     Ok(cx.text(trimmed(string, pattern, leading, trailing)))
@@ -141,26 +146,26 @@ fn trim(cx: &Cx<'_>, name: &str, arguments: &[Value], leading: bool, trailing: b
 
 /// Returns whether `test` passes for the given pattern, or for any pattern in a list.
 fn matches_any(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     name: &str,
     arguments: &[Value],
-    test: impl Fn(&Cx<'_>, &[u8], &[u8]) -> Result<bool, Exception>,
-) -> Outcome {
-    let string = arguments[0].as_bytes().ok_or_else(|| cx.clause(&format!("String.{name}"), arguments))?;
-    let wrong = || Exception::bad_argument(2, "not a valid pattern");
+    test: impl Fn(&Context<'_>, &[u8], &[u8]) -> Result<bool, Exception>,
+) -> ValueResult {
+    let string = arguments[0].as_bytes().ok_or_else(|| cx.clause_error(&format!("String.{name}"), arguments))?;
+    let invalid = || Exception::bad_argument(2, "not a valid pattern");
     let parts = match arguments[1].as_bytes() {
         Some(_) => vec![arguments[1].clone()],
-        None => arguments[1].to_items().ok_or_else(wrong)?,
+        None => arguments[1].to_items().ok_or_else(invalid)?,
     };
     for part in &parts {
-        if test(cx, string, part.as_bytes().ok_or_else(wrong)?)? {
+        if test(cx, string, part.as_bytes().ok_or_else(invalid)?)? {
             return Ok(Value::TRUE);
         }
     }
     Ok(Value::FALSE)
 }
 
-pub(super) fn integer_of(cx: &Cx<'_>, arguments: &[Value], position: usize) -> Outcome {
+pub(super) fn parse_integer(cx: &Context<'_>, arguments: &[Value], position: usize) -> ValueResult {
     let _ = cx;
     let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(position, "not a binary"))?;
     let base = match arguments.get(1) {
@@ -176,10 +181,10 @@ pub(super) fn integer_of(cx: &Cx<'_>, arguments: &[Value], position: usize) -> O
     let number = valid.then(|| beamline_term::BigInt::parse_bytes(bytes, base)).flatten();
     let number =
         number.ok_or_else(|| Exception::bad_argument(position, "not a textual representation of an integer"))?;
-    super::operator::checked(number)
+    super::operator::checked_integer(number)
 }
 
-fn parse_float(arguments: &[Value]) -> Outcome {
+fn parse_float(arguments: &[Value]) -> ValueResult {
     let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
     let text = std::str::from_utf8(bytes).unwrap_or_default();
     let (whole, rest) = text.split_once('.').unwrap_or((text, ""));
@@ -191,7 +196,7 @@ fn parse_float(arguments: &[Value]) -> Outcome {
     number.map(Value::float).ok_or_else(|| Exception::bad_argument(1, "not a textual representation of a float"))
 }
 
-fn to_atom(arguments: &[Value]) -> Outcome {
+fn to_atom(arguments: &[Value]) -> ValueResult {
     let bytes = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
     let text = std::str::from_utf8(bytes).ok();
     let atom = text.and_then(|text| beamline_term::Atom::new(text).ok());
@@ -219,19 +224,19 @@ natives! { "String";
     },
     "graphemes" 1 heavy => Pure |cx, arguments| {
         let string = text(cx, "graphemes", arguments, 0)?;
-        cx.room(string.len().saturating_mul(crate::value::SLOT))?;
+        cx.check_memory(string.len().saturating_mul(crate::value::VALUE_SIZE))?;
         Ok(texts(cx, string.graphemes(true)))
     },
     "codepoints" 1 heavy => Pure |cx, arguments| {
         let string = text(cx, "codepoints", arguments, 0)?;
-        cx.room(string.len().saturating_mul(crate::value::SLOT))?;
+        cx.check_memory(string.len().saturating_mul(crate::value::VALUE_SIZE))?;
         Ok(cx.heap.list(string.chars().map(|next| cx.text(next)).collect()))
     },
     "duplicate" 2 heavy => Pure |cx, arguments| {
         let string = arguments[0].as_bytes().ok_or_else(|| Exception::bad_argument(1, "not a binary"))?;
         let count = arguments[1].as_integer().and_then(|count| usize::try_from(count).ok());
         let count = count.ok_or_else(|| Exception::bad_argument(2, "out of range"))?;
-        cx.room(string.len().saturating_mul(count))?;
+        cx.check_memory(string.len().saturating_mul(count))?;
         Ok(if string.is_empty() { cx.text("") } else { cx.heap.binary(string.repeat(count)) })
     },
     "pad_leading" 2..3 heavy => Pure |cx, arguments| pad(cx, "pad_leading", arguments, true),
@@ -239,22 +244,22 @@ natives! { "String";
     "contains?" 2 heavy => Pure |cx, arguments| matches_any(cx, "contains?", arguments, super::text::contains),
     "starts_with?" 2 heavy => Pure |cx, arguments| matches_any(cx, "starts_with?", arguments, |_, text, part| Ok(text.starts_with(part))),
     "ends_with?" 2 heavy => Pure |cx, arguments| matches_any(cx, "ends_with?", arguments, |_, text, part| Ok(text.ends_with(part))),
-    "to_integer" 1..2 heavy => Pure |cx, arguments| integer_of(cx, arguments, 1),
+    "to_integer" 1..2 heavy => Pure |cx, arguments| parse_integer(cx, arguments, 1),
     "to_float" 1 heavy => Pure |_, arguments| parse_float(arguments),
     "to_atom" 1 => Pure |_, arguments| to_atom(arguments),
     // The evaluator has no atom table, so every atom exists.
     "to_existing_atom" 1 => Pure |_, arguments| to_atom(arguments),
     "to_charlist" 1 heavy => Pure |cx, arguments| match arguments[0].as_bytes() {
         Some(_) => charlist(cx, &arguments[0]),
-        None => Err(cx.clause("String.to_charlist", arguments)),
+        None => Err(cx.clause_error("String.to_charlist", arguments)),
     },
     "valid?" 1 heavy => Pure |cx, arguments| match arguments[0].as_bytes() {
         Some(bytes) => Ok(Value::bool(std::str::from_utf8(bytes).is_ok())),
-        None => Err(cx.clause("String.valid?", arguments)),
+        None => Err(cx.clause_error("String.valid?", arguments)),
     },
     "printable?" 1 heavy => Pure |cx, arguments| {
         let printable = |next: char| !next.is_control() || matches!(next, '\n' | '\r' | '\t' | '\u{7}' | '\u{8}' | '\u{b}' | '\u{c}' | '\u{1b}' | '\u{7f}');
-        let bytes = arguments[0].as_bytes().ok_or_else(|| cx.clause("String.printable?", arguments))?;
+        let bytes = arguments[0].as_bytes().ok_or_else(|| cx.clause_error("String.printable?", arguments))?;
         Ok(Value::bool(std::str::from_utf8(bytes).is_ok_and(|text| text.chars().all(printable))))
     },
 }

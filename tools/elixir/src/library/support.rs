@@ -1,17 +1,17 @@
 //! Shared helpers for enumerables, arguments and errors, plus the `Tuple`, `Atom` and `Module` modules.
 
-use super::walk::Items;
-use super::{Cx, Outcome, natives};
+use super::coroutine::Items;
+use super::{Context, ValueResult, natives};
 use crate::exception::Exception;
-use crate::value::{SLOT, Value, module_atom};
+use crate::value::{VALUE_SIZE, Value, module_atom};
 
 /// Returns an iterator over an enumerable. Ranges are iterated lazily.
-pub(crate) fn items(cx: &Cx<'_>, value: &Value) -> Result<Items, Exception> {
+pub(crate) fn items(cx: &Context<'_>, value: &Value) -> Result<Items, Exception> {
     if let Some((first, last, step)) = value.as_range() {
         let remaining = range_length(first, last, step);
         return Ok(Items::Range { next: first, step, remaining });
     }
-    Ok(Items::All(vector(cx, value)?.into_iter()))
+    Ok(Items::All(collect_items(cx, value)?.into_iter()))
 }
 
 /// Returns the number of integers in a range.
@@ -25,19 +25,19 @@ pub(crate) fn range_length(first: i64, last: i64, step: i64) -> u64 {
 }
 
 /// Collects the elements of an enumerable.
-pub(crate) fn vector(cx: &Cx<'_>, value: &Value) -> Result<Vec<Value>, Exception> {
+pub(crate) fn collect_items(cx: &Context<'_>, value: &Value) -> Result<Vec<Value>, Exception> {
     if let Some(list) = value.as_list() {
-        return list.to_vec().ok_or_else(|| cx.clause("Enumerable.List.reduce", std::slice::from_ref(value)));
+        return list.to_vec().ok_or_else(|| cx.clause_error("Enumerable.List.reduce", std::slice::from_ref(value)));
     }
     if let Some((first, last, step)) = value.as_range() {
         let remaining = range_length(first, last, step);
-        cx.room(usize::try_from(remaining).unwrap_or(usize::MAX).saturating_mul(SLOT))?;
+        cx.check_memory(usize::try_from(remaining).unwrap_or(usize::MAX).saturating_mul(VALUE_SIZE))?;
         cx.spend(remaining as usize);
         return Ok(Items::Range { next: first, step, remaining }.collect());
     }
     match value.as_map() {
         Some(map) if value.struct_name() == Some("MapSet") => {
-            let inner = map.get_word("map").and_then(Value::as_map);
+            let inner = map.get_field("map").and_then(Value::as_map);
             Ok(inner.map(|inner| inner.pairs().iter().map(|(key, _)| key.clone()).collect()).unwrap_or_default())
         }
         Some(map) if value.struct_name().is_none() => {
@@ -48,18 +48,18 @@ pub(crate) fn vector(cx: &Cx<'_>, value: &Value) -> Result<Vec<Value>, Exception
 }
 
 /// Creates a `Protocol.UndefinedError`.
-pub(crate) fn not_implemented(cx: &Cx<'_>, protocol: &str, value: &Value) -> Exception {
+pub(crate) fn not_implemented(cx: &Context<'_>, protocol: &str, value: &Value) -> Exception {
     let kind = if value.struct_name().is_some() { " (a struct)" } else { "" };
     let message =
         format!("protocol {protocol} not implemented for {} of type {}{kind}", cx.show(value), value.type_name());
     Exception::error("Protocol.UndefinedError", message)
 }
 
-pub(crate) fn bad_map(cx: &Cx<'_>, value: &Value) -> Exception {
+pub(crate) fn bad_map(cx: &Context<'_>, value: &Value) -> Exception {
     Exception::error("BadMapError", format!("expected a map, got: {}", cx.show(value)))
 }
 
-pub(crate) fn key_error(cx: &Cx<'_>, key: &Value, container: &Value) -> Exception {
+pub(crate) fn key_error(cx: &Context<'_>, key: &Value, container: &Value) -> Exception {
     Exception::error("KeyError", format!("key {} not found in: {}", cx.show(key), cx.show(container)))
 }
 
@@ -77,14 +77,14 @@ pub(crate) fn string(value: &Value) -> Option<std::borrow::Cow<'_, str>> {
 }
 
 /// Returns the argument at `index`, or `nil` if it was omitted.
-pub(crate) fn argument(arguments: &[Value], place: usize) -> Value {
-    arguments.get(place).cloned().unwrap_or(Value::NIL)
+pub(crate) fn argument(arguments: &[Value], index: usize) -> Value {
+    arguments.get(index).cloned().unwrap_or(Value::NIL)
 }
 
 /// Resolves an index that counts from the end if negative. Returns `None` if it is out of bounds.
 pub(crate) fn resolve_index(index: i64, length: usize) -> Option<usize> {
-    let place = if index < 0 { index + length as i64 } else { index };
-    usize::try_from(place).ok().filter(|place| *place < length)
+    let index = if index < 0 { index + length as i64 } else { index };
+    usize::try_from(index).ok().filter(|index| *index < length)
 }
 
 pub(super) const TUPLE: &[super::Native] = tuple::FUNCTIONS;
@@ -122,7 +122,7 @@ mod tuple {
         "duplicate" 2 => Pure |cx, arguments| {
             let size = arguments[1].as_integer().and_then(|size| usize::try_from(size).ok());
             let size = size.ok_or_else(|| Exception::bad_argument(1, "out of range"))?;
-            cx.room(size.saturating_mul(SLOT.max(arguments[0].size().bytes)))?;
+            cx.check_memory(size.saturating_mul(VALUE_SIZE.max(arguments[0].size().bytes)))?;
             cx.spend(size);
             Ok(cx.heap.tuple(vec![arguments[0].clone(); size]))
         },
@@ -144,7 +144,7 @@ mod atom {
     }
 
     /// Implements `Module.concat/1..2` by joining the parts without their `Elixir.` prefixes.
-    fn concat(parts: &[Value]) -> Outcome {
+    fn concat(parts: &[Value]) -> ValueResult {
         let mut name = String::new();
         for part in parts {
             let bytes = part.as_bytes().map(String::from_utf8_lossy);
@@ -169,7 +169,7 @@ mod atom {
         use super::*;
         natives! { "Module";
             "concat" 1..2 => Pure |cx, arguments| match arguments {
-                [list] => concat(&vector(cx, list)?),
+                [list] => concat(&collect_items(cx, list)?),
                 parts => concat(parts),
             },
             "split" 1 => Pure |cx, arguments| {

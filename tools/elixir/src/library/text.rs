@@ -4,12 +4,12 @@ use beamline_term::Term;
 use beamline_term::print::Erlang;
 
 use super::support::not_implemented;
-use super::{Cx, Outcome};
+use super::{Context, ValueResult};
 use crate::exception::Exception;
 use crate::value::{Data, Value};
 
 /// Implements `to_string/1`.
-pub(crate) fn text_of(cx: &Cx<'_>, value: &Value) -> Outcome {
+pub(crate) fn to_string(cx: &Context<'_>, value: &Value) -> ValueResult {
     Ok(match &value.0 {
         Data::Binary(_) => value.clone(),
         Data::Atom(atom) if *atom == *"nil" => cx.text(""),
@@ -49,7 +49,7 @@ pub(crate) fn text_of(cx: &Cx<'_>, value: &Value) -> Outcome {
 }
 
 /// Appends chardata to `out`. Returns `false` if `value` is not valid chardata.
-pub(crate) fn chardata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
+pub(crate) fn chardata(cx: &Context<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
     write_nested(cx, value, out, |number, out| {
         let character = u32::try_from(number).ok().and_then(char::from_u32);
         character.map(|character| out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes())).is_some()
@@ -57,12 +57,12 @@ pub(crate) fn chardata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<
 }
 
 /// Appends iodata to `out`. Returns `false` if `value` is not valid iodata.
-pub(crate) fn iodata(cx: &Cx<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
+pub(crate) fn iodata(cx: &Context<'_>, value: &Value, out: &mut Vec<u8>) -> Result<bool, Exception> {
     write_nested(cx, value, out, |number, out| u8::try_from(number).map(|byte| out.push(byte)).is_ok())
 }
 
 fn write_nested(
-    cx: &Cx<'_>,
+    cx: &Context<'_>,
     value: &Value,
     out: &mut Vec<u8>,
     number: fn(i64, &mut Vec<u8>) -> bool,
@@ -70,7 +70,7 @@ fn write_nested(
     match &value.0 {
         Data::Binary(bytes) => {
             out.extend_from_slice(&bytes.binary);
-            cx.room(out.len())?;
+            cx.check_memory(out.len())?;
             Ok(true)
         }
         Data::List(list) => {
@@ -96,14 +96,14 @@ fn write_nested(
 }
 
 /// Implements `to_charlist/1`.
-pub(crate) fn charlist(cx: &Cx<'_>, value: &Value) -> Outcome {
+pub(crate) fn charlist(cx: &Context<'_>, value: &Value) -> ValueResult {
     if value.as_list().is_some() {
         return Ok(value.clone());
     }
-    let text = text_of(cx, value).map_err(|_| not_implemented(cx, "List.Chars", value))?;
+    let text = to_string(cx, value).map_err(|_| not_implemented(cx, "List.Chars", value))?;
     match std::str::from_utf8(text.as_bytes().unwrap_or_default()) {
         Ok(text) => {
-            cx.room(text.len().saturating_mul(crate::value::SLOT))?;
+            cx.check_memory(text.len().saturating_mul(crate::value::VALUE_SIZE))?;
             Ok(cx.heap.charlist(text))
         }
         Err(error) => {
@@ -115,7 +115,7 @@ pub(crate) fn charlist(cx: &Cx<'_>, value: &Value) -> Outcome {
 }
 
 /// Returns whether `text` contains `part`. Neither has to be UTF-8, and an empty `part` always matches.
-pub(crate) fn contains(cx: &Cx<'_>, text: &[u8], part: &[u8]) -> Result<bool, Exception> {
-    cx.pay(text.len() / 64)?;
+pub(crate) fn contains(cx: &Context<'_>, text: &[u8], part: &[u8]) -> Result<bool, Exception> {
+    cx.try_spend(text.len() / 64)?;
     Ok(memchr::memmem::find(text, part).is_some())
 }

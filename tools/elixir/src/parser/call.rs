@@ -3,21 +3,27 @@
 use super::{Parser, Result};
 use crate::ast::{Callee, Expr, Kind};
 use crate::error::SyntaxError;
-use crate::token::{Follow, Span, Tok, binding};
+use crate::token::{FollowedBy, Span, Tok, infix_precedence};
 
 const AMBIGUOUS_HELP: &str = "add parentheses around the arguments of the inner call";
 
 impl Parser<'_> {
     /// Parses what follows a name, which determines whether it is a variable, a field or a call.
-    pub(super) fn named(&mut self, module: Option<Expr>, name: String, follow: Follow, start: usize) -> Result<Expr> {
+    pub(super) fn after_name(
+        &mut self,
+        module: Option<Expr>,
+        name: String,
+        follow: FollowedBy,
+        start: usize,
+    ) -> Result<Expr> {
         let callee = |module: Option<Expr>, name: String| match module {
             Some(module) => Callee::Remote(Box::new(module), name),
             None => Callee::Local(name),
         };
-        if follow == Follow::Paren && *self.peek() == Tok::OpenParen {
-            return self.arguments_of(callee(module, name), start);
+        if follow == FollowedBy::Paren && *self.peek() == Tok::OpenParen {
+            return self.call_with_parentheses(callee(module, name), start);
         }
-        if (follow != Follow::Bracket || *self.peek() != Tok::OpenBracket) && self.argument_follows(follow) {
+        if (follow != FollowedBy::Bracket || *self.peek() != Tok::OpenBracket) && self.argument_follows(follow) {
             let arguments = self.bare_arguments()?;
             return self.with_block(callee(module, name), arguments, start);
         }
@@ -32,7 +38,7 @@ impl Parser<'_> {
     }
 
     /// Parses parenthesised arguments, an optional second argument list and an optional `do` block.
-    pub(super) fn arguments_of(&mut self, callee: Callee, start: usize) -> Result<Expr> {
+    pub(super) fn call_with_parentheses(&mut self, callee: Callee, start: usize) -> Result<Expr> {
         let arguments = self.enclosed(Self::parenthesised)?;
         if *self.peek() != Tok::OpenParen {
             return self.with_block(callee, arguments, start);
@@ -45,7 +51,7 @@ impl Parser<'_> {
     /// Parses `(a, b, key: c)`.
     fn parenthesised(&mut self) -> Result<Vec<Expr>> {
         self.expect(&Tok::OpenParen, "`(`")?;
-        self.skip_line();
+        self.skip_newline();
         let mut arguments = Vec::new();
         let mut bare_call_span = None;
         while *self.peek() != Tok::CloseParen {
@@ -68,21 +74,21 @@ impl Parser<'_> {
                 break;
             }
             self.advance();
-            self.skip_line();
+            self.skip_newline();
             if *self.peek() == Tok::CloseParen {
                 return Err(self.unexpected("another argument"));
             }
         }
-        self.skip_line();
+        self.skip_newline();
         self.expect(&Tok::CloseParen, "`,` or `)`")?;
         Ok(arguments)
     }
 
     /// Returns whether the next token starts an argument of a call without parentheses.
-    fn argument_follows(&self, follow: Follow) -> bool {
+    fn argument_follows(&self, follow: FollowedBy) -> bool {
         match self.peek() {
-            Tok::Operator("+" | "-") => follow == Follow::Sign,
-            Tok::Operator(operator) => binding(operator).is_none(),
+            Tok::Operator("+" | "-") => follow == FollowedBy::Sign,
+            Tok::Operator(operator) => infix_precedence(operator).is_none(),
             Tok::Integer(_) | Tok::Float(_) | Tok::Character(_) | Tok::Atom(_) | Tok::QuotedAtom(_) => true,
             Tok::Text(..) | Tok::Charlist(..) | Tok::Sigil(_) | Tok::Alias(_) | Tok::Identifier(..) => true,
             Tok::Key(_) | Tok::QuotedKey(_) | Tok::Printed(_) | Tok::Placeholder | Tok::Word(_) => true,
@@ -122,7 +128,7 @@ impl Parser<'_> {
                 break;
             }
             self.advance();
-            self.skip_line();
+            self.skip_newline();
         }
         self.ends_in_bare_call = has_bare_call || arguments.len() > 1;
         Ok(arguments)

@@ -119,7 +119,7 @@ impl Parser<'_> {
                 return Err(self.unexpected("an operator, the end of the line or `;`"));
             }
             self.advance();
-            self.skip_line();
+            self.skip_newline();
         }
         if *self.peek() != Tok::Arrow {
             // An argument list or bare keywords are only valid before `->`.
@@ -168,14 +168,14 @@ impl Parser<'_> {
                 if !parser.accept(&Tok::Comma) {
                     break;
                 }
-                parser.skip_line();
+                parser.skip_newline();
             }
-            parser.skip_line();
+            parser.skip_newline();
             parser.expect(&Tok::CloseParen, "`,` or `)`")?;
             Ok(arguments)
         })?;
         let guard = if self.accept(&Tok::Operator("when")) {
-            self.skip_line();
+            self.skip_newline();
             Some(self.expression(0)?)
         } else {
             None

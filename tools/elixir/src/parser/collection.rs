@@ -6,7 +6,7 @@ use super::call::ambiguous;
 use super::{Parser, Result};
 use crate::ast::{Callee, Expr, Kind};
 use crate::error::SyntaxError;
-use crate::token::{Follow, Tok, binding};
+use crate::token::{FollowedBy, Tok, infix_precedence};
 
 impl Parser<'_> {
     pub(super) fn at_key(&self) -> bool {
@@ -39,7 +39,7 @@ impl Parser<'_> {
             };
             self.advance();
             let key = self.make(key, start)?;
-            self.skip_line();
+            self.skip_newline();
             let begin = self.span();
             let value = self.expression(0)?;
             if self.ends_in_bare_call && !bare {
@@ -50,7 +50,7 @@ impl Parser<'_> {
                 break;
             }
             self.advance();
-            self.skip_line();
+            self.skip_newline();
             if trailing && self.peek() == close {
                 break;
             }
@@ -61,7 +61,7 @@ impl Parser<'_> {
     /// Parses elements and consumes the closing token. Trailing keyword pairs form a single element, unless
     /// `inline_keywords` is set.
     fn elements(&mut self, close: &Tok, text: &str, inline_keywords: bool) -> Result<Vec<Expr>> {
-        self.skip_line();
+        self.skip_newline();
         let mut elements = Vec::new();
         while self.peek() != close {
             if self.at_key() && (inline_keywords || !elements.is_empty()) {
@@ -82,9 +82,9 @@ impl Parser<'_> {
                 break;
             }
             self.advance();
-            self.skip_line();
+            self.skip_newline();
         }
-        self.skip_line();
+        self.skip_newline();
         self.expect(close, text)?;
         Ok(elements)
     }
@@ -124,7 +124,7 @@ impl Parser<'_> {
     pub(super) fn map(&mut self) -> Result<Kind> {
         let start = self.span().start;
         self.advance();
-        self.skip_line();
+        self.skip_newline();
         if *self.peek() == Tok::OpenBrace {
             // `% {` is not `%{`.
             let adjacent = self.at > 0 && self.tokens[self.at - 1].span.end == self.span().start;
@@ -145,13 +145,13 @@ impl Parser<'_> {
     fn struct_name(&mut self) -> Result<Expr> {
         let start = self.span().start;
         match *self.peek() {
-            Tok::Operator(operator) if binding(operator).is_none_or(|_| matches!(operator, "+" | "-")) => {
+            Tok::Operator(operator) if infix_precedence(operator).is_none_or(|_| matches!(operator, "+" | "-")) => {
                 self.advance();
                 let operand = self.nested(Self::struct_name)?;
                 self.make(Kind::Unary(operator, Box::new(operand)), start)
             }
             // The braces after this identifier are the struct's fields, not a call argument.
-            Tok::Identifier(ref name, follow) if follow != Follow::Paren => {
+            Tok::Identifier(ref name, follow) if follow != FollowedBy::Paren => {
                 self.advance();
                 let variable = self.make(Kind::Variable(name.clone()), start)?;
                 self.struct_path(variable)
@@ -165,7 +165,7 @@ impl Parser<'_> {
                 };
                 self.advance();
                 let left = match name {
-                    Some(name) => self.arguments_of(Callee::Local(name), start)?,
+                    Some(name) => self.call_with_parentheses(Callee::Local(name), start)?,
                     None => self.make(tok, start)?,
                 };
                 self.struct_path(left)
@@ -178,7 +178,7 @@ impl Parser<'_> {
     fn struct_path(&mut self, mut left: Expr) -> Result<Expr> {
         let start = left.span.start;
         while self.accept(&Tok::Dot) {
-            self.skip_line();
+            self.skip_newline();
             left = match self.peek() {
                 Tok::Alias(name) => {
                     self.advance();
@@ -190,7 +190,9 @@ impl Parser<'_> {
                 Tok::Identifier(name, follow) => {
                     self.advance();
                     match follow {
-                        Follow::Paren => self.arguments_of(Callee::Remote(Box::new(left), name.clone()), start)?,
+                        FollowedBy::Paren => {
+                            self.call_with_parentheses(Callee::Remote(Box::new(left), name.clone()), start)?
+                        }
                         _ => self.make(Kind::Dot(Box::new(left), name.clone()), start)?,
                     }
                 }
@@ -203,7 +205,7 @@ impl Parser<'_> {
     fn map_body(&mut self) -> Result<Kind> {
         self.advance();
         self.enclosed(|parser| {
-            parser.skip_line();
+            parser.skip_newline();
             let mut base = None;
             let mut pairs = Vec::new();
             let mut first = true;
@@ -218,7 +220,7 @@ impl Parser<'_> {
                 let left = parser.expression(71)?;
                 if first && *parser.peek() == Tok::Operator("|") {
                     parser.advance();
-                    parser.skip_line();
+                    parser.skip_newline();
                     base = Some(Box::new(left));
                     first = false;
                     if *parser.peek() == Tok::CloseBrace {
@@ -229,7 +231,7 @@ impl Parser<'_> {
                 first = false;
                 let left = parser.operators(left, 0)?;
                 let element = if parser.accept(&Tok::Operator("=>")) {
-                    parser.skip_line();
+                    parser.skip_newline();
                     let value = parser.expression(0)?;
                     parser.make(Kind::Tuple(vec![left, value]), start.start)?
                 } else if !open && matches!(left.kind, Kind::Variable(_) | Kind::Dot(..) | Kind::Call(..)) {
@@ -245,9 +247,9 @@ impl Parser<'_> {
                     break;
                 }
                 parser.advance();
-                parser.skip_line();
+                parser.skip_newline();
             }
-            parser.skip_line();
+            parser.skip_newline();
             parser.expect(&Tok::CloseBrace, "`,` or `}`")?;
             Ok(Kind::Map(base, pairs))
         })

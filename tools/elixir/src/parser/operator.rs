@@ -3,7 +3,7 @@
 use super::{Parser, Result};
 use crate::ast::{Expr, Kind};
 use crate::error::SyntaxError;
-use crate::token::{Tok, binding, is_prefix_only, prefix_binding};
+use crate::token::{Tok, infix_precedence, is_prefix_only, prefix_precedence};
 
 impl Parser<'_> {
     /// Parses an expression whose operators have at least the given precedence.
@@ -18,8 +18,8 @@ impl Parser<'_> {
     pub(super) fn operators(&mut self, mut left: Expr, min_precedence: u16) -> Result<Expr> {
         while let Tok::Operator(operator) = *self.peek() {
             // A call without parentheses has already consumed its operators.
-            let Some((strength, right_associative)) =
-                binding(operator).filter(|(strength, _)| *strength >= min_precedence)
+            let Some((precedence, right_associative)) =
+                infix_precedence(operator).filter(|(precedence, _)| *precedence >= min_precedence)
             else {
                 break;
             };
@@ -28,8 +28,8 @@ impl Parser<'_> {
             }
             let span = self.span();
             self.advance();
-            self.skip_line();
-            let operand = self.expression(if right_associative { strength } else { strength + 1 })?;
+            self.skip_newline();
+            let operand = self.expression(if right_associative { precedence } else { precedence + 1 })?;
             if operator == "//" && !matches!(left.kind, Kind::Binary("..", ..)) {
                 let expected = "`//` must follow a range, as in 1..9//2; use `/` for division";
                 return Err(SyntaxError::wrong(span, "unexpected `//`", expected));
@@ -61,8 +61,8 @@ impl Parser<'_> {
         match *self.peek() {
             Tok::Operator(operator) if is_prefix_only(operator) || matches!(operator, "+" | "-") => {
                 self.advance();
-                self.skip_line();
-                let operand = self.expression(prefix_binding(operator))?;
+                self.skip_newline();
+                let operand = self.expression(prefix_precedence(operator))?;
                 let operand = self.make(Kind::Unary(operator, Box::new(operand)), start)?;
                 // `@a.b` is `(@a).b`.
                 if operator == "@" { self.postfix(operand, true) } else { Ok(operand) }

@@ -5,7 +5,7 @@ use beamline_term::{Atom, BigInt, Term};
 use super::{Parser, Result};
 use crate::ast::{Callee, Expr, Kind, Part, Sigil};
 use crate::error::SyntaxError;
-use crate::token::{Follow, Piece, Tok};
+use crate::token::{FollowedBy, Piece, Tok};
 
 impl Parser<'_> {
     pub(super) fn primary(&mut self) -> Result<Expr> {
@@ -50,21 +50,21 @@ impl Parser<'_> {
                 let Tok::Integer(number) = self.peek() else {
                     return Err(self.unexpected("a number"));
                 };
-                let place = u32::try_from(number).unwrap_or(u32::MAX);
-                if place > 255 {
+                let index = u32::try_from(number).unwrap_or(u32::MAX);
+                if index > 255 {
                     return Err(SyntaxError::wrong(
                         self.span(),
                         "the capture argument is out of range",
                         "expected &1 to &255",
                     ));
                 }
-                self.literal(Kind::Placeholder(place))
+                self.literal(Kind::Placeholder(index))
             }
             Tok::Identifier(name, follow) => {
                 let name = name.clone();
-                access = *follow != Follow::Plain || *self.peek_at(1) != Tok::OpenBracket;
+                access = *follow != FollowedBy::Plain || *self.peek_at(1) != Tok::OpenBracket;
                 self.advance();
-                return self.named(None, name, *follow, start).and_then(|named| self.postfix(named, access));
+                return self.after_name(None, name, *follow, start).and_then(|named| self.postfix(named, access));
             }
             Tok::OpenParen => self.parentheses()?,
             Tok::OpenBracket => self.list()?,
@@ -114,10 +114,10 @@ impl Parser<'_> {
             match self.peek() {
                 Tok::OpenBracket if access => {
                     self.advance();
-                    self.skip_line();
+                    self.skip_newline();
                     let key = self.enclosed(|parser| {
                         let key = parser.access_key()?;
-                        parser.skip_line();
+                        parser.skip_newline();
                         parser.expect(&Tok::CloseBracket, "`]`")?;
                         Ok(key)
                     })?;
@@ -125,12 +125,12 @@ impl Parser<'_> {
                 }
                 Tok::DotCall => {
                     self.advance();
-                    left = self.arguments_of(Callee::Value(Box::new(left)), start)?;
+                    left = self.call_with_parentheses(Callee::Value(Box::new(left)), start)?;
                     access = true;
                 }
                 Tok::Dot => {
                     self.advance();
-                    self.skip_line();
+                    self.skip_newline();
                     left = self.after_dot(left, start, &mut access)?;
                 }
                 _ => return Ok(left),
@@ -151,9 +151,9 @@ impl Parser<'_> {
             }
             Tok::Identifier(name, follow) => {
                 let (name, follow) = (name.clone(), *follow);
-                *access = follow != Follow::Plain || *self.peek_at(1) != Tok::OpenBracket;
+                *access = follow != FollowedBy::Plain || *self.peek_at(1) != Tok::OpenBracket;
                 self.advance();
-                self.named(Some(left), name, follow, start)
+                self.after_name(Some(left), name, follow, start)
             }
             Tok::QuotedIdentifier(pieces, follow) => {
                 let follow = *follow;
@@ -172,7 +172,7 @@ impl Parser<'_> {
                 };
                 self.atom(&name)?;
                 self.advance();
-                self.named(Some(left), name, follow, start)
+                self.after_name(Some(left), name, follow, start)
             }
             Tok::OpenBrace => {
                 let Kind::Tuple(elements) = self.tuple()? else {
@@ -199,13 +199,13 @@ fn check_printed(text: &str) -> std::result::Result<(), &'static str> {
 /// Parses the printed form of a pid, port or reference.
 pub(crate) fn printed(text: &str) -> Option<Printed> {
     if let Ok(pid) = text.parse() {
-        return Some(Printed::Whole(Term::Pid(pid)));
+        return Some(Printed::Resolved(Term::Pid(pid)));
     }
     if let Ok(port) = text.parse() {
-        return Some(Printed::Whole(Term::Port(port)));
+        return Some(Printed::Resolved(Term::Port(port)));
     }
     if let Ok(reference) = text.parse() {
-        return Some(Printed::Whole(Term::Reference(reference)));
+        return Some(Printed::Resolved(Term::Reference(reference)));
     }
     let (kind, inner) = text.strip_suffix('>')?.split_once('<')?;
     let numbers = |inner: &str| inner.split('.').all(|part| part.parse::<u32>().is_ok());
@@ -222,7 +222,7 @@ pub(crate) fn printed(text: &str) -> Option<Printed> {
 /// The result of [`printed`].
 pub(crate) enum Printed {
     /// The text identifies the term completely.
-    Whole(Term),
+    Resolved(Term),
     /// The text has a number in place of the node name, so only the node that printed it can resolve it.
     Local,
 }

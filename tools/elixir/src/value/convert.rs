@@ -75,7 +75,7 @@ pub(crate) struct TooDeep;
 
 impl Heap {
     /// Converts a term to a value, unless it is nested more than `depth` levels deep.
-    pub(crate) fn of_term(&self, term: &Term, depth: usize) -> Result<Value, TooDeep> {
+    pub(crate) fn import_term(&self, term: &Term, depth: usize) -> Result<Value, TooDeep> {
         let child_depth = depth.checked_sub(1).ok_or(TooDeep);
         Ok(match term {
             Term::Integer(number) => Value(Data::Integer(*number)),
@@ -86,24 +86,24 @@ impl Heap {
             Term::BitString(bits) => self.bits(bits.as_ref().clone()),
             Term::Tuple(items) => {
                 let child_depth = child_depth?;
-                self.tuple(items.iter().map(|item| self.of_term(item, child_depth)).collect::<Result<_, _>>()?)
+                self.tuple(items.iter().map(|item| self.import_term(item, child_depth)).collect::<Result<_, _>>()?)
             }
             Term::List(list) if list.is_empty() => Value::empty_list(),
             Term::List(list) => {
                 let child_depth = child_depth?;
-                self.list(list.iter().map(|item| self.of_term(&item, child_depth)).collect::<Result<_, _>>()?)
+                self.list(list.iter().map(|item| self.import_term(&item, child_depth)).collect::<Result<_, _>>()?)
             }
             Term::ImproperList(list) => {
                 let child_depth = child_depth?;
                 let items =
-                    list.elements().iter().map(|item| self.of_term(item, child_depth)).collect::<Result<_, _>>()?;
-                self.list_onto(items, self.of_term(list.tail(), child_depth)?)
+                    list.elements().iter().map(|item| self.import_term(item, child_depth)).collect::<Result<_, _>>()?;
+                self.list_onto(items, self.import_term(list.tail(), child_depth)?)
             }
             Term::Map(map) => {
                 let child_depth = child_depth?;
-                let pairs = map
-                    .iter()
-                    .map(|(key, value)| Ok((self.of_term(key, child_depth)?, self.of_term(value, child_depth)?)));
+                let pairs = map.iter().map(|(key, value)| {
+                    Ok((self.import_term(key, child_depth)?, self.import_term(value, child_depth)?))
+                });
                 self.map(pairs.collect::<Result<_, _>>()?)
             }
             Term::Export(export) => Value(Data::Export(Arc::new(export.as_ref().clone()))),

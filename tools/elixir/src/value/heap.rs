@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use beamline_term::{Binary, BitString};
 
-use super::{Bytes, Closure, Data, List, Map, SLOT, Size, Tuple, Value};
+use super::{Bytes, Closure, Data, List, Map, Size, Tuple, VALUE_SIZE, Value};
 use crate::code::Code;
 
 /// The memory counter for one session's values. Clones share the counter.
@@ -50,8 +50,8 @@ impl Heap {
     }
 
     pub(crate) fn tuple(&self, items: Vec<Value>) -> Value {
-        let bytes = items.capacity() * SLOT;
-        let size = Size::of(&items).around(SLOT);
+        let bytes = items.capacity() * VALUE_SIZE;
+        let size = Size::of(&items).nested(VALUE_SIZE);
         Value(Data::Tuple(Arc::new(Tuple { size, _charge: self.charge(ALLOCATION_OVERHEAD + bytes), items })))
     }
 
@@ -73,7 +73,7 @@ impl Heap {
         if items.is_empty() {
             return tail;
         }
-        let charge = self.charge(ALLOCATION_OVERHEAD + items.capacity() * SLOT);
+        let charge = self.charge(ALLOCATION_OVERHEAD + items.capacity() * VALUE_SIZE);
         Value(Data::List(List::new(items, tail, charge)))
     }
 
@@ -83,12 +83,12 @@ impl Heap {
     }
 
     pub(crate) fn raw_map(&self, pairs: Vec<(Value, Value)>) -> Map {
-        Map::new(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * SLOT))
+        Map::new(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * VALUE_SIZE))
     }
 
     /// Creates a map from pairs that are already sorted by key and have no duplicate keys.
     pub(crate) fn sorted_map(&self, pairs: Vec<(Value, Value)>) -> Value {
-        Value(Data::Map(Map::sorted(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * SLOT))))
+        Value(Data::Map(Map::sorted(pairs, |capacity| self.charge(ALLOCATION_OVERHEAD + capacity * 2 * VALUE_SIZE))))
     }
 
     pub(crate) fn binary(&self, bytes: impl Into<Binary>) -> Value {
@@ -109,14 +109,14 @@ impl Heap {
     }
 
     pub(crate) fn closure(&self, code: Arc<Code>, captured: Vec<Value>) -> Value {
-        let bytes = ALLOCATION_OVERHEAD + captured.capacity() * SLOT;
-        let size = Size::of(&captured).around(SLOT);
+        let bytes = ALLOCATION_OVERHEAD + captured.capacity() * VALUE_SIZE;
+        let size = Size::of(&captured).nested(VALUE_SIZE);
         Value(Data::Closure(Arc::new(Closure { code, captured, size, _charge: self.charge(bytes) })))
     }
 
     /// Creates `first..last//step`.
     pub(crate) fn range(&self, first: Value, last: Value, step: Value) -> Value {
-        let atom = Value::word;
+        let atom = Value::static_atom;
         self.map(vec![
             (atom("__struct__"), atom("Elixir.Range")),
             (atom("first"), first),
@@ -127,7 +127,7 @@ impl Heap {
 
     /// Creates a `MapSet`.
     pub(crate) fn set(&self, items: Vec<Value>) -> Value {
-        let atom = Value::word;
+        let atom = Value::static_atom;
         let inner = self.map(items.into_iter().map(|item| (item, Value::empty_list())).collect());
         self.map(vec![
             (atom("__struct__"), atom("Elixir.MapSet")),

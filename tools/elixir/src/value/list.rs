@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Charge, Data, SLOT, Size, Value};
+use super::{Charge, Data, Size, VALUE_SIZE, Value};
 
 /// A list that starts at an offset into a run. The empty list has no run.
 #[derive(Clone, Default)]
@@ -26,7 +26,7 @@ impl List {
     /// Creates a list. `items` must not be empty.
     pub(super) fn new(items: Vec<Value>, tail: Value, charge: Charge) -> List {
         let tail_size = tail.size();
-        let items_size = Size::of(&items).around(SLOT);
+        let items_size = Size::of(&items).nested(VALUE_SIZE);
         // A list tail does not add a level of nesting.
         let depth = if tail.as_list().is_some() {
             tail_size.depth.max(items_size.depth)
@@ -43,7 +43,7 @@ impl List {
 
     /// Returns the size of the whole run, even if this list is only a suffix of it.
     pub(crate) fn size(&self) -> Size {
-        self.run.as_ref().map_or(Size { depth: 0, bytes: SLOT }, |run| run.size)
+        self.run.as_ref().map_or(Size { depth: 0, bytes: VALUE_SIZE }, |run| run.size)
     }
 
     /// Returns the head and tail.

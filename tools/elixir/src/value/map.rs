@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::order::compare_keys;
-use super::{Charge, SLOT, Size, Value};
+use super::{Charge, Size, VALUE_SIZE, Value};
 
 /// An immutable map. An update copies the pairs but shares their contents.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ impl Map {
     }
 
     pub(super) fn sorted(pairs: Vec<(Value, Value)>, charge: impl FnOnce(usize) -> Charge) -> Map {
-        let size = Size::of(pairs.iter().flat_map(|(key, value)| [key, value])).around(SLOT);
+        let size = Size::of(pairs.iter().flat_map(|(key, value)| [key, value])).nested(VALUE_SIZE);
         Map(Arc::new(MapData { _charge: charge(pairs.capacity()), pairs, size }))
     }
 
@@ -59,8 +59,8 @@ impl Map {
         self.find(key).ok().and_then(|at| self.0.pairs.get(at)).map(|(_, value)| value)
     }
 
-    pub(crate) fn get_word(&self, key: &'static str) -> Option<&Value> {
-        self.get(&Value::word(key))
+    pub(crate) fn get_field(&self, key: &'static str) -> Option<&Value> {
+        self.get(&Value::static_atom(key))
     }
 
     pub(crate) fn is_same(&self, other: &Map) -> bool {

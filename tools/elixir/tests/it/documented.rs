@@ -14,9 +14,9 @@ fn language_page_lists_every_function() {
         for entry in cells.next().unwrap_or_default().split(", ") {
             let entry = entry.trim().trim_matches('`').replace("\\|", "|");
             let (name, arities) = entry.rsplit_once('/').expect("an entry has the form name/arity");
-            let (least, most) = arities.split_once("..").unwrap_or((arities, arities));
+            let (min_arity, max_arity) = arities.split_once("..").unwrap_or((arities, arities));
             let number = |text: &str| text.parse::<usize>().expect("an arity is a number");
-            let arities = number(least)..=number(most);
+            let arities = number(min_arity)..=number(max_arity);
             listed.entry((module.to_owned(), name.to_owned())).or_default().extend(arities);
         }
     }

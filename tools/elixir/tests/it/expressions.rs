@@ -89,7 +89,7 @@ fn evaluate(source: &str, elixir: Elixir) -> String {
                 });
             }
             Event::Done(Ok(value)) => {
-                return format!("= {}", Inspect::new(&value.to_shown()).like(elixir));
+                return format!("= {}", Inspect::new(&value.to_printable_term()).like(elixir));
             }
             Event::Done(Err(exception)) => return exception.banner(elixir),
             _ => {}
@@ -303,7 +303,7 @@ fn failed_expression_leaves_bindings_unchanged() {
 #[test]
 fn unsupported_features_have_clear_errors() {
     let mut session = Session::new();
-    session.refuse("recompile", "nothing is compiled here");
+    session.mark_unsupported("recompile", "nothing is compiled here");
     for (source, part) in [
         ("Stream.map(1..3, & &1 * 2) |> Enum.to_list()", "Stream.map/2 is not supported; did you mean Enum.map/2?"),
         ("Map.map(%{}, & &1)", "Map.map/2 is not supported; did you mean Enum.map/2"),

@@ -1,23 +1,23 @@
 //! The `Float` module.
 
-use super::super::{Cx, Outcome, natives, text_of};
+use super::super::{Context, ValueResult, natives, to_string};
 use crate::exception::Exception;
 use crate::value::{Data, Value};
 
 /// Rounds the float's exact value to the requested number of decimal places. Ties round away from zero.
-fn rounded(cx: &Cx<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64) -> Outcome {
+fn rounded(cx: &Context<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64) -> ValueResult {
     let with_defaults = [arguments[0].clone(), arguments.get(1).cloned().unwrap_or(Value::integer(0))];
-    let wrong = || cx.clause(&format!("Float.{name}"), &with_defaults);
+    let invalid = || cx.clause_error(&format!("Float.{name}"), &with_defaults);
     let number = match &with_defaults[0].0 {
         Data::Float(number) => *number,
-        Data::Integer(_) | Data::Big(_) if name != "round" => return Err(wrong()),
-        _ => return Err(wrong()),
+        Data::Integer(_) | Data::Big(_) if name != "round" => return Err(invalid()),
+        _ => return Err(invalid()),
     };
     let digits = with_defaults[1].as_integer().filter(|digits| (0..=15).contains(digits));
     let Some(digits) = digits else {
         return match with_defaults[1].as_integer() {
             Some(digits) => Err(Exception::argument(format!("precision {digits} is out of valid range of 0..15"))),
-            None => Err(wrong()),
+            None => Err(invalid()),
         };
     };
     if digits == 0 {
@@ -48,8 +48,8 @@ fn rounded(cx: &Cx<'_>, name: &str, arguments: &[Value], adjust: fn(f64) -> f64)
 }
 
 /// Implements `Float.parse/1`.
-fn parse(cx: &Cx<'_>, arguments: &[Value]) -> Outcome {
-    let bytes = arguments[0].as_bytes().ok_or_else(|| cx.clause("Float.parse", arguments))?;
+fn parse(cx: &Context<'_>, arguments: &[Value]) -> ValueResult {
+    let bytes = arguments[0].as_bytes().ok_or_else(|| cx.clause_error("Float.parse", arguments))?;
     let digits =
         |from: usize| bytes.get(from..).unwrap_or_default().iter().take_while(|digit| digit.is_ascii_digit()).count();
     let sign = usize::from(matches!(bytes.first(), Some(b'+' | b'-')));
@@ -80,7 +80,7 @@ natives! { "Float";
     "ceil" 1..2 => Pure |cx, arguments| rounded(cx, "ceil", arguments, f64::ceil),
     "floor" 1..2 => Pure |cx, arguments| rounded(cx, "floor", arguments, f64::floor),
     "to_string" 1 => Pure |cx, arguments| match &arguments[0].0 {
-        Data::Float(_) => text_of(cx, &arguments[0]),
+        Data::Float(_) => to_string(cx, &arguments[0]),
         _ => Err(Exception::bad_argument(1, "not a float")),
     },
     "parse" 1 heavy => Pure parse,

@@ -1,25 +1,25 @@
 //! The `MapSet` module.
 
+use super::super::coroutine::Each;
 use super::super::operator::member;
-use super::super::support::vector;
-use super::super::walk::Each;
-use super::super::{Cx, Outcome, Task, natives};
+use super::super::support::collect_items;
+use super::super::{Context, Task, ValueResult, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-fn elements(cx: &Cx<'_>, name: &str, arguments: &[Value], place: usize) -> Result<Vec<Value>, Exception> {
-    match arguments[place].struct_name() {
-        Some("MapSet") => vector(cx, &arguments[place]),
-        _ => Err(cx.clause(&format!("MapSet.{name}"), arguments)),
+fn elements(cx: &Context<'_>, name: &str, arguments: &[Value], index: usize) -> Result<Vec<Value>, Exception> {
+    match arguments[index].struct_name() {
+        Some("MapSet") => collect_items(cx, &arguments[index]),
+        _ => Err(cx.clause_error(&format!("MapSet.{name}"), arguments)),
     }
 }
 
-fn contains(cx: &Cx<'_>, set: &Value, element: &Value) -> bool {
+fn contains(cx: &Context<'_>, set: &Value, element: &Value) -> bool {
     member(cx, element, set).is_ok_and(|found| found.is_truthy())
 }
 
 /// Returns the intersection of two sets if `wanted` is true, and their difference otherwise.
-fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome {
+fn select(cx: &Context<'_>, name: &str, arguments: &[Value], wanted: bool) -> ValueResult {
     elements(cx, name, arguments, 1)?;
     let left = elements(cx, name, arguments, 0)?;
     Ok(cx.heap.set(left.into_iter().filter(|element| contains(cx, &arguments[1], element) == wanted).collect()))
@@ -28,11 +28,11 @@ fn select(cx: &Cx<'_>, name: &str, arguments: &[Value], wanted: bool) -> Outcome
 natives! { "MapSet";
     "new" 0..2 heavy => Task |cx, arguments| match arguments.as_slice() {
         [] => Ok(Task::Done(cx.heap.set(Vec::new()))),
-        [source] => Ok(Task::Done(cx.heap.set(vector(cx, source)?))),
+        [source] => Ok(Task::Done(cx.heap.set(collect_items(cx, source)?))),
         _ => {
             let items = super::super::support::items(cx, &arguments[0])?;
             let each = Each::new(cx, items, arguments[1].clone(), |cx, _, results| Ok(cx.heap.set(results)));
-            Ok(Task::Walk(Box::new(each)))
+            Ok(Task::Coroutine(Box::new(each)))
         }
     },
     "put" 2 heavy => Pure |cx, arguments| {
@@ -47,7 +47,7 @@ natives! { "MapSet";
     },
     "member?" 2 => Pure |cx, arguments| match arguments[0].struct_name() {
         Some("MapSet") => member(cx, &arguments[1], &arguments[0]),
-        _ => Err(cx.clause("MapSet.member?", arguments)),
+        _ => Err(cx.clause_error("MapSet.member?", arguments)),
     },
     "size" 1 heavy => Pure |cx, arguments| Ok(Value::count(elements(cx, "size", arguments, 0)?.len())),
     "to_list" 1 heavy => Pure |cx, arguments| Ok(cx.heap.list(elements(cx, "to_list", arguments, 0)?)),

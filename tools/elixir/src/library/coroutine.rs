@@ -2,14 +2,14 @@
 //!
 //! Each one is a small state machine that yields the next function to call and is resumed with the result.
 
-use super::{Cx, Outcome};
+use super::{Context, ValueResult};
 use crate::exception::Exception;
-use crate::value::{Charge, SLOT, Value};
+use crate::value::{Charge, VALUE_SIZE, Value};
 
 /// A higher-order built-in function in progress.
-pub(crate) trait Walk: Send {
+pub(crate) trait Coroutine: Send {
     /// Advances by one step. `last` is the result of the previous call, or `None` on the first step.
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception>;
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<Step, Exception>;
 }
 
 pub(crate) enum Step {
@@ -39,14 +39,14 @@ impl Iterator for Items {
     }
 }
 
-type Finish = Box<dyn FnOnce(&Cx<'_>, Vec<Value>, Vec<Value>) -> Outcome + Send>;
+type Finish = Box<dyn FnOnce(&Context<'_>, Vec<Value>, Vec<Value>) -> ValueResult + Send>;
 
 /// A coroutine that calls a function with each item, until the truthiness of a result equals `stop`. `finish` then
 /// builds the return value from the visited items and their results.
 pub(crate) struct Each {
     items: Items,
     function: Value,
-    pass: fn(&Cx<'_>, Value) -> Vec<Value>,
+    pass: fn(&Context<'_>, Value) -> Vec<Value>,
     visited: Vec<Value>,
     results: Vec<Value>,
     /// Whether to accumulate items and results at all.
@@ -60,10 +60,10 @@ pub(crate) struct Each {
 
 impl Each {
     pub(crate) fn new(
-        cx: &Cx<'_>,
+        cx: &Context<'_>,
         items: Items,
         function: Value,
-        finish: impl FnOnce(&Cx<'_>, Vec<Value>, Vec<Value>) -> Outcome + Send + 'static,
+        finish: impl FnOnce(&Context<'_>, Vec<Value>, Vec<Value>) -> ValueResult + Send + 'static,
     ) -> Each {
         Each {
             items,
@@ -86,7 +86,7 @@ impl Each {
     }
 
     /// Sets the function that converts an item to call arguments.
-    pub(crate) fn pass(mut self, pass: fn(&Cx<'_>, Value) -> Vec<Value>) -> Each {
+    pub(crate) fn pass(mut self, pass: fn(&Context<'_>, Value) -> Vec<Value>) -> Each {
         self.pass = pass;
         self
     }
@@ -98,19 +98,19 @@ impl Each {
     }
 
     /// Keeps only the item that stops the iteration, and its result.
-    pub(crate) fn forget(mut self) -> Each {
+    pub(crate) fn discard_results(mut self) -> Each {
         self.keep = false;
         self
     }
 }
 
-impl Walk for Each {
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
+impl Coroutine for Each {
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<Step, Exception> {
         let mut stopped = false;
         if let Some(result) = last {
             stopped = self.stop == Some(result.is_truthy());
             if self.keep || stopped {
-                self.charge.grow(if self.keep_items { 2 * SLOT } else { SLOT });
+                self.charge.grow(if self.keep_items { 2 * VALUE_SIZE } else { VALUE_SIZE });
                 self.results.push(result);
             } else {
                 self.visited.clear();
@@ -141,19 +141,19 @@ pub(crate) struct Reduce {
     /// The intermediate accumulators, if they form the result as in `Enum.scan/3`.
     pub(crate) scanned: Option<Vec<Value>>,
     /// Whether the function returns `{:cont, acc}` or `{:halt, acc}`.
-    pub(crate) guided: bool,
+    pub(crate) haltable: bool,
     /// Whether each item is a tuple of arguments.
     pub(crate) spread: bool,
     pub(crate) charge: Charge,
 }
 
 impl Reduce {
-    pub(crate) fn new(cx: &Cx<'_>, items: Items, function: Value, accumulator: Value) -> Reduce {
+    pub(crate) fn new(cx: &Context<'_>, items: Items, function: Value, accumulator: Value) -> Reduce {
         let charge = cx.heap.charge(0);
-        Reduce { items, function, accumulator, mapped: None, scanned: None, guided: false, spread: false, charge }
+        Reduce { items, function, accumulator, mapped: None, scanned: None, haltable: false, spread: false, charge }
     }
 
-    fn result(&mut self, cx: &Cx<'_>) -> Value {
+    fn result(&mut self, cx: &Context<'_>) -> Value {
         let accumulator = self.accumulator.clone();
         if let Some(mapped) = self.mapped.take() {
             return cx.heap.pair(cx.heap.list(mapped), accumulator);
@@ -162,8 +162,8 @@ impl Reduce {
     }
 }
 
-impl Walk for Reduce {
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
+impl Coroutine for Reduce {
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<Step, Exception> {
         if let Some(result) = last {
             if let Some(mapped) = &mut self.mapped {
                 let Some((item, accumulator)) = result.as_pair() else {
@@ -174,8 +174,8 @@ impl Walk for Reduce {
                 };
                 mapped.push(item.clone());
                 self.accumulator = accumulator.clone();
-                self.charge.grow(SLOT);
-            } else if self.guided {
+                self.charge.grow(VALUE_SIZE);
+            } else if self.haltable {
                 match result.as_pair() {
                     Some((tag, accumulator)) if tag.is_atom("cont") => self.accumulator = accumulator.clone(),
                     Some((tag, accumulator)) if tag.is_atom("halt") => return Ok(Step::Done(accumulator.clone())),
@@ -187,7 +187,7 @@ impl Walk for Reduce {
             } else {
                 if let Some(scanned) = &mut self.scanned {
                     scanned.push(result.clone());
-                    self.charge.grow(SLOT);
+                    self.charge.grow(VALUE_SIZE);
                 }
                 self.accumulator = result;
             }
@@ -206,7 +206,7 @@ impl Walk for Reduce {
     }
 }
 
-type Then = Box<dyn FnOnce(&Cx<'_>, Value) -> Outcome + Send>;
+type Then = Box<dyn FnOnce(&Context<'_>, Value) -> ValueResult + Send>;
 
 /// A coroutine that calls a function once and transforms its result.
 pub(crate) struct Once {
@@ -218,14 +218,14 @@ impl Once {
     pub(crate) fn new(
         function: Value,
         arguments: Vec<Value>,
-        then: impl FnOnce(&Cx<'_>, Value) -> Outcome + Send + 'static,
+        then: impl FnOnce(&Context<'_>, Value) -> ValueResult + Send + 'static,
     ) -> Once {
         Once { call: Some((function, arguments)), then: Some(Box::new(then)) }
     }
 }
 
-impl Walk for Once {
-    fn next(&mut self, cx: &Cx<'_>, last: Option<Value>) -> Result<Step, Exception> {
+impl Coroutine for Once {
+    fn next(&mut self, cx: &Context<'_>, last: Option<Value>) -> Result<Step, Exception> {
         if let Some((function, arguments)) = self.call.take() {
             return Ok(Step::Call(function, arguments));
         }
