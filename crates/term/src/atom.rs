@@ -1,4 +1,4 @@
-//! Atoms: names of at most 255 characters, cheap to clone, and never interned: a peer cannot fill a table with them.
+//! Atoms. They are cheap to clone and never interned, so a peer cannot exhaust an atom table.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use crate::inline::Inline;
 
-/// The longest atom that Erlang knows, in characters (not bytes).
+/// Erlang's maximum atom length, in characters (not bytes).
 const MAX_CHARACTERS: usize = 255;
 
-/// An Erlang atom. Up to 22 bytes of UTF-8 are stored in place; longer ones are shared.
+/// An Erlang atom: a name of at most 255 characters.
+///
+/// Up to 22 bytes of UTF-8 are stored inline. Clones of a longer atom share its storage.
 #[derive(Clone)]
 pub struct Atom(Repr);
 
@@ -21,23 +23,23 @@ enum Repr {
     Shared(Arc<str>),
 }
 
-const _: () = assert!(size_of::<Atom>() <= 24, "an atom leaves room for a term's tag");
+const _: () = assert!(size_of::<Atom>() <= 24, "an Atom must leave space for the discriminant of Term");
 
-/// Why a text cannot be an atom.
+/// The error returned when a string is too long for an atom.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("an atom has at most 255 characters, this text has {characters}")]
+#[error("atom is too long: {characters} characters (the maximum is 255)")]
 pub struct AtomError {
-    /// How many characters the text has.
+    /// The length of the string, in characters.
     pub characters: usize,
 }
 
 impl Atom {
-    /// The atom with this text.
+    /// Creates an atom from a string.
     ///
     /// # Errors
-    /// The text is longer than 255 characters.
+    /// Fails if `text` is longer than 255 characters.
     pub fn new(text: &str) -> Result<Atom, AtomError> {
-        // At most 255 bytes is at most 255 characters: counting is for the rare long ones.
+        // Only the rare string over 255 bytes can exceed the limit, so skip counting for all others.
         if text.len() > MAX_CHARACTERS {
             let characters = text.chars().count();
             if characters > MAX_CHARACTERS {
@@ -45,54 +47,54 @@ impl Atom {
             }
         }
         Ok(Atom(match Inline::new(text.as_bytes()) {
-            Some(few) => Repr::Inline(few),
+            Some(inline) => Repr::Inline(inline),
             None => Repr::Shared(text.into()),
         }))
     }
 
-    /// The atom with a text known at compile time. Texts over 255 bytes do not compile in a `const`.
+    /// Creates an atom from a static string.
     ///
     /// # Panics
-    /// When the text is longer than 255 bytes: the text is the program's own, never input.
+    /// Panics if `text` is longer than 255 bytes. In a `const` context, that is a compile error. Use [`Atom::new`] for
+    /// strings that come from input.
     #[inline]
     pub const fn from_static(text: &'static str) -> Atom {
-        assert!(text.len() <= MAX_CHARACTERS, "an atom has at most 255 characters");
+        assert!(text.len() <= MAX_CHARACTERS, "a static atom must not be longer than 255 bytes");
         if text.len() <= Inline::ROOM {
             return Atom(Repr::Inline(Inline::of_text(text)));
         }
         Atom(Repr::Static(text))
     }
 
-    /// An atom stored in place; the bytes must be UTF-8.
+    /// Creates an inline atom. The bytes must be valid UTF-8.
     #[inline(always)]
-    pub(crate) fn of_inline(few: Inline) -> Atom {
-        Atom(Repr::Inline(few))
+    pub(crate) fn of_inline(inline: Inline) -> Atom {
+        Atom(Repr::Inline(inline))
     }
 
-    /// The bytes, when they are stored in place.
     #[inline]
     pub(crate) fn inline(&self) -> Option<&Inline> {
         match &self.0 {
-            Repr::Inline(few) => Some(few),
+            Repr::Inline(inline) => Some(inline),
             _ => None,
         }
     }
 
-    /// The text of the atom.
+    /// Returns the atom's text.
     pub fn as_str(&self) -> &str {
         match &self.0 {
-            // It was text when it was put there.
-            Repr::Inline(few) => std::str::from_utf8(few.as_slice()).unwrap_or_default(),
+            // The bytes were validated as UTF-8 when the atom was created.
+            Repr::Inline(inline) => std::str::from_utf8(inline.as_slice()).unwrap_or_default(),
             Repr::Static(text) => text,
             Repr::Shared(text) => text,
         }
     }
 
-    /// Its text as bytes; a little cheaper than [`Atom::as_str`].
+    /// Returns the atom's text as bytes. Slightly cheaper than [`Atom::as_str`].
     #[inline]
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match &self.0 {
-            Repr::Inline(few) => few.as_slice(),
+            Repr::Inline(inline) => inline.as_slice(),
             Repr::Static(text) => text.as_bytes(),
             Repr::Shared(text) => text.as_bytes(),
         }
@@ -118,7 +120,7 @@ impl PartialOrd for Atom {
 }
 
 impl Ord for Atom {
-    /// Erlang's order: by the characters' codes, which is that of the bytes.
+    /// Compares by code point, like Erlang. For UTF-8, that is the same as comparing bytes.
     fn cmp(&self, other: &Atom) -> Ordering {
         self.as_bytes().cmp(other.as_bytes())
     }
@@ -130,10 +132,10 @@ impl Hash for Atom {
     }
 }
 
-/// The atom with this text, for atoms written in a program: `atom("ok")`.
+/// Creates an atom from a string literal: `atom("ok")`.
 ///
 /// # Panics
-/// As [`Atom::from_static`].
+/// Panics if `text` is longer than 255 bytes, like [`Atom::from_static`].
 #[inline]
 pub const fn atom(text: &'static str) -> Atom {
     Atom::from_static(text)
@@ -142,14 +144,14 @@ pub const fn atom(text: &'static str) -> Atom {
 impl std::str::FromStr for Atom {
     type Err = AtomError;
 
-    /// The bare text, without colon or quotes.
+    /// Creates an atom from its bare text, without a colon or quotes.
     fn from_str(text: &str) -> Result<Atom, AtomError> {
         Atom::new(text)
     }
 }
 
 impl fmt::Display for Atom {
-    /// The bare text. For Elixir's form with colon and quotes print a [`Term`](crate::Term).
+    /// Writes the bare text. Format a [`Term`](crate::Term) to get Elixir syntax, with a colon and quotes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }

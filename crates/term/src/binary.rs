@@ -9,15 +9,16 @@ use bytes::Bytes;
 
 use crate::inline::Inline;
 
-/// An Erlang binary: up to 22 bytes in place, more as a slice of a shared buffer.
+/// An Erlang binary.
 ///
-/// `Bytes` itself is larger: a term of 32 bytes could not hold it.
+/// Up to 22 bytes are stored inline, and a longer binary is a slice of a shared buffer. `Bytes` cannot be used directly
+/// because it does not fit in a 32-byte term.
 #[derive(Clone)]
 pub struct Binary(Repr);
 
 #[derive(Clone)]
 enum Repr {
-    /// Small ones keep no buffer alive, and cost no count of who shares it.
+    /// Needs no reference counting and does not keep the input buffer alive.
     Inline(Inline),
     Shared {
         buffer: Arc<Bytes>,
@@ -26,31 +27,29 @@ enum Repr {
     },
 }
 
-const _: () = assert!(size_of::<Binary>() <= 24, "a binary is no larger than an atom");
+const _: () = assert!(size_of::<Binary>() <= 24, "a Binary must not be larger than an Atom");
 
 impl Binary {
-    /// These bytes, if there are few of them.
+    /// Copies `from` into an inline binary, or returns `None` if it does not fit.
     #[inline]
     pub(crate) fn short(from: &[u8]) -> Option<Binary> {
-        Inline::new(from).map(|few| Binary(Repr::Inline(few)))
+        Inline::new(from).map(|inline| Binary(Repr::Inline(inline)))
     }
 
-    /// A binary stored in place.
     #[inline(always)]
-    pub(crate) fn of_inline(few: Inline) -> Binary {
-        Binary(Repr::Inline(few))
+    pub(crate) fn of_inline(inline: Inline) -> Binary {
+        Binary(Repr::Inline(inline))
     }
 
-    /// The bytes, when they are stored in place.
     #[inline]
     pub(crate) fn inline(&self) -> Option<&Inline> {
         match &self.0 {
-            Repr::Inline(few) => Some(few),
+            Repr::Inline(inline) => Some(inline),
             Repr::Shared { .. } => None,
         }
     }
 
-    /// The part `start..end` of a shared buffer; `None` if it is not inside.
+    /// Returns the slice `start..end` of a shared buffer, or `None` if the range is out of bounds.
     pub(crate) fn slice_of(buffer: &Arc<Bytes>, start: usize, end: usize) -> Option<Binary> {
         if start > end || end > buffer.len() {
             return None;
@@ -59,7 +58,7 @@ impl Binary {
         Some(Binary(Repr::Shared { buffer: Arc::clone(buffer), start, end }))
     }
 
-    /// The same bytes as `Bytes`; only a few are copied.
+    /// Converts the binary to `Bytes`. Only inline binaries (up to 22 bytes) are copied.
     pub fn to_bytes(&self) -> Bytes {
         match &self.0 {
             Repr::Inline(_) => Bytes::copy_from_slice(self),
@@ -72,14 +71,14 @@ impl Deref for Binary {
     type Target = [u8];
     fn deref(&self) -> &[u8] {
         match &self.0 {
-            Repr::Inline(few) => few.as_slice(),
+            Repr::Inline(inline) => inline.as_slice(),
             Repr::Shared { buffer, start, end } => buffer.get(*start as usize..*end as usize).unwrap_or_default(),
         }
     }
 }
 
 impl From<Bytes> for Binary {
-    /// Bytes past 4 GiB, which the format cannot express, are cut off.
+    /// Converts `Bytes` to a binary, truncating at 4 GiB, the largest size that the format supports.
     fn from(bytes: Bytes) -> Binary {
         Binary::short(&bytes).unwrap_or_else(|| {
             let end = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
@@ -146,26 +145,27 @@ pub struct BitString {
 }
 
 impl BitString {
-    /// The bytes, and how many bits of the last one count, from the most significant: 1 to 7.
-    /// `None` for another number, or for no bytes at all: whole bytes are a [`Binary`].
+    /// Creates a bit string that ends after the `last_bits` most significant bits of the last byte.
+    ///
+    /// Returns `None` if `bytes` is empty or `last_bits` is not in `1..=7`. Use [`Binary`] for whole bytes.
     pub fn new(bytes: Binary, last_bits: u8) -> Option<BitString> {
         let last = *bytes.last().filter(|_| (1..=7).contains(&last_bits))?;
-        let kept = last & !(0xff >> last_bits);
-        if kept == last {
+        let masked = last & !(0xff >> last_bits);
+        if masked == last {
             return Some(BitString { bytes, last_bits });
         }
-        // What a sender put behind the end is no part of the value: without it equal ones have equal bytes.
+        // Padding bits are not part of the value. Clear them so that equal bit strings have equal bytes.
         let mut copy = bytes.to_vec();
-        *copy.last_mut()? = kept;
+        *copy.last_mut()? = masked;
         Some(BitString { bytes: copy.into(), last_bits })
     }
 
-    /// The bytes, the last one padded with zeros.
+    /// Returns the bytes. The last byte is padded with zero bits.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// How many bits of the last byte count.
+    /// Returns the number of bits used in the last byte.
     pub fn last_bits(&self) -> u8 {
         self.last_bits
     }

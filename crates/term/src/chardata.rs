@@ -1,19 +1,20 @@
-//! Text as Erlang's I/O has it: binaries and characters, in lists that nest as a program has put them together.
+//! Chardata, the text representation of Erlang's I/O: binaries and characters in arbitrarily nested lists.
 
 use crate::Term;
 
-/// What the bytes of the binaries in a text are.
+/// The character encoding of the binaries in chardata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// UTF-8. Bytes that are none are replaced, as by [`String::from_utf8_lossy`].
+    /// UTF-8. Invalid sequences are replaced as in [`String::from_utf8_lossy`].
     Unicode,
-    /// A character each.
+    /// Latin-1: one character per byte.
     Latin1,
 }
 
 impl Term {
-    /// The text of chardata: of a binary, or of a list of characters, binaries and such lists, however deep they nest. `None` for
-    /// anything else.
+    /// Flattens chardata into a string, or returns `None` if the term is not chardata.
+    ///
+    /// Chardata is a binary, or a list of characters, binaries and other such lists, nested to any depth.
     ///
     /// ```
     /// use beamline_term::{Encoding, term};
@@ -26,9 +27,8 @@ impl Term {
             return None;
         }
         let mut text = String::new();
-        // What is still to be read, the next one last.
-        let mut waiting = vec![self];
-        while let Some(part) = waiting.pop() {
+        let mut stack = vec![self];
+        while let Some(part) = stack.pop() {
             match part {
                 Term::Binary(bytes) if encoding == Encoding::Latin1 => {
                     text.extend(bytes.iter().copied().map(char::from))
@@ -36,10 +36,10 @@ impl Term {
                 Term::Binary(bytes) => text.push_str(&String::from_utf8_lossy(bytes)),
                 Term::Integer(code) => text.push(char::from_u32(u32::try_from(*code).ok()?)?),
                 Term::List(list) => match list.terms() {
-                    Some(terms) => waiting.extend(terms.iter().rev()),
+                    Some(terms) => stack.extend(terms.iter().rev()),
                     None => text.push_str(&list.to_text()?),
                 },
-                Term::ImproperList(list) => waiting.extend(list.cells.iter().rev()),
+                Term::ImproperList(list) => stack.extend(list.cells.iter().rev()),
                 _ => return None,
             }
         }
@@ -53,19 +53,19 @@ mod tests {
     use crate::term;
 
     #[test]
-    fn pieces_are_one_text() {
-        let told = |term: &Term| term.chardata(Encoding::Unicode);
-        assert_eq!(told(&term!(["a", [98, "ž"], [[], "\n"]])).as_deref(), Some("abž\n"));
+    fn flattens_nested_chardata() {
+        let flatten = |term: &Term| term.chardata(Encoding::Unicode);
+        assert_eq!(flatten(&term!(["a", [98, "ž"], [[], "\n"]])).as_deref(), Some("abž\n"));
         let improper = Term::improper([Term::Integer(97), term!(["b"])], "c".into());
-        assert_eq!(told(&improper).as_deref(), Some("abc"));
+        assert_eq!(flatten(&improper).as_deref(), Some("abc"));
         assert_eq!(Term::binary(vec![0xe9]).chardata(Encoding::Latin1).as_deref(), Some("é"));
         for other in [term!({1, 2}), term!([:a]), term!(97), term!([-1]), term!([0xd800])] {
-            assert_eq!(told(&other), None, "{other}");
+            assert_eq!(flatten(&other), None, "{other}");
         }
     }
 
     #[test]
-    fn text_may_be_put_together_piece_by_piece() {
+    fn flattens_deeply_nested_chardata() {
         let all = (0..100_000).fold(Term::nil(), |before, _| Term::list([before, "x".into()]));
         assert_eq!(all.chardata(Encoding::Unicode).map(|text| text.len()), Some(100_000));
     }

@@ -1,22 +1,19 @@
-//! Copies of nested terms without recursion that follows them: a program may nest terms deeper than its stack could follow.
+//! Cloning with bounded recursion, so that deeply nested terms cannot overflow the stack.
 
 use crate::{Atom, ImproperList, List, Map, Record, Term, Tuple};
 
-/// How deep terms are copied by recursion, which needs no memory of its own.
+/// The depth at which cloning switches from recursion, which needs no extra allocation, to an explicit stack.
 const RECURSION: u32 = 16;
 
-/// A copy of a term.
 #[inline]
 pub(crate) fn term(term: &Term) -> Term {
     one(term, RECURSION)
 }
 
-/// Copies of terms.
 pub(crate) fn slice(terms: &[Term]) -> Box<[Term]> {
     all(terms, RECURSION)
 }
 
-/// A copy of a record.
 pub(crate) fn record(record: &Record) -> Record {
     record_of(record, record.fields.iter().map(|(_, value)| term(value)))
 }
@@ -57,10 +54,10 @@ fn nested(term: &Term, depth: u32) -> Term {
     }
 }
 
-/// A term that is being copied.
+/// A container that is being cloned.
 struct Open<'a> {
     original: &'a Term,
-    /// What it holds and is not copied yet.
+    /// The children that have not been cloned yet.
     left: Left<'a>,
     copies: Vec<Term>,
 }
@@ -71,7 +68,7 @@ enum Left<'a> {
 }
 
 impl<'a> Open<'a> {
-    /// `None` for a term that holds no others.
+    /// Returns `None` for a leaf term.
     fn new(original: &'a Term) -> Option<Open<'a>> {
         let left = match original {
             Term::Tuple(tuple) => Left::Terms(tuple.iter()),
@@ -106,19 +103,19 @@ impl<'a> Open<'a> {
     }
 }
 
-/// With a list of what is open in the place of recursion.
+/// Clones a term using an explicit stack.
 fn deep(original: &Term) -> Term {
     let Some(first) = Open::new(original) else { return one(original, 1) };
-    let (mut inner, mut around) = (first, Vec::new());
+    let (mut inner, mut stack) = (first, Vec::new());
     loop {
         match inner.next() {
             Some(next) => match Open::new(next) {
-                Some(open) => around.push(std::mem::replace(&mut inner, open)),
+                Some(open) => stack.push(std::mem::replace(&mut inner, open)),
                 None => inner.copies.push(one(next, 1)),
             },
             None => {
                 let copy = inner.close();
-                match around.pop() {
+                match stack.pop() {
                     Some(outer) => inner = outer,
                     None => return copy,
                 }

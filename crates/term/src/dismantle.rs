@@ -1,10 +1,11 @@
-//! Freeing nested terms without recursion: a program may nest terms deeper than a thread's stack could follow.
+//! Dropping with bounded recursion, so that deeply nested terms cannot overflow the stack.
 
 use std::cell::Cell;
 
 use crate::{Term, pool};
 
-/// Frees what a term held. Apart from the terms' own drop, which is passed for each element and is to stay short.
+/// Drops the children of a container. Never inlined, because the drop code of `Term` runs for every element and must
+/// stay small.
 #[inline(never)]
 pub(crate) fn free(mut terms: Box<[Term]>) {
     if terms.len() > pool::LARGEST {
@@ -25,7 +26,7 @@ pub(crate) fn free(mut terms: Box<[Term]>) {
     pool::give_back(terms);
 }
 
-/// Frees by recursion while that is not deep, and otherwise without.
+/// Calls `free` recursively up to the depth limit, and drops iteratively below it.
 fn one_level_deeper(terms: Box<[Term]>, free: impl FnOnce(Box<[Term]>)) {
     let depth = DEPTH.get();
     if depth < RECURSION {
@@ -37,7 +38,7 @@ fn one_level_deeper(terms: Box<[Term]>, free: impl FnOnce(Box<[Term]>)) {
     }
 }
 
-/// Leaves nothing that has to be freed.
+/// Replaces a term that owns heap memory with a placeholder.
 #[inline]
 fn empty(term: &mut Term) {
     if !owns_nothing(term) {
@@ -45,7 +46,7 @@ fn empty(term: &mut Term) {
     }
 }
 
-/// Whether a term has all that it is in its own place.
+/// Returns `true` if the term owns no heap memory.
 #[inline]
 pub(crate) fn owns_nothing(term: &Term) -> bool {
     match term {
@@ -56,7 +57,7 @@ pub(crate) fn owns_nothing(term: &Term) -> bool {
     }
 }
 
-/// Whether a term holds other terms.
+/// Returns `true` if the term contains other terms.
 #[inline]
 pub(crate) fn nests(term: &Term) -> bool {
     match term {
@@ -68,28 +69,28 @@ pub(crate) fn nests(term: &Term) -> bool {
     }
 }
 
-/// How deep terms are freed by recursion, which needs no memory of its own.
+/// The depth at which dropping switches from recursion, which does not allocate, to an explicit stack.
 const RECURSION: u32 = 16;
 
 thread_local! {
-    /// How deep this thread is in terms that it frees.
+    /// The current recursion depth of drops on this thread.
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Frees terms from the outside in: each gives what it holds to the list of those that wait, and is then freed empty.
-fn dismantle(mut waiting: Vec<Term>) {
-    while let Some(mut term) = waiting.pop() {
+/// Drops terms from the outside in. Each container moves its children to the stack and is then dropped empty.
+fn dismantle(mut stack: Vec<Term>) {
+    while let Some(mut term) = stack.pop() {
         match &mut term {
-            Term::Tuple(tuple) if tuple.iter().any(nests) => waiting.extend(std::mem::take(&mut tuple.0)),
+            Term::Tuple(tuple) if tuple.iter().any(nests) => stack.extend(std::mem::take(&mut tuple.0)),
             Term::List(list) if list.terms().is_some_and(|terms| terms.iter().any(nests)) => {
-                waiting.extend(list.take_terms());
+                stack.extend(list.take_terms());
             }
-            Term::Map(map) if map.flat.iter().any(nests) => waiting.extend(std::mem::take(&mut map.flat)),
+            Term::Map(map) if map.flat.iter().any(nests) => stack.extend(std::mem::take(&mut map.flat)),
             Term::ImproperList(list) => {
-                waiting.extend(std::mem::take(&mut list.cells));
+                stack.extend(std::mem::take(&mut list.cells));
             }
             Term::Record(record) => {
-                waiting.extend(std::mem::take(&mut record.fields).into_iter().map(|(_, value)| value));
+                stack.extend(std::mem::take(&mut record.fields).into_iter().map(|(_, value)| value));
             }
             _ => {}
         }
@@ -103,7 +104,7 @@ mod tests {
     const DEEP: usize = 300_000;
 
     #[test]
-    fn nesting_deeper_than_the_stack_is_freed() {
+    fn dropping_deep_terms_does_not_overflow_the_stack() {
         let wraps: [fn(Term) -> Term; 6] = [
             |inner| Term::tuple([inner]),
             |inner| Term::List(List::new([inner])),

@@ -1,14 +1,15 @@
-//! Whether a map's keys are distinct, which the format demands and a stranger may not keep to. The answer takes time in
-//! proportion to the keys, however they were chosen, or comes from their order.
+//! Detection of duplicate map keys, which the format forbids but untrusted input can contain.
+//!
+//! The check takes linear time for any keys. If it cannot decide within that time, the caller sorts the keys instead.
 
 use crate::Term;
 
-/// Up to so many keys are compared with each other.
+/// The largest map whose keys are compared pairwise.
 const FEW: usize = 6;
-/// Up to so many keys the table is on the stack.
+/// The largest map whose hash table is allocated on the stack.
 const SOME: usize = 64;
 
-/// Whether no key stands twice; `None` where only their order tells.
+/// Returns whether all keys are distinct, or `None` if the caller must sort them to find out.
 #[inline]
 pub(crate) fn are_distinct(pairs: &[[Term; 2]]) -> Option<bool> {
     match pairs.len() {
@@ -21,17 +22,18 @@ pub(crate) fn are_distinct(pairs: &[[Term; 2]]) -> Option<bool> {
 }
 
 fn pairwise(pairs: &[[Term; 2]]) -> bool {
-    pairs.iter().enumerate().all(|(place, [key, _])| pairs[..place].iter().all(|[other, _]| other != key))
+    pairs.iter().enumerate().all(|(index, [key, _])| pairs[..index].iter().all(|[other, _]| other != key))
 }
 
-/// By a quick hash in a table with room for twice the keys, a power of two. A stranger can foresee that hash: `None` when
-/// the keys collide more often than chance would have it.
+/// Checks the keys with a hash table, whose size must be a power of two and at least twice the number of keys.
+///
+/// The hash is fast but predictable, so this returns `None` if the keys collide more often than random keys would.
 fn by_table(pairs: &[[Term; 2]], table: &mut [u64]) -> Option<bool> {
     let mask = table.len() - 1;
-    let mut patience = 8 * pairs.len();
+    let mut probes_left = 8 * pairs.len();
     for (index, [key, _]) in pairs.iter().enumerate() {
         let hash = fingerprint(key)?;
-        // The upper half of the hash, and the key's place counted from 1: 0 is a free slot.
+        // An entry holds the upper half of the hash and the key's 1-based index. Zero marks an empty slot.
         let entry = (hash & !0xffff_ffff) | (index as u64 + 1);
         let mut slot = hash as usize & mask;
         loop {
@@ -45,7 +47,7 @@ fn by_table(pairs: &[[Term; 2]], table: &mut [u64]) -> Option<bool> {
             {
                 return Some(false);
             }
-            patience = patience.checked_sub(1)?;
+            probes_left = probes_left.checked_sub(1)?;
             slot += 1;
         }
     }
@@ -57,7 +59,7 @@ fn has_fingerprint(key: &Term) -> bool {
     matches!(key, Term::Integer(_) | Term::Atom(_) | Term::Binary(_) | Term::Float(_))
 }
 
-/// A quick hash of a key of the kinds that most keys are of.
+/// Returns a fast hash for the most common key types.
 fn fingerprint(key: &Term) -> Option<u64> {
     match key {
         Term::Integer(number) => Some(mixed(*number as u64)),
@@ -89,9 +91,9 @@ mod tests {
     use crate::{Atom, Map, atom};
 
     fn are_distinct(pairs: &[[Term; 2]]) -> bool {
-        let verdict = super::are_distinct(pairs);
+        let result = super::are_distinct(pairs);
         let map = Map::of_distinct(pairs.as_flattened().into());
-        assert!(verdict.is_none_or(|verdict| verdict == map.is_ok()));
+        assert!(result.is_none_or(|result| result == map.is_ok()));
         map.is_ok()
     }
 
@@ -103,40 +105,40 @@ mod tests {
         match number % 4 {
             0 => Term::Integer(number as i64),
             1 => Term::Float(number as f64),
-            2 => Term::Atom(Atom::new(&format!("key_{number}")).expect("short")),
+            2 => Term::Atom(Atom::new(&format!("key_{number}")).expect("a valid atom")),
             _ => format!("a longer key, as a binary: {number}").into(),
         }
     }
 
     #[test]
-    fn a_key_that_stands_twice_is_found_at_any_size() {
+    fn finds_duplicate_keys_at_any_size() {
         for size in [1, 2, 6, 7, 31, 64, 65, 1000, 5000] {
             let mut all = pairs((0..size).map(key));
             assert!(are_distinct(&all), "{size}");
-            for place in [0, size / 2, size - 1] {
-                all.push([key(place), Term::nil()]);
-                assert!(!are_distinct(&all), "{size}, {place}");
+            for index in [0, size / 2, size - 1] {
+                all.push([key(index), Term::nil()]);
+                assert!(!are_distinct(&all), "{size}, {index}");
                 all.swap_remove(0);
-                assert_eq!(are_distinct(&all), place == 0, "{size}, {place}");
+                assert_eq!(are_distinct(&all), index == 0, "{size}, {index}");
                 all.truncate(0);
                 all.extend(pairs((0..size).map(key)));
             }
             all.push([Term::tuple([atom("a").into()]), Term::nil()]);
-            assert!(are_distinct(&all), "{size} and one that holds others");
+            assert!(are_distinct(&all), "{size} keys plus a compound key");
             all.push([key(0), Term::nil()]);
-            assert!(!are_distinct(&all), "{size} and one that holds others");
+            assert!(!are_distinct(&all), "{size} keys plus a compound key");
         }
     }
 
     #[test]
-    fn numbers_of_two_kinds_are_two_keys() {
+    fn loosely_equal_numbers_are_distinct_keys() {
         assert!(are_distinct(&pairs([1.into(), 1.0.into()])));
         assert!(are_distinct(&pairs([0.0.into(), (-0.0).into()])));
     }
 
     #[test]
-    fn keys_that_collide_are_put_in_order() {
-        // Numbers whose hashes end in the same bits.
+    fn colliding_keys_fall_back_to_sorting() {
+        // Build integers whose hashes have the same low bits.
         let inverse = 0x9e37_79b9_7f4a_7c15_u64;
         let inverse =
             (0..6).fold(inverse, |known, _| known.wrapping_mul(2_u64.wrapping_sub(inverse.wrapping_mul(known))));

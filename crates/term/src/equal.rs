@@ -1,118 +1,118 @@
-//! Erlang's `=:=` and the hash that goes with it, without recursion over what is nested.
+//! Erlang's strict equality (`=:=`) and a matching hash, both implemented without recursion.
 
 use std::hash::{Hash, Hasher};
 
 use crate::order::sorted;
 use crate::{List, Map, Term};
 
-/// What is still to be compared: two slices of the same length.
+/// The pairs of slices that still need comparing.
 type Waiting<'a> = Vec<(&'a [Term], &'a [Term])>;
 
-/// Whether two terms are identical.
-pub(crate) fn terms(one: &Term, two: &Term) -> bool {
-    slices(std::slice::from_ref(one), std::slice::from_ref(two))
+/// Returns `true` if the terms are strictly equal.
+pub(crate) fn terms(left: &Term, right: &Term) -> bool {
+    slices(std::slice::from_ref(left), std::slice::from_ref(right))
 }
 
-/// Whether two slices hold identical terms.
-pub(crate) fn slices(one: &[Term], two: &[Term]) -> bool {
-    let mut waiting = Waiting::new();
-    let (mut one, mut two) = (one, two);
+/// Returns `true` if the slices are strictly equal.
+pub(crate) fn slices(left: &[Term], right: &[Term]) -> bool {
+    let mut pending = Waiting::new();
+    let (mut left, mut right) = (left, right);
     loop {
-        if one.len() != two.len() || !one.iter().zip(two).all(|(one, two)| step(one, two, &mut waiting)) {
+        if left.len() != right.len() || !left.iter().zip(right).all(|(left, right)| step(left, right, &mut pending)) {
             return false;
         }
-        match waiting.pop() {
-            Some(next) => (one, two) = next,
+        match pending.pop() {
+            Some(next) => (left, right) = next,
             None => return true,
         }
     }
 }
 
-/// Compares two terms as far as that goes without looking into them, and leaves the rest to `waiting`.
-fn step<'a>(one: &'a Term, two: &'a Term, waiting: &mut Waiting<'a>) -> bool {
-    match (one, two) {
-        (Term::Integer(one), Term::Integer(two)) => one == two,
-        (Term::BigInteger(one), Term::BigInteger(two)) => one == two,
-        (Term::Float(one), Term::Float(two)) => one.to_bits() == two.to_bits(),
-        (Term::Atom(one), Term::Atom(two)) => one == two,
-        (Term::Binary(one), Term::Binary(two)) => one == two,
-        (Term::BitString(one), Term::BitString(two)) => one == two,
-        (Term::Pid(one), Term::Pid(two)) => one == two,
-        (Term::Port(one), Term::Port(two)) => one == two,
-        (Term::Reference(one), Term::Reference(two)) => one == two,
-        (Term::Fun(one), Term::Fun(two)) => one == two,
-        (Term::Export(one), Term::Export(two)) => one == two,
-        (Term::Tuple(one), Term::Tuple(two)) => {
-            waiting.push((one, two));
+/// Compares the top level of two terms and pushes their children onto `pending`.
+fn step<'a>(left: &'a Term, right: &'a Term, pending: &mut Waiting<'a>) -> bool {
+    match (left, right) {
+        (Term::Integer(left), Term::Integer(right)) => left == right,
+        (Term::BigInteger(left), Term::BigInteger(right)) => left == right,
+        (Term::Float(left), Term::Float(right)) => left.to_bits() == right.to_bits(),
+        (Term::Atom(left), Term::Atom(right)) => left == right,
+        (Term::Binary(left), Term::Binary(right)) => left == right,
+        (Term::BitString(left), Term::BitString(right)) => left == right,
+        (Term::Pid(left), Term::Pid(right)) => left == right,
+        (Term::Port(left), Term::Port(right)) => left == right,
+        (Term::Reference(left), Term::Reference(right)) => left == right,
+        (Term::Fun(left), Term::Fun(right)) => left == right,
+        (Term::Export(left), Term::Export(right)) => left == right,
+        (Term::Tuple(left), Term::Tuple(right)) => {
+            pending.push((left, right));
             true
         }
-        (Term::List(one), Term::List(two)) => match (one.terms(), two.terms()) {
-            (Some(one), Some(two)) => {
-                waiting.push((one, two));
+        (Term::List(left), Term::List(right)) => match (left.terms(), right.terms()) {
+            (Some(left), Some(right)) => {
+                pending.push((left, right));
                 true
             }
-            (None, None) => one.as_bytes() == two.as_bytes(),
-            // One of them is kept as bytes, so equal lists hold nothing but small integers.
-            _ => one.len() == two.len() && one.as_bytes() == two.as_bytes(),
+            (None, None) => left.as_bytes() == right.as_bytes(),
+            // One list is stored as bytes, so the other can only be equal if it also contains only bytes.
+            _ => left.len() == right.len() && left.as_bytes() == right.as_bytes(),
         },
-        (Term::ImproperList(one), Term::ImproperList(two)) => {
-            waiting.push((one.elements(), two.elements()));
-            waiting.push((std::slice::from_ref(one.tail()), std::slice::from_ref(two.tail())));
+        (Term::ImproperList(left), Term::ImproperList(right)) => {
+            pending.push((left.elements(), right.elements()));
+            pending.push((std::slice::from_ref(left.tail()), std::slice::from_ref(right.tail())));
             true
         }
-        (Term::Map(one), Term::Map(two)) => maps(one, two, waiting),
-        (Term::Record(one), Term::Record(two)) => {
-            let heads = (one.exported, &one.module, &one.name) == (two.exported, &two.module, &two.name);
-            heads
-                && one.fields.len() == two.fields.len()
-                && one.fields.iter().zip(&two.fields).all(|((one_name, one), (two_name, two))| {
-                    waiting.push((std::slice::from_ref(one), std::slice::from_ref(two)));
-                    one_name == two_name
+        (Term::Map(left), Term::Map(right)) => maps(left, right, pending),
+        (Term::Record(left), Term::Record(right)) => {
+            let same_header = (left.exported, &left.module, &left.name) == (right.exported, &right.module, &right.name);
+            same_header
+                && left.fields.len() == right.fields.len()
+                && left.fields.iter().zip(&right.fields).all(|((left_name, left), (right_name, right))| {
+                    pending.push((std::slice::from_ref(left), std::slice::from_ref(right)));
+                    left_name == right_name
                 })
         }
         _ => false,
     }
 }
 
-/// Whether two maps hold identical pairs.
-pub(crate) fn maps_alone(one: &Map, two: &Map) -> bool {
-    let mut waiting = Waiting::new();
-    maps(one, two, &mut waiting) && waiting.into_iter().all(|(one, two)| slices(one, two))
+/// Returns `true` if the maps have strictly equal entries.
+pub(crate) fn maps_alone(left: &Map, right: &Map) -> bool {
+    let mut pending = Waiting::new();
+    maps(left, right, &mut pending) && pending.into_iter().all(|(left, right)| slices(left, right))
 }
 
-/// Maps mostly come with their keys in the same order; otherwise they are put into the same. Keys that hold other terms always
-/// stand in order.
-fn maps<'a>(one: &'a Map, two: &'a Map, waiting: &mut Waiting<'a>) -> bool {
-    if one.len() != two.len() {
+/// Pairs up the entries of two maps. The keys are usually in the same order, and are only sorted if they are not. Maps
+/// with compound keys are always stored sorted.
+fn maps<'a>(left: &'a Map, right: &'a Map, pending: &mut Waiting<'a>) -> bool {
+    if left.len() != right.len() {
         return false;
     }
-    let is_same = |(one, two): (&[Term; 2], &[Term; 2])| leaves(&one[0], &two[0]);
-    if one.keys_nest() || one.pairs().iter().zip(two.pairs()).all(is_same) {
-        waiting.push((&one.flat, &two.flat));
+    let is_same = |(left, right): (&[Term; 2], &[Term; 2])| leaves(&left[0], &right[0]);
+    if left.keys_nest() || left.pairs().iter().zip(right.pairs()).all(is_same) {
+        pending.push((&left.flat, &right.flat));
         return true;
     }
-    sorted(one).into_iter().zip(sorted(two)).all(|(one, two)| {
-        waiting.push((&one[1..], &two[1..]));
-        leaves(&one[0], &two[0])
+    sorted(left).into_iter().zip(sorted(right)).all(|(left, right)| {
+        pending.push((&left[1..], &right[1..]));
+        leaves(&left[0], &right[0])
     })
 }
 
-/// Whether two terms are the same one that holds no others.
-fn leaves(one: &Term, two: &Term) -> bool {
-    let mut waiting = Waiting::new();
-    step(one, two, &mut waiting) && waiting.iter().all(|(one, two)| one.is_empty() && two.is_empty())
+/// Returns `true` if the terms are equal and have no children.
+fn leaves(left: &Term, right: &Term) -> bool {
+    let mut pending = Waiting::new();
+    step(left, right, &mut pending) && pending.iter().all(|(left, right)| left.is_empty() && right.is_empty())
 }
 
 /// Feeds a term to a hasher.
 pub(crate) fn hash<H: Hasher>(term: &Term, state: &mut H) {
-    let mut waiting = Vec::new();
-    shallow(term, state, &mut waiting);
-    while let Some(next) = waiting.pop() {
-        shallow(next, state, &mut waiting);
+    let mut pending = Vec::new();
+    shallow(term, state, &mut pending);
+    while let Some(next) = pending.pop() {
+        shallow(next, state, &mut pending);
     }
 }
 
-fn shallow<'a, H: Hasher>(term: &'a Term, state: &mut H, waiting: &mut Vec<&'a Term>) {
+fn shallow<'a, H: Hasher>(term: &'a Term, state: &mut H, pending: &mut Vec<&'a Term>) {
     std::mem::discriminant(term).hash(state);
     match term {
         Term::Integer(number) => number.hash(state),
@@ -128,32 +128,32 @@ fn shallow<'a, H: Hasher>(term: &'a Term, state: &mut H, waiting: &mut Vec<&'a T
         Term::Export(fun) => fun.hash(state),
         Term::Tuple(elements) => {
             state.write_usize(elements.len());
-            waiting.extend(elements.iter());
+            pending.extend(elements.iter());
         }
-        Term::List(list) => hash_list(list, state, waiting),
+        Term::List(list) => hash_list(list, state, pending),
         Term::ImproperList(list) => {
             state.write_usize(list.elements().len());
-            waiting.extend(list.elements());
-            waiting.push(list.tail());
+            pending.extend(list.elements());
+            pending.push(list.tail());
         }
         Term::Map(map) => {
-            // Equal maps may hold their pairs in different orders.
+            // Equal maps can store their entries in different orders.
             state.write_usize(map.len());
-            waiting.extend(sorted(map).into_iter().flatten());
+            pending.extend(sorted(map).into_iter().flatten());
         }
         Term::Record(record) => {
             record.name.hash(state);
-            waiting.extend(record.fields.iter().map(|(_, value)| value));
+            pending.extend(record.fields.iter().map(|(_, value)| value));
         }
     }
 }
 
-/// The same for a list that is kept as bytes and for one that is not.
-fn hash_list<'a, H: Hasher>(list: &'a List, state: &mut H, waiting: &mut Vec<&'a Term>) {
+/// Hashes a list. The result is the same whether it is stored as bytes or as terms.
+fn hash_list<'a, H: Hasher>(list: &'a List, state: &mut H, pending: &mut Vec<&'a Term>) {
     state.write_usize(list.len());
     match (list.terms(), list.as_bytes()) {
         (_, Some(bytes)) => state.write(&bytes),
-        (Some(terms), None) => waiting.extend(terms),
+        (Some(terms), None) => pending.extend(terms),
         (None, None) => {}
     }
 }

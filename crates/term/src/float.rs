@@ -1,16 +1,16 @@
-//! The shortest text that reads back as the same float, in the form of Erlang (`io_lib_format:fwrite_g`) and Elixir.
+//! Shortest round-trip float formatting, matching Erlang (`io_lib_format:fwrite_g`) and Elixir.
 
 use std::fmt::{self, Write};
 
-/// Floats from here on are whole numbers anyway, and are never written with zeros before the point.
+/// Every float of this magnitude or more is an integer. Erlang never pads these with zeros before the decimal point.
 const WHOLE: f64 = (1_u64 << 53) as f64;
 
-/// As Erlang prints a float: with an exponent when that is shorter.
+/// Writes a float like Erlang, which uses an exponent when that is shorter.
 pub(crate) fn write(out: &mut dyn Write, number: f64) -> fmt::Result {
     write_with(out, number, false)
 }
 
-/// As Elixir does: with an exponent from 1.0e16 on, below 1 when that is shorter.
+/// Writes a float like Elixir, which uses an exponent from 1.0e16 upwards, and below 1 when that is shorter.
 pub(crate) fn write_elixir(out: &mut dyn Write, number: f64) -> fmt::Result {
     write_with(out, number, number.abs() < 1.0e16)
 }
@@ -26,19 +26,19 @@ fn write_with(out: &mut dyn Write, number: f64, plain: bool) -> fmt::Result {
     if number < 0.0 {
         out.write_str("-")?;
     }
-    // The point stands after so many digits.
-    let place = exponent + 1;
+    // The number of digits before the decimal point.
+    let point = exponent + 1;
     let count = i32::try_from(digits.len()).unwrap_or(i32::MAX);
-    let cost = exponent.to_string().len() as i32 + 1 + if count == 1 { 2 } else { 1 };
-    if place == 0 {
+    let exponent_length = exponent.to_string().len() as i32 + 1 + if count == 1 { 2 } else { 1 };
+    if point == 0 {
         write!(out, "0.{digits}")
-    } else if place < 0 && 2 - place <= cost {
-        write!(out, "0.{}{digits}", "0".repeat(place.unsigned_abs() as usize))
-    } else if place > 0 && place < count {
-        let (whole, rest) = digits.split_at(place as usize);
+    } else if point < 0 && 2 - point <= exponent_length {
+        write!(out, "0.{}{digits}", "0".repeat(point.unsigned_abs() as usize))
+    } else if point > 0 && point < count {
+        let (whole, rest) = digits.split_at(point as usize);
         write!(out, "{whole}.{rest}")
-    } else if place >= count && (plain || place - count + 2 <= cost && number.abs() < WHOLE) {
-        write!(out, "{digits}{}.0", "0".repeat((place - count) as usize))
+    } else if point >= count && (plain || point - count + 2 <= exponent_length && number.abs() < WHOLE) {
+        write!(out, "{digits}{}.0", "0".repeat((point - count) as usize))
     } else {
         let (first, rest) = digits.split_at(1);
         write!(out, "{first}.{}e{exponent}", if rest.is_empty() { "0" } else { rest })

@@ -1,4 +1,4 @@
-//! Pids, ports and references: names of things that live on one incarnation of one node.
+//! Pids, ports and references. Each belongs to one incarnation of one node.
 
 mod text;
 
@@ -10,19 +10,19 @@ use crate::Atom;
 pub use text::IdentifierError;
 pub(crate) use text::NodeText;
 
-/// Tells one start of a node from the next: a pid of an older creation is dead for ever.
+/// A number that identifies one incarnation of a node. Pids from an earlier creation are permanently dead.
 ///
-/// 32 bits; 0 is not used by running nodes.
+/// A creation has 32 bits. Running nodes never use 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Creation(u32);
 
 impl Creation {
-    /// The creation with this number.
+    /// Wraps a creation number.
     pub const fn new(number: u32) -> Creation {
         Creation(number)
     }
 
-    /// Its number.
+    /// Returns the creation number.
     pub const fn get(self) -> u32 {
         self.0
     }
@@ -39,17 +39,17 @@ impl fmt::Display for Creation {
 pub struct Origin(Arc<(Atom, Creation)>);
 
 impl Origin {
-    /// The incarnation `creation` of the node `node`.
+    /// Creates an origin from a node name and a creation.
     pub fn new(node: Atom, creation: Creation) -> Origin {
         Origin(Arc::new((node, creation)))
     }
 
-    /// The node's name.
+    /// Returns the node name.
     pub fn node(&self) -> &Atom {
         &self.0.0
     }
 
-    /// Its creation.
+    /// Returns the node's creation.
     pub fn creation(&self) -> Creation {
         self.0.1
     }
@@ -81,7 +81,7 @@ impl Hash for Origin {
     }
 }
 
-/// A process identifier. Ordered as Erlang orders them: by number and serial before the node.
+/// A process identifier. As in Erlang, pids are ordered by serial and id first, then by node.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Pid {
     id: u32,
@@ -90,12 +90,12 @@ pub struct Pid {
 }
 
 impl Pid {
-    /// The process `id`, `serial` of a node's incarnation.
+    /// Creates a pid from its parts.
     pub fn new(node: Atom, id: u32, serial: u32, creation: Creation) -> Pid {
         Pid::at(&Origin::new(node, creation), id, serial)
     }
 
-    /// As [`Pid::new`], sharing the origin.
+    /// Creates a pid that shares an existing origin.
     pub fn at(origin: &Origin, id: u32, serial: u32) -> Pid {
         Pid::of(origin.clone(), id, serial)
     }
@@ -104,27 +104,27 @@ impl Pid {
         Pid { id, serial, origin }
     }
 
-    /// The node where the process lives.
+    /// Returns the name of the node that the process runs on.
     pub fn node(&self) -> &Atom {
         self.origin.node()
     }
 
-    /// The lower part of its number.
+    /// Returns the low part of the process number.
     pub fn id(&self) -> u32 {
         self.id
     }
 
-    /// The upper part of its number.
+    /// Returns the high part of the process number.
     pub fn serial(&self) -> u32 {
         self.serial
     }
 
-    /// The creation of its node.
+    /// Returns the creation of the process's node.
     pub fn creation(&self) -> Creation {
         self.origin.creation()
     }
 
-    /// Node and creation together.
+    /// Returns the node name and creation.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
@@ -142,7 +142,7 @@ impl Ord for Pid {
     }
 }
 
-/// A port identifier. Ordered as Erlang orders them: by the node before the number.
+/// A port identifier. As in Erlang, ports are ordered by node first, then by number.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Port {
     origin: Origin,
@@ -150,28 +150,29 @@ pub struct Port {
 }
 
 impl Port {
-    /// The port `id` of a node's incarnation.
+    /// Creates a port identifier from an origin and a number.
     pub fn at(origin: &Origin, id: u64) -> Port {
         Port { id, origin: origin.clone() }
     }
 
-    /// Its number.
+    /// Returns the port's number.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Node and creation.
+    /// Returns the node name and creation.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
 }
 
-/// A unique reference; also the address of a process alias. Ordered as Erlang orders them: by the node, then by the words from
-/// the last to the first.
+/// A unique reference, also used as the address of a process alias.
+///
+/// As in Erlang, references are ordered by node first, then by their words from last to first.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Reference(Words);
 
-/// References of up to three words, which are almost all, are stored in place.
+/// The storage of a reference. Almost all references have at most three words, which are stored inline.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Words {
     Few { words: [u32; 3], length: u8, origin: Origin },
@@ -185,22 +186,23 @@ struct ManyWords {
     origin: Origin,
 }
 
-const _: () = assert!(size_of::<Reference>() <= 24, "a reference leaves room for a term's tag");
+const _: () = assert!(size_of::<Reference>() <= 24, "a Reference must leave space for the discriminant of Term");
 
-/// A reference has at most 5 words.
+/// The error returned when a reference has more than 5 words. Contains the number of words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a reference has at most 5 words, not {0}")]
+#[error("reference is too long: {0} words (the maximum is 5)")]
 pub struct ReferenceError(pub usize);
 
 impl Reference {
-    /// How many words a reference can have.
+    /// The maximum number of words in a reference.
     pub const MAX_WORDS: usize = 5;
 
-    /// The reference with these words on a node's incarnation. A node makes them of three or five; Erlang also reads one of
-    /// none.
+    /// Creates a reference from an origin and its words.
+    ///
+    /// Nodes create references with three or five words, but Erlang even accepts a reference with no words.
     ///
     /// # Errors
-    /// There are more than five.
+    /// Fails if there are more than five words.
     pub fn at(origin: &Origin, words: &[u32]) -> Result<Reference, ReferenceError> {
         let (length, origin) = (words.len() as u8, origin.clone());
         if let Some(words) = padded(words) {
@@ -217,7 +219,7 @@ impl Reference {
         Reference(Words::Few { words, length: 3, origin })
     }
 
-    /// Its words, as they stand on the wire.
+    /// Returns the words in wire order.
     pub fn words(&self) -> &[u32] {
         let (words, length): (&[u32], u8) = match &self.0 {
             Words::Few { words, length, .. } => (words, *length),
@@ -226,17 +228,17 @@ impl Reference {
         words.get(..usize::from(length)).unwrap_or_default()
     }
 
-    /// The node that made it.
+    /// Returns the name of the node that created the reference.
     pub fn node(&self) -> &Atom {
         self.origin().node()
     }
 
-    /// The creation of that node.
+    /// Returns the creation of the node that created the reference.
     pub fn creation(&self) -> Creation {
         self.origin().creation()
     }
 
-    /// Node and creation.
+    /// Returns the node name and creation.
     pub fn origin(&self) -> &Origin {
         match &self.0 {
             Words::Few { origin, .. } => origin,
@@ -253,14 +255,14 @@ impl PartialOrd for Reference {
 
 impl Ord for Reference {
     fn cmp(&self, other: &Reference) -> std::cmp::Ordering {
-        // A word that is not there counts as 0. Where only such differ Erlang sees one reference, and we see two.
+        // Missing words count as 0. Unlike Erlang, we treat references that differ only in trailing zeros as distinct.
         let all = |words| padded::<{ Reference::MAX_WORDS }>(words).into_iter().flatten().rev();
         let (one, two) = (self.words(), other.words());
         self.origin().cmp(other.origin()).then_with(|| all(one).cmp(all(two))).then(one.len().cmp(&two.len()))
     }
 }
 
-/// These words with zeros behind them, if they are no more than `N`.
+/// Pads `words` with zeros to length `N`, or returns `None` if there are too many.
 fn padded<const N: usize>(words: &[u32]) -> Option<[u32; N]> {
     let mut all = [0; N];
     all.get_mut(..words.len())?.copy_from_slice(words);
@@ -274,7 +276,7 @@ mod tests {
 
     #[test]
     fn ports_and_references_are_ordered_by_node_and_creation_first() {
-        // As `lists:sort` of OTP 25 has them.
+        // The expected order comes from `lists:sort` on OTP 25.
         let origins =
             [("a@h", 5), ("a@h", 6), ("b@h", 5)].map(|(node, number)| Origin::new(atom(node), Creation::new(number)));
         let ports: Vec<Port> =
@@ -282,14 +284,14 @@ mod tests {
         assert!(ports.is_sorted());
         let words = [&[7, 0, 0, 0, 0][..], &[9], &[3, 2, 1], &[1, 2, 3], &[0, 0, 4], &[1, 0, 0, 0, 1]];
         let references =
-            origins.iter().flat_map(|origin| words.map(|words| Reference::at(origin, words).expect("few")));
+            origins.iter().flat_map(|origin| words.map(|words| Reference::at(origin, words).expect("at most 5 words")));
         assert!(references.is_sorted());
     }
 
     #[test]
-    fn references_are_ordered_by_their_words_wherever_those_are_stored() {
+    fn reference_order_is_independent_of_storage() {
         let origin = Origin::new(atom("a@host"), Creation::new(1));
-        let reference = |words: &[u32]| Reference::at(&origin, words).expect("few");
+        let reference = |words: &[u32]| Reference::at(&origin, words).expect("at most 5 words");
         let sorted = [&[][..], &[0], &[1], &[1, 0, 0], &[1, 0, 0, 0, 0], &[2, 0, 0, 0], &[1, 0, 1], &[1, 0, 0, 0, 1]];
         for pair in sorted.windows(2) {
             assert!(reference(pair[0]) < reference(pair[1]), "{pair:?}");

@@ -1,17 +1,17 @@
-//! A few bytes in place: most atoms and many binaries are no longer.
+//! Inline storage for short byte strings, which covers most atoms and many binaries.
 
-/// Up to 22 bytes.
+/// A byte string of up to 22 bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct Inline {
     length: u8,
-    /// What stands behind the end means nothing.
+    /// The bytes after `length` are arbitrary.
     bytes: [u8; Inline::ROOM],
 }
 
 impl Inline {
     pub(crate) const ROOM: usize = 22;
 
-    /// These bytes, if there are few of them.
+    /// Copies `from`, or returns `None` if it does not fit.
     #[inline]
     pub(crate) fn new(from: &[u8]) -> Option<Inline> {
         let mut bytes = [0; Inline::ROOM];
@@ -19,13 +19,13 @@ impl Inline {
         Some(Inline { length: from.len() as u8, bytes })
     }
 
-    /// The first `length` bytes, which must be few: a copy of a fixed size takes less than one of any size.
+    /// Takes the first `length` bytes of `from`, at most 22. A fixed-size copy is faster than a variable-size one.
     #[inline(always)]
     pub(crate) fn front(from: &[u8; Inline::ROOM], length: u8) -> Inline {
         Inline { length, bytes: *from }
     }
 
-    /// The bytes of a number, the least first.
+    /// Takes the first `length` bytes of a little-endian number.
     #[inline(always)]
     pub(crate) fn of_number(number: u128, length: u8) -> Inline {
         let mut bytes = [0; Inline::ROOM];
@@ -38,17 +38,18 @@ impl Inline {
         self.bytes.get(..usize::from(self.length)).unwrap_or_default()
     }
 
-    /// The bytes of a text of the program, at most 22.
+    /// Copies a string of at most 22 bytes in a `const` context.
     pub(crate) const fn of_text(text: &str) -> Inline {
         let mut bytes = [0; Inline::ROOM];
         bytes.split_at_mut(text.len()).0.copy_from_slice(text.as_bytes());
         Inline { length: text.len() as u8, bytes }
     }
 
-    /// Appends a head that ends in the length, and the bytes: in one copy of a fixed size, for which `ALL` is large enough.
+    /// Appends `head`, with its last byte set to the length, followed by the bytes. Uses one fixed-size copy of `ALL`
+    /// bytes.
     #[inline(always)]
     pub(crate) fn append_to<const HEAD: usize, const ALL: usize>(&self, out: &mut Vec<u8>, head: [u8; HEAD]) {
-        const { assert!(HEAD + Inline::ROOM == ALL, "room for head and bytes") };
+        const { assert!(HEAD + Inline::ROOM == ALL, "the copy must cover the header and the bytes") };
         let end = out.len() + HEAD + usize::from(self.length);
         let mut all = [0; ALL];
         all[..HEAD].copy_from_slice(&head);
@@ -59,8 +60,9 @@ impl Inline {
     }
 }
 
-/// The first `length` bytes, at most 16, as a number: the least byte first, and zeros behind the last. In registers, since a
-/// copy of odd sizes in memory cannot be read again at once.
+/// Loads the first `length` bytes, at most 16, as a zero-extended little-endian number.
+///
+/// This works in registers, because reading back an odd-sized copy from memory would stall.
 #[inline(always)]
 pub(crate) fn number(from: &[u8], length: usize) -> Option<u128> {
     match from.first_chunk() {
@@ -76,11 +78,11 @@ pub(crate) fn number(from: &[u8], length: usize) -> Option<u128> {
     }
 }
 
-/// Fewer than eight bytes as a number.
+/// Loads fewer than eight bytes as a little-endian number.
 #[inline(always)]
 fn few(from: &[u8]) -> Option<u64> {
     let length = from.len();
-    // Two parts that overlap, or three bytes of which some are the same.
+    // Use two overlapping four-byte loads or, below four bytes, three single bytes that can overlap.
     if let (Some(first), Some(last)) = (from.first_chunk(), from.last_chunk()) {
         let last = u64::from(u32::from_le_bytes(*last)) << (8 * (length - 4));
         return Some(u64::from(u32::from_le_bytes(*first)) | last);
@@ -90,7 +92,7 @@ fn few(from: &[u8]) -> Option<u64> {
     Some(u64::from(*first) | middle | u64::from(*last) << (8 * (length - 1)))
 }
 
-/// Whether all bytes of a number are ASCII.
+/// Returns `true` if every byte of `number` is ASCII.
 #[inline(always)]
 pub(crate) fn is_ascii_number(number: u128) -> bool {
     number & HIGH_BITS == 0
@@ -98,7 +100,7 @@ pub(crate) fn is_ascii_number(number: u128) -> bool {
 
 const HIGH_BITS: u128 = u128::from_le_bytes([0x80; 16]);
 
-/// Whether the first `length` bytes, at most 22, are ASCII.
+/// Returns `true` if the first `length` bytes, at most 22, are ASCII.
 #[inline(always)]
 pub(crate) fn is_ascii(from: &[u8; Inline::ROOM], length: u8) -> bool {
     let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v] = *from;
@@ -122,14 +124,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_copies_give_the_same() {
-        let from: [u8; Inline::ROOM] = std::array::from_fn(|place| place as u8 + 1);
+    fn constructors_agree() {
+        let from: [u8; Inline::ROOM] = std::array::from_fn(|index| index as u8 + 1);
         for length in 0..=Inline::ROOM {
             let (long, short) = (Inline::front(&from, length as u8), Inline::new(&from[..length]).expect("fits"));
             assert!(long == short, "{length}");
             if length <= 16 {
                 for end in [length, 8, 16, 20].into_iter().filter(|end| *end >= length) {
-                    let number = number(&from[..end], length).expect("so many are there");
+                    let number = number(&from[..end], length).expect("enough bytes");
                     assert!(Inline::of_number(number, length as u8) == short, "{length}");
                 }
             }
@@ -143,12 +145,12 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_bytes_are_looked_at() {
-        for place in 0..Inline::ROOM {
+    fn ascii_check_ignores_bytes_past_the_length() {
+        for index in 0..Inline::ROOM {
             let mut from = [b'a'; Inline::ROOM];
-            from[place] = 0xc3;
+            from[index] = 0xc3;
             for length in 0..=Inline::ROOM {
-                assert_eq!(is_ascii(&from, length as u8), length <= place, "{place}, {length}");
+                assert_eq!(is_ascii(&from, length as u8), length <= index, "{index}, {length}");
             }
         }
     }

@@ -1,12 +1,14 @@
-//! Printing terms as Elixir's `inspect` does: on one line, or wrapped as with `pretty: true`.
+//! Formats terms like Elixir's `inspect`, either on one line or wrapped like `pretty: true`.
 //!
-//! `inspect/walk.rs` goes through the term as the `Inspect` protocol does and writes a document, whose layout is that of
-//! `Inspect.Algebra` (`inspect/document.rs`). Where releases of Elixir differ, [`Elixir`] says whose way it is.
+//! Terms are traversed as in the `Inspect` protocol and laid out as in `Inspect.Algebra`. Use [`Elixir`] to select a
+//! release where their output differs.
 //!
-//! What only a running BEAM knows is printed without it: a pid has its node's name where the BEAM has a number, maps stand
-//! in the order of their keys (`custom_options: [sort_maps: true]`), the fields of a struct that is not Elixir's own in the
-//! order of their names, and every struct is printed as one, whether or not its module is loaded and derives something
-//! else.
+//! Some of Elixir's output depends on the state of a running BEAM, so there are a few differences:
+//!
+//! - Pids show the node name instead of the BEAM's internal node number.
+//! - Maps are sorted by key, as with `custom_options: [sort_maps: true]`.
+//! - Structs from outside Elixir's standard library have their fields sorted by name.
+//! - Every struct is printed as a struct, whether or not its module is loaded or derives a custom format.
 
 mod document;
 mod structs;
@@ -18,10 +20,10 @@ use std::fmt::{self, Formatter};
 use crate::Term;
 use document::Document;
 
-/// A term with options for how to print it, those of Elixir's `Inspect.Opts`.
+/// A formatter that prints a term in Elixir syntax, with the options of `Inspect.Opts`.
 ///
-/// `{}` prints one line, as `inspect(term)` does; `{:#}` wraps at 80 columns, as `inspect(term, pretty: true)`. What nests deeper
-/// than 128 levels is `...`, whatever the limit.
+/// `{}` prints one line, like `inspect(term)`. `{:#}` wraps at 80 columns, like `inspect(term, pretty: true)`. Terms
+/// nested deeper than 128 levels are always shown as `...`.
 ///
 /// ```
 /// use beamline_term::{Inspect, term};
@@ -49,43 +51,43 @@ pub struct Inspect<'a> {
     structs: bool,
 }
 
-/// A release of Elixir, where they print differently.
+/// The Elixir release whose output to match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[non_exhaustive]
 pub enum Elixir {
     /// Up to 1.14: charlists look like `'abc'`.
     V1_14,
-    /// 1.15 to 1.18: charlists look like `~c"abc"`. Each collection shows 50 elements, less one for each level around it.
+    /// 1.15 to 1.18: charlists look like `~c"abc"`. Each collection shows 50 elements, minus one per enclosing level.
     V1_18,
-    /// 1.20: the limit counts all elements at all levels together, and is 200 unless said otherwise.
+    /// 1.20: the limit applies to the total number of elements across all levels, and defaults to 200.
     #[default]
     V1_20,
 }
 
-/// How binaries look.
+/// The format for binaries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Binaries {
-    /// As a string if all of it is printable, otherwise as bytes.
+    /// A string if every character is printable, otherwise bytes.
     #[default]
     Infer,
-    /// `<<97, 98, 99>>`.
+    /// Always bytes: `<<97, 98, 99>>`.
     Binaries,
-    /// `"abc"`, with escapes for what is not printable.
+    /// Always a string, with unprintable bytes escaped: `"abc"`.
     Strings,
 }
 
-/// How lists of small numbers look.
+/// The format for lists of small integers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Charlists {
-    /// As text if all of it is printable ASCII, otherwise as a list.
+    /// A charlist if every element is printable ASCII, otherwise a list.
     #[default]
     Infer,
-    /// `[97, 98, 99]`.
+    /// Always a list: `[97, 98, 99]`.
     Lists,
 }
 
 impl<'a> Inspect<'a> {
-    /// Prints as `inspect(term)` does.
+    /// Creates a formatter with the default options of `inspect(term)`.
     pub fn new(term: &'a Term) -> Inspect<'a> {
         Inspect {
             term,
@@ -99,7 +101,7 @@ impl<'a> Inspect<'a> {
         }
     }
 
-    /// Prints as this release of Elixir.
+    /// Matches the output of the given Elixir release.
     ///
     /// ```
     /// use beamline_term::{Inspect, Term, inspect::Elixir};
@@ -112,25 +114,27 @@ impl<'a> Inspect<'a> {
         self
     }
 
-    /// Wraps lines at so many bytes, as `pretty: true, width: width`. Unless called, all is one line.
+    /// Wraps lines at `width` bytes, like `pretty: true, width: width`. By default, the output is one line.
     pub fn width(mut self, width: usize) -> Inspect<'a> {
         self.width = Some(width);
         self
     }
 
-    /// Shows so many elements and then `...`; `usize::MAX` shows all. What is counted: see [`Elixir`].
+    /// Shows at most `limit` elements, followed by `...`. Use `usize::MAX` to show everything.
+    ///
+    /// See [`Elixir`] for how each release counts elements.
     pub fn limit(mut self, limit: usize) -> Inspect<'a> {
         self.limit = Some(limit);
         self
     }
 
-    /// Shows so many characters of each string and charlist. Default 4096.
+    /// Shows at most `limit` characters of each string and charlist. The default is 4096.
     pub fn printable_limit(mut self, limit: usize) -> Inspect<'a> {
         self.printable_limit = limit;
         self
     }
 
-    /// How binaries look.
+    /// Sets the format for binaries.
     ///
     /// ```
     /// use beamline_term::{Inspect, Term, inspect::Binaries};
@@ -143,13 +147,13 @@ impl<'a> Inspect<'a> {
         self
     }
 
-    /// How lists of small numbers look.
+    /// Sets the format for lists of small integers.
     pub fn charlists(mut self, charlists: Charlists) -> Inspect<'a> {
         self.charlists = charlists;
         self
     }
 
-    /// With `false`, structs look like the maps that they are. Default `true`.
+    /// Sets whether structs are shown as structs (`true`, the default) or as plain maps.
     ///
     /// ```
     /// use beamline_term::{Inspect, term};
@@ -173,7 +177,7 @@ impl fmt::Display for Inspect<'_> {
 }
 
 impl fmt::Display for Term {
-    /// As Elixir's `inspect`; `{:#}` wraps lines at 80 columns.
+    /// Formats the term like Elixir's `inspect`. `{:#}` wraps lines at 80 columns.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         Inspect::new(self).fmt(f)
     }
@@ -185,12 +189,12 @@ impl fmt::Debug for Term {
     }
 }
 
-/// An atom as it is printed on its own.
+/// Writes an atom with the default options.
 pub(crate) fn write_atom(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
     text::write_atom(f, text, Elixir::default())
 }
 
-/// A binary as it is printed on its own.
+/// Writes a binary with the default options.
 pub(crate) fn write_binary(f: &mut Formatter<'_>, bytes: &[u8]) -> fmt::Result {
     let options = Inspect::new(const { &Term::Integer(0) });
     let mut document = Document::new(false);

@@ -1,12 +1,12 @@
-//! Erlang terms: the values, the external term format, serde, and how terms are printed.
+//! Erlang terms for Rust, with an external term format codec, serde support, and Elixir and Erlang formatting.
 //!
-//! Follows the "External Term Format" chapter of the Erlang/OTP documentation, for every tag that OTP 25 to 29 sends.
-//! This crate does no I/O and knows no clock.
+//! This crate implements the "External Term Format" chapter of the Erlang/OTP documentation and supports every tag that
+//! OTP 25 to 29 sends. It performs no I/O and never reads a clock.
 //!
-//! # Bytes to terms and back
+//! # Encoding and decoding
 //!
-//! A [`Term`] is any value. [`Term::decode`] is `:erlang.binary_to_term/1` and [`Term::encode`] is `:erlang.term_to_binary/1`;
-//! [`term!`] writes terms as Elixir does.
+//! A [`Term`] holds any Erlang value. [`Term::decode`] works like `:erlang.binary_to_term/1`, and [`Term::encode`] like
+//! `:erlang.term_to_binary/1`. The [`term!`] macro builds terms from Elixir syntax.
 //!
 //! ```
 //! use beamline_term::{Term, term};
@@ -24,13 +24,14 @@
 //! # Ok::<(), beamline_term::DecodeError>(())
 //! ```
 //!
-//! `==` is Erlang's `=:=` and Elixir's `===`; [`Term::loosely_equals`] is `==`, to which `1` and `1.0` are the same. `<` and
-//! `sort` follow Erlang's order of all terms. Binaries are slices of what was read, and atoms are never interned.
+//! Rust's `==` is strict, like Erlang's `=:=` and Elixir's `===`. Use [`Term::loosely_equals`] to treat `1` and `1.0`
+//! as equal. Comparison and sorting follow Erlang's term order. Decoded binaries are slices of the input, and atoms are
+//! never interned.
 //!
 //! # Your own types
 //!
-//! [`mod@serde`] turns bytes into your types and back without a term between. A struct is a map with atoms as keys, or a keyword
-//! list, or an Elixir struct:
+//! The [`mod@serde`] module converts your types directly to and from bytes, with no intermediate `Term`. A Rust struct
+//! can be a map with atom keys, a keyword list or an Elixir struct:
 //!
 //! ```
 //! use beamline_term::serde::{from_bytes, from_term, to_bytes, to_term};
@@ -38,7 +39,7 @@
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Serialize, Deserialize, PartialEq, Debug)]
-//! #[serde(rename = "%MyApp.User")] // without this line a plain map
+//! #[serde(rename = "%MyApp.User")] // omit this line for a plain map
 //! struct User {
 //!     name: String,
 //!     #[serde(with = "beamline_term::serde::keyword")]
@@ -63,8 +64,8 @@
 //!
 //! # Printing
 //!
-//! `{}` prints as Elixir's `inspect`, `{:#}` in lines of 80; [`Inspect`] has its options. [`print::Erlang`] prints as `~p` and
-//! `~w`.
+//! `{}` prints a term like Elixir's `inspect`, and `{:#}` wraps it at 80 columns. Use [`Inspect`] for more options, or
+//! [`print::Erlang`] for Erlang's `~p` and `~w` formats.
 //!
 //! ```
 //! use beamline_term::{Inspect, print::Erlang, term};
@@ -75,10 +76,10 @@
 //! assert_eq!(Erlang::new(&state).to_string(), r#"#{name => <<"beamline">>,peers => [a,b,c]}"#);
 //! ```
 //!
-//! # Bytes from strangers
+//! # Untrusted input
 //!
-//! No bytes make this crate panic, follow their nesting with the stack, or allocate what they are not long enough to fill. What may
-//! be spent on them is a matter of [`Limits`]:
+//! No input can cause a panic or unbounded recursion, and lengths are checked against the remaining input before memory
+//! is allocated. Use [`Limits`] to bound the resources that decoding can consume:
 //!
 //! ```
 //! use beamline_term::codec::Decoder;
@@ -94,7 +95,8 @@
 //!
 //! # Large binaries
 //!
-//! A [`Rope`](codec::Rope) is what [`Term::encode`] writes, in pieces: large binaries are shared and not copied.
+//! A [`Rope`](codec::Rope) produces the same bytes as [`Term::encode`], but in several pieces, so that large binaries
+//! are shared instead of copied.
 //!
 //! ```
 //! use beamline_term::codec::{Rope, encode};
@@ -145,7 +147,7 @@ pub use serde::elixir;
 pub use term::Term;
 pub use tuple::Tuple;
 
-/// The example of the front page has to run.
+/// Runs the README examples as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

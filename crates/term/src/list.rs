@@ -1,11 +1,14 @@
-//! Lists, proper and improper.
+//! Proper and improper lists.
 
 use std::borrow::Cow;
 
 use crate::dismantle::free;
 use crate::{Binary, Term, copy, equal};
 
-/// A proper list. One of bytes (a charlist, iodata, a short list of small numbers) stays as compact as it came.
+/// A proper list.
+///
+/// A list that was encoded as bytes (a charlist, iodata or a short list of small integers) keeps that compact form in
+/// memory.
 #[derive(Debug)]
 pub struct List(Elements);
 
@@ -16,17 +19,17 @@ enum Elements {
 }
 
 impl List {
-    /// The list of these elements.
+    /// Creates a list from its elements.
     pub fn new(elements: impl IntoIterator<Item = Term>) -> List {
         List(Elements::Terms(elements.into_iter().collect()))
     }
 
-    /// The list of these bytes as integers.
+    /// Creates a list with one integer per byte.
     pub fn from_bytes(bytes: impl Into<Binary>) -> List {
         List(Elements::Bytes(bytes.into()))
     }
 
-    /// How many elements it has.
+    /// Returns the number of elements.
     pub fn len(&self) -> usize {
         match &self.0 {
             Elements::Terms(terms) => terms.len(),
@@ -34,12 +37,12 @@ impl List {
         }
     }
 
-    /// Whether it is `[]`.
+    /// Returns `true` if the list is `[]`.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The element at `index`, counted from 0.
+    /// Returns the element at the zero-based `index`.
     pub fn get(&self, index: usize) -> Option<Cow<'_, Term>> {
         match &self.0 {
             Elements::Terms(terms) => terms.get(index).map(Cow::Borrowed),
@@ -47,12 +50,12 @@ impl List {
         }
     }
 
-    /// Its elements in order.
+    /// Returns an iterator over the elements.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = Cow<'_, Term>> {
         (0..self.len()).map(|index| self.get(index).unwrap_or(Cow::Owned(Term::Integer(0))))
     }
 
-    /// Its elements in place, unless it is kept as bytes.
+    /// Returns the elements as a slice, or `None` if the list is stored as bytes.
     pub(crate) fn terms(&self) -> Option<&[Term]> {
         match &self.0 {
             Elements::Terms(terms) => Some(terms),
@@ -60,7 +63,7 @@ impl List {
         }
     }
 
-    /// Its elements, which it has no more if it is not kept as bytes.
+    /// Moves the elements out. A list that is stored as bytes is copied instead.
     pub(crate) fn take_terms(&mut self) -> Vec<Term> {
         match &mut self.0 {
             Elements::Terms(terms) => std::mem::take(terms).into_vec(),
@@ -68,12 +71,12 @@ impl List {
         }
     }
 
-    /// Its elements, copied.
+    /// Clones the elements into a `Vec`.
     pub fn to_vec(&self) -> Vec<Term> {
         self.iter().map(Cow::into_owned).collect()
     }
 
-    /// Its elements as bytes, when each is an integer from 0 to 255.
+    /// Returns the elements as bytes, if they are all integers from 0 to 255.
     pub fn as_bytes(&self) -> Option<Cow<'_, [u8]>> {
         match &self.0 {
             Elements::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
@@ -85,7 +88,7 @@ impl List {
         }
     }
 
-    /// Its text, when it is a charlist: each element a character's code.
+    /// Converts a charlist to a string. Returns `None` if an element is not a valid code point.
     pub fn to_text(&self) -> Option<String> {
         self.iter().map(|term| term.as_i64().and_then(|code| char::from_u32(u32::try_from(code).ok()?))).collect()
     }
@@ -133,23 +136,23 @@ impl PartialEq for List {
 
 impl Eq for List {}
 
-/// A list whose last tail is not `[]`, such as `[alias | Ref]`.
+/// A list whose final tail is not `[]`, such as `[alias | Ref]`.
 #[derive(PartialEq, Eq, Debug)]
 pub struct ImproperList {
-    /// The elements and, last, the tail: one allocation for both.
+    /// The elements followed by the tail, in a single allocation.
     pub(crate) cells: Box<[Term]>,
 }
 
-/// Stands for the tail of a list that has been emptied to be freed.
+/// The placeholder tail of a list that was emptied while being dropped.
 static FREED: Term = Term::Integer(0);
 
 impl ImproperList {
-    /// What stands before the bar.
+    /// Returns the elements before the `|`.
     pub fn elements(&self) -> &[Term] {
         self.cells.split_last().map_or(&[], |(_, elements)| elements)
     }
 
-    /// What stands after it.
+    /// Returns the term after the `|`.
     pub fn tail(&self) -> &Term {
         self.cells.last().unwrap_or(&FREED)
     }

@@ -1,11 +1,11 @@
-//! `term!`: terms written nearly as Elixir writes them.
+//! The `term!` macro.
 
-/// A term, written as in Elixir.
+/// Builds a [`Term`](crate::Term) from Elixir-like syntax.
 ///
-/// | in Elixir and here | is |
+/// | Syntax | Result |
 /// | --- | --- |
 /// | `:ok`, `:valid?`, `:"any text"`, `nil`, `true`, `false` | an atom |
-/// | `Elixir.MyApp.User` | the atom of a module; `MyApp.User` alone would be Rust's `MyApp.User` |
+/// | `Elixir.MyApp.User` | a module atom (without `Elixir.`, it would be parsed as a Rust expression) |
 /// | `42`, `-1`, `2.5` | a number |
 /// | `"text"` | a binary |
 /// | `~c"text"` | a charlist |
@@ -13,8 +13,8 @@
 /// | `[1, 2]`, `[]`, `[head \| tail]` | a list |
 /// | `[timeout: 5000, "two words": 1]`, `[:debug, level: 2]` | a keyword list, alone or at the end of a list |
 /// | `%{name: 1}`, `%{"key" => 1}`, `%{}` | a map |
-/// | `%MyApp.User{name: "x"}` | a struct, with the fields that are written |
-/// | a variable, a call, `(any + expression)` | a Rust value that turns into a [`Term`](crate::Term) |
+/// | `%MyApp.User{name: "x"}` | a struct with only the listed fields |
+/// | a variable, a call, `(any + expression)` | a Rust value converted into a [`Term`](crate::Term) |
 ///
 /// ```
 /// use beamline_term::term;
@@ -23,7 +23,7 @@
 /// assert_eq!(reply.to_string(), r#"{:ok, %{:name => "beamline", "tags" => [:a, :"b c"]}, [1 | :tail], 3, nil}"#);
 /// ```
 ///
-/// Keyword lists, as options are given:
+/// Keyword lists, as used for options:
 ///
 /// ```
 /// # use beamline_term::term;
@@ -42,7 +42,7 @@
 /// assert_eq!(term!(%Range{first: 1, last: 3, step: 1}).to_string(), "1..3");
 /// ```
 ///
-/// What is no term does not compile:
+/// Invalid syntax and values that cannot be converted are compile errors:
 ///
 /// ```compile_fail
 /// beamline_term::term!(%{name});
@@ -53,7 +53,7 @@
 /// ```
 #[macro_export]
 macro_rules! term {
-    () => { ::std::compile_error!("term! needs a term; the empty tuple is {}, the empty list []") };
+    () => { ::std::compile_error!("term! needs an argument; use {} for the empty tuple or [] for the empty list") };
     (nil) => { $crate::Term::atom("nil") };
     (: $name:ident) => { $crate::Term::atom(::std::stringify!($name)) };
     (: $name:ident ?) => { $crate::Term::atom(::std::concat!(::std::stringify!($name), "?")) };
@@ -75,7 +75,7 @@ macro_rules! term {
         ))
     };
 
-    // Elements up to the end: those that are done, then the tokens of the one that is read.
+    // Splits elements at commas. The state is the finished elements, then the tokens of the current one.
     (@list [$($done:expr,)*] []) => { [$($done,)*] };
     (@list [$($done:expr,)*] [$($one:tt)+]) => { [$($done,)* $crate::term!($($one)+)] };
     (@list [$($done:expr,)*] [$($one:tt)+] , $($rest:tt)*) => {
@@ -85,7 +85,7 @@ macro_rules! term {
         $crate::term!(@list [$($done,)*] [$($one)* $next] $($rest)*)
     };
 
-    // The same for a list, where pairs or a tail may follow.
+    // Splits list elements in the same way. A list can end in keyword pairs or a tail.
     (@brackets [$($done:expr,)*] []) => { $crate::Term::list([$($done,)*]) };
     (@brackets [$($done:expr,)*] [$($one:tt)+]) => { $crate::Term::list([$($done,)* $crate::term!($($one)+)]) };
     (@brackets [$($done:expr,)*] [] $key:ident : $($rest:tt)+) => {
@@ -114,7 +114,7 @@ macro_rules! term {
         )
     };
 
-    // Pairs: first the tokens of a key, then, behind it, those of its value.
+    // Parses pairs by collecting the tokens of a key, then the tokens of its value.
     (@pairs [$($done:expr,)*]) => { [$($done,)*] };
     (@pairs [$($done:expr,)*] $key:ident : $($rest:tt)+) => {
         $crate::term!(@value [$($done,)*] ($crate::Term::atom(::std::stringify!($key))) [] $($rest)+)
@@ -134,7 +134,7 @@ macro_rules! term {
     };
     (@key [$($done:expr,)*] [$($key:tt)*]) => {
         ::std::compile_error!(::std::concat!(
-            "a pair is `key: value` or `key => value`, not `", ::std::stringify!($($key)*), "`"
+            "expected `key: value` or `key => value`, found `", ::std::stringify!($($key)*), "`"
         ))
     };
     (@value [$($done:expr,)*] ($key:expr) [$($value:tt)+]) => { [$($done,)* ($key, $crate::term!($($value)+))] };
@@ -151,7 +151,7 @@ macro_rules! term {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn what_is_written_is_what_is_printed() {
+    fn macro_syntax_matches_inspect_output() {
         let port = 4369;
         assert_eq!(term!({}).to_string(), "{}");
         assert_eq!(term!([]).to_string(), "[]");

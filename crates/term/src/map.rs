@@ -5,31 +5,32 @@ use crate::distinct::are_distinct;
 use crate::order::of_keys;
 use crate::{Atom, Term, copy, equal};
 
-/// A map. The order of its pairs has no meaning; it is kept as it came, unless a key holds other terms.
+/// An Erlang map.
 ///
-/// The pairs of a map with such a key stand in Erlang's order of keys. So two of them are compared key by key, whatever these
-/// hold, and a map within a key of a map within a key costs neither stack nor to be sorted again.
+/// The order of the entries is not significant. They stay in their original order unless a key contains other terms, in
+/// which case they are sorted in Erlang's key order. This lets maps that are nested in keys be compared without
+/// recursion or repeated sorting.
 #[derive(Debug)]
 pub struct Map {
-    /// Keys and values in turn.
+    /// Alternating keys and values.
     pub(crate) flat: Box<[Term]>,
 }
 
 impl Map {
-    /// The map of these pairs; of pairs with equal keys the last counts.
+    /// Creates a map from key-value pairs. If a key is repeated, the last value wins.
     pub fn new(pairs: impl IntoIterator<Item = (Term, Term)>) -> Map {
         let flat: Vec<Term> = pairs.into_iter().flat_map(<[Term; 2]>::from).collect();
         Map::of_distinct(flat.into()).unwrap_or_else(Map::of_last)
     }
 
-    /// The map of these keys and values in turn; they come back if a key stands twice.
+    /// Creates a map from alternating keys and values. Returns them as the error if a key is repeated.
     #[inline]
     pub(crate) fn of_distinct(mut flat: Box<[Term]>) -> Result<Map, Box<[Term]>> {
-        let verdict = are_distinct(flat.as_chunks().0).unwrap_or_else(|| by_order(&mut flat));
-        if verdict { Ok(Map { flat }) } else { Err(flat) }
+        let is_distinct = are_distinct(flat.as_chunks().0).unwrap_or_else(|| by_order(&mut flat));
+        if is_distinct { Ok(Map { flat }) } else { Err(flat) }
     }
 
-    /// Of keys that stand more than once the first is kept, with the last value.
+    /// Creates a map in which a repeated key keeps its first position and its last value.
     fn of_last(mut flat: Box<[Term]>) -> Map {
         let mut order: Vec<usize> = (0..flat.len()).step_by(2).collect();
         order.sort_by(|one, two| of_keys(&flat[*one], &flat[*two]));
@@ -46,7 +47,7 @@ impl Map {
         Map { flat: pairs.collect() }
     }
 
-    /// Whether a key holds other terms.
+    /// Returns `true` if any key contains other terms.
     pub(crate) fn keys_nest(&self) -> bool {
         keys_nest(&self.flat)
     }
@@ -55,38 +56,38 @@ impl Map {
         self.flat.as_chunks().0
     }
 
-    /// How many pairs it has.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.pairs().len()
     }
 
-    /// Whether it has none.
+    /// Returns `true` if the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.flat.is_empty()
     }
 
-    /// The value of a key.
+    /// Returns the value for `key`.
     pub fn get(&self, key: &Term) -> Option<&Term> {
-        self.iter().find(|(own, _)| *own == key).map(|(_, value)| value)
+        self.iter().find(|(candidate, _)| *candidate == key).map(|(_, value)| value)
     }
 
-    /// The value of an atom key.
+    /// Returns the value for the atom named `key`.
     pub fn get_atom(&self, key: &str) -> Option<&Term> {
-        self.iter().find(|(own, _)| own.is_atom(key)).map(|(_, value)| value)
+        self.iter().find(|(candidate, _)| candidate.is_atom(key)).map(|(_, value)| value)
     }
 
-    /// All pairs.
+    /// Returns an iterator over the entries.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&Term, &Term)> + ExactSizeIterator {
         self.pairs().iter().map(|[key, value]| (key, value))
     }
 
-    /// The module of an Elixir struct.
+    /// Returns the module name if the map is an Elixir struct.
     pub fn struct_name(&self) -> Option<&Atom> {
         self.get_atom("__struct__").and_then(Term::as_atom)
     }
 }
 
-/// Whether no key stands twice, when equal keys stand side by side. Keys that hold other terms are left in order.
+/// Checks by sorting that all keys are distinct. If any key is compound, the entries are left sorted.
 #[cold]
 fn by_order(flat: &mut [Term]) -> bool {
     let pairs = flat.as_chunks_mut().0;
@@ -101,7 +102,7 @@ fn by_order(flat: &mut [Term]) -> bool {
 
 fn keys_nest(flat: &[Term]) -> bool {
     flat.iter().step_by(2).any(|key| match key {
-        // However it is kept.
+        // This includes lists that are stored as bytes.
         Term::List(list) => !list.is_empty(),
         key => nests(key),
     })
@@ -133,7 +134,7 @@ mod tests {
     use crate::{BigInt, term};
 
     #[test]
-    fn of_equal_keys_the_last_counts() {
+    fn last_duplicate_key_wins() {
         let keys =
             [term!(1), term!(1.0), term!({:a, 1}), term!(%{1 => {}}), term!([1]), Term::charlist("a"), term!({})];
         let big = Term::from(BigInt::from(1_u128 << 80));
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_keys_that_are_kept_differently_are_the_same() {
+    fn key_equality_is_independent_of_list_storage() {
         let (bytes, terms) = (Term::charlist("ab"), Term::list([97.into(), 98.into()]));
         let with = |key: &Term| Term::map([("x".into(), 1.into()), (key.clone(), 2.into()), (term!({ 1 }), 3.into())]);
         assert_eq!(with(&bytes), with(&terms));

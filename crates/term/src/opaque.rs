@@ -1,4 +1,4 @@
-//! What a Rust node carries and gives back, but cannot look into: funs and native records; and external funs.
+//! Closures and native records, which a Rust node passes through unchanged, and external funs.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -7,54 +7,56 @@ use crate::codec::Decoder;
 use crate::dismantle::{free, nests};
 use crate::{Atom, Binary, Term, copy};
 
-/// A closure of the BEAM (tag 112), kept as the bytes that came: it can be called only where its module is loaded. Two are
-/// equal that differ only in the process that made them.
+/// A BEAM closure (tag 112), stored in its encoded form.
+///
+/// It can only be called on a node that has its module loaded. Equality ignores which process created it.
 #[derive(Clone, Debug)]
 pub struct Fun {
     pub(crate) body: Binary,
 }
 
 impl Fun {
-    /// Its module, index and unique number, by which Erlang names it when it prints it.
+    /// Returns the module, index and unique number that Erlang shows when it prints the fun.
     pub fn name(&self) -> Option<(Atom, i64, i64)> {
         let mut decoder = self.at_module()?;
         Some((decoder.atom().ok()?, decoder.integer().ok()?, decoder.integer().ok()?))
     }
 
-    /// Arity, a digest of 16 bytes, index and the number of free variables stand before the module.
+    /// Returns a decoder at the module name, which follows the arity, a 16-byte digest, the index and the number of
+    /// free variables.
     fn at_module(&self) -> Option<Decoder<'_>> {
         let mut decoder = Decoder::of_slice(&self.body);
         decoder.take(25).ok()?;
         Some(decoder)
     }
 
-    /// What stands before the pid of the process that made it, and the free variables behind that.
+    /// Returns the bytes before the creator's pid, and the free variables after it.
     fn parts(&self) -> (&[u8], &[u8]) {
-        let places = || {
+        let offsets = || {
             let mut decoder = self.at_module()?;
             (0..3).try_for_each(|_| decoder.pass()).ok()?;
             let pid = decoder.position();
             decoder.pass().ok()?;
             Some((pid, decoder.position()))
         };
-        let (pid, free) = places().unwrap_or((self.body.len(), self.body.len()));
+        let (pid, free) = offsets().unwrap_or((self.body.len(), self.body.len()));
         (&self.body[..pid], &self.body[free..])
     }
 
-    /// By module, index and unique number as Erlang; then by the number of free variables, and by their bytes where Erlang
-    /// compares them as terms.
+    /// Compares by module, index and unique number like Erlang, then by the number of free variables. The variables
+    /// themselves are compared as bytes, whereas Erlang compares them as terms.
     pub(crate) fn compare(&self, other: &Fun) -> Ordering {
         let names = self.name().cmp(&other.name());
         let free = || self.body.get(21..25).cmp(&other.body.get(21..25));
         names.then_with(free).then_with(|| self.parts().cmp(&other.parts()))
     }
 
-    /// How many arguments it takes.
+    /// Returns the number of arguments.
     pub fn arity(&self) -> u8 {
         self.body.first().copied().unwrap_or_default()
     }
 
-    /// Everything after the size, as on the wire.
+    /// Returns the encoded fun, starting after its size field.
     pub fn body(&self) -> &[u8] {
         &self.body
     }
@@ -74,27 +76,27 @@ impl Hash for Fun {
     }
 }
 
-/// `fun Module:Function/Arity` (tag 113): a callback that any node with that module can call.
+/// An external fun, `fun Module:Function/Arity` (tag 113). Any node that has the module can call it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ExportFun {
-    /// The module.
+    /// The module name.
     pub module: Atom,
-    /// The function.
+    /// The function name.
     pub function: Atom,
-    /// How many arguments it takes.
+    /// The number of arguments.
     pub arity: u8,
 }
 
-/// A native record of OTP 29 (tag 67). Older nodes cannot read one, and close the connection over which it comes.
+/// An OTP 29 native record (tag 67). Older nodes cannot decode one, and close the connection if they receive it.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Record {
     /// Whether the definition is exported.
     pub exported: bool,
-    /// The module that defines it.
+    /// The module that defines the record.
     pub module: Atom,
-    /// Its name.
+    /// The record name.
     pub name: Atom,
-    /// Field names and values, in the order of the definition.
+    /// The field names and values, in definition order.
     pub fields: Vec<(Atom, Term)>,
 }
 
@@ -118,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    /// The closure of a module, by index and unique number, that a process made; with one free variable.
+    /// Builds a closure with one free variable.
     fn fun(module: u8, index: u8, unique: u8, process: u8, free: u8) -> Term {
         let pid = [&[88, 119, 3, b'a', b'@', b'h', 0, 0, 0, process][..], &[0; 8]].concat();
         let name = [119, 1, module, 97, index, 97, unique];
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fun_is_the_same_whoever_made_it() {
+    fn fun_equality_ignores_the_creating_process() {
         let (one, two, other) = (fun(b'm', 1, 2, 3, 4), fun(b'm', 1, 2, 9, 4), fun(b'm', 1, 2, 3, 5));
         assert!(one == two && one.cmp(&two).is_eq() && one.loosely_equals(&two));
         assert!(one != other && one < other);

@@ -1,7 +1,7 @@
-//! Erlang's order of all terms: `number < atom < reference < fun < port < pid < tuple < map < nil < list < bit string`.
+//! Erlang's term order: `number < atom < reference < fun < port < pid < tuple < map < nil < list < bit string`.
 //!
-//! Follows "Term Comparisons" of the Erlang reference manual. Integers and floats are compared by value: where `==` holds
-//! of two numbers, the order of this crate's [`Ord`] puts the integer first, so that it agrees with equality (`=:=`).
+//! See "Term Comparisons" in the Erlang reference manual. Integers and floats are compared by value. If they are
+//! numerically equal, [`Ord`] puts the integer first, so that it is consistent with strict equality (`=:=`).
 
 use std::cmp::Ordering;
 
@@ -22,7 +22,9 @@ impl PartialOrd for Term {
 }
 
 impl Term {
-    /// Erlang's and Elixir's `==`: as `=` of Rust (which is `===`), but `1` equals `1.0`, at any depth except in map keys.
+    /// Tests for equality like `==` in Erlang and Elixir: `1` equals `1.0` at any depth, except in map keys.
+    ///
+    /// Rust's `==` on terms is strict, like Elixir's `===`.
     ///
     /// ```
     /// use beamline_term::Term;
@@ -34,22 +36,24 @@ impl Term {
         self.loosely_compare(other).is_eq()
     }
 
-    /// Erlang's order itself, in which `1` and `1.0` are equal. [`Ord`] is the same with integers before equal floats.
+    /// Compares terms exactly like Erlang, where `1` and `1.0` are equal.
+    ///
+    /// [`Ord`] differs by putting an integer before an equal float.
     pub fn loosely_compare(&self, other: &Term) -> Ordering {
         compare(self, other, Numbers::ByValue)
     }
 }
 
-/// The order of map keys: as Erlang's, but every integer stands before every float.
-pub(crate) fn of_keys(one: &Term, two: &Term) -> Ordering {
-    compare(one, two, Numbers::IntegersFirst)
+/// Compares terms in map key order, where all integers come before all floats.
+pub(crate) fn of_keys(left: &Term, right: &Term) -> Ordering {
+    compare(left, right, Numbers::IntegersFirst)
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Numbers {
     /// `1 == 1.0`.
     ByValue,
-    /// By value, and `1` before `1.0`.
+    /// By value, with `1` before `1.0`.
     ByKind,
     /// `2` before `1.0`.
     IntegersFirst,
@@ -73,22 +77,21 @@ fn rank(term: &Term) -> u8 {
     }
 }
 
-/// Pairs of terms that still have to be compared stand on a list of our own, the first on top: terms may be nested
-/// deeper than the stack.
-fn compare(one: &Term, two: &Term, numbers: Numbers) -> Ordering {
-    let mut waiting = Vec::new();
-    let mut order = step(one, two, numbers, &mut waiting);
+/// Compares two terms using an explicit stack, so that deep nesting cannot overflow the call stack.
+fn compare(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
+    let mut pending = Vec::new();
+    let mut order = step(left, right, numbers, &mut pending);
     while order.is_eq() {
-        let Some(next) = waiting.pop() else { break };
+        let Some(next) = pending.pop() else { break };
         order = match next {
-            Next::Terms(one, two, numbers) => step(one, two, numbers, &mut waiting),
+            Next::Terms(left, right, numbers) => step(left, right, numbers, &mut pending),
             Next::Verdict(order) => order,
-            Next::Slices(one, two, numbers) => match (one.split_first(), two.split_first()) {
-                (Some((first, one)), Some((second, two))) => {
-                    if !one.is_empty() {
-                        waiting.push(Next::Slices(one, two, numbers));
+            Next::Slices(left, right, numbers) => match (left.split_first(), right.split_first()) {
+                (Some((first, left)), Some((second, right))) => {
+                    if !left.is_empty() {
+                        pending.push(Next::Slices(left, right, numbers));
                     }
-                    step(first, second, numbers, &mut waiting)
+                    step(first, second, numbers, &mut pending)
                 }
                 _ => Ordering::Equal,
             },
@@ -101,55 +104,56 @@ enum Next<'a> {
     Terms(&'a Term, &'a Term, Numbers),
     /// Two slices of the same length.
     Slices(&'a [Term], &'a [Term], Numbers),
-    /// What counts when everything before was equal.
+    /// The result if everything before it is equal.
     Verdict(Ordering),
 }
 
-/// Compares two terms as far as that goes without looking into them, and leaves the rest to `waiting`.
-fn step<'a>(one: &'a Term, two: &'a Term, numbers: Numbers, waiting: &mut Vec<Next<'a>>) -> Ordering {
-    match (one, two) {
-        (Term::Integer(one), Term::Integer(two)) => one.cmp(two),
-        (Term::Atom(one), Term::Atom(two)) => one.cmp(two),
-        (Term::Binary(one), Term::Binary(two)) => one.as_ref().cmp(two.as_ref()),
-        (Term::Tuple(one), Term::Tuple(two)) => one.len().cmp(&two.len()).then_with(|| {
-            waiting.push(Next::Slices(one, two, numbers));
+/// Compares the top level of two terms and pushes their children onto `pending`.
+fn step<'a>(left: &'a Term, right: &'a Term, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+    match (left, right) {
+        (Term::Integer(left), Term::Integer(right)) => left.cmp(right),
+        (Term::Atom(left), Term::Atom(right)) => left.cmp(right),
+        (Term::Binary(left), Term::Binary(right)) => left.as_ref().cmp(right.as_ref()),
+        (Term::Tuple(left), Term::Tuple(right)) => left.len().cmp(&right.len()).then_with(|| {
+            pending.push(Next::Slices(left, right, numbers));
             Ordering::Equal
         }),
-        (Term::Pid(one), Term::Pid(two)) => one.cmp(two),
-        (Term::Port(one), Term::Port(two)) => one.cmp(two),
-        (Term::Reference(one), Term::Reference(two)) => one.cmp(two),
-        (Term::Fun(one), Term::Fun(two)) => one.compare(two),
-        (Term::Export(one), Term::Export(two)) => {
-            (&one.module, &one.function, one.arity).cmp(&(&two.module, &two.function, two.arity))
+        (Term::Pid(left), Term::Pid(right)) => left.cmp(right),
+        (Term::Port(left), Term::Port(right)) => left.cmp(right),
+        (Term::Reference(left), Term::Reference(right)) => left.cmp(right),
+        (Term::Fun(left), Term::Fun(right)) => left.compare(right),
+        (Term::Export(left), Term::Export(right)) => {
+            (&left.module, &left.function, left.arity).cmp(&(&right.module, &right.function, right.arity))
         }
-        (Term::Record(one), Term::Record(two)) => {
+        (Term::Record(left), Term::Record(right)) => {
             let names = |record: &'a crate::Record| record.fields.iter().map(|(name, _)| name);
-            let heads = (&one.module, &one.name, one.fields.len()).cmp(&(&two.module, &two.name, two.fields.len()));
-            heads.then_with(|| names(one).cmp(names(two))).then_with(|| {
-                let values = one.fields.iter().zip(&two.fields).rev();
-                waiting.extend(values.map(|((_, one), (_, two))| Next::Terms(one, two, numbers)));
-                one.exported.cmp(&two.exported)
+            let heads =
+                (&left.module, &left.name, left.fields.len()).cmp(&(&right.module, &right.name, right.fields.len()));
+            heads.then_with(|| names(left).cmp(names(right))).then_with(|| {
+                let values = left.fields.iter().zip(&right.fields).rev();
+                pending.extend(values.map(|((_, left), (_, right))| Next::Terms(left, right, numbers)));
+                left.exported.cmp(&right.exported)
             })
         }
-        (Term::Map(one), Term::Map(two)) => maps(one, two, numbers, waiting),
-        (Term::List(one), Term::List(two)) => match (one.terms(), two.terms()) {
-            (Some(one), Some(two)) => lists((one, None), (two, None), numbers, waiting),
-            _ => bytes_and_terms(one, two, numbers),
+        (Term::Map(left), Term::Map(right)) => maps(left, right, numbers, pending),
+        (Term::List(left), Term::List(right)) => match (left.terms(), right.terms()) {
+            (Some(left), Some(right)) => lists((left, None), (right, None), numbers, pending),
+            _ => bytes_and_terms(left, right, numbers),
         },
-        (Term::ImproperList(one), Term::ImproperList(two)) => lists(parts(one), parts(two), numbers, waiting),
-        (Term::List(one), Term::ImproperList(two)) => match one.terms() {
-            // `[]` stands before every list that has elements.
+        (Term::ImproperList(left), Term::ImproperList(right)) => lists(parts(left), parts(right), numbers, pending),
+        (Term::List(left), Term::ImproperList(right)) => match left.terms() {
+            // `[]` sorts before every non-empty list.
             Some([]) => Ordering::Less,
-            Some(one) => lists((one, None), parts(two), numbers, waiting),
-            None => bytes_and_improper(one, two, numbers),
+            Some(left) => lists((left, None), parts(right), numbers, pending),
+            None => bytes_and_improper(left, right, numbers),
         },
-        (Term::ImproperList(one), Term::List(two)) => match two.terms() {
+        (Term::ImproperList(left), Term::List(right)) => match right.terms() {
             Some([]) => Ordering::Greater,
-            Some(two) => lists(parts(one), (two, None), numbers, waiting),
-            None => bytes_and_improper(two, one, numbers).reverse(),
+            Some(right) => lists(parts(left), (right, None), numbers, pending),
+            None => bytes_and_improper(right, left, numbers).reverse(),
         },
-        (Term::BitString(_) | Term::Binary(_), Term::BitString(_) | Term::Binary(_)) => bits(one, two),
-        _ => rank(one).cmp(&rank(two)).then_with(|| compare_numbers(one, two, numbers)),
+        (Term::BitString(_) | Term::Binary(_), Term::BitString(_) | Term::Binary(_)) => bits(left, right),
+        _ => rank(left).cmp(&rank(right)).then_with(|| compare_numbers(left, right, numbers)),
     }
 }
 
@@ -159,69 +163,70 @@ fn parts(list: &ImproperList) -> (&[Term], Option<&Term>) {
 
 type Parts<'a> = (&'a [Term], Option<&'a Term>);
 
-/// Cell by cell; what follows the shorter one's elements is compared to the tail of the other.
-fn lists<'a>(one: Parts<'a>, two: Parts<'a>, numbers: Numbers, waiting: &mut Vec<Next<'a>>) -> Ordering {
-    let common = one.0.len().min(two.0.len());
-    let after = match (one.0.len().cmp(&two.0.len()), one.1, two.1) {
-        (Ordering::Equal, Some(one), Some(two)) => {
-            waiting.push(Next::Terms(one, two, numbers));
+/// Compares lists cell by cell. The tail of the shorter list is compared with the rest of the longer one.
+fn lists<'a>(left: Parts<'a>, right: Parts<'a>, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+    let common = left.0.len().min(right.0.len());
+    let after = match (left.0.len().cmp(&right.0.len()), left.1, right.1) {
+        (Ordering::Equal, Some(left), Some(right)) => {
+            pending.push(Next::Terms(left, right, numbers));
             None
         }
         (Ordering::Equal, None, None) => None,
-        // A tail that is no list against [] or against a list with elements; only a bit string is greater than both.
+        // Compare a non-list tail with `[]` or a non-empty list. Only a bit string is greater than both.
         (Ordering::Equal, Some(tail), None) => Some(rank(tail).cmp(&10)),
         (Ordering::Equal, None, Some(tail)) => Some(10.cmp(&rank(tail))),
         (Ordering::Less, tail, _) => Some(tail.map_or(10, rank).cmp(&11)),
         (Ordering::Greater, _, tail) => Some(11.cmp(&tail.map_or(10, rank))),
     };
-    waiting.extend(after.map(Next::Verdict));
-    waiting.push(Next::Slices(&one.0[..common], &two.0[..common], numbers));
+    pending.extend(after.map(Next::Verdict));
+    pending.push(Next::Slices(&left.0[..common], &right.0[..common], numbers));
     Ordering::Equal
 }
 
-/// Lists of which one at least is kept as bytes, so that its elements are leaves.
-fn bytes_and_terms(one: &List, two: &List, numbers: Numbers) -> Ordering {
-    let pairs = one.iter().zip(two.iter());
-    let different = pairs.map(|(one, two)| compare(&one, &two, numbers)).find(|order| order.is_ne());
-    different.unwrap_or_else(|| one.len().cmp(&two.len()))
+/// Compares two lists when at least one is stored as bytes. Its elements are leaves, so recursion is bounded.
+fn bytes_and_terms(left: &List, right: &List, numbers: Numbers) -> Ordering {
+    let pairs = left.iter().zip(right.iter());
+    let different = pairs.map(|(left, right)| compare(&left, &right, numbers)).find(|order| order.is_ne());
+    different.unwrap_or_else(|| left.len().cmp(&right.len()))
 }
 
-/// A list that is kept as bytes, so that its elements are leaves.
-fn bytes_and_improper(one: &List, two: &ImproperList, numbers: Numbers) -> Ordering {
-    if one.is_empty() {
+/// Compares a list that is stored as bytes with an improper list. Bytes are leaves, so recursion is bounded.
+fn bytes_and_improper(left: &List, right: &ImproperList, numbers: Numbers) -> Ordering {
+    if left.is_empty() {
         return Ordering::Less;
     }
-    let pairs = one.iter().zip(two.elements());
-    let different = pairs.map(|(one, two)| compare(&one, two, numbers)).find(|order| order.is_ne());
-    different.unwrap_or_else(|| match one.len().cmp(&two.elements().len()) {
+    let pairs = left.iter().zip(right.elements());
+    let different = pairs.map(|(left, right)| compare(&left, right, numbers)).find(|order| order.is_ne());
+    different.unwrap_or_else(|| match left.len().cmp(&right.elements().len()) {
         Ordering::Less => Ordering::Less,
-        Ordering::Equal => 10.cmp(&rank(two.tail())),
-        Ordering::Greater => 11.cmp(&rank(two.tail())),
+        Ordering::Equal => 10.cmp(&rank(right.tail())),
+        Ordering::Greater => 11.cmp(&rank(right.tail())),
     })
 }
 
-/// By size, then by keys, then by the values in the order of the keys.
-fn maps<'a>(one: &'a Map, two: &'a Map, numbers: Numbers, waiting: &mut Vec<Next<'a>>) -> Ordering {
-    one.len().cmp(&two.len()).then_with(|| {
-        let (one, two) = (sorted(one), sorted(two));
-        let pairs = || one.iter().zip(&two).rev();
-        waiting.extend(pairs().map(|([_, one], [_, two])| Next::Terms(one, two, numbers)));
-        waiting.extend(pairs().map(|([one, _], [two, _])| Next::Terms(one, two, Numbers::IntegersFirst)));
+/// Compares maps by size, then by keys, then by values in key order.
+fn maps<'a>(left: &'a Map, right: &'a Map, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+    left.len().cmp(&right.len()).then_with(|| {
+        let (left, right) = (sorted(left), sorted(right));
+        let pairs = || left.iter().zip(&right).rev();
+        pending.extend(pairs().map(|([_, left], [_, right])| Next::Terms(left, right, numbers)));
+        pending.extend(pairs().map(|([left, _], [right, _])| Next::Terms(left, right, Numbers::IntegersFirst)));
         Ordering::Equal
     })
 }
 
-/// The pairs of a map in the order of its keys. Those of one whose keys hold other terms stand in it already (see [`Map`]),
-/// so that keys within keys are compared without recursion, and each of them is sorted but once.
+/// Returns the entries of a map in key order.
+///
+/// A map with compound keys is already sorted (see [`Map`]), so nested keys need no recursion and are only sorted once.
 pub(crate) fn sorted(map: &Map) -> Vec<&[Term; 2]> {
     let mut pairs: Vec<_> = map.pairs().iter().collect();
     if !map.keys_nest() {
-        pairs.sort_by(|[one, _], [two, _]| of_keys(one, two));
+        pairs.sort_by(|[left, _], [right, _]| of_keys(left, right));
     }
     pairs
 }
 
-fn bits(one: &Term, two: &Term) -> Ordering {
+fn bits(left: &Term, right: &Term) -> Ordering {
     fn parts(term: &Term) -> (&[u8], usize) {
         match term {
             Term::Binary(bytes) => (bytes, bytes.len() * 8),
@@ -229,44 +234,44 @@ fn bits(one: &Term, two: &Term) -> Ordering {
             _ => (&[], 0),
         }
     }
-    let ((one, one_bits), (two, two_bits)) = (parts(one), parts(two));
-    let common = one_bits.min(two_bits);
+    let ((left, left_bits), (right, right_bits)) = (parts(left), parts(right));
+    let common = left_bits.min(right_bits);
     let whole = common / 8;
     let mask = !(0xff_u8.checked_shr((common % 8) as u32).unwrap_or(0));
     let last = |bytes: &[u8]| bytes.get(whole).copied().unwrap_or(0) & mask;
-    one[..whole].cmp(&two[..whole]).then_with(|| last(one).cmp(&last(two))).then(one_bits.cmp(&two_bits))
+    left[..whole].cmp(&right[..whole]).then_with(|| last(left).cmp(&last(right))).then(left_bits.cmp(&right_bits))
 }
 
 fn bit_length(bits: &BitString) -> usize {
     (bits.bytes().len() - 1) * 8 + usize::from(bits.last_bits())
 }
 
-fn compare_numbers(one: &Term, two: &Term, numbers: Numbers) -> Ordering {
-    let by_value = match (one, two) {
-        (Term::BigInteger(one), Term::BigInteger(two)) => return one.cmp(two),
-        (Term::BigInteger(one), Term::Integer(_)) => return sign(one),
-        (Term::Integer(_), Term::BigInteger(two)) => return sign(two).reverse(),
-        (Term::Float(one), Term::Float(two)) => {
-            let order = one.partial_cmp(two).unwrap_or(Ordering::Equal);
-            // -0.0 and 0.0 are equal, and from OTP 27 on not identical.
-            return if numbers == Numbers::ByValue { order } else { order.then_with(|| one.total_cmp(two)) };
+fn compare_numbers(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
+    let by_value = match (left, right) {
+        (Term::BigInteger(left), Term::BigInteger(right)) => return left.cmp(right),
+        (Term::BigInteger(left), Term::Integer(_)) => return sign(left),
+        (Term::Integer(_), Term::BigInteger(right)) => return sign(right).reverse(),
+        (Term::Float(left), Term::Float(right)) => {
+            let order = left.partial_cmp(right).unwrap_or(Ordering::Equal);
+            // `-0.0 == 0.0`, but since OTP 27 they are not strictly equal.
+            return if numbers == Numbers::ByValue { order } else { order.then_with(|| left.total_cmp(right)) };
         }
         (_, Term::Float(_)) | (Term::Float(_), _) if numbers == Numbers::IntegersFirst => Ordering::Equal,
-        (one, Term::Float(two)) => exactly(one, *two),
-        (Term::Float(one), two) => exactly(two, *one).reverse(),
+        (left, Term::Float(right)) => exactly(left, *right),
+        (Term::Float(left), right) => exactly(right, *left).reverse(),
         _ => Ordering::Equal,
     };
     if numbers == Numbers::ByValue {
         return by_value;
     }
-    by_value.then_with(|| matches!(one, Term::Float(_)).cmp(&matches!(two, Term::Float(_))))
+    by_value.then_with(|| matches!(left, Term::Float(_)).cmp(&matches!(right, Term::Float(_))))
 }
 
 fn sign(number: &BigInt) -> Ordering {
     number.cmp(&BigInt::ZERO)
 }
 
-/// An integer against a float, without rounding either.
+/// Compares an integer with a float without rounding either.
 fn exactly(integer: &Term, float: f64) -> Ordering {
     let integer = match integer {
         Term::Integer(number) => BigInt::from(*number),
@@ -278,7 +283,7 @@ fn exactly(integer: &Term, float: f64) -> Ordering {
     integer.cmp(&whole_number(whole)).then(rest)
 }
 
-/// The integer that a float without fraction is.
+/// Converts a float that has no fractional part to an integer.
 fn whole_number(float: f64) -> BigInt {
     let bits = float.to_bits();
     let exponent = ((bits >> 52) & 0x7ff) as i32 - 1075;

@@ -1,8 +1,8 @@
-//! Printing terms as Erlang does: `~p` (lists and binaries of text as strings) and `~w` (everything as it is), on one line
-//! or in lines of a width.
+//! Formats terms in Erlang syntax, either on one line or wrapped. `~p` shows printable lists and binaries as strings,
+//! and `~w` does not.
 //!
-//! Follows `io_lib` and `io_lib_pretty` of the standard library on a node started with `+pc unicode`: the quoting of atoms,
-//! the shortest form of floats, where lines break. Maps stand in the order of their keys.
+//! Atom quoting, float formatting and line breaks match `io_lib` and `io_lib_pretty` on a node started with
+//! `+pc unicode`. Maps are sorted by key.
 
 mod layout;
 mod text;
@@ -13,10 +13,10 @@ use std::fmt::{self, Display, Formatter};
 use crate::Term;
 use tree::Tree;
 
-/// A term as Erlang prints it.
+/// A formatter that prints a term in Erlang syntax.
 ///
-/// `{}` prints one line, `{:#}` lines of 80 characters as `io:format("~tp", [Term])` does. What nests deeper than 128 levels is
-/// `...`.
+/// `{}` prints one line. `{:#}` wraps at 80 characters, like `io:format("~tp", [Term])`. Terms nested deeper than 128
+/// levels are shown as `...`.
 ///
 /// ```
 /// use beamline_term::{Term, atom, print::Erlang};
@@ -33,17 +33,17 @@ pub struct Erlang<'a> {
 }
 
 impl<'a> Erlang<'a> {
-    /// As `~0tp` prints it.
+    /// Creates a formatter that matches `~0tp`.
     pub fn new(term: &'a Term) -> Erlang<'a> {
         Erlang { term, raw: false, width: None }
     }
 
-    /// As `~tw` prints it.
+    /// Creates a formatter that matches `~tw`.
     pub fn raw(term: &'a Term) -> Erlang<'a> {
         Erlang { term, raw: true, width: None }
     }
 
-    /// In lines of so many characters, as `~40tp` does with 40.
+    /// Wraps lines at `width` characters. A width of 40 matches `~40tp`.
     pub fn width(mut self, width: usize) -> Erlang<'a> {
         self.width = Some(width);
         self

@@ -1,4 +1,4 @@
-//! The one type for any Erlang value.
+//! The [`Term`] type and its conversions.
 
 use bytes::Bytes;
 use num_bigint::BigInt;
@@ -8,32 +8,34 @@ use crate::{
     Atom, Binary, BitString, ExportFun, Fun, ImproperList, List, Map, Pid, Port, Record, Reference, Tuple, copy, equal,
 };
 
-/// Any Erlang value. Equality is Erlang's `=:=`: `1` and `1.0` differ.
+/// An Erlang value of any type.
+///
+/// Equality is strict, like Erlang's `=:=`, so `1` does not equal `1.0`.
 #[non_exhaustive]
 pub enum Term {
-    /// An integer of 64 bits.
+    /// A 64-bit integer.
     Integer(i64),
     /// An integer that needs more than 64 bits.
     BigInteger(Box<BigInt>),
     /// A float, always finite.
     Float(f64),
-    /// An atom; also `true`, `false`, `nil` and module names.
+    /// An atom, including `true`, `false`, `nil` and module names.
     Atom(Atom),
-    /// A binary; also an Elixir string.
+    /// A binary, such as an Elixir string.
     Binary(Binary),
-    /// A bit string that does not end at a byte.
+    /// A bit string whose length is not a whole number of bytes.
     BitString(Box<BitString>),
     /// A tuple.
     Tuple(Tuple),
-    /// A proper list, also `[]`.
+    /// A proper list, including `[]`.
     List(List),
     /// A list with a tail that is not a list.
     ImproperList(ImproperList),
-    /// A map, also an Elixir struct.
+    /// A map or an Elixir struct.
     Map(Map),
-    /// A process.
+    /// A process identifier.
     Pid(Pid),
-    /// A port.
+    /// A port identifier.
     Port(Port),
     /// A reference.
     Reference(Reference),
@@ -45,33 +47,33 @@ pub enum Term {
     Record(Box<Record>),
 }
 
-const _: () = assert!(size_of::<Term>() <= 32, "a term is at most 32 bytes");
+const _: () = assert!(size_of::<Term>() <= 32, "a Term must fit in 32 bytes");
 
 impl Term {
-    /// The empty list.
+    /// Returns the empty list, `[]`.
     pub fn nil() -> Term {
         Term::List(List::new([]))
     }
 
-    /// An atom written in the program.
+    /// Creates an atom from a static string.
     ///
     /// # Panics
-    /// As [`Atom::from_static`].
+    /// Panics if `text` is longer than 255 bytes, like [`Atom::from_static`].
     pub fn atom(text: &'static str) -> Term {
         Term::Atom(Atom::from_static(text))
     }
 
-    /// A tuple of these elements.
+    /// Creates a tuple from its elements.
     pub fn tuple(elements: impl IntoIterator<Item = Term>) -> Term {
         Term::Tuple(Tuple::new(elements))
     }
 
-    /// A list of these elements.
+    /// Creates a proper list from its elements.
     pub fn list(elements: impl IntoIterator<Item = Term>) -> Term {
         Term::List(List::new(elements))
     }
 
-    /// The list of these elements with that tail; a proper one when the tail is a list.
+    /// Creates the list `[elements | tail]`. The result is a proper list if `tail` is one.
     pub fn improper(elements: impl IntoIterator<Item = Term>, tail: Term) -> Term {
         let mut elements: Vec<Term> = elements.into_iter().collect();
         match tail {
@@ -92,12 +94,12 @@ impl Term {
         }
     }
 
-    /// A map of these pairs; of equal keys the last counts.
+    /// Creates a map from key-value pairs. If a key is repeated, the last value wins.
     pub fn map(pairs: impl IntoIterator<Item = (Term, Term)>) -> Term {
         Term::Map(Map::new(pairs))
     }
 
-    /// A list of the characters of a text.
+    /// Creates a charlist: a list of the code points in `text`.
     pub fn charlist(text: &str) -> Term {
         if text.chars().all(|character| u32::from(character) < 256) {
             let bytes: Vec<u8> = text.chars().map(|character| character as u8).collect();
@@ -106,17 +108,17 @@ impl Term {
         Term::list(text.chars().map(|character| Term::Integer(i64::from(u32::from(character)))))
     }
 
-    /// A binary.
+    /// Creates a binary.
     pub fn binary(bytes: impl Into<Binary>) -> Term {
         Term::Binary(bytes.into())
     }
 
-    /// Whether this is the atom with that text.
+    /// Returns `true` if this is the atom named `text`.
     pub fn is_atom(&self, text: &str) -> bool {
-        matches!(self, Term::Atom(own) if *own == *text)
+        matches!(self, Term::Atom(atom) if *atom == *text)
     }
 
-    /// The atom, if it is one.
+    /// Returns the atom if this term is an atom.
     pub fn as_atom(&self) -> Option<&Atom> {
         match self {
             Term::Atom(atom) => Some(atom),
@@ -124,7 +126,7 @@ impl Term {
         }
     }
 
-    /// The integer, if it is one that fits.
+    /// Returns the value if this term is an integer that fits in an `i64`.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Term::Integer(number) => Some(*number),
@@ -132,7 +134,7 @@ impl Term {
         }
     }
 
-    /// The integer, if it is one that fits.
+    /// Returns the value if this term is an integer that fits in a `u64`.
     pub fn as_u64(&self) -> Option<u64> {
         match self {
             Term::Integer(number) => u64::try_from(*number).ok(),
@@ -141,7 +143,7 @@ impl Term {
         }
     }
 
-    /// The float, if it is one. Integers are not floats.
+    /// Returns the value if this term is a float. Integers are not converted.
     pub fn as_f64(&self) -> Option<f64> {
         match self {
             Term::Float(number) => Some(*number),
@@ -149,7 +151,7 @@ impl Term {
         }
     }
 
-    /// The elements of a tuple.
+    /// Returns the elements if this term is a tuple.
     pub fn as_tuple(&self) -> Option<&[Term]> {
         match self {
             Term::Tuple(elements) => Some(elements),
@@ -157,7 +159,7 @@ impl Term {
         }
     }
 
-    /// The list, if it is a proper one.
+    /// Returns the list if this term is a proper list.
     pub fn as_list(&self) -> Option<&List> {
         match self {
             Term::List(list) => Some(list),
@@ -165,7 +167,7 @@ impl Term {
         }
     }
 
-    /// The bytes of a binary.
+    /// Returns the bytes if this term is a binary.
     pub fn as_binary(&self) -> Option<&[u8]> {
         match self {
             Term::Binary(bytes) => Some(bytes),
@@ -173,12 +175,12 @@ impl Term {
         }
     }
 
-    /// The text of a binary that is valid UTF-8.
+    /// Returns the string if this term is a valid UTF-8 binary.
     pub fn as_str(&self) -> Option<&str> {
         self.as_binary().and_then(|bytes| std::str::from_utf8(bytes).ok())
     }
 
-    /// The pid, if it is one.
+    /// Returns the pid if this term is a pid.
     pub fn as_pid(&self) -> Option<&Pid> {
         match self {
             Term::Pid(pid) => Some(pid),
@@ -186,7 +188,7 @@ impl Term {
         }
     }
 
-    /// The reference, if it is one.
+    /// Returns the reference if this term is a reference.
     pub fn as_reference(&self) -> Option<&Reference> {
         match self {
             Term::Reference(reference) => Some(reference),
@@ -194,7 +196,7 @@ impl Term {
         }
     }
 
-    /// The map, if it is one.
+    /// Returns the map if this term is a map.
     pub fn as_map(&self) -> Option<&Map> {
         match self {
             Term::Map(map) => Some(map),
@@ -244,7 +246,7 @@ from! {
     usize => |number| Term::from(number as u64);
     f64 => |number| Term::Float(number);
     u64 => |number| i64::try_from(number).map_or_else(|_| Term::BigInteger(Box::new(number.into())), Term::Integer);
-    bool => |truth| Term::atom(if truth { "true" } else { "false" });
+    bool => |value| Term::atom(if value { "true" } else { "false" });
     Atom => |atom| Term::Atom(atom);
     Pid => |pid| Term::Pid(pid);
     Port => |port| Term::Port(port);

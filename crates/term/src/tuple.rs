@@ -5,17 +5,17 @@ use std::ops::Deref;
 use crate::dismantle::free;
 use crate::{Term, copy};
 
-/// A tuple: its elements, as a slice.
+/// An Erlang tuple. It dereferences to a slice of its elements.
 #[derive(PartialEq, Eq, Default)]
 pub struct Tuple(pub(crate) Box<[Term]>);
 
 impl Tuple {
-    /// The tuple of these elements.
+    /// Creates a tuple from its elements.
     pub fn new(elements: impl IntoIterator<Item = Term>) -> Tuple {
         Tuple(elements.into_iter().collect())
     }
 
-    /// Its elements, to be taken apart.
+    /// Consumes the tuple and returns its elements.
     pub fn into_vec(mut self) -> Vec<Term> {
         std::mem::take(&mut self.0).into_vec()
     }

@@ -1,46 +1,48 @@
-//! Looking at a term before it is read for good: what serde needs beside the reading itself.
+//! Lookahead, rewinding and borrowed reads for the serde deserializer.
 
 use super::decoder::Decoder;
 use super::error::DecodeError;
 use super::tag;
 
 impl<'a> Decoder<'a> {
-    /// A second decoder at a place that has been read before.
-    pub(crate) fn revisit(&self, place: usize) -> Decoder<'a> {
+    /// Returns a second decoder at an earlier position.
+    pub(crate) fn revisit(&self, position: usize) -> Decoder<'a> {
         let mut other = self.fork();
-        other.return_to(place);
-        // What is still to come was counted for another place.
+        other.return_to(position);
+        // The count of pending elements only applies to the original position.
         other.owed = 0;
         other
     }
 
-    /// Goes back to a place that has been read before.
+    /// Moves to a position that the decoder has already visited.
     #[inline]
-    pub(crate) fn return_to(&mut self, place: usize) {
-        self.left = self.onward_of(place);
+    pub(crate) fn return_to(&mut self, position: usize) {
+        self.left = self.onward_of(position);
     }
 
-    /// How many elements can still follow: no more than bytes that are not owed to others.
+    /// Returns an upper bound on the number of elements that can follow: the bytes not reserved for pending elements.
     pub(crate) fn room(&self) -> usize {
         self.left.len().saturating_sub(self.owed)
     }
 
-    /// Notes that so many elements of the open container are still to come, besides what those around it wait for.
+    /// Records how many elements are still expected by the enclosing containers (`outer`) and the current one (`own`).
     #[inline]
     pub(crate) fn owe(&mut self, outer: usize, own: usize) {
         self.owed = outer + own;
     }
 
-    /// How many elements the open containers still wait for.
+    /// Returns the number of elements that the open containers still expect.
     #[inline]
     pub(crate) fn owed(&self) -> usize {
         self.owed
     }
 
-    /// The text of an atom, as it stands in the input; `None` if it is Latin-1 and has to be rewritten.
+    /// Reads an atom and borrows its text from the input.
+    ///
+    /// Returns `None` and consumes nothing if the text cannot be borrowed, as when it needs converting from Latin-1.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not an atom or is truncated.
     #[inline]
     pub(crate) fn atom_text(&mut self) -> Result<Option<&'a str>, DecodeError> {
         let start = self.left;
@@ -52,7 +54,7 @@ impl<'a> Decoder<'a> {
         };
         let bytes = self.take(length)?;
         match std::str::from_utf8(bytes) {
-            // An atom of more than 255 characters is refused where its text is counted.
+            // Longer atoms take the slow path, which counts characters and enforces the limit of 255.
             Ok(text) if length <= 255 && (matches!(tag, tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8) || text.is_ascii()) => {
                 Ok(Some(text))
             }
@@ -63,10 +65,10 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The bytes of a binary, as they stand in the input.
+    /// Reads a binary and borrows its bytes from the input.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a binary or is truncated.
     #[inline]
     pub(crate) fn binary_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         match self.u8()? {

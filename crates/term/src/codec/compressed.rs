@@ -1,5 +1,7 @@
-//! Compressed terms (tag 80), as `term_to_binary(Term, [compressed])` makes them: a zlib stream of the whole term, only
-//! directly after the version byte, and never on a distribution link.
+//! Compressed terms (tag 80), as produced by `term_to_binary(Term, [compressed])`.
+//!
+//! The whole term is one zlib stream. The tag is only valid directly after the version byte, and is never used on a
+//! distribution connection.
 
 use std::io::{Read, Write};
 
@@ -25,11 +27,11 @@ impl Decoder<'_> {
         if read.is_err() || inflated.len() != size {
             return Err(self.invalid("compressed term"));
         }
-        let packed = usize::try_from(inflater.total_in()).unwrap_or(usize::MAX);
-        self.left = self.left.get(packed..).unwrap_or_default();
+        let consumed = usize::try_from(inflater.total_in()).unwrap_or(usize::MAX);
+        self.left = self.left.get(consumed..).unwrap_or_default();
         let inflated = Bytes::from(inflated);
         let mut inner = Decoder::with_limits(&inflated, self.limits.with_memory_bytes(self.memory()));
-        // Compressed data inside compressed data is refused: this does not read the tag.
+        // This call does not accept the compressed tag, so nested compression is rejected.
         let term = inner.inner_term()?;
         self.charge::<u8>(self.memory() - inner.memory())?;
         inner.finish()?;
@@ -38,8 +40,10 @@ impl Decoder<'_> {
 }
 
 impl Term {
-    /// As [`Term::encode`], compressed where that makes it smaller: `term_to_binary(Term, [compressed])`. Good for what is
-    /// stored; Erlang itself never sends it from node to node.
+    /// Encodes the term like [`Term::encode`], and compresses it if that makes it smaller.
+    ///
+    /// This is `term_to_binary(Term, [compressed])`. It is meant for storage: Erlang never sends compressed terms
+    /// between nodes.
     ///
     /// ```
     /// use beamline_term::Term;
@@ -52,16 +56,16 @@ impl Term {
     /// ```
     pub fn encode_compressed(&self) -> Vec<u8> {
         let plain = self.encode();
-        pack(&plain).filter(|packed| packed.len() < plain.len()).unwrap_or(plain)
+        compress(&plain).filter(|compressed| compressed.len() < plain.len()).unwrap_or(plain)
     }
 }
 
-/// The compressed form of a term with its version byte; `None` if that form cannot express it.
-fn pack(plain: &[u8]) -> Option<Vec<u8>> {
+/// Compresses an encoded term that starts with the version byte. Returns `None` if it is too large for the format.
+fn compress(plain: &[u8]) -> Option<Vec<u8>> {
     let (version, term) = plain.split_first()?;
     let mut out = vec![*version, tag::COMPRESSED];
     out.extend_from_slice(&u32::try_from(term.len()).ok()?.to_be_bytes());
-    let mut packer = ZlibEncoder::new(out, Compression::default());
-    packer.write_all(term).ok()?;
-    packer.finish().ok()
+    let mut encoder = ZlibEncoder::new(out, Compression::default());
+    encoder.write_all(term).ok()?;
+    encoder.finish().ok()
 }

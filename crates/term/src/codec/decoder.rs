@@ -1,5 +1,6 @@
-//! The reader: where it stands in its input, what it still accepts, and the heads of containers. Bytes from a socket
-//! are held in suspicion: nothing is allocated that the input is not long enough to fill.
+//! The decoder's state, primitive reads and container headers.
+//!
+//! Input is untrusted, so every length is checked against the remaining input before memory is allocated.
 
 use std::sync::Arc;
 
@@ -10,57 +11,58 @@ use super::limits::Limits;
 use super::tag;
 use crate::{Atom, Binary};
 
-/// How deep types may nest that are read by recursion.
+/// The maximum nesting depth for types that are deserialized recursively.
 const STACKED: u32 = 512;
 
-/// Reads terms, or parts of them, from the front of a buffer. Binaries are slices of that buffer.
+/// A cursor that reads terms, or parts of terms, from a buffer. Decoded binaries are slices of that buffer.
 #[derive(Debug)]
 pub struct Decoder<'a> {
     input: &'a [u8],
-    /// The buffer that slices share; without one they are copies.
+    /// The buffer that decoded binaries share. Without one, they are copied.
     buffer: Option<&'a Bytes>,
-    /// Where reading ends: with the input, or at the limit on it.
+    /// The end of the input or the input limit, whichever comes first.
     end: usize,
-    /// What has not been read yet, up to there.
+    /// The unread input, up to `end`.
     pub(super) left: &'a [u8],
     pub(super) depth: u32,
-    /// How many elements the open containers still have to get: each takes a byte at least, which is not there for others.
+    /// The number of elements that the open containers still expect. Each reserves one byte of the remaining input,
+    /// which nested containers cannot claim.
     pub(super) owed: usize,
-    /// How much memory may still be taken.
+    /// The remaining memory budget, in bytes.
     memory: usize,
     pub(super) limits: Limits,
-    /// The atoms that the header of a frame names, in its order.
+    /// The atoms of the frame's distribution header, in order.
     pub(super) atoms: &'a [Atom],
     shared: Option<Arc<Bytes>>,
-    /// For serde, which has no form for improper lists.
+    /// Used by serde, whose data model has no improper lists.
     pub(crate) improper: Improper,
-    /// For serde, to which `nil` and `true` are texts only where an atom is meant.
+    /// Whether serde expects an atom here. Only then do atoms such as `nil` and `true` deserialize as strings.
     pub(crate) wants_atoms: bool,
 }
 
-/// How lists are told that have a tail, where any term is wanted.
+/// The strategy that `deserialize_any` uses to detect improper lists.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Improper {
-    /// By a look at the short ones.
+    /// Only check the tails of short lists.
     Glanced,
-    /// One was missed so.
+    /// An improper list went undetected, so deserialization must be retried.
     Missed,
-    /// By reading over each to its end.
+    /// Scan every list to its end.
     Sought,
 }
 
 impl<'a> Decoder<'a> {
-    /// A decoder at the start of `input`, with the default limits.
+    /// Creates a decoder for `input` with the default limits.
     pub fn new(input: &'a Bytes) -> Decoder<'a> {
         Decoder::with_limits(input, Limits::default())
     }
 
-    /// As [`Decoder::new`], with limits.
+    /// Creates a decoder for `input` with the given limits.
     pub fn with_limits(input: &'a Bytes, limits: Limits) -> Decoder<'a> {
         Decoder::over(input, Some(input), limits)
     }
 
-    /// A decoder of bytes that somebody else keeps, with the default limits. Binaries are copies of them.
+    /// Creates a decoder for a borrowed slice, with the default limits. Decoded binaries are copied.
     pub fn of_slice(input: &'a [u8]) -> Decoder<'a> {
         Decoder::over(input, None, Limits::default())
     }
@@ -83,8 +85,9 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// This decoder, for terms behind a distribution header (131, 68): tag 82 stands for one of the header's atoms, which are
-    /// given here in the header's order. Without them that tag is an error.
+    /// Sets the atoms of the distribution header (131, 68) that precedes the terms, in header order.
+    ///
+    /// Tag 82 is an index into these atoms. Without them, that tag is an error.
     ///
     /// ```
     /// use beamline_term::{atom, codec::Decoder};
@@ -100,22 +103,22 @@ impl<'a> Decoder<'a> {
         Decoder { atoms, ..self }
     }
 
-    /// A second decoder at the same place, to look ahead.
+    /// Returns a second decoder at the same position, for lookahead.
     pub(crate) fn fork(&self) -> Decoder<'a> {
         Decoder { shared: None, ..*self }
     }
 
-    /// How many bytes have been read.
+    /// Returns the number of bytes read so far.
     pub fn position(&self) -> usize {
         self.end - self.left.len()
     }
 
-    /// What has not been read yet, without a copy if the decoder has a buffer.
+    /// Returns the unread input. It is only copied if the decoder was created from a slice.
     pub fn rest(&self) -> Bytes {
         self.part(self.position(), self.input.len())
     }
 
-    /// What was read since the place `start`, without a copy if there is a buffer.
+    /// Returns the bytes read since `start`. They are only copied if the decoder was created from a slice.
     pub(super) fn since(&self, start: usize) -> Bytes {
         self.part(start, self.position())
     }
@@ -127,20 +130,19 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A part of what has been read.
     pub(super) fn between(&self, start: usize, end: usize) -> &'a [u8] {
         self.input.get(start..end).unwrap_or_default()
     }
 
-    /// What there is to read from a place on.
-    pub(super) fn onward_of(&self, place: usize) -> &'a [u8] {
-        self.between(place, self.end)
+    /// Returns the input from `position` up to the input limit.
+    pub(super) fn onward_of(&self, position: usize) -> &'a [u8] {
+        self.between(position, self.end)
     }
 
-    /// Checks that everything has been read.
+    /// Checks that all input has been consumed.
     ///
     /// # Errors
-    /// Bytes are left.
+    /// Fails if there are trailing bytes.
     pub fn finish(&self) -> Result<()> {
         match self.input.len() - self.position() {
             0 => Ok(()),
@@ -148,10 +150,10 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The next tag, without reading it.
+    /// Returns the next tag without consuming it.
     ///
     /// # Errors
-    /// The input is at its end.
+    /// Fails at the end of the input.
     #[inline]
     pub fn peek_tag(&self) -> Result<u8> {
         self.left.first().copied().ok_or_else(|| self.truncated(1))
@@ -160,7 +162,7 @@ impl<'a> Decoder<'a> {
     /// Reads the version byte.
     ///
     /// # Errors
-    /// Another byte stands there, or none.
+    /// Fails if the next byte is missing or is not 131.
     pub fn version(&mut self) -> Result<()> {
         match self.u8()? {
             tag::VERSION => Ok(()),
@@ -168,7 +170,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads over these bytes, if they are what stands here; else nothing is read.
+    /// Skips `bytes` and returns `true` if the remaining input starts with them. Otherwise consumes nothing.
     #[inline]
     pub fn pass_bytes(&mut self, bytes: &[u8]) -> bool {
         match self.left.strip_prefix(bytes) {
@@ -213,24 +215,25 @@ impl<'a> Decoder<'a> {
         Ok(u32::from_be_bytes(self.array()?))
     }
 
-    /// Checks that so many elements of `least` bytes each can follow: no container gets memory for more.
+    /// Checks that the input can hold `count` elements of at least `min_size` bytes each. This bounds the allocation
+    /// for a container.
     #[inline]
-    fn fits(&self, count: usize, least: usize) -> Result<usize> {
+    fn fits(&self, count: usize, min_size: usize) -> Result<usize> {
         let left = self.left.len().saturating_sub(self.owed);
-        match count.checked_mul(least) {
+        match count.checked_mul(min_size) {
             Some(needed) if needed <= left => Ok(count),
-            _ => Err(self.truncated(count.saturating_mul(least).saturating_sub(left))),
+            _ => Err(self.truncated(count.saturating_mul(min_size).saturating_sub(left))),
         }
     }
 
-    /// A count of elements that need `least` bytes each.
+    /// Reads and validates a count of elements that take at least `min_size` bytes each.
     #[inline]
-    pub(super) fn count(&mut self, least: usize) -> Result<usize> {
+    pub(super) fn count(&mut self, min_size: usize) -> Result<usize> {
         let count = self.u32()? as usize;
-        self.fits(count, least)
+        self.fits(count, min_size)
     }
 
-    /// Takes memory for `count` values of a type from what the limits allow.
+    /// Charges `count` values of type `T` to the memory budget.
     #[inline]
     pub(crate) fn charge<T>(&mut self, count: usize) -> Result<()> {
         match count.checked_mul(size_of::<T>()).and_then(|bytes| self.memory.checked_sub(bytes)) {
@@ -242,17 +245,16 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Gives back memory that was taken for `count` values of a type.
+    /// Refunds `count` values of type `T` to the memory budget.
     pub(super) fn give_back<T>(&mut self, count: usize) {
         self.memory += count * size_of::<T>();
     }
 
-    /// How much memory may still be taken.
     pub(super) fn memory(&self) -> usize {
         self.memory
     }
 
-    /// More bytes are needed than are there, or than may be read.
+    /// Builds the error for a read past the end of the input or past the input limit.
     #[cold]
     pub(super) fn truncated(&self, missing: usize) -> DecodeError {
         match self.end < self.input.len() {
@@ -269,7 +271,7 @@ impl<'a> Decoder<'a> {
     #[cold]
     pub(crate) fn unexpected(&self, tag: u8, wanted: &'static str) -> DecodeError {
         let wanted = match tag {
-            tag::LOCAL => "a term that may leave the node that made it (this one may not)",
+            tag::LOCAL => "a portable term (this one is only valid on the node that encoded it)",
             _ => wanted,
         };
         DecodeError::Tag { tag, at: self.position().saturating_sub(1), wanted }
@@ -280,7 +282,7 @@ impl<'a> Decoder<'a> {
         DecodeError::Invalid { what, at: self.position() }
     }
 
-    /// Runs `read` one level deeper, on the stack.
+    /// Calls `read` one nesting level deeper, enforcing the recursion limit.
     #[inline]
     pub(crate) fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= self.limits.depth.min(STACKED) {
@@ -294,10 +296,10 @@ impl<'a> Decoder<'a> {
         result
     }
 
-    /// Reads the head of a tuple and gives its arity.
+    /// Reads a tuple header and returns the arity.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a tuple or is truncated.
     #[inline]
     pub fn tuple_header(&mut self) -> Result<usize> {
         match self.u8()? {
@@ -310,17 +312,18 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads the head of a list that is not a byte string: how many elements follow before the tail. `[]` gives 0, and has
-    /// no tail to read.
+    /// Reads a list header and returns the number of elements before the tail.
+    ///
+    /// Returns 0 for `[]`, which has no tail to read. Lists in the compact string encoding (tag 107) are not accepted.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not such a list or is truncated.
     #[inline]
     pub fn list_header(&mut self) -> Result<usize> {
         match self.u8()? {
             tag::NIL => Ok(0),
             tag::LIST => match self.count(1)? {
-                // Nobody writes `[]` so, but Erlang reads it.
+                // Erlang never encodes `[]` like this, but accepts it.
                 0 => match self.u8()? {
                     tag::NIL => Ok(0),
                     tag => Err(self.unexpected(tag, "the end of an empty list")),
@@ -331,10 +334,10 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads the head of a map and gives the number of its pairs.
+    /// Reads a map header and returns the number of entries.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a map or is truncated.
     #[inline]
     pub fn map_header(&mut self) -> Result<usize> {
         match self.u8()? {
@@ -343,16 +346,16 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The next `count` bytes as a slice of the input.
+    /// Reads `count` bytes as a binary.
     #[inline]
     pub(super) fn slice(&mut self, count: usize) -> Result<Binary> {
         match Binary::short(self.take(count)?) {
-            Some(few) => Ok(few),
+            Some(inline) => Ok(inline),
             None => self.share(count),
         }
     }
 
-    /// The last `count` bytes read.
+    /// Returns the last `count` bytes read as a slice of the shared input buffer.
     fn share(&mut self, count: usize) -> Result<Binary> {
         let end = self.position();
         let input = self.input;
@@ -364,10 +367,10 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads a binary, without a copy.
+    /// Reads a binary as a slice of the input.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a binary or is truncated.
     #[inline]
     pub fn binary(&mut self) -> Result<Binary> {
         match self.u8()? {

@@ -1,5 +1,6 @@
-//! Reading what nests deeper than the stack should be asked to follow: a list of what is open takes the place of recursion,
-//! so that the limit on depth is a matter of choice.
+//! Iterative decoding of deeply nested terms.
+//!
+//! An explicit stack replaces recursion, so the depth limit does not depend on the thread's stack size.
 
 use super::decoder::Decoder;
 use super::error::Result;
@@ -7,38 +8,38 @@ use super::tag;
 use super::value::{in_place, put};
 use crate::{Record, Term};
 
-/// A term whose head has been read.
+/// A container whose header has been read.
 struct Open {
     kind: Kind,
-    /// What it holds, as far as that has been read.
+    /// The elements decoded so far.
     terms: Vec<Term>,
-    /// How many it will hold.
-    wanted: usize,
-    /// What those around it still have to get.
+    /// The total number of elements.
+    length: usize,
+    /// The number of elements that the enclosing containers still expect.
     owed: usize,
 }
 
-/// For how many a term that is open is charged: the list of them has room for twice as many when it has grown.
+/// Each stack frame is charged twice, because the stack doubles its capacity when it grows.
 const OPEN: usize = 2;
 
 enum Kind {
     Tuple,
-    /// The last of its terms is the tail.
+    /// The last term is the tail.
     List,
     Map,
     Record(Box<Record>),
 }
 
 impl Decoder<'_> {
-    /// Reads a term that may hold others.
-    pub(super) fn deep(&mut self, place: &mut Term) -> Result<()> {
+    /// Decodes a compound term into `slot` without recursion.
+    pub(super) fn deep(&mut self, slot: &mut Term) -> Result<()> {
         let mut open = vec![self.open()?];
         while let Some(inner) = open.last_mut() {
-            let missing = inner.wanted - inner.terms.len();
-            if let Some(behind) = missing.checked_sub(1) {
-                self.owed = inner.owed + behind;
+            let missing = inner.length - inner.terms.len();
+            if let Some(siblings) = missing.checked_sub(1) {
+                self.owed = inner.owed + siblings;
                 if !is_compound(self.peek_tag()?) {
-                    inner.terms.push(in_place(|place| self.one(place))?);
+                    inner.terms.push(in_place(|slot| self.one(slot))?);
                 } else if self.depth as usize + open.len() < self.limits.depth as usize {
                     open.push(self.open()?);
                 } else {
@@ -47,12 +48,12 @@ impl Decoder<'_> {
                 continue;
             }
             self.owed = inner.owed;
-            let Some(whole) = open.pop() else { break };
+            let Some(complete) = open.pop() else { break };
             self.give_back::<Open>(OPEN);
-            let term = self.close(whole)?;
+            let term = self.close(complete)?;
             match open.last_mut() {
                 Some(outer) => outer.terms.push(term),
-                None => put(place, term),
+                None => put(slot, term),
             }
         }
         Ok(())
@@ -61,7 +62,7 @@ impl Decoder<'_> {
     fn open(&mut self) -> Result<Open> {
         self.charge::<Open>(OPEN)?;
         let owed = self.owed;
-        let (kind, wanted) = match self.peek_tag()? {
+        let (kind, length) = match self.peek_tag()? {
             tag::LIST => {
                 self.u8()?;
                 (Kind::List, self.count(1)? + 1)
@@ -69,13 +70,13 @@ impl Decoder<'_> {
             tag::MAP => (Kind::Map, 2 * self.map_header()?),
             tag::RECORD => {
                 let record = self.record_head()?;
-                let wanted = record.fields.len();
-                (Kind::Record(Box::new(record)), wanted)
+                let length = record.fields.len();
+                (Kind::Record(Box::new(record)), length)
             }
             _ => (Kind::Tuple, self.tuple_header()?),
         };
-        self.charge::<Term>(wanted)?;
-        Ok(Open { kind, terms: Vec::with_capacity(wanted), wanted, owed })
+        self.charge::<Term>(length)?;
+        Ok(Open { kind, terms: Vec::with_capacity(length), length, owed })
     }
 
     fn close(&mut self, open: Open) -> Result<Term> {
@@ -97,8 +98,8 @@ pub(super) fn is_compound(tag: u8) -> bool {
     matches!(tag, tag::SMALL_TUPLE | tag::LARGE_TUPLE | tag::LIST | tag::MAP | tag::RECORD)
 }
 
-/// A record with its values, which come behind the names of all fields.
+/// Fills in a record's values, which are encoded after all the field names.
 pub(super) fn record_of(mut record: Record, values: impl IntoIterator<Item = Term>) -> Term {
-    record.fields.iter_mut().zip(values).for_each(|((_, place), value)| *place = value);
+    record.fields.iter_mut().zip(values).for_each(|((_, slot), value)| *slot = value);
     Term::Record(Box::new(record))
 }

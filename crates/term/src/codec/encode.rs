@@ -1,11 +1,11 @@
-//! Writing: each function appends one thing to `out`, without a version byte.
+//! Low-level encoding. Each function appends one item to `out`, and only [`version`] writes a version byte.
 
 use num_bigint::{BigInt, Sign};
 
 use super::{tag, write};
 use crate::{Atom, Pid, Port, Reference, Term};
 
-/// Any term, however deep it nests.
+/// Writes a term of any nesting depth.
 pub fn term(out: &mut Vec<u8>, value: &Term) {
     write::term(out, value);
 }
@@ -24,12 +24,12 @@ pub(super) fn tagged_u32(out: &mut Vec<u8>, tag: u8, number: usize) {
     out.extend_from_slice(&[tag, one, two, three, four]);
 }
 
-/// The version byte that opens a term outside a distribution frame.
+/// Writes the version byte that precedes a term outside a distribution frame.
 pub fn version(out: &mut Vec<u8>) {
     out.push(tag::VERSION);
 }
 
-/// Opens a tuple; its elements follow.
+/// Writes a tuple header. Write the elements next.
 #[inline]
 pub fn tuple_header(out: &mut Vec<u8>, arity: usize) {
     if let Ok(arity) = u8::try_from(arity) {
@@ -40,38 +40,38 @@ pub fn tuple_header(out: &mut Vec<u8>, arity: usize) {
     }
 }
 
-/// Opens a list of `length` elements, at least one; they and the tail follow.
+/// Writes the header of a non-empty list. Write the `length` elements and the tail next.
 #[inline]
 pub fn list_header(out: &mut Vec<u8>, length: usize) {
     tagged_u32(out, tag::LIST, length);
 }
 
-/// Opens a map of so many pairs; keys and values follow in turn.
+/// Writes the header of a map with `pairs` entries. Write alternating keys and values next.
 #[inline]
 pub fn map_header(out: &mut Vec<u8>, pairs: usize) {
     tagged_u32(out, tag::MAP, pairs);
 }
 
-/// The empty list.
+/// Writes the empty list.
 #[inline]
 pub fn nil(out: &mut Vec<u8>) {
     out.push(tag::NIL);
 }
 
-/// An integer.
+/// Writes a signed integer.
 #[inline]
 pub fn integer(out: &mut Vec<u8>, number: i64) {
     if let Ok(small) = u8::try_from(number) {
         out.extend_from_slice(&[tag::SMALL_INTEGER, small]);
-    } else if let Ok(middle) = i32::try_from(number) {
-        let [one, two, three, four] = middle.to_be_bytes();
+    } else if let Ok(word) = i32::try_from(number) {
+        let [one, two, three, four] = word.to_be_bytes();
         out.extend_from_slice(&[tag::INTEGER, one, two, three, four]);
     } else {
         magnitude(out, number < 0, &number.unsigned_abs().to_le_bytes());
     }
 }
 
-/// An integer without sign.
+/// Writes an unsigned integer.
 pub fn unsigned(out: &mut Vec<u8>, number: u64) {
     match i64::try_from(number) {
         Ok(number) => integer(out, number),
@@ -79,7 +79,7 @@ pub fn unsigned(out: &mut Vec<u8>, number: u64) {
     }
 }
 
-/// An integer of any size.
+/// Writes an integer of any size.
 pub fn big_integer(out: &mut Vec<u8>, number: &BigInt) {
     if let Ok(small) = i64::try_from(number) {
         return integer(out, small);
@@ -100,7 +100,7 @@ fn magnitude(out: &mut Vec<u8>, negative: bool, little_endian: &[u8]) {
     out.extend_from_slice(&little_endian[..length]);
 }
 
-/// A float. Erlang has no infinities and no NaN: those are written as the atom `undefined`.
+/// Writes a float. Infinity and NaN do not exist in Erlang, and are written as the atom `undefined`.
 #[inline]
 pub fn float(out: &mut Vec<u8>, number: f64) {
     if !number.is_finite() {
@@ -110,16 +110,16 @@ pub fn float(out: &mut Vec<u8>, number: f64) {
     out.extend_from_slice(&[tag::NEW_FLOAT, a, b, c, d, e, f, g, h]);
 }
 
-/// An atom.
+/// Writes an atom.
 #[inline]
 pub fn atom(out: &mut Vec<u8>, atom: &Atom) {
     match atom.inline() {
-        Some(few) => few.append_to::<2, 24>(out, [tag::SMALL_ATOM_UTF8, 0]),
+        Some(inline) => inline.append_to::<2, 24>(out, [tag::SMALL_ATOM_UTF8, 0]),
         None => atom_bytes(out, atom.as_bytes()),
     }
 }
 
-/// The atom with this text, which must be short enough to be one.
+/// Writes `text` as an atom. The caller must ensure that it has at most 255 characters.
 #[inline]
 pub fn atom_str(out: &mut Vec<u8>, text: &str) {
     atom_bytes(out, text.as_bytes());
@@ -136,20 +136,20 @@ fn atom_bytes(out: &mut Vec<u8>, text: &[u8]) {
     out.extend_from_slice(text);
 }
 
-/// Opens a binary; so many bytes follow.
+/// Writes a binary header. Write the `length` bytes next.
 #[inline]
 pub fn binary_header(out: &mut Vec<u8>, length: usize) {
     tagged_u32(out, tag::BINARY, length);
 }
 
-/// A binary.
+/// Writes a binary.
 #[inline]
 pub fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
     binary_header(out, bytes.len());
     out.extend_from_slice(bytes);
 }
 
-/// What opens an identifier, the node that it is of, and its numbers.
+/// Writes an identifier: its header, its node name and its numbers.
 #[inline]
 fn identifier<const HEAD: usize, const NUMBERS: usize>(
     out: &mut Vec<u8>,
@@ -161,11 +161,11 @@ fn identifier<const HEAD: usize, const NUMBERS: usize>(
     out.reserve(HEAD + 3 + name.len() + 4 * NUMBERS);
     out.extend_from_slice(&head);
     atom_bytes(out, name);
-    // One by one: just written, they could not yet be read as one.
+    // Copy word by word. The words were just stored separately, so one wide load would stall.
     numbers.iter().for_each(|number| out.extend_from_slice(number));
 }
 
-/// A pid.
+/// Writes a pid.
 pub fn pid(out: &mut Vec<u8>, pid: &Pid) {
     let numbers = [pid.id(), pid.serial(), pid.creation().get()];
     identifier(out, [tag::NEW_PID], pid.node(), numbers.map(u32::to_be_bytes));
@@ -177,7 +177,7 @@ pub(super) fn port(out: &mut Vec<u8>, port: &Port) {
     identifier(out, [tag::V4_PORT], port.origin().node(), numbers.map(u32::to_be_bytes));
 }
 
-/// A reference.
+/// Writes a reference.
 pub fn reference(out: &mut Vec<u8>, reference: &Reference) {
     let (node, creation) = (reference.node(), reference.creation().get());
     match *reference.words() {

@@ -1,53 +1,53 @@
-//! Why bytes are not a term.
+//! The decoding error type.
 
-/// Why bytes are not the term that was asked for, and where.
+/// The error returned when bytes cannot be decoded as the requested term.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The input ends inside a term.
-    #[error("the term breaks off at byte {at}: {missing} more bytes are needed")]
+    /// The input ends in the middle of a term.
+    #[error("unexpected end of input at byte {at}: at least {missing} more byte(s) needed")]
     Truncated {
-        /// Where more was needed.
+        /// The byte offset of the failed read.
         at: usize,
-        /// How much more, at least.
+        /// The minimum number of missing bytes.
         missing: usize,
     },
     /// The first byte is not 131.
-    #[error("a term begins with the byte 131, not {found}")]
+    #[error("invalid version byte: expected 131, found {found}")]
     Version {
-        /// What stands there.
+        /// The byte that was found.
         found: u8,
     },
-    /// A tag that no OTP from 25 to 29 sends, or not in this place.
-    #[error("unexpected tag {tag} at byte {at} where {wanted} was wanted")]
+    /// The tag is not valid in this position, or is never sent by OTP 25 to 29.
+    #[error("unexpected tag {tag} at byte {at}: expected {wanted}")]
     Tag {
-        /// The tag.
+        /// The tag that was found.
         tag: u8,
-        /// Its place.
+        /// The byte offset of the tag.
         at: usize,
-        /// What was asked for.
+        /// A description of the expected term.
         wanted: &'static str,
     },
-    /// A value that its tag does not allow.
+    /// The value is not valid for its tag.
     #[error("invalid {what} at byte {at}")]
     Invalid {
-        /// What is invalid.
+        /// A description of the invalid value.
         what: &'static str,
-        /// Where it stands.
+        /// The byte offset at which the problem was detected.
         at: usize,
     },
-    /// One of the [`Limits`](crate::Limits) was passed.
-    #[error("the term at byte {at} passes the limit on its {what}")]
+    /// One of the [`Limits`](crate::Limits) was exceeded.
+    #[error("the term exceeds the {what} limit at byte {at}")]
     Limit {
-        /// Which limit.
+        /// The name of the limit.
         what: &'static str,
-        /// Where it was passed.
+        /// The byte offset at which the limit was exceeded.
         at: usize,
     },
-    /// The term is whole, but bytes follow it.
-    #[error("{count} bytes follow the term")]
+    /// The term is complete, but more bytes follow it.
+    #[error("{count} trailing byte(s) after the term")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         count: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! Reading what holds no other terms and is not met all the time.
+//! Decoding of the leaf terms that the fast path does not handle.
 
 use super::decoder::Decoder;
 use super::error::Result;
@@ -6,7 +6,7 @@ use super::tag;
 use crate::{BitString, ExportFun, Fun, List, Term};
 
 impl Decoder<'_> {
-    /// A term that holds no others.
+    /// Reads a term that contains no other terms.
     pub(super) fn leaf(&mut self) -> Result<Term> {
         match self.peek_tag()? {
             tag::NIL => {
@@ -35,7 +35,7 @@ impl Decoder<'_> {
             tag::EXPORT => {
                 self.u8()?;
                 let (module, function) = (self.atom()?, self.atom()?);
-                let arity = u8::try_from(self.integer()?).map_err(|_| self.invalid("arity of a fun"))?;
+                let arity = u8::try_from(self.integer()?).map_err(|_| self.invalid("fun arity"))?;
                 Ok(Term::Export(Box::new(ExportFun { module, function, arity })))
             }
             tag => {
@@ -52,7 +52,7 @@ impl Decoder<'_> {
         let bytes = self.slice(length)?;
         match bits {
             8 if length > 0 => Ok(Term::Binary(bytes)),
-            // As Erlang reads it.
+            // Erlang accepts this as an empty binary.
             0 if length == 0 => Ok(Term::Binary(bytes)),
             _ => BitString::new(bytes, bits)
                 .map(|bits| Term::BitString(Box::new(bits)))
@@ -60,11 +60,11 @@ impl Decoder<'_> {
         }
     }
 
-    /// A fun is carried as it came; only the atoms that it leaves to the header of its frame are written out.
+    /// Reads a fun. Its bytes are kept unchanged, except that atom cache references are expanded.
     fn fun(&mut self) -> Result<Term> {
-        let written = self.expand()?;
-        let mut decoder = Decoder::with_limits(&written, self.limits);
-        // Its tag and size.
+        let expanded = self.expand()?;
+        let mut decoder = Decoder::with_limits(&expanded, self.limits);
+        // Skip the tag and the size.
         decoder.take(5)?;
         let length = decoder.left.len();
         let body = decoder.slice(length)?;

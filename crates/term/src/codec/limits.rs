@@ -1,7 +1,9 @@
-//! What a decoder accepts at most, so that a stranger's bytes cost no more than its owner is ready to pay.
+//! Limits on the resources that decoding untrusted input can consume.
 
-/// What a decoder accepts at most. The defaults suit messages between nodes that trust each other; a program that reads
-/// what anyone may send sets them as low as its own messages allow.
+/// Resource limits for a decoder.
+///
+/// The defaults suit messages between nodes that trust each other. For untrusted input, set the limits as low as your
+/// messages allow.
 ///
 /// ```
 /// use beamline_term::{Limits, codec::Decoder};
@@ -13,24 +15,33 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// How deep terms may nest, in levels: `[[]]` has one. Default 1 048 576: text that a program puts together piece by piece
-    /// (`[Before, Piece]`) has a level for each. No operation on a [`Term`](crate::Term) takes a stack that grows with it.
-    /// Reading into types of your own that hold themselves does, and ends at 512 levels whatever stands here.
+    /// The maximum nesting depth. `[[]]` has a depth of 1.
+    ///
+    /// The default is 1 048 576, because iodata that is built incrementally (`[Acc, Chunk]`) gains a level per chunk.
+    /// Operations on a [`Term`](crate::Term) use a bounded amount of stack at any depth. Deserializing your own
+    /// recursive types does use the stack, so it never goes deeper than 512 levels.
     pub depth: u32,
-    /// How many bytes of the input are read, the version byte included. Default 1 GiB. Reading takes time in proportion:
-    /// choose what the largest message of the program needs, or the largest frame of its transport.
+    /// The maximum number of input bytes to read, including the version byte. The default is 1 GiB.
+    ///
+    /// Decoding time is proportional to the input size. Use the size of your largest message, or the largest frame of
+    /// your transport.
     pub input_bytes: usize,
-    /// How many bytes of memory the tuples, lists, maps and records that one decoder builds may take, and what a compressed
-    /// term inflates to. Default 512 MiB. A byte of input can become a term of 32 bytes, so a list of a million small
-    /// numbers, 2 MB, takes 32 MB here. Binaries are slices of the input and take nothing; what other terms keep outside
-    /// of their place (long integers and atoms, references) never takes more than six times the bytes they came as. Of your
-    /// own types the elements, keys and values count that are larger than a number.
+    /// The memory budget of one decoder, in bytes. The default is 512 MiB.
+    ///
+    /// Tuples, lists, maps, records and decompressed data count towards the budget. One input byte can become a 32-byte
+    /// term: a list of a million small integers is 2 MB encoded and 32 MB decoded. In your own types, elements, keys
+    /// and values count if they are larger than 8 bytes.
+    ///
+    /// Binaries are slices of the input and do not count. The heap data of other terms (big integers, long atoms and
+    /// references) is never more than six times their encoded size.
     pub memory_bytes: usize,
-    /// To how many bytes a compressed term may inflate. Default 64 MiB. It is also counted as memory, and what it inflates
-    /// to is held to the other limits.
+    /// The maximum size of a compressed term after decompression, in bytes. The default is 64 MiB.
+    ///
+    /// The decompressed data also counts towards the memory budget, and all other limits apply to it.
     pub inflated_bytes: usize,
-    /// How many bytes an integer may have. Default 64 KiB, a number of 157 000 digits: printing or multiplying such a number
-    /// takes time that grows with the square.
+    /// The maximum size of an integer, in bytes. The default is 64 KiB, or about 157 000 digits.
+    ///
+    /// Printing or multiplying an integer takes time quadratic in its size.
     pub integer_bytes: usize,
 }
 
@@ -47,27 +58,27 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// These, with another [`depth`](Limits::depth).
+    /// Sets the [`depth`](Limits::depth) limit.
     pub const fn with_depth(self, depth: u32) -> Limits {
         Limits { depth, ..self }
     }
 
-    /// These, with other [`input_bytes`](Limits::input_bytes).
+    /// Sets the [`input_bytes`](Limits::input_bytes) limit.
     pub const fn with_input_bytes(self, input_bytes: usize) -> Limits {
         Limits { input_bytes, ..self }
     }
 
-    /// These, with other [`memory_bytes`](Limits::memory_bytes).
+    /// Sets the [`memory_bytes`](Limits::memory_bytes) limit.
     pub const fn with_memory_bytes(self, memory_bytes: usize) -> Limits {
         Limits { memory_bytes, ..self }
     }
 
-    /// These, with other [`inflated_bytes`](Limits::inflated_bytes).
+    /// Sets the [`inflated_bytes`](Limits::inflated_bytes) limit.
     pub const fn with_inflated_bytes(self, inflated_bytes: usize) -> Limits {
         Limits { inflated_bytes, ..self }
     }
 
-    /// These, with other [`integer_bytes`](Limits::integer_bytes).
+    /// Sets the [`integer_bytes`](Limits::integer_bytes) limit.
     pub const fn with_integer_bytes(self, integer_bytes: usize) -> Limits {
         Limits { integer_bytes, ..self }
     }

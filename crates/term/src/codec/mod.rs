@@ -1,5 +1,7 @@
-//! The external term format: [`Decoder`] reads it, the functions of [`encode`] write it, and [`Rope`] writes it without a
-//! copy of large binaries.
+//! The external term format.
+//!
+//! Use [`Decoder`] to read it and the functions in [`encode`] to write it. [`Rope`] writes it without copying large
+//! binaries.
 
 mod ahead;
 mod compressed;
@@ -29,20 +31,20 @@ use bytes::Bytes;
 use crate::Term;
 
 impl Term {
-    /// Reads one term with its version byte (131), which must fill the input.
+    /// Decodes a term that starts with the version byte (131) and spans the whole input.
     ///
     /// # Errors
-    /// The bytes are not one whole term, or break the default [`Limits`].
+    /// Fails if the input is not exactly one valid term, or exceeds the default [`Limits`].
     pub fn decode(bytes: &Bytes) -> Result<Term, DecodeError> {
-        value::in_place(|place| {
+        value::in_place(|slot| {
             let mut decoder = Decoder::new(bytes);
             decoder.version()?;
-            decoder.first(place)?;
+            decoder.first(slot)?;
             decoder.finish()
         })
     }
 
-    /// Writes the term with its version byte (131).
+    /// Encodes the term, starting with the version byte (131).
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![tag::VERSION];
         encode::term(&mut out, self);

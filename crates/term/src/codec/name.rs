@@ -1,4 +1,4 @@
-//! Reading atoms, and the identifiers that carry a node's name: pids, ports and references.
+//! Decoding of atoms, and of the identifiers that contain a node name: pids, ports and references.
 
 use super::decoder::Decoder;
 use super::error::Result;
@@ -6,7 +6,7 @@ use super::{recent, tag};
 use crate::inline::{self, Inline};
 use crate::{Atom, Creation, Origin, Pid, Port, Reference};
 
-/// An atom as it stands in the input.
+/// An encoded atom that has not been validated yet.
 #[derive(Clone, Copy)]
 enum Written<'a> {
     Utf8(&'a [u8]),
@@ -14,14 +14,14 @@ enum Written<'a> {
     Header(&'a Atom),
 }
 
-/// What a reference of three words begins with.
+/// The header of a three-word reference.
 const THREE_WORDS: &[u8] = &[tag::NEWER_REFERENCE, 0, 3];
 
 impl<'a> Decoder<'a> {
     /// Reads an atom.
     ///
     /// # Errors
-    /// Something else stands there, or it is no valid atom.
+    /// Fails if the next term is not a valid atom.
     pub fn atom(&mut self) -> Result<Atom> {
         if let Some(atom) = self.short_atom() {
             return Ok(atom);
@@ -30,7 +30,7 @@ impl<'a> Decoder<'a> {
         self.make(written)
     }
 
-    /// Reads an atom that fits two words and is ASCII, if one stands here.
+    /// Reads an ASCII atom of up to 16 bytes, if one is next.
     #[inline]
     fn short_atom(&mut self) -> Option<Atom> {
         let [tag::SMALL_ATOM_UTF8, length @ ..=16, after @ ..] = self.left else { return None };
@@ -43,8 +43,9 @@ impl<'a> Decoder<'a> {
         Some(Atom::of_inline(Inline::of_number(number, *length)))
     }
 
-    /// An identifier of this tag and the node's name in it, with the `N` words behind that, if it stands here as nodes of
-    /// our time write it. Gives what comes behind it too.
+    /// Matches `head`, a node name and `N` words, which is how current OTP releases encode an identifier.
+    ///
+    /// Returns the name, the words and the input after them. Consumes nothing.
     #[inline]
     fn identifier<const N: usize>(&self, head: &[u8]) -> Option<(&'a [u8], [u32; N], &'a [u8])> {
         let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.left.strip_prefix(head)? else { return None };
@@ -77,13 +78,16 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    /// The atom of the header that a number stands for.
+    /// Reads an atom cache index and looks it up in the distribution header.
     pub(super) fn header_atom(&mut self) -> Result<&'a Atom> {
         if self.atoms.is_empty() {
-            return Err(self.unexpected(tag::ATOM_CACHE_REF, "an atom written out, for lack of a distribution header"));
+            return Err(self
+                .unexpected(tag::ATOM_CACHE_REF, "a literal atom (atom cache references need a distribution header)"));
         }
-        let place = self.u8()?;
-        self.atoms.get(usize::from(place)).ok_or_else(|| self.invalid("atom: the distribution header has fewer"))
+        let index = self.u8()?;
+        self.atoms
+            .get(usize::from(index))
+            .ok_or_else(|| self.invalid("atom cache reference: the index is out of range"))
     }
 
     fn make(&self, written: Written<'_>) -> Result<Atom> {
@@ -111,7 +115,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The origin of an identifier: mostly the same as of others not long ago, and then nothing is made.
+    /// Reads an identifier's creation and returns its origin. The origin is usually cached, which avoids an allocation.
     fn origin(&mut self, node: Written<'_>, short_creation: bool) -> Result<Origin> {
         let creation = if short_creation { u32::from(self.u8()?) } else { self.u32()? };
         self.origin_of(node, creation)
@@ -128,7 +132,7 @@ impl<'a> Decoder<'a> {
     /// Reads a pid.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a pid or is truncated.
     pub fn pid(&mut self) -> Result<Pid> {
         if let Some((node, [id, serial, creation], left)) = self.identifier(&[tag::NEW_PID]) {
             self.left = left;
@@ -143,10 +147,10 @@ impl<'a> Decoder<'a> {
         Ok(Pid::of(self.origin(node, tag == tag::PID)?, id, serial))
     }
 
-    /// Reads over a pid. As by [`Decoder::pass`], only its structure is looked at.
+    /// Skips a pid. Like [`Decoder::pass`], this only checks its structure.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a pid or is truncated.
     pub fn pass_pid(&mut self) -> Result<()> {
         if let Some((_, [_, _, _], left)) = self.identifier(&[tag::NEW_PID]) {
             self.left = left;
@@ -158,10 +162,10 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads over a reference. As by [`Decoder::pass`], only its structure is looked at.
+    /// Skips a reference. Like [`Decoder::pass`], this only checks its structure.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a reference or is truncated.
     pub fn pass_reference(&mut self) -> Result<()> {
         if let Some((_, [_, _, _, _], left)) = self.identifier(THREE_WORDS) {
             self.left = left;
@@ -183,8 +187,9 @@ impl<'a> Decoder<'a> {
         Ok(Port::at(&self.origin(node, tag == tag::PORT)?, id))
     }
 
-    /// Reads a reference that this incarnation of a node made, if one of three words stands here, and gives the words.
-    /// Nothing is read if something else does.
+    /// Reads a three-word reference that was created by `origin`, and returns its words.
+    ///
+    /// Returns `None` and consumes nothing if the next term is anything else.
     pub fn own_reference(&mut self, origin: &Origin) -> Option<[u32; 3]> {
         let (node, [creation, words @ ..], left) = self.identifier::<4>(THREE_WORDS)?;
         if creation != origin.creation().get() || node != origin.node().as_bytes() {
@@ -197,7 +202,7 @@ impl<'a> Decoder<'a> {
     /// Reads a reference.
     ///
     /// # Errors
-    /// Something else stands there, or it is cut off.
+    /// Fails if the next term is not a reference or is truncated.
     pub fn reference(&mut self) -> Result<Reference> {
         if let Some((node, [creation, words @ ..], left)) = self.identifier::<4>(THREE_WORDS) {
             self.left = left;
@@ -214,7 +219,7 @@ impl<'a> Decoder<'a> {
         let Some(words) = words.get_mut(..count) else {
             return Err(self.invalid("reference: it has more than 5 words"));
         };
-        // The oldest form has its one word before the creation.
+        // In the oldest encoding, the single word precedes the creation.
         if let (tag::REFERENCE, [word]) = (tag, &mut *words) {
             *word = self.u32()?;
         }
@@ -236,7 +241,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn a_reference_is_known_as_ours_by_its_node_and_creation() {
+    fn own_reference_matches_node_and_creation() {
         let origin = |name, number| Origin::new(atom(name), Creation::new(number));
         let own = origin("a@host", 7);
         for (origin, words) in [
@@ -246,7 +251,7 @@ mod tests {
             (origin("a@host", 8), &[1, 2, 3]),
             (origin("b@host", 7), &[1, 2, 3]),
         ] {
-            let reference = Reference::at(&origin, words).expect("few");
+            let reference = Reference::at(&origin, words).expect("at most 5 words");
             let mut out = Vec::new();
             encode::reference(&mut out, &reference);
             encode::nil(&mut out);
@@ -261,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn identifiers_are_passed_over_as_they_are_read() {
+    fn skipping_and_decoding_accept_the_same_identifiers() {
         let origin = Origin::new(atom("a@host"), Creation::new(3));
         let pid = Pid::at(&origin, 1, 2);
         let mut out = Vec::new();
@@ -272,7 +277,7 @@ mod tests {
             assert_eq!(decoder.pass_pid().is_ok(), other.pid().is_ok_and(|read| read == pid), "{length}");
         }
         for words in [&[1, 2, 3][..], &[1, 2, 3, 4, 5]] {
-            let reference = Reference::at(&origin, words).expect("few");
+            let reference = Reference::at(&origin, words).expect("at most 5 words");
             let mut out = Vec::new();
             encode::reference(&mut out, &reference);
             for length in 0..=out.len() {

@@ -1,4 +1,4 @@
-//! Reading numbers: integers of any size, and floats in both forms.
+//! Decoding of integers of any size, and of both float encodings.
 
 use num_bigint::{BigInt, Sign};
 
@@ -8,10 +8,10 @@ use super::tag;
 use crate::Term;
 
 impl Decoder<'_> {
-    /// Reads an integer of 64 bits.
+    /// Reads a signed 64-bit integer.
     ///
     /// # Errors
-    /// Something else stands there, or it is too large.
+    /// Fails if the next term is not an integer or is out of range.
     pub fn integer(&mut self) -> Result<i64> {
         if let [tag::SMALL_INTEGER, small, left @ ..] = self.left {
             self.left = left;
@@ -19,16 +19,16 @@ impl Decoder<'_> {
         }
         match self.any_integer()? {
             Term::Integer(number) => Ok(number),
-            _ => Err(self.invalid("integer: it does not fit 64 bits")),
+            _ => Err(self.invalid("integer: it is out of range for i64")),
         }
     }
 
-    /// Reads an integer of 64 bits without a sign.
+    /// Reads an unsigned 64-bit integer.
     ///
     /// # Errors
-    /// Something else stands there, it is negative or too large.
+    /// Fails if the next term is not an integer, is negative or is too large.
     pub fn unsigned(&mut self) -> Result<u64> {
-        self.any_integer()?.as_u64().ok_or_else(|| self.invalid("integer: it does not fit 64 bits without a sign"))
+        self.any_integer()?.as_u64().ok_or_else(|| self.invalid("integer: it is out of range for u64"))
     }
 
     pub(crate) fn any_integer(&mut self) -> Result<Term> {
@@ -40,13 +40,13 @@ impl Decoder<'_> {
             tag::LARGE_BIG => self.u32()? as usize,
             tag => return Err(self.unexpected(tag, "an integer")),
         };
-        // As Erlang reads it: every sign but 0 is a minus.
+        // Erlang treats any non-zero sign byte as negative.
         let negative = self.u8()? != 0;
         if length > self.limits.integer_bytes {
             return Err(self.limit("integer"));
         }
         let magnitude = self.take(length)?;
-        if let Some(number) = word(negative, magnitude) {
+        if let Some(number) = to_i64(negative, magnitude) {
             return Ok(Term::Integer(number));
         }
         let sign = if negative { Sign::Minus } else { Sign::Plus };
@@ -56,7 +56,7 @@ impl Decoder<'_> {
     /// Reads a float.
     ///
     /// # Errors
-    /// Something else stands there, or it is not finite.
+    /// Fails if the next term is not a finite float.
     #[inline]
     pub fn float(&mut self) -> Result<f64> {
         let number = match self.u8()? {
@@ -75,8 +75,8 @@ impl Decoder<'_> {
     }
 }
 
-/// The number with this magnitude, the least byte first, if eight bytes are enough for it.
-fn word(negative: bool, magnitude: &[u8]) -> Option<i64> {
+/// Converts a sign and a little-endian magnitude of up to 8 bytes to an `i64`, if the value fits.
+fn to_i64(negative: bool, magnitude: &[u8]) -> Option<i64> {
     let mut bytes = [0; 8];
     bytes.get_mut(..magnitude.len())?.copy_from_slice(magnitude);
     let magnitude = u64::from_le_bytes(bytes);

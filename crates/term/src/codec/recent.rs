@@ -1,6 +1,7 @@
-//! What this thread has read not long ago and will most likely read again: long atoms, such as names of Elixir modules, and
-//! the origins of pids and references. Whoever meets one of them again shares it. The places are few and a newcomer takes
-//! the place of another, so a peer cannot fill a table.
+//! Thread-local caches of recently decoded long atoms (such as Elixir module names) and identifier origins.
+//!
+//! These values tend to repeat, and a cache hit shares the existing allocation. The caches have a fixed size and evict
+//! old entries, so a peer cannot make them grow.
 
 use std::cell::RefCell;
 
@@ -11,56 +12,56 @@ const ATOMS: usize = 32;
 const ORIGINS: usize = 4;
 
 struct Origins {
-    known: [Option<Origin>; ORIGINS],
-    /// The place that a newcomer takes.
+    cached: [Option<Origin>; ORIGINS],
+    /// The slot to overwrite next.
     next: usize,
 }
 
 thread_local! {
     static RECENT_ATOMS: RefCell<[Option<Atom>; ATOMS]> = const { RefCell::new([const { None }; ATOMS]) };
     static RECENT_ORIGINS: RefCell<Origins> =
-        const { RefCell::new(Origins { known: [const { None }; ORIGINS], next: 0 }) };
+        const { RefCell::new(Origins { cached: [const { None }; ORIGINS], next: 0 }) };
 }
 
-/// The atom with this text, if it is one: UTF-8, and not too long.
+/// Returns the atom for `text`, or `None` if `text` is too long or is not UTF-8.
 pub(super) fn atom(text: &[u8]) -> Option<Atom> {
     let make = || Atom::new(std::str::from_utf8(text).ok()?).ok();
-    let known = RECENT_ATOMS.try_with(|atoms| {
+    let cached = RECENT_ATOMS.try_with(|atoms| {
         let mut atoms = atoms.try_borrow_mut().ok()?;
-        let place = atoms.get_mut(place(text))?;
-        if place.as_ref().is_none_or(|known| known.as_bytes() != text) {
-            *place = Some(make()?);
+        let slot = atoms.get_mut(slot_index(text))?;
+        if slot.as_ref().is_none_or(|cached| cached.as_bytes() != text) {
+            *slot = Some(make()?);
         }
-        place.clone()
+        slot.clone()
     });
-    known.ok().flatten().or_else(make)
+    cached.ok().flatten().or_else(make)
 }
 
-/// Names that are read together differ in their length or their end.
-fn place(text: &[u8]) -> usize {
+/// Hashes the length and the last four bytes, which is where names that occur together tend to differ.
+fn slot_index(text: &[u8]) -> usize {
     let end = text.last_chunk().map_or(0, |end| u32::from_le_bytes(*end));
     let mixed = (end ^ text.len() as u32).wrapping_mul(0x9e37_79b1);
     (mixed >> 16) as usize % ATOMS
 }
 
-/// The origin with this node and creation; `node` makes the node's name if it has to be made.
+/// Returns the origin for a node name and creation. Calls `node` to build the name on a cache miss.
 pub(super) fn origin(text: &[u8], creation: Creation, node: impl Fn() -> Result<Atom>) -> Result<Origin> {
-    let is_wanted = |known: &&Origin| known.creation() == creation && known.node().as_bytes() == text;
-    let known = RECENT_ORIGINS.try_with(|origins| {
+    let is_match = |cached: &&Origin| cached.creation() == creation && cached.node().as_bytes() == text;
+    let cached = RECENT_ORIGINS.try_with(|origins| {
         let mut origins = origins.try_borrow_mut().ok()?;
-        if let Some(origin) = origins.known.iter().flatten().find(is_wanted) {
+        if let Some(origin) = origins.cached.iter().flatten().find(is_match) {
             return Some(Ok(origin.clone()));
         }
         let origin = node().map(|node| Origin::new(node, creation));
         if let Ok(origin) = &origin {
             let next = origins.next;
-            origins.known[next] = Some(origin.clone());
+            origins.cached[next] = Some(origin.clone());
             origins.next = (next + 1) % ORIGINS;
         }
         Some(origin)
     });
-    // While the thread ends its memory may be gone already.
-    known.ok().flatten().unwrap_or_else(|| node().map(|node| Origin::new(node, creation)))
+    // The cache is unavailable if the thread is exiting and has already destroyed it.
+    cached.ok().flatten().unwrap_or_else(|| node().map(|node| Origin::new(node, creation)))
 }
 
 #[cfg(test)]
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_read_is_shared() {
+    fn repeated_atoms_share_storage() {
         let name = b"Elixir.A.Module.With.A.Long.Name";
         let (one, two) = (atom(name).expect("an atom"), atom(name).expect("an atom"));
         assert_eq!(one.as_str().as_ptr(), two.as_str().as_ptr());
@@ -79,7 +80,8 @@ mod tests {
     #[test]
     fn origins_differ_by_node_and_creation() {
         let make = |text: &str, number| {
-            origin(text.as_bytes(), Creation::new(number), || Ok(Atom::new(text).expect("short"))).expect("made")
+            origin(text.as_bytes(), Creation::new(number), || Ok(Atom::new(text).expect("a valid atom")))
+                .expect("an origin")
         };
         for round in 0..3 {
             for number in 0..10 {

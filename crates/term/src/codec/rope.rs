@@ -1,4 +1,4 @@
-//! Writing without a copy of large binaries: the bytes come in pieces, for a vectored write.
+//! Encoding into several pieces for a vectored write, so that large binaries are not copied.
 
 use bytes::Bytes;
 
@@ -6,8 +6,10 @@ use super::encode;
 use super::write::{self, Sink};
 use crate::{Binary, Term};
 
-/// Terms as they are written, in pieces: small parts in one buffer, large binaries as they are, shared and not copied. A binary
-/// of a megabyte costs no more to write than one of a few bytes, until the kernel takes it.
+/// An output buffer that shares large binaries instead of copying them.
+///
+/// Small values are written to one contiguous buffer, and each large binary becomes a separate piece. Encoding a 1 MB
+/// binary therefore costs no more than encoding a tiny one. Its bytes are only copied when the kernel takes them.
 ///
 /// ```
 /// use beamline_term::{Term, codec::{Rope, encode}};
@@ -17,17 +19,17 @@ use crate::{Binary, Term};
 /// encode::version(rope.buffer());
 /// rope.term(&Term::tuple([Term::atom("picture"), picture.clone().into()]));
 /// assert_eq!(rope.len(), 1 + 2 + 9 + 5 + (1 << 20));
-/// // Ready to become the `IoSlice`s of a vectored write:
+/// // Wrap each piece in an `IoSlice` for a vectored write:
 /// let pieces: Vec<&[u8]> = rope.pieces().collect();
 /// assert_eq!(pieces[1].as_ptr(), picture.as_ptr());
 /// ```
 #[derive(Clone, Debug)]
 pub struct Rope {
     buffer: Vec<u8>,
-    /// What is not copied, and before which byte of the buffer it belongs.
+    /// The shared binaries, each with the buffer offset at which it is inserted.
     shared: Vec<(usize, Bytes)>,
-    /// Binaries of at least so many bytes are shared.
-    least: usize,
+    /// The minimum size of a shared binary, in bytes.
+    threshold: usize,
 }
 
 impl Default for Rope {
@@ -37,21 +39,21 @@ impl Default for Rope {
 }
 
 impl Rope {
-    /// Binaries of at least so many bytes are shared, unless another limit is set. Below, a copy costs less than a piece of its
-    /// own in a vectored write.
+    /// The default minimum size of a shared binary, in bytes. Below this size, a copy is cheaper than an extra piece in
+    /// a vectored write.
     pub const SHARED: usize = 4 << 10;
 
-    /// Nothing yet.
+    /// Creates an empty rope with the default threshold.
     pub fn new() -> Rope {
         Rope::default()
     }
 
-    /// Nothing yet; binaries of at least so many bytes will be shared.
-    pub fn sharing(least: usize) -> Rope {
-        Rope { buffer: Vec::new(), shared: Vec::new(), least }
+    /// Creates an empty rope that shares binaries of at least `threshold` bytes.
+    pub fn sharing(threshold: usize) -> Rope {
+        Rope { buffer: Vec::new(), shared: Vec::new(), threshold }
     }
 
-    /// Where small things are written, with the functions of [`encode`].
+    /// Returns the buffer for small values. Append to it with the functions in [`encode`].
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
     }
@@ -64,7 +66,7 @@ impl Rope {
     /// Writes a binary.
     #[inline]
     pub fn binary(&mut self, binary: &Binary) {
-        if binary.len() < self.least {
+        if binary.len() < self.threshold {
             write::copy_binary(&mut self.buffer, binary);
         } else {
             encode::binary_header(&mut self.buffer, binary.len());
@@ -72,39 +74,39 @@ impl Rope {
         }
     }
 
-    /// Appends bytes that have been written already, such as terms from elsewhere.
+    /// Appends bytes that are already encoded, such as a forwarded term.
     pub fn append(&mut self, bytes: Bytes) {
-        if bytes.len() < self.least {
+        if bytes.len() < self.threshold {
             self.buffer.extend_from_slice(&bytes);
         } else {
             self.shared.push((self.buffer.len(), bytes));
         }
     }
 
-    /// How many bytes have been written.
+    /// Returns the number of bytes written.
     pub fn len(&self) -> usize {
         self.buffer.len() + self.shared.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
     }
 
-    /// Whether nothing has been written.
+    /// Returns `true` if nothing has been written.
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty() && self.shared.is_empty()
     }
 
-    /// Forgets what was written and keeps the memory for what will be.
+    /// Clears the rope and keeps its allocated capacity.
     pub fn clear(&mut self) {
         self.buffer.clear();
         self.shared.clear();
     }
 
-    /// All that was written, in its order; no piece is empty.
+    /// Returns the pieces in order. No piece is empty.
     pub fn pieces(&self) -> impl Iterator<Item = &[u8]> {
-        self.places()
+        self.segments()
             .flat_map(|(part, shared)| [self.buffer.get(part).unwrap_or_default(), shared.map_or(&[], Bytes::as_ref)])
             .filter(|piece| !piece.is_empty())
     }
 
-    /// The same as pieces that own themselves: one allocation for the buffer, none for what is shared.
+    /// Converts the rope into owned pieces. The buffer needs one allocation, and shared binaries need none.
     pub fn into_pieces(self) -> Vec<Bytes> {
         let Rope { buffer, shared, .. } = self;
         let buffer = Bytes::from(buffer);
@@ -119,23 +121,23 @@ impl Rope {
         pieces
     }
 
-    /// All of it as one buffer, if nothing is shared.
+    /// Converts the rope into a single buffer.
     ///
     /// # Errors
-    /// The rope itself, if something is.
+    /// Returns the rope unchanged if it contains shared binaries.
     pub fn into_buffer(self) -> Result<Vec<u8>, Rope> {
         if self.shared.is_empty() { Ok(self.buffer) } else { Err(self) }
     }
 
-    /// Before which bytes of the buffer something stands that is shared.
-    pub(crate) fn shared(&self) -> impl Iterator<Item = usize> {
-        self.shared.iter().map(|(place, _)| *place)
+    /// Returns the buffer offsets at which shared binaries are inserted.
+    pub(crate) fn shared_offsets(&self) -> impl Iterator<Item = usize> {
+        self.shared.iter().map(|(offset, _)| *offset)
     }
 
-    /// Parts of the buffer, each with what follows it.
-    fn places(&self) -> impl Iterator<Item = (std::ops::Range<usize>, Option<&Bytes>)> {
-        let starts = std::iter::once(0).chain(self.shared.iter().map(|(place, _)| *place));
-        let ends = self.shared.iter().map(|(place, bytes)| (*place, Some(bytes)));
+    /// Returns each range of the buffer together with the shared binary that follows it.
+    fn segments(&self) -> impl Iterator<Item = (std::ops::Range<usize>, Option<&Bytes>)> {
+        let starts = std::iter::once(0).chain(self.shared.iter().map(|(offset, _)| *offset));
+        let ends = self.shared.iter().map(|(offset, bytes)| (*offset, Some(bytes)));
         starts.zip(ends.chain([(self.buffer.len(), None)])).map(|(start, (end, bytes))| (start..end, bytes))
     }
 }

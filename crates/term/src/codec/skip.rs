@@ -1,5 +1,7 @@
-//! Reading over a term without building it: a count of what is still to come takes the place of recursion. On the way the
-//! atoms of a distribution header can be written out, so that the bytes mean the same without their header.
+//! Skipping a term without building it.
+//!
+//! A count of outstanding terms replaces recursion. Atom cache references can be expanded in the same pass, so that the
+//! bytes are valid without their distribution header.
 
 use bytes::Bytes;
 
@@ -8,24 +10,25 @@ use super::error::Result;
 use super::{encode, tag};
 
 impl Decoder<'_> {
-    /// Reads over one term and gives its bytes. Looks at its structure only: that atoms are UTF-8, keys are distinct and
-    /// the like is seen by whoever decodes it. Where a header's atoms were given, references to them stay references: see
-    /// [`Decoder::expand`].
+    /// Skips one term and returns its encoded bytes.
+    ///
+    /// Only the structure is checked. Problems such as invalid UTF-8 in an atom or duplicate map keys are found when
+    /// the bytes are decoded. Atom cache references are left unchanged; use [`Decoder::expand`] to resolve them.
     ///
     /// # Errors
-    /// The bytes are not a whole term.
+    /// Fails if the input does not contain a complete term.
     pub fn skip(&mut self) -> Result<Bytes> {
         let start = self.position();
         self.pass()?;
         Ok(self.since(start))
     }
 
-    /// As [`Decoder::skip`], for whoever does not want the bytes.
+    /// Skips one term like [`Decoder::skip`], without returning its bytes.
     ///
     /// # Errors
-    /// The bytes are not a whole term.
+    /// Fails if the input does not contain a complete term.
     pub fn pass(&mut self) -> Result<()> {
-        // The end of a list, as a rule.
+        // Fast path for the most common case, the tail of a list.
         if let [tag::NIL, left @ ..] = self.left {
             self.left = left;
             return Ok(());
@@ -34,9 +37,9 @@ impl Decoder<'_> {
         if start <= 1 && self.depth == 0 && self.peek_tag()? == tag::COMPRESSED {
             return self.compressed().map(drop);
         }
-        // What the containers around it wait for is of no account: nothing is allocated here.
+        // Nothing is allocated here, so ignore the bytes reserved for enclosing containers.
         let owed = std::mem::take(&mut self.owed);
-        // At most the length of the input each, so the sum of a few cannot overflow.
+        // Each count is bounded by the input length, so the sum cannot overflow.
         let mut terms: usize = 1;
         while terms > 0 {
             terms -= 1;
@@ -53,11 +56,13 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    /// As [`Decoder::skip`], but the bytes can be read without the header's atoms, those are written out, and funs are looked
-    /// into. Without a header's atoms nothing is copied.
+    /// Skips one term and returns bytes that can be decoded without the distribution header.
+    ///
+    /// Unlike [`Decoder::skip`], this replaces atom cache references with their atoms and also checks the contents of
+    /// funs. Nothing is copied if the decoder has no header atoms.
     ///
     /// # Errors
-    /// The bytes are not a whole term.
+    /// Fails if the input does not contain a complete term.
     pub fn expand(&mut self) -> Result<Bytes> {
         let start = self.position();
         let mut copy = (!self.atoms.is_empty()).then(|| Expanded { out: Vec::new(), copied: start });
@@ -74,7 +79,8 @@ impl Decoder<'_> {
                     return Err(self.truncated(size - self.left.len()));
                 };
                 funs.push(OpenFun { left, size_at, terms });
-                // Arity and a digest, an index, and the number of terms behind module, index, unique number and pid.
+                // Skip the arity, digest and index. The free variables follow four other terms: the module, index,
+                // unique number and pid.
                 self.take(1 + 16 + 4)?;
                 terms += self.u32()? as usize + 4;
             } else {
@@ -83,7 +89,7 @@ impl Decoder<'_> {
             self.can_follow(terms)?;
             while let Some(fun) = funs.pop_if(|fun| fun.terms == terms) {
                 if self.left.len() != fun.left {
-                    return Err(self.invalid("size of a fun"));
+                    return Err(self.invalid("fun size"));
                 }
                 if let Some(copy) = &mut copy {
                     copy.close(&fun, self);
@@ -98,7 +104,7 @@ impl Decoder<'_> {
         Ok(copy.out.into())
     }
 
-    /// Checks that so many terms can follow.
+    /// Checks that the remaining input is long enough for this number of terms.
     fn can_follow(&self, terms: usize) -> Result<()> {
         match terms.checked_sub(self.left.len()) {
             None | Some(0) => Ok(()),
@@ -106,13 +112,13 @@ impl Decoder<'_> {
         }
     }
 
-    /// The size of a fun without the four bytes that tell it.
+    /// Reads the size of a fun, excluding the four bytes of the size field.
     fn fun_size(&mut self) -> Result<usize> {
         let size = self.u32()? as usize;
-        size.checked_sub(4).ok_or_else(|| self.invalid("size of a fun"))
+        size.checked_sub(4).ok_or_else(|| self.invalid("fun size"))
     }
 
-    /// Moves over a term, or of one that holds others over its head, and gives the number of those others.
+    /// Skips a leaf term or a container header, and returns the number of child terms that follow.
     fn pass_one(&mut self, copy: &mut Option<Expanded>) -> Result<usize> {
         let tag = self.peek_tag()?;
         match tag {
@@ -133,7 +139,7 @@ impl Decoder<'_> {
                 self.u8()?;
                 return Ok(2 + 2 * fields);
             }
-            // Two atoms and a number.
+            // The module, function and arity.
             tag::EXPORT => return Ok(3),
             tag::SMALL_INTEGER => 1,
             tag::INTEGER => 4,
@@ -163,7 +169,7 @@ impl Decoder<'_> {
         Ok(0)
     }
 
-    /// Moves over a node's name, and gives what follows it again.
+    /// Skips a node name and returns `length`, the size of the fields after it.
     fn after_node(&mut self, copy: &mut Option<Expanded>, length: usize) -> Result<usize> {
         self.pass_atom(copy)?;
         Ok(length)
@@ -194,37 +200,37 @@ fn is_atom(tag: u8) -> bool {
     matches!(tag, tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM_UTF8 | tag::ATOM | tag::ATOM_CACHE_REF)
 }
 
-/// A fun that is being read: its size says where it ends, and changes when atoms are written out.
+/// A fun that is being expanded. Its size field marks its end, and must be updated when atoms are expanded.
 struct OpenFun {
-    /// How much of the input is left behind it.
+    /// The number of input bytes after the fun.
     left: usize,
-    /// Where its size stands in the output.
+    /// The offset of the size field in the output.
     size_at: usize,
-    /// How many terms come behind it.
+    /// The number of terms expected after the fun.
     terms: usize,
 }
 
-/// A copy of what was read, with the atoms written out.
+/// A copy of the input with atom cache references expanded.
 struct Expanded {
     out: Vec<u8>,
-    /// Up to this place of the input all is in `out`.
+    /// The input offset up to which everything has been copied to `out`.
     copied: usize,
 }
 
 impl Expanded {
-    /// Copies the input up to a place, and gives how much has been written then.
-    fn copy_to(&mut self, decoder: &Decoder<'_>, place: usize) -> usize {
-        self.out.extend_from_slice(decoder.between(self.copied, place));
-        self.copied = place;
+    /// Copies the input up to `position` and returns the new length of the output.
+    fn copy_to(&mut self, decoder: &Decoder<'_>, position: usize) -> usize {
+        self.out.extend_from_slice(decoder.between(self.copied, position));
+        self.copied = position;
         self.out.len()
     }
 
     fn close(&mut self, fun: &OpenFun, decoder: &Decoder<'_>) {
         let end = self.copy_to(decoder, decoder.position());
-        // The input is no longer than four gigabytes, and a fun grows by no more than 255 atoms' texts for two bytes each.
+        // The input is at most 4 GB, and expansion only replaces two-byte references with one of up to 255 atoms.
         let size = u32::try_from(end - fun.size_at).unwrap_or(u32::MAX);
-        if let Some(place) = self.out.get_mut(fun.size_at..fun.size_at + 4) {
-            place.copy_from_slice(&size.to_be_bytes());
+        if let Some(field) = self.out.get_mut(fun.size_at..fun.size_at + 4) {
+            field.copy_from_slice(&size.to_be_bytes());
         }
     }
 }
@@ -234,8 +240,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_owed_does_not_count_against_what_is_passed_over() {
-        // Two lists of one element each stand in a container that still waits for both.
+    fn skipping_ignores_pending_elements() {
+        // The input is two lists, and the enclosing container has reserved every byte of it.
         let bytes = Bytes::from_static(&[tag::LIST, 0, 0, 0, 1, tag::NIL, tag::NIL, tag::NIL]);
         let mut decoder = Decoder::new(&bytes);
         decoder.owed = 8;

@@ -1,6 +1,6 @@
 //! The tag bytes of the external term format.
 
-#![expect(missing_docs, reason = "each is the name that the format itself gives the byte")]
+#![expect(missing_docs, reason = "the names come from the specification of the format")]
 
 pub const VERSION: u8 = 131;
 pub const RECORD: u8 = 67;

@@ -1,4 +1,4 @@
-//! Reading whole terms: what nests, what is met most often, and the rest, apart from each other.
+//! Decoding of whole terms, with separate paths for containers, the most common leaves and everything else.
 
 use super::decoder::Decoder;
 use super::deep::{is_compound, record_of};
@@ -7,26 +7,28 @@ use super::tag;
 use crate::inline::{self, Inline};
 use crate::{Atom, Binary, ImproperList, Map, Record, Term, pool};
 
-/// Puts a term where it stays. Terms are made in place: to move one takes longer than to read it, since what was just
-/// written in small parts cannot be read back in large ones at once. Until then a number stands there, which owns nothing.
+/// Stores `term` in its final location. `slot` must hold a placeholder, which owns nothing and is not dropped.
+///
+/// Terms are built in place because moving one takes longer than decoding it: the CPU stalls on a wide load of data
+/// that was just written by narrow stores.
 #[inline(always)]
-pub(super) fn put(place: &mut Term, term: Term) {
-    std::mem::forget(std::mem::replace(place, term));
+pub(super) fn put(slot: &mut Term, term: Term) {
+    std::mem::forget(std::mem::replace(slot, term));
 }
 
-/// A term that is made in the place of the result.
+/// Builds a term directly in the return value.
 #[inline(always)]
 pub(super) fn in_place(read: impl FnOnce(&mut Term) -> Result<()>) -> Result<Term> {
     let mut result = Ok(NOTHING);
-    if let Ok(place) = &mut result
-        && let Err(error) = read(place)
+    if let Ok(slot) = &mut result
+        && let Err(error) = read(slot)
     {
         result = Err(error);
     }
     result
 }
 
-/// How deep terms are followed by recursion, which takes less time than a list of what is open.
+/// The depth at which decoding switches from recursion, which is faster, to an explicit stack.
 const RECURSION: u32 = 16;
 
 const NOTHING: Term = Term::Integer(0);
@@ -35,72 +37,72 @@ impl<'a> Decoder<'a> {
     /// Reads one term.
     ///
     /// # Errors
-    /// The bytes are not a whole term, or pass a limit.
+    /// Fails if the input does not contain a valid term, or exceeds a limit.
     pub fn term(&mut self) -> Result<Term> {
-        in_place(|place| self.first(place))
+        in_place(|slot| self.first(slot))
     }
 
-    /// A term that may be compressed, if it is the first of the input.
+    /// Decodes a term into `slot`. A compressed term is accepted at the start of the input.
     #[inline(never)]
-    pub(super) fn first(&mut self, place: &mut Term) -> Result<()> {
+    pub(super) fn first(&mut self, slot: &mut Term) -> Result<()> {
         match self.left.first() {
-            // Mostly it holds others.
-            Some(tag) if is_compound(*tag) => self.compound(place),
+            // Most top-level terms are containers.
+            Some(tag) if is_compound(*tag) => self.compound(slot),
             Some(&tag::COMPRESSED) if self.depth == 0 && self.position() <= 1 => {
-                put(place, self.compressed()?);
+                put(slot, self.compressed()?);
                 Ok(())
             }
-            _ => self.one(place),
+            _ => self.one(slot),
         }
     }
 
-    /// A term at any place.
+    /// Reads an uncompressed term.
     pub(super) fn inner_term(&mut self) -> Result<Term> {
-        in_place(|place| self.one(place))
+        in_place(|slot| self.one(slot))
     }
 
     #[inline(always)]
-    pub(super) fn one(&mut self, place: &mut Term) -> Result<()> {
-        if !self.quick(place) { self.slow(place) } else { Ok(()) }
+    pub(super) fn one(&mut self, slot: &mut Term) -> Result<()> {
+        if !self.quick(slot) { self.slow(slot) } else { Ok(()) }
     }
 
-    /// Reads a term of the kinds that are met most often, if it stands there whole and nothing can be wrong with it.
+    /// Decodes the most common kinds of term, if the term is complete and trivially valid. Returns `false` otherwise.
     #[inline(always)]
-    fn quick(&mut self, place: &mut Term) -> bool {
+    fn quick(&mut self, slot: &mut Term) -> bool {
         match *self.left {
             [tag::SMALL_INTEGER, small, ref left @ ..] => {
                 self.left = left;
-                put(place, Term::Integer(i64::from(small)));
+                put(slot, Term::Integer(i64::from(small)));
             }
             [tag::INTEGER, one, two, three, four, ref left @ ..] => {
                 self.left = left;
-                put(place, Term::Integer(i64::from(i32::from_be_bytes([one, two, three, four]))));
+                put(slot, Term::Integer(i64::from(i32::from_be_bytes([one, two, three, four]))));
             }
             [tag::SMALL_ATOM_UTF8, length, ref after @ ..] => {
-                return self.few::<true>(place, after, length);
+                return self.few::<true>(slot, after, length);
             }
             [tag::BINARY, 0, 0, 0, length, ref after @ ..] => {
-                return self.few::<false>(place, after, length);
+                return self.few::<false>(slot, after, length);
             }
             _ => return false,
         }
         true
     }
 
-    /// An atom or a binary of the first `length` bytes of what follows, if they are few.
+    /// Decodes the first `length` bytes of `after` as an atom or binary, if they fit inline.
     #[inline(always)]
-    fn few<const ATOM: bool>(&mut self, place: &mut Term, after: &'a [u8], length: u8) -> bool {
+    fn few<const ATOM: bool>(&mut self, slot: &mut Term, after: &'a [u8], length: u8) -> bool {
         let Some(left) = after.get(usize::from(length)..) else { return false };
         match after.first_chunk() {
             Some(bytes) if usize::from(length) <= Inline::ROOM && (!ATOM || inline::is_ascii(bytes, length)) => {
                 self.left = left;
-                put(place, short::<ATOM>(Inline::front(bytes, length)));
+                put(slot, short::<ATOM>(Inline::front(bytes, length)));
                 true
             }
             None if length <= 16 => match inline::number(after, usize::from(length)) {
                 Some(number) if !ATOM || inline::is_ascii_number(number) => {
                     self.left = left;
-                    put(place, short::<ATOM>(Inline::of_number(number, length)));
+                    put(slot, short::<ATOM>(Inline::of_number(number, length)));
                     true
                 }
                 _ => false,
@@ -109,81 +111,81 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn slow(&mut self, place: &mut Term) -> Result<()> {
-        // What nests is kept apart from what does not, so that a level of nesting takes little of the stack.
+    fn slow(&mut self, slot: &mut Term) -> Result<()> {
+        // Containers and leaves are decoded in separate functions to keep the recursive stack frames small.
         match self.peek_tag()? {
-            tag if is_compound(tag) => self.compound(place),
+            tag if is_compound(tag) => self.compound(slot),
             tag::SMALL_ATOM_UTF8 => {
                 let atom = self.atom()?;
-                put(place, Term::Atom(atom));
+                put(slot, Term::Atom(atom));
                 Ok(())
             }
             tag::BINARY => {
                 let binary = self.binary()?;
-                put(place, Term::Binary(binary));
+                put(slot, Term::Binary(binary));
                 Ok(())
             }
             _ => {
                 let leaf = self.leaf()?;
-                put(place, leaf);
+                put(slot, leaf);
                 Ok(())
             }
         }
     }
 
-    /// A term that may hold others, one level deeper.
+    /// Decodes a container one nesting level deeper.
     #[inline(always)]
-    fn compound(&mut self, place: &mut Term) -> Result<()> {
+    fn compound(&mut self, slot: &mut Term) -> Result<()> {
         if self.depth >= self.limits.depth {
             return Err(self.limit("depth"));
         }
         if self.depth >= RECURSION {
-            return self.deep(place);
+            return self.deep(slot);
         }
         let owed = self.owed;
         self.depth += 1;
         match self.peek_tag()? {
-            tag::LIST => self.list(place)?,
-            tag::MAP => self.map(place)?,
-            tag::RECORD => put(place, self.record()?),
-            _ => self.tuple(place)?,
+            tag::LIST => self.list(slot)?,
+            tag::MAP => self.map(slot)?,
+            tag::RECORD => put(slot, self.record()?),
+            _ => self.tuple(slot)?,
         }
-        // After an error nothing more is read.
+        // Decoding stops after an error, so the state only needs restoring on success.
         self.depth -= 1;
         self.owed = owed;
         Ok(())
     }
 
     #[inline(never)]
-    fn tuple(&mut self, place: &mut Term) -> Result<()> {
+    fn tuple(&mut self, slot: &mut Term) -> Result<()> {
         let arity = self.tuple_header()?;
         let terms = self.terms(arity)?;
-        put(place, Term::Tuple(terms.into()));
+        put(slot, Term::Tuple(terms.into()));
         Ok(())
     }
 
     #[inline(never)]
-    fn list(&mut self, place: &mut Term) -> Result<()> {
+    fn list(&mut self, slot: &mut Term) -> Result<()> {
         self.u8()?;
         let count = self.count(1)?;
         if count == 1 {
             let list = self.list_of_one()?;
-            put(place, list);
+            put(slot, list);
             return Ok(());
         }
         let elements = self.terms(count)?;
         if let [tag::NIL, left @ ..] = self.left {
             self.left = left;
-            put(place, Term::List(elements.into()));
+            put(slot, Term::List(elements.into()));
             return Ok(());
         }
         let tail = self.inner_term()?;
         let list = self.joined(elements, tail)?;
-        put(place, list);
+        put(slot, list);
         Ok(())
     }
 
-    /// As `[alias | Reference]`, which every call carries.
+    /// Decodes a one-element list. This has a fast path because every call contains `[alias | Reference]`.
     fn list_of_one(&mut self) -> Result<Term> {
         self.charge::<Term>(2)?;
         let mut cells = pool::room(2);
@@ -209,7 +211,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A list whose tail may be a list: nobody writes that, but Erlang reads it. Elements that move are paid for again.
+    /// Joins `elements` with a tail that can itself be a list. Erlang accepts this encoding but never produces it.
+    /// Elements that are moved are charged to the memory budget again.
     pub(super) fn joined(&mut self, elements: impl Into<Vec<Term>>, tail: Term) -> Result<Term> {
         let moved = match &tail {
             Term::List(rest) => rest.len(),
@@ -237,48 +240,50 @@ impl<'a> Decoder<'a> {
         Ok(terms.into())
     }
 
-    /// Reads a term into each place.
+    /// Decodes one term into each slot.
     #[inline(always)]
-    fn fill(&mut self, places: &mut [Term]) -> Result<()> {
+    fn fill(&mut self, slots: &mut [Term]) -> Result<()> {
         let owed = self.owed;
-        let mut left = places.len();
-        for place in places {
+        let mut left = slots.len();
+        for slot in slots {
             left -= 1;
-            if !self.quick(place) {
+            if !self.quick(slot) {
                 self.owed = owed + left;
-                self.slow(place)?;
+                self.slow(slot)?;
             }
         }
         self.owed = owed;
         Ok(())
     }
 
-    /// Numbers come in long rows: reads those that stand first, up to `most`.
+    /// Decodes leading runs of numbers in bulk, up to `max_length` terms. Numbers often come in long runs.
     #[inline(never)]
-    fn rows(&mut self, terms: &mut Vec<Term>, most: usize) {
+    fn rows(&mut self, terms: &mut Vec<Term>, max_length: usize) {
         if let [tag::SMALL_INTEGER, _, tag::SMALL_INTEGER, ..] = self.left {
-            self.row(terms, most, is_small, |[_, small]| Term::Integer(i64::from(*small)));
+            self.row(terms, max_length, is_small, |[_, small]| Term::Integer(i64::from(*small)));
         }
         if let [tag::INTEGER, _, _, _, _, tag::INTEGER, ..] = self.left {
-            self.row(terms, most, is_integer, |[_, number @ ..]| Term::Integer(i64::from(i32::from_be_bytes(*number))));
+            self.row(terms, max_length, is_integer, |[_, number @ ..]| {
+                Term::Integer(i64::from(i32::from_be_bytes(*number)))
+            });
         }
         if let [tag::NEW_FLOAT, _, _, _, _, _, _, _, _, tag::NEW_FLOAT, ..] = self.left {
-            self.row(terms, most, is_finite, |[_, number @ ..]| Term::Float(f64::from_be_bytes(*number)));
+            self.row(terms, max_length, is_finite, |[_, number @ ..]| Term::Float(f64::from_be_bytes(*number)));
         }
     }
 
-    /// Reads what stands there of one kind and one size, until there are `most` terms.
+    /// Decodes a run of terms of the same kind and encoded size, until `terms` has `max_length` elements.
     #[inline]
     fn row<const SIZE: usize>(
         &mut self,
         terms: &mut Vec<Term>,
-        most: usize,
-        is_one: impl Fn(&[u8; SIZE]) -> bool,
+        max_length: usize,
+        is_match: impl Fn(&[u8; SIZE]) -> bool,
         read: impl Fn(&[u8; SIZE]) -> Term,
     ) {
         let (all, _) = self.left.as_chunks::<SIZE>();
-        let all = &all[..all.len().min(most - terms.len())];
-        let (row, _) = all.split_at(all.iter().position(|one| !is_one(one)).unwrap_or(all.len()));
+        let all = &all[..all.len().min(max_length - terms.len())];
+        let (row, _) = all.split_at(all.iter().position(|one| !is_match(one)).unwrap_or(all.len()));
         terms.extend(row.iter().map(read));
         self.left = &self.left[row.len() * SIZE..];
     }
@@ -289,7 +294,7 @@ impl<'a> Decoder<'a> {
         Ok(record_of(record, values))
     }
 
-    /// A record without its values.
+    /// Reads a record's header and field names. The values are left as placeholders.
     pub(super) fn record_head(&mut self) -> Result<Record> {
         self.u8()?;
         let count = self.count(2)?;
@@ -304,26 +309,26 @@ impl<'a> Decoder<'a> {
     }
 
     #[inline(never)]
-    fn map(&mut self, place: &mut Term) -> Result<()> {
+    fn map(&mut self, slot: &mut Term) -> Result<()> {
         let count = self.map_header()?;
         let flat = self.terms(2 * count)?;
-        put(place, self.map_of(flat)?);
+        put(slot, self.map_of(flat)?);
         Ok(())
     }
 
-    /// The map of these keys and values.
+    /// Builds a map from alternating keys and values.
     #[inline(always)]
     pub(super) fn map_of(&self, flat: Box<[Term]>) -> Result<Term> {
         match Map::of_distinct(flat) {
             Ok(map) => Ok(Term::Map(map)),
-            Err(_) => Err(self.invalid("map: a key stands twice")),
+            Err(_) => Err(self.invalid("map: it has a duplicate key")),
         }
     }
 }
 
 #[inline(always)]
-fn short<const ATOM: bool>(few: Inline) -> Term {
-    if ATOM { Term::Atom(Atom::of_inline(few)) } else { Term::Binary(Binary::of_inline(few)) }
+fn short<const ATOM: bool>(inline: Inline) -> Term {
+    if ATOM { Term::Atom(Atom::of_inline(inline)) } else { Term::Binary(Binary::of_inline(inline)) }
 }
 
 fn is_small(bytes: &[u8; 2]) -> bool {
@@ -334,7 +339,7 @@ fn is_integer(bytes: &[u8; 5]) -> bool {
     bytes[0] == tag::INTEGER
 }
 
-/// The exponent of what is not finite is all ones.
+/// Returns `true` for an encoded finite float. Infinity and NaN have all exponent bits set.
 fn is_finite(bytes: &[u8; 9]) -> bool {
     bytes[0] == tag::NEW_FLOAT && u16::from_be_bytes([bytes[1], bytes[2]]) & 0x7ff0 != 0x7ff0
 }

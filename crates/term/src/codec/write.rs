@@ -1,13 +1,13 @@
-//! Writing whole terms, however deep they nest, into whatever takes their bytes.
+//! Encoding of whole terms, of any depth, into a buffer or a rope.
 
 use super::{encode, tag};
 use crate::{Atom, Binary, Term};
 
-/// What takes the bytes of terms.
+/// A destination for encoded terms.
 pub(super) trait Sink {
-    /// Where all goes but large binaries.
+    /// Returns the buffer for everything except large binaries.
     fn buffer(&mut self) -> &mut Vec<u8>;
-    /// Takes a binary, its head included.
+    /// Writes a binary, including its header.
     fn binary(&mut self, binary: &Binary);
 }
 
@@ -26,19 +26,19 @@ impl Sink for Vec<u8> {
 #[inline]
 pub(super) fn copy_binary(out: &mut Vec<u8>, binary: &Binary) {
     match binary.inline() {
-        Some(few) => few.append_to::<5, 27>(out, [tag::BINARY, 0, 0, 0, 0]),
+        Some(inline) => inline.append_to::<5, 27>(out, [tag::BINARY, 0, 0, 0, 0]),
         None => encode::binary(out, binary),
     }
 }
 
-/// How deep terms are followed by recursion, which needs no memory of its own, before a list of what is open takes over.
+/// The depth at which encoding switches from recursion, which does not allocate, to an explicit stack.
 const RECURSION: u32 = 16;
 
 pub(super) fn term<S: Sink>(sink: &mut S, value: &Term) {
     one(sink, value, RECURSION);
 }
 
-/// What holds no others is written where it is met, without a call.
+/// Writes a term. Common leaves are handled inline, without a function call.
 #[inline(always)]
 fn one<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
     match value {
@@ -81,14 +81,14 @@ fn nested<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
     }
 }
 
-/// Fewer elements are not looked at as a row.
+/// The minimum number of elements for which bulk encoding is attempted.
 const ROW: usize = 8;
 
 fn all<S: Sink>(sink: &mut S, terms: &[Term], depth: u32) {
     let mut left = terms;
     while let Some((first, after)) = left.split_first() {
         let written = match (first, after.first()) {
-            // Numbers come in long rows.
+            // Numbers often come in long runs.
             (Term::Integer(_), Some(Term::Integer(_))) if left.len() >= ROW => {
                 row(sink.buffer(), left, is_middle, middle)
             }
@@ -104,34 +104,34 @@ fn all<S: Sink>(sink: &mut S, terms: &[Term], depth: u32) {
     }
 }
 
-/// Writes those that stand first in a slice and take the same number of bytes each; gives how many.
+/// Writes the leading run of terms that each encode to `SIZE` bytes, and returns the length of the run.
 fn row<const SIZE: usize>(
     out: &mut Vec<u8>,
     terms: &[Term],
-    is_one: impl Fn(&Term) -> bool,
+    is_match: impl Fn(&Term) -> bool,
     write: impl Fn(&mut [u8; SIZE], &Term),
 ) -> usize {
-    let length = terms.iter().position(|term| !is_one(term)).unwrap_or(terms.len());
+    let length = terms.iter().position(|term| !is_match(term)).unwrap_or(terms.len());
     let start = out.len();
     out.resize(start + length * SIZE, 0);
-    let (places, _) = out[start..].as_chunks_mut();
-    for (place, term) in places.iter_mut().zip(terms) {
-        write(place, term);
+    let (slots, _) = out[start..].as_chunks_mut();
+    for (slot, term) in slots.iter_mut().zip(terms) {
+        write(slot, term);
     }
     length
 }
 
-/// Whether it is an integer that does not fit a byte, but four.
+/// Returns `true` for an integer that fits in an `i32` but not in a `u8`.
 #[inline]
 fn is_middle(term: &Term) -> bool {
     matches!(term, Term::Integer(number) if u8::try_from(*number).is_err() && i32::try_from(*number).is_ok())
 }
 
 #[inline]
-fn middle(place: &mut [u8; 5], term: &Term) {
+fn middle(slot: &mut [u8; 5], term: &Term) {
     if let Term::Integer(number) = term {
-        place[0] = tag::INTEGER;
-        place[1..].copy_from_slice(&(*number as i32).to_be_bytes());
+        slot[0] = tag::INTEGER;
+        slot[1..].copy_from_slice(&(*number as i32).to_be_bytes());
     }
 }
 
@@ -141,32 +141,32 @@ fn is_finite(term: &Term) -> bool {
 }
 
 #[inline]
-fn float(place: &mut [u8; 9], term: &Term) {
+fn float(slot: &mut [u8; 9], term: &Term) {
     if let Term::Float(number) = term {
-        place[0] = tag::NEW_FLOAT;
-        place[1..].copy_from_slice(&number.to_be_bytes());
+        slot[0] = tag::NEW_FLOAT;
+        slot[1..].copy_from_slice(&number.to_be_bytes());
     }
 }
 
-/// What has been opened and still has to be written, the innermost last.
+/// Writes the children of a container using an explicit stack.
 fn deep<'a, S: Sink>(sink: &mut S, first: Open<'a>) {
-    let mut waiting = vec![first];
-    while let Some(open) = waiting.last_mut() {
+    let mut stack = vec![first];
+    while let Some(open) = stack.last_mut() {
         match open.next() {
-            Some(element) => waiting.extend(head(sink, element)),
+            Some(element) => stack.extend(head(sink, element)),
             None => {
                 if open.ends_in_nil() {
                     encode::nil(sink.buffer());
                 }
-                waiting.pop();
+                stack.pop();
             }
         }
     }
 }
 
-/// The terms inside a term whose head has been written, in the order of the wire.
+/// An iterator over the children of a container whose header has been written, in wire order.
 enum Open<'a> {
-    /// Also maps and improper lists.
+    /// Also used for maps and improper lists.
     Tuple(std::slice::Iter<'a, Term>),
     List(std::slice::Iter<'a, Term>),
     Record(std::slice::Iter<'a, (Atom, Term)>),
@@ -189,7 +189,7 @@ impl<'a> Iterator for Open<'a> {
     }
 }
 
-/// Writes a term, or of one that holds others its head, and gives those others.
+/// Writes a leaf term, or writes a container's header and returns its children.
 fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
     if let Term::Binary(bytes) = value {
         sink.binary(bytes);
@@ -231,9 +231,9 @@ fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
             encode::map_header(out, map.len());
             return Some(Open::Tuple(map.flat.iter()));
         }
-        Term::Pid(own) => encode::pid(out, own),
-        Term::Port(own) => encode::port(out, own),
-        Term::Reference(own) => encode::reference(out, own),
+        Term::Pid(pid) => encode::pid(out, pid),
+        Term::Port(port) => encode::port(out, port),
+        Term::Reference(reference) => encode::reference(out, reference),
         Term::Fun(fun) => {
             encode::tagged_u32(out, tag::NEW_FUN, fun.body().len() + 4);
             out.extend_from_slice(fun.body());
@@ -256,7 +256,7 @@ fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
     None
 }
 
-/// A list of bytes, as a short string where the format allows that.
+/// Writes a list of bytes, using the compact string encoding if the length allows it.
 fn byte_list(out: &mut Vec<u8>, bytes: &[u8]) {
     match bytes.len() {
         0 => encode::nil(out),
@@ -281,7 +281,7 @@ fn byte(term: &Term) -> Option<u8> {
     }
 }
 
-/// Whether Erlang would write the list of these as a short string.
+/// Returns `true` if Erlang would use the compact string encoding for this list.
 fn fits_string(terms: &[Term]) -> bool {
     terms.len() <= 65_535 && terms.iter().all(|term| byte(term).is_some())
 }

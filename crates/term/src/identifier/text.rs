@@ -1,8 +1,8 @@
-//! Pids, ports and references as text.
+//! Formatting and parsing of pids, ports and references.
 //!
-//! `Debug`, and a [`Term`](crate::Term) when it is printed, have the BEAM's form with the node's name where the BEAM has a
-//! number of its own: `#PID<app_a@127.0.0.1.100.0>`. That says nothing about the creation. `Display` adds it, behind the
-//! node: `#PID<app_a@127.0.0.1/1700000001.100.0>` is all of a pid, and `FromStr` reads it back.
+//! `Debug` and a formatted [`Term`](crate::Term) use the BEAM's syntax, with the node name in place of the BEAM's
+//! internal node number: `#PID<app_a@127.0.0.1.100.0>`. This omits the creation. `Display` adds it after the node name,
+//! as in `#PID<app_a@127.0.0.1/1700000001.100.0>`, and `FromStr` parses that complete form.
 
 use std::fmt::{self, Formatter, Write};
 use std::str::FromStr;
@@ -10,50 +10,52 @@ use std::str::FromStr;
 use super::{Creation, Origin, Pid, Port, Reference};
 use crate::Atom;
 
-/// Why a text is no pid, port or reference.
+/// The error returned when a pid, port or reference cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentifierError {
-    /// It does not look like one.
-    #[error("`{text}` is not {what}; {what} looks like {form}")]
+    /// The syntax is invalid.
+    #[error("cannot parse `{text}` as {what}: expected {form}")]
     Form {
-        /// The text.
+        /// The input.
         text: String,
-        /// What it should have been.
+        /// The expected kind of identifier.
         what: &'static str,
-        /// An example.
+        /// The expected syntax.
         form: &'static str,
     },
-    /// A number in it has too many digits.
-    #[error("{number} in `{text}` is too large; {what} has numbers of 32 bits, a port one of 64")]
+    /// A number is out of range.
+    #[error("cannot parse `{text}` as {what}: {number} is too large (the limit is 32 bits, or 64 for a port)")]
     Number {
-        /// The text.
+        /// The input.
         text: String,
-        /// What it should have been.
+        /// The expected kind of identifier.
         what: &'static str,
-        /// The number.
+        /// The number that is too large.
         number: String,
     },
-    /// It is printed without the creation of its node, and so may name a process of any start of that node.
-    #[error("`{text}` does not say which start of its node it is of; write {form}, or read it with parse_local")]
+    /// The creation is missing, so the identifier could belong to any incarnation of its node.
+    #[error("cannot parse `{text}`: the node's creation is missing; write {form}, or use parse_local")]
     NoCreation {
-        /// The text.
+        /// The input.
         text: String,
-        /// An example with a creation.
+        /// The syntax that includes a creation.
         form: &'static str,
     },
-    /// Its first number is not 0: that BEAM's own number for another node, which only that BEAM knows.
-    #[error("`{text}` is of another node than {node}; only the BEAM that printed it knows which")]
+    /// The first number is not 0, so it is an internal number for a remote node. Only the BEAM that printed it can
+    /// resolve it.
+    #[error("cannot parse `{text}`: it does not belong to {node}, and only the BEAM that printed it knows its node")]
     OtherNode {
-        /// The text.
+        /// The input.
         text: String,
-        /// The node whose identifiers could be read.
+        /// The node that the identifier was expected to belong to.
         node: Atom,
     },
 }
 
-/// A node's name within an identifier. It may be any atom, and no atom from a peer shall begin a new line in a log or
-/// speak to a terminal: control characters and backslashes are written as `\u{..}`.
+/// A node name with control characters and backslashes escaped as `\u{..}`.
+///
+/// A peer can use any atom as a node name, and must not be able to inject log lines or terminal escape sequences.
 pub(crate) struct NodeText<'a>(pub(crate) &'a Atom);
 
 impl fmt::Display for NodeText<'_> {
@@ -69,7 +71,7 @@ impl fmt::Display for NodeText<'_> {
 }
 
 impl NodeText<'_> {
-    /// The name that was written so.
+    /// Parses an escaped node name.
     fn read(mut text: &str) -> Option<Atom> {
         let mut name = String::with_capacity(text.len());
         while let Some((plain, rest)) = text.split_once('\\') {
@@ -83,10 +85,10 @@ impl NodeText<'_> {
     }
 }
 
-/// What is written of one kind.
+/// The syntax of one kind of identifier.
 struct Kind {
     what: &'static str,
-    /// What stands before `<`; the first is Elixir's, and the text may have none of them.
+    /// The accepted prefixes before `<`, starting with Elixir's. An empty string makes the prefix optional.
     prefixes: &'static [&'static str],
     form: &'static str,
 }
@@ -104,14 +106,14 @@ impl Kind {
         IdentifierError::Form { text: text.to_owned(), what: self.what, form: self.form }
     }
 
-    /// The origin and the numbers behind it. Without a creation in the text it is of `local`.
+    /// Parses the origin and the numbers after it. If the text has no creation, the origin is `local`.
     fn read(&self, text: &str, local: Option<&Origin>) -> Result<(Origin, Vec<u64>), IdentifierError> {
         let inner = self
             .prefixes
             .iter()
             .find_map(|prefix| text.trim().strip_prefix(prefix)?.strip_prefix('<')?.strip_suffix('>'))
             .ok_or_else(|| self.error(text))?;
-        // A node's name may have dots, digits and slashes; behind the last slash there are numbers only.
+        // A node name can contain dots, digits and slashes, but only numbers follow the last slash.
         if let Some((node, numbers)) = inner.rsplit_once('/') {
             let node = NodeText::read(node).ok_or_else(|| self.error(text))?;
             let mut numbers = self.numbers(text, numbers)?;
@@ -122,7 +124,7 @@ impl Kind {
             return Err(IdentifierError::NoCreation { text: text.to_owned(), form: self.form });
         };
         let node = NodeText(local.node()).to_string();
-        // A name may begin with 0 itself.
+        // Try the name first, because it can also start with 0.
         let numbers = inner.strip_prefix(&node).or_else(|| inner.strip_prefix("0"));
         if numbers == Some("") {
             return Ok((local.clone(), Vec::new()));
@@ -136,7 +138,7 @@ impl Kind {
         }
     }
 
-    /// Numbers with dots between them, at least one.
+    /// Parses one or more dot-separated numbers.
     fn numbers(&self, text: &str, numbers: &str) -> Result<Vec<u64>, IdentifierError> {
         let number = |digits: &str| {
             if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
@@ -157,8 +159,9 @@ impl Kind {
 }
 
 impl Pid {
-    /// Reads a pid as it is printed on its own node, `origin`, by Elixir, Erlang or Rust: `#PID<0.100.0>`, `<0.100.0>`,
-    /// `#PID<app_a@127.0.0.1.100.0>`. Also reads what [`FromStr`] reads.
+    /// Parses a pid as Elixir, Erlang or Rust prints it on its own node, `origin`.
+    ///
+    /// Accepts `#PID<0.100.0>`, `<0.100.0>`, `#PID<app_a@127.0.0.1.100.0>` and everything that [`FromStr`] accepts.
     ///
     /// ```
     /// use beamline_term::{Creation, Origin, Pid, atom};
@@ -168,7 +171,7 @@ impl Pid {
     /// ```
     ///
     /// # Errors
-    /// The text is no pid, or a pid of another node.
+    /// Fails if the text is not a pid, or the pid belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Pid, IdentifierError> {
         Pid::read(text, Some(origin))
     }
@@ -184,10 +187,12 @@ impl Pid {
 }
 
 impl Port {
-    /// Reads a port as it is printed on its own node, `origin`: `#Port<0.5>`. Also reads what [`FromStr`] reads.
+    /// Parses a port as it is printed on its own node, `origin`.
+    ///
+    /// Accepts `#Port<0.5>` and everything that [`FromStr`] accepts.
     ///
     /// # Errors
-    /// The text is no port, or a port of another node.
+    /// Fails if the text is not a port, or the port belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Port, IdentifierError> {
         Port::read(text, Some(origin))
     }
@@ -201,18 +206,19 @@ impl Port {
 }
 
 impl Reference {
-    /// Reads a reference as it is printed on its own node, `origin`: `#Reference<0.3.2.1>`, `#Ref<0.3.2.1>`. Also reads
-    /// what [`FromStr`] reads.
+    /// Parses a reference as it is printed on its own node, `origin`.
+    ///
+    /// Accepts `#Reference<0.3.2.1>`, `#Ref<0.3.2.1>` and everything that [`FromStr`] accepts.
     ///
     /// # Errors
-    /// The text is no reference, or a reference of another node.
+    /// Fails if the text is not a reference, or the reference belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Reference, IdentifierError> {
         Reference::read(text, Some(origin))
     }
 
     fn read(text: &str, local: Option<&Origin>) -> Result<Reference, IdentifierError> {
         let (origin, numbers) = REFERENCE.read(text, local)?;
-        // They are printed last word first.
+        // The words are printed in reverse order.
         let words: Vec<u32> =
             numbers.iter().rev().map(|number| REFERENCE.word(text, *number)).collect::<Result<_, _>>()?;
         Reference::at(&origin, &words).map_err(|_| REFERENCE.error(text))
@@ -250,7 +256,7 @@ impl FromStr for Reference {
 }
 
 impl fmt::Display for Origin {
-    /// `node/creation`.
+    /// Writes `node/creation`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", NodeText(self.node()), self.creation())
     }
@@ -263,7 +269,7 @@ impl fmt::Debug for Origin {
 }
 
 impl fmt::Display for Pid {
-    /// All of it, to be read back: `#PID<node/creation.id.serial>`.
+    /// Writes the complete, parseable form: `#PID<node/creation.id.serial>`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "#PID<{}.{}.{}>", self.origin(), self.id(), self.serial())
     }
@@ -276,7 +282,7 @@ impl fmt::Debug for Pid {
 }
 
 impl fmt::Display for Port {
-    /// All of it, to be read back: `#Port<node/creation.id>`.
+    /// Writes the complete, parseable form: `#Port<node/creation.id>`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "#Port<{}.{}>", self.origin(), self.id())
     }
@@ -289,7 +295,7 @@ impl fmt::Debug for Port {
 }
 
 impl fmt::Display for Reference {
-    /// All of it, to be read back: `#Reference<node/creation.c.b.a>`.
+    /// Writes the complete, parseable form: `#Reference<node/creation.c.b.a>`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.write(f, self.origin())
     }
@@ -311,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_is_read() {
+    fn formatted_identifiers_parse_back() {
         let pid = Pid::at(&origin(), 100, 2);
         assert_eq!(pid.to_string(), "#PID<app_a@127.0.0.1/5.100.2>");
         assert_eq!(pid.to_string().parse(), Ok(pid.clone()));
@@ -335,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_have_any_name() {
+    fn node_names_are_escaped() {
         let pid = Pid::new(atom("a/5.b\n\u{1b}[2J\\@c"), 1, 2, Creation::new(3));
         assert_eq!(pid.to_string(), "#PID<a/5.b\\u{a}\\u{1b}[2J\\u{5c}@c/3.1.2>");
         assert_eq!(pid.to_string().parse(), Ok(pid.clone()));
@@ -343,16 +349,16 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_was_wrong() {
+    fn parse_errors_describe_the_problem() {
         let error = |text: &str| text.parse::<Pid>().expect_err(text).to_string();
-        let form = "`0.1.0` is not a pid; a pid looks like #PID<node@host/creation.id.serial>";
+        let form = "cannot parse `0.1.0` as a pid: expected #PID<node@host/creation.id.serial>";
         assert_eq!(error("0.1.0"), form);
-        assert!(error("<0.1.0>").contains("read it with parse_local"));
-        assert!(error("<a@b/1.2>").contains("looks like"));
-        assert!(error("<a@b/1.2.-3>").contains("looks like"));
-        assert!(error("<a@b/1.2.4294967296>").contains("4294967296 in"));
+        assert!(error("<0.1.0>").contains("use parse_local"));
+        assert!(error("<a@b/1.2>").contains("expected #PID<"));
+        assert!(error("<a@b/1.2.-3>").contains("expected #PID<"));
+        assert!(error("<a@b/1.2.4294967296>").contains("4294967296 is too large"));
         assert!(error("<a@b/1.2.99999999999999999999>").contains("too large"));
-        let other = Pid::parse_local("<9239.99.1>", &origin()).expect_err("another node's");
+        let other = Pid::parse_local("<9239.99.1>", &origin()).expect_err("the pid belongs to another node");
         assert_eq!(other, IdentifierError::OtherNode { text: "<9239.99.1>".into(), node: atom("app_a@127.0.0.1") });
         assert!(Reference::parse_local("#Ref<0.1.2.3.4.5.6>", &origin()).is_err());
         assert!("#Reference<a@b/1.1.2.3.4.5.6>".parse::<Reference>().is_err());

@@ -1,36 +1,37 @@
-//! A text with groups and breaks, and its layout: `Inspect.Algebra` of Elixir, as much of it as `inspect` needs.
+//! Document layout with groups and breaks: the subset of Elixir's `Inspect.Algebra` that `inspect` needs.
 //!
-//! A group that fits on the rest of its line stays there. In one that does not, every strict break becomes a new line, and
-//! a flexible one does where what follows it, up to the next break, does not fit. Widths are bytes, as Elixir counts them.
-//! Nothing here calls itself, however deep the groups nest.
+//! A group stays on the current line if it fits. Otherwise, each of its strict breaks starts a new line, and a flexible
+//! break starts one if the text up to the next break does not fit. Widths are in bytes, as in Elixir. Layout is not
+//! recursive, so groups can nest to any depth.
 
 use std::fmt::{self, Write};
 
-/// A part of a document; the text itself stands in one string.
+/// A layout instruction. The text is stored separately, in a single string.
 #[derive(Debug, Clone, Copy)]
 enum Piece {
-    /// So many bytes of text.
+    /// Text, given by its length in bytes.
     Text(usize),
-    /// `flat` on a line that goes on, otherwise a new line that begins with `indent` spaces.
+    /// A possible line break: either the text `flat`, or a newline followed by `indent` spaces.
     Break { flat: &'static str, flexible: bool, indent: usize },
-    /// A group: what it needs of the line to stay on it, its width on one line, and the place of its `Close`.
-    Open { need: usize, width: usize, close: usize },
-    /// Its end.
+    /// The start of a group: the space it needs to stay on the line, its single-line width, and the index of its
+    /// `Close`.
+    Open { required_width: usize, width: usize, close: usize },
+    /// The end of a group.
     Close,
 }
 
-/// How the elements of a collection stand when they do not fit on one line.
+/// The layout of a collection that does not fit on one line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
-    /// Each on a line of its own, between the brackets' lines.
+    /// One element per line, with the brackets on separate lines.
     Strict,
-    /// As many on a line as there is room for, so many spaces further in.
+    /// As many elements per line as fit, indented by the given number of spaces.
     Flexible(usize),
-    /// Flexible if all of them are plain texts, otherwise strict.
+    /// Flexible if every element is plain text, otherwise strict.
     Either,
 }
 
-/// A collection that has been begun.
+/// A collection that is being written.
 #[derive(Debug)]
 pub(super) struct Collection {
     style: Style,
@@ -42,10 +43,10 @@ pub(super) struct Collection {
 pub(super) struct Document {
     text: String,
     pieces: Vec<Piece>,
-    /// A document of one line has no pieces.
+    /// Whether lines can break. If not, no pieces are recorded.
     breaks: bool,
     indent: usize,
-    /// How many groups there are.
+    /// The number of groups started so far.
     groups: usize,
 }
 
@@ -63,17 +64,17 @@ impl Write for Document {
 }
 
 impl Document {
-    /// Without breaks all of it is one line.
+    /// Creates an empty document. If `breaks` is false, the output is a single line.
     pub(super) fn new(breaks: bool) -> Document {
         Document { breaks, ..Document::default() }
     }
 
-    /// Begins a collection: what is written until its end is grouped.
+    /// Starts a collection. Everything written before the matching `end` forms one group.
     pub(super) fn begin(&mut self, bracket: &str, style: Style) -> Result<Collection, fmt::Error> {
         self.groups += 1;
         let collection = Collection { style, open: self.pieces.len(), groups: self.groups };
         if self.breaks {
-            self.pieces.push(Piece::Open { need: 0, width: 0, close: 0 });
+            self.pieces.push(Piece::Open { required_width: 0, width: 0, close: 0 });
         }
         self.write_str(bracket)?;
         match style {
@@ -86,7 +87,7 @@ impl Document {
         Ok(collection)
     }
 
-    /// Between two elements.
+    /// Writes the separator between two elements.
     pub(super) fn separate(&mut self, collection: &Collection, separator: &str) -> fmt::Result {
         self.write_str(separator)?;
         self.line_break(" ", matches!(collection.style, Style::Flexible(_)));
@@ -103,7 +104,7 @@ impl Document {
             }
         }
         if collection.style == Style::Either && collection.groups == self.groups {
-            // All that broke so far were its own breaks.
+            // There are no nested groups, so every break since the opening bracket belongs to this collection.
             for piece in self.pieces.iter_mut().skip(collection.open) {
                 match piece {
                     Piece::Break { flat: "", .. } => *piece = Piece::Text(0),
@@ -130,28 +131,28 @@ impl Document {
         }
     }
 
-    /// Writes it in lines of `width`. A flexible break looks at what follows it up to the next break; with `within` not
-    /// beyond the end of its own group.
-    pub(super) fn write_to(mut self, out: &mut dyn Write, width: usize, within: bool) -> fmt::Result {
+    /// Writes the document, wrapped at `width`. A flexible break looks ahead to the next break, or with `within_group`
+    /// no further than the end of its group.
+    pub(super) fn write_to(mut self, out: &mut dyn Write, width: usize, within_group: bool) -> fmt::Result {
         if !self.breaks {
             return out.write_str(&self.text);
         }
         self.measure();
         let (mut column, mut rest) = (0, self.text.as_str());
-        // Of each group around this place, whether it is broken into lines.
+        // For each open group, whether it is split across lines.
         let mut broken: Vec<bool> = Vec::new();
-        for (place, piece) in self.pieces.iter().enumerate() {
+        for (index, piece) in self.pieces.iter().enumerate() {
             match *piece {
                 Piece::Text(length) => {
                     let (now, later) = rest.split_at(length);
                     out.write_str(now)?;
                     (column, rest) = (column + length, later);
                 }
-                Piece::Open { need, .. } => broken.push(column + need > width),
+                Piece::Open { required_width, .. } => broken.push(column + required_width > width),
                 Piece::Close => drop(broken.pop()),
                 Piece::Break { flat, flexible, indent } => {
                     let stays = !broken.last().is_some_and(|broken| *broken)
-                        || flexible && self.follows(place + 1, column + flat.len(), width, within);
+                        || flexible && self.fits_until_break(index + 1, column + flat.len(), width, within_group);
                     if stays {
                         out.write_str(flat)?;
                         column += flat.len();
@@ -165,57 +166,60 @@ impl Document {
         Ok(())
     }
 
-    /// Whether what stands from `place` to the next break has room behind `column`.
-    fn follows(&self, mut place: usize, mut column: usize, width: usize, within: bool) -> bool {
+    /// Returns `true` if the pieces from `index` to the next break fit on the line, starting at `column`.
+    fn fits_until_break(&self, mut index: usize, mut column: usize, width: usize, within_group: bool) -> bool {
         while column <= width {
-            match self.pieces.get(place) {
+            match self.pieces.get(index) {
                 Some(Piece::Text(length)) => column += length,
                 Some(Piece::Open { width, close, .. }) => {
                     column += width;
-                    place = *close;
+                    index = *close;
                 }
-                Some(Piece::Close) if !within => {}
-                // A group around a broken one is broken too, so this break may be a new line.
+                Some(Piece::Close) if !within_group => {}
+                // The parent of a split group is split too, so this break can start a new line.
                 Some(Piece::Close | Piece::Break { .. }) | None => return true,
             }
-            place += 1;
+            index += 1;
         }
         false
     }
 
-    /// Finds how wide each group is. What stands in front of its first break, and what stands behind an inner group when
-    /// it has no break of its own yet, may be longer than the line: breaking would not help.
+    /// Computes the width of each group. Text before a group's first break, including text after a nested group, is
+    /// allowed to overflow the line, because splitting the group would not help.
     fn measure(&mut self) {
         struct Group {
-            place: usize,
+            index: usize,
             start: usize,
             breaks: bool,
             furthest: usize,
         }
-        let (mut column, mut around) = (0, Vec::<Group>::new());
-        for place in 0..self.pieces.len() {
-            match self.pieces[place] {
+        let (mut column, mut open_groups) = (0, Vec::<Group>::new());
+        for index in 0..self.pieces.len() {
+            match self.pieces[index] {
                 Piece::Text(length) => column += length,
                 Piece::Break { flat, .. } => {
                     column += flat.len();
-                    if let Some(group) = around.last_mut() {
+                    if let Some(group) = open_groups.last_mut() {
                         group.breaks = true;
                     }
                 }
                 Piece::Open { .. } => {
-                    around.push(Group { place, start: column, breaks: false, furthest: column });
+                    open_groups.push(Group { index, start: column, breaks: false, furthest: column });
                     continue;
                 }
                 Piece::Close => {
-                    let Some(group) = around.pop() else { continue };
-                    self.pieces[group.place] =
-                        Piece::Open { need: group.furthest - group.start, width: column - group.start, close: place };
-                    if let Some(outer) = around.last_mut() {
+                    let Some(group) = open_groups.pop() else { continue };
+                    self.pieces[group.index] = Piece::Open {
+                        required_width: group.furthest - group.start,
+                        width: column - group.start,
+                        close: index,
+                    };
+                    if let Some(outer) = open_groups.last_mut() {
                         outer.furthest = outer.furthest.max(group.furthest);
                     }
                 }
             }
-            if let Some(group) = around.last_mut().filter(|group| group.breaks) {
+            if let Some(group) = open_groups.last_mut().filter(|group| group.breaks) {
                 group.furthest = column;
             }
         }

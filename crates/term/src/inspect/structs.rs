@@ -1,13 +1,13 @@
-//! The structs of Elixir's own library that have a form of their own (ranges, dates and times, sets, regular expressions),
-//! and those whose fields stand in another order than that of their names.
+//! Formatting of Elixir's standard structs. Some have special syntax (ranges, dates, times, sets and regexes), and
+//! others have a fixed field order.
 
 use std::fmt::Write;
 
 use crate::{Atom, Map, Term, atom, order};
 
-/// How a struct is printed.
+/// The output format of a struct.
 pub(super) enum Form<'a> {
-    /// As this text.
+    /// Preformatted text.
     Text(String),
     /// `MapSet.new([..])` with these elements.
     Set(Vec<&'a Term>),
@@ -15,7 +15,7 @@ pub(super) enum Form<'a> {
     Fields(Vec<(&'a str, &'a Term)>),
 }
 
-/// Structs and the order of their fields; behind `?` those that are not shown while they have their usual value.
+/// The field order of known structs. A field marked `?` is hidden while it has its default value.
 const FIELDS: &[(&str, &str)] = &[
     ("Version", "major minor patch ?pre ?build"),
     ("URI", "scheme ?authority userinfo host port path query fragment"),
@@ -32,7 +32,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("UndefinedFunctionError", "module function arity reason message"),
 ];
 
-/// The form of a struct; `None` if its name is no alias, so that it looks like a map.
+/// Chooses the format of a struct. Returns `None` if it must be printed as a map, as when its name is not an alias.
 pub(super) fn form<'a>(name: &Atom, map: &'a Map) -> Option<Form<'a>> {
     let alias = name.as_str().strip_prefix("Elixir.")?;
     if let Some(text) = text_of(alias, map) {
@@ -49,7 +49,7 @@ pub(super) fn form<'a>(name: &Atom, map: &'a Map) -> Option<Form<'a>> {
     Some(Form::Fields(known.or_else(|| all_fields(map))?))
 }
 
-/// The fields in the order of the struct's definition, if it has these and no others.
+/// Returns the fields in definition order, or `None` unless the map has exactly these fields.
 fn fields_of<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a Term)>> {
     let hidden = 1 + usize::from(is_exception(map));
     let mut fields = Vec::new();
@@ -68,7 +68,7 @@ fn fields_of<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a 
     (count + hidden == map.len()).then_some(fields)
 }
 
-/// `nil`, `[]`, 0 and `{0, 0}`.
+/// Returns `true` for `nil`, `[]`, 0 and `{0, 0}`.
 fn is_usual(value: &Term) -> bool {
     match value {
         Term::Atom(atom) => *atom == "nil",
@@ -83,7 +83,7 @@ fn is_exception(map: &Map) -> bool {
     map.get_atom("__exception__").is_some_and(|value| value.is_atom("true"))
 }
 
-/// The fields in the order of their names; `None` if there are keys that no struct can have.
+/// Returns the fields sorted by name, or `None` if a key is not an atom.
 fn all_fields(map: &Map) -> Option<Vec<(&str, &Term)>> {
     let exception = is_exception(map);
     let mut fields = Vec::with_capacity(map.len());
@@ -97,7 +97,7 @@ fn all_fields(map: &Map) -> Option<Vec<(&str, &Term)>> {
     Some(fields)
 }
 
-/// The text of a struct that Elixir prints by a rule of its own, if its fields are as they should be.
+/// Formats a struct that has special syntax in Elixir, provided that its fields are valid.
 fn text_of(alias: &str, map: &Map) -> Option<String> {
     match alias {
         "Range" => range(map),
@@ -138,7 +138,8 @@ fn date_range(map: &Map) -> Option<String> {
     Some(format!("Date.range(~D[{first}], ~D[{last}]{step})"))
 }
 
-/// `~r/source/options`. Up to Elixir 1.18 the options are letters, later also the list that `re` takes.
+/// Formats a regex as `~r/source/options`. The options are stored as letters up to Elixir 1.18. Later releases can also
+/// store a list of `re` options.
 fn regex(map: &Map) -> Option<String> {
     let options = match map.get_atom("opts")? {
         Term::List(options) => letters(&options.to_vec())?,
@@ -149,7 +150,7 @@ fn regex(map: &Map) -> Option<String> {
     while let Some(character) = source.next() {
         let escaped = match character {
             '\\' => match source.next() {
-                // A sigil needs no backslash before its own delimiter but the one that is written anyway.
+                // The delimiter is already escaped, so it needs no second backslash.
                 Some('/') => "\\/".to_owned(),
                 Some(next) => format!("\\{next}"),
                 None => "\\".to_owned(),
@@ -169,7 +170,7 @@ fn regex(map: &Map) -> Option<String> {
     Some(format!("{pattern}/{options}"))
 }
 
-/// The letters for a list of `re`'s options, the last first, as Elixir does.
+/// Converts `re` options to modifier letters, in reverse order like Elixir.
 fn letters(mut options: &[Term]) -> Option<String> {
     let mut letters = String::new();
     while let Some((option, rest)) = options.split_first() {
@@ -190,7 +191,7 @@ fn letters(mut options: &[Term]) -> Option<String> {
     Some(letters)
 }
 
-/// `2024-02-29`; only Elixir's default calendar.
+/// Formats a date as `2024-02-29`. Only `Calendar.ISO` is supported.
 fn date(map: &Map) -> Option<String> {
     if !map.get_atom("calendar")?.is_atom("Elixir.Calendar.ISO") {
         return None;
@@ -200,7 +201,7 @@ fn date(map: &Map) -> Option<String> {
     Some(format!("{sign}{:04}-{month:02}-{day:02}", year.unsigned_abs()))
 }
 
-/// `12:30:00.123`, with as many digits of the second as were given.
+/// Formats a time as `12:30:00.123`, using its stored precision.
 fn time(map: &Map) -> Option<String> {
     if !map.get_atom("calendar")?.is_atom("Elixir.Calendar.ISO") {
         return None;

@@ -1,11 +1,11 @@
-//! Atoms, keys, strings and charlists in Elixir's syntax: what needs quotes, and what is escaped within them.
+//! Quoting and escaping of atoms, keys, strings and charlists in Elixir syntax.
 
 use std::fmt::{self, Write};
 
 use super::Elixir;
 use crate::Atom;
 
-/// Whether an atom stands without quotes after a colon, as a call's name or as a key.
+/// Returns `true` if `text` needs no quotes as an atom, function name or keyword key.
 fn is_identifier(text: &str) -> bool {
     let body = text.strip_suffix(['?', '!']).unwrap_or(text);
     let mut characters = body.chars();
@@ -19,7 +19,7 @@ const OPERATORS: &[&str] = &[
     ">>>", "@", "\\\\", "^", "{}", "|", "|>", "||", "|||", "~>", "~>>",
 ];
 
-/// Whether the part of a module's name after `Elixir.` can be printed as an alias.
+/// Returns `true` if the part of a module name after `Elixir.` is a valid alias.
 fn is_alias(text: &str) -> bool {
     !text.is_empty()
         && text.split('.').all(|part| {
@@ -28,7 +28,7 @@ fn is_alias(text: &str) -> bool {
         })
 }
 
-/// An atom as Elixir prints it: `:ok`, `nil`, `AppB`, `:"app_a@127.0.0.1"`.
+/// Writes an atom in Elixir syntax: `:ok`, `nil`, `AppB`, `:"app_a@127.0.0.1"`.
 pub(super) fn write_atom(out: &mut dyn Write, text: &str, elixir: Elixir) -> fmt::Result {
     match text {
         "nil" | "true" | "false" => out.write_str(text),
@@ -44,7 +44,7 @@ pub(super) fn write_atom(out: &mut dyn Write, text: &str, elixir: Elixir) -> fmt
     }
 }
 
-/// A key of a keyword list, with its colon.
+/// Writes a keyword key and its colon.
 pub(super) fn write_key(out: &mut dyn Write, text: &str, elixir: Elixir) -> fmt::Result {
     if is_identifier(text) || OPERATORS.contains(&text) {
         write!(out, "{text}: ")
@@ -54,12 +54,12 @@ pub(super) fn write_key(out: &mut dyn Write, text: &str, elixir: Elixir) -> fmt:
     }
 }
 
-/// Whether an atom is written as a key with a colon behind it.
+/// Returns `true` if the atom can use the `key: value` syntax.
 pub(super) fn is_key(atom: &Atom) -> bool {
     !atom.as_str().starts_with("Elixir.")
 }
 
-/// A function's name behind its module and a dot.
+/// Writes the function name in `Module.function`.
 pub(super) fn write_function(out: &mut dyn Write, text: &str, elixir: Elixir) -> fmt::Result {
     if is_identifier(text) && !text.starts_with(char::is_uppercase) || OPERATORS.contains(&text) {
         out.write_str(text)
@@ -68,14 +68,14 @@ pub(super) fn write_function(out: &mut dyn Write, text: &str, elixir: Elixir) ->
     }
 }
 
-/// The characters of what should be UTF-8, and the bytes that are not.
+/// Decodes UTF-8, yielding each invalid byte as an `Err`.
 pub(super) fn characters(bytes: &[u8]) -> impl Iterator<Item = Result<char, u8>> {
     bytes
         .utf8_chunks()
         .flat_map(|chunk| chunk.valid().chars().map(Ok).chain(chunk.invalid().iter().map(|byte| Err(*byte))))
 }
 
-/// Text in quotes, at most `limit` characters of it; then what would join the rest to it.
+/// Writes up to `limit` characters in quotes. If there are more, appends the `join` operator and `...`.
 pub(super) fn write_text(
     out: &mut dyn Write,
     characters: impl Iterator<Item = Result<char, u8>>,
@@ -110,7 +110,7 @@ fn write_quoted(
             Ok('\0') => out.write_str("\\0")?,
             Ok('\\') => out.write_str("\\\\")?,
             Ok('#') if characters.peek() == Some(&Ok('{')) => out.write_str("\\#")?,
-            Ok(own) if own == quote => write!(out, "\\{own}")?,
+            Ok(delimiter) if delimiter == quote => write!(out, "\\{delimiter}")?,
             Ok('\u{feff}') => out.write_str("\\uFEFF")?,
             Ok(other) if elixir >= Elixir::V1_18 && is_invisible(other) => write!(out, "\\u{:04X}", other as u32)?,
             Ok(other) if is_printable(other) => out.write_char(other)?,
@@ -122,14 +122,14 @@ fn write_quoted(
     out.write_char(quote)
 }
 
-/// Spaces that look like others, and characters that change the direction of text or do not show at all.
+/// Returns `true` for lookalike spaces, bidirectional controls and zero-width characters.
 fn is_invisible(character: char) -> bool {
     matches!(character,
         '\u{a0}' | '\u{34f}' | '\u{61c}' | '\u{2000}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
         | '\u{205f}'..='\u{2064}' | '\u{2066}'..='\u{2069}' | '\u{fff9}'..='\u{fffc}')
 }
 
-/// `String.printable?/1`.
+/// Applies the rule of `String.printable?/1` to one character.
 pub(super) fn is_printable(character: char) -> bool {
     match character {
         '\u{7}'..='\r' | '\u{1b}' | ' '..='\u{7f}' => true,
@@ -140,7 +140,7 @@ pub(super) fn is_printable(character: char) -> bool {
     }
 }
 
-/// `List.ascii_printable?/1`.
+/// Applies the rule of `List.ascii_printable?/1` to one character.
 pub(super) fn is_ascii_printable(character: char) -> bool {
     matches!(character, '\u{7}'..='\r' | '\u{1b}' | ' '..='~')
 }

@@ -1,5 +1,5 @@
-//! The walk over a term, as the implementations of Elixir's `Inspect` protocol go: what is a collection, how its elements
-//! stand, how many of them are shown.
+//! Traverses a term like Elixir's `Inspect` protocol, choosing the style of each collection and applying the element
+//! limit.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write};
@@ -11,10 +11,10 @@ use super::{Binaries, Charlists, Elixir, Inspect};
 use crate::print::Erlang;
 use crate::{Atom, ExportFun, Fun, List, Map, Term, float, order};
 
-/// Deeper than this `...` stands for the rest: what a person reads has an end, and so has the stack.
+/// Deeper terms are shown as `...`, which keeps the output readable and bounds stack use.
 const DEPTH: u32 = 128;
 
-/// Writes the term of `options`.
+/// Writes `options.term` to the document.
 pub(super) fn write(options: &Inspect<'_>, document: &mut Document) -> fmt::Result {
     Walk::new(options, document).term(options.term)
 }
@@ -28,19 +28,19 @@ struct Walk<'a> {
     options: &'a Inspect<'a>,
     document: &'a mut Document,
     charlists: Charlists,
-    /// How many elements may still be shown: by what begins here, or by all that follows.
+    /// The number of elements that can still be shown: in the current collection, or in total from Elixir 1.20 on.
     left: usize,
     depth: u32,
 }
 
 impl<'a> Walk<'a> {
     fn new(options: &'a Inspect<'a>, document: &'a mut Document) -> Walk<'a> {
-        let usual = if options.elixir >= Elixir::V1_20 { 200 } else { 50 };
-        let left = options.limit.unwrap_or(usual);
+        let default_limit = if options.elixir >= Elixir::V1_20 { 200 } else { 50 };
+        let left = options.limit.unwrap_or(default_limit);
         Walk { options, document, charlists: options.charlists, left, depth: 0 }
     }
 
-    /// Whether an element's own elements count for those that follow it.
+    /// Returns `true` if nested elements count towards one overall limit.
     fn counts_all(&self) -> bool {
         self.options.elixir >= Elixir::V1_20
     }
@@ -77,12 +77,12 @@ impl<'a> Walk<'a> {
             Term::Reference(reference) => write!(self.document, "{reference:?}"),
             Term::Fun(fun) => self.fun(fun),
             Term::Export(fun) => self.export(fun),
-            // Elixir has no syntax for them and takes Erlang's.
+            // Elixir has no syntax for native records and uses Erlang's.
             Term::Record(_) => write!(self.document, "{}", Erlang::new(term)),
         }
     }
 
-    /// A collection: its elements, as many as may be shown, between brackets.
+    /// Writes a collection in brackets, truncated at the limit.
     fn elements<T: Element>(
         &mut self,
         [open, close]: [&str; 2],
@@ -96,7 +96,7 @@ impl<'a> Walk<'a> {
             return self.document.write_str(close);
         }
         let collection = self.document.begin(open, style)?;
-        let around = self.left;
+        let outer_limit = self.left;
         let mut first = true;
         for element in elements {
             let tail = element.is_tail();
@@ -104,7 +104,7 @@ impl<'a> Walk<'a> {
                 self.document.separate(&collection, if tail { " |" } else { "," })?;
             }
             first = false;
-            // A tail shares its place with the last element.
+            // The tail is always shown together with the last element.
             if self.left == 0 && !tail {
                 self.document.write_str("...")?;
                 break;
@@ -119,7 +119,7 @@ impl<'a> Walk<'a> {
             }
         }
         if !self.counts_all() {
-            self.left = around;
+            self.left = outer_limit;
         }
         self.document.end(&collection, close)
     }
@@ -143,21 +143,21 @@ impl<'a> Walk<'a> {
         text::write_text(self.document, text::characters(bytes), limit, ('"', "<>"), self.options.elixir)
     }
 
-    /// Bytes, of the last one only so many bits.
+    /// Writes bytes as `<<..>>`, using only `last_bits` bits of the last byte.
     fn bits(&mut self, bytes: &[u8], last_bits: u8) -> fmt::Result {
         if bytes.is_empty() {
             return self.document.write_str("<<>>");
         }
         let collection = self.document.begin("<<", Style::Flexible(2))?;
-        for (place, byte) in bytes.iter().enumerate() {
-            if place > 0 {
+        for (index, byte) in bytes.iter().enumerate() {
+            if index > 0 {
                 self.document.separate(&collection, ",")?;
             }
-            if place == self.left {
+            if index == self.left {
                 self.document.write_str("...")?;
                 break;
             }
-            if last_bits < 8 && place + 1 == bytes.len() {
+            if last_bits < 8 && index + 1 == bytes.len() {
                 write!(self.document, "{}::size({last_bits})", byte >> (8 - last_bits))?;
             } else {
                 write!(self.document, "{byte}")?;
@@ -184,13 +184,13 @@ impl<'a> Walk<'a> {
         self.brackets(|| list.iter())
     }
 
-    /// Whether the part of a list that would be shown is text.
+    /// Returns `true` if the list is printable ASCII up to the printable limit.
     fn is_text(&self, list: &List) -> bool {
         let mut elements = list.iter().take(self.options.printable_limit);
         elements.all(|element| character(&element).is_some_and(is_ascii_printable))
     }
 
-    /// A list that is no text.
+    /// Writes a list that is not a charlist.
     fn brackets<'t, I: Iterator<Item = Cow<'t, Term>>>(&mut self, elements: impl Fn() -> I) -> fmt::Result {
         if elements().all(|element| pair_of(&element).is_some()) {
             return self.elements(["[", "]"], Style::Strict, elements(), |this, element| match pair_of(&element) {
@@ -241,7 +241,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// A fun of another node is known by its module alone.
+    /// Writes a closure. For a fun from another node, only the module name is available.
     fn fun(&mut self, fun: &Fun) -> fmt::Result {
         let Some((module, index, unique)) = fun.name() else { return self.document.write_str("#Function<>") };
         write!(self.document, "#Function<{index}.{unique}/{} in ", fun.arity())?;
@@ -258,9 +258,9 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// What stands in a collection.
+/// An element of a collection.
 trait Element {
-    /// Whether it is the tail of an improper list.
+    /// Returns `true` for the tail of an improper list.
     fn is_tail(&self) -> bool {
         false
     }
@@ -286,7 +286,7 @@ fn character(term: &Term) -> Option<char> {
     char::from_u32(u32::try_from(term.as_i64()?).ok()?)
 }
 
-/// A pair of a keyword list.
+/// Returns the key and value of a keyword list entry.
 fn pair_of(term: &Term) -> Option<(&Atom, &Term)> {
     match term.as_tuple() {
         Some([Term::Atom(key), value]) if is_key(key) => Some((key, value)),

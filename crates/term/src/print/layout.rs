@@ -1,14 +1,14 @@
-//! Where lines break: the rules of `io_lib_pretty`, without its limits of depth and characters.
+//! The line breaking rules of `io_lib_pretty`, without its depth and character limits.
 //!
-//! What does not fit on the rest of its line is taken apart, and each of its parts that is no plain text begins a line. A
-//! tuple that begins with an atom, and a record, keep the rest to the right of that name unless that takes more than half
-//! of the line; whether it does anywhere is found out first, and holds for the whole term.
+//! A term that does not fit on the current line is split, and each compound child starts a new line. The contents of a
+//! tagged tuple or a record are aligned after its name, unless that would indent them by more than half a line. A dry
+//! run checks this first and chooses one indentation style for the whole term.
 
 use std::fmt::{self, Write};
 
 use super::tree::{Kind, Tree, write_field, write_pair};
 
-/// Writes a tree in lines of `width` characters, the first of which begins at the left.
+/// Writes a tree wrapped at `width` characters, starting in the first column.
 pub(super) fn write(tree: &Tree, out: &mut dyn Write, width: usize) -> fmt::Result {
     let width = isize::try_from(width).unwrap_or(isize::MAX);
     let column = 1;
@@ -34,21 +34,21 @@ fn size(length: usize) -> isize {
     isize::try_from(length).unwrap_or(isize::MAX / 4)
 }
 
-/// Where a part begins.
+/// The position at which a subtree starts.
 #[derive(Debug, Clone, Copy)]
 struct At {
-    /// The column, from 1.
+    /// The 1-based column.
     column: isize,
-    /// How many spaces a line that it begins has in front.
+    /// The indentation of any new lines in the subtree.
     indent: usize,
-    /// How many brackets will close behind it.
+    /// The number of closing brackets after the subtree.
     closing: isize,
-    /// How much of the line is used without the indentation.
+    /// The width already used on this line, excluding indentation.
     used: isize,
 }
 
 impl At {
-    /// Further to the right.
+    /// Moves the column and the indentation to the right.
     fn inside(self, by: usize) -> At {
         At { column: self.column + size(by), indent: self.indent + by, ..self }
     }
@@ -63,14 +63,14 @@ impl At {
 }
 
 struct Layout<'o> {
-    /// Nothing is written while the indentation is tried.
+    /// The output, or `None` during a dry run.
     out: Option<&'o mut dyn Write>,
     width: isize,
-    /// How much of a line may be used without the indentation.
+    /// The maximum line width, excluding indentation.
     most: isize,
-    /// How far what stands behind a tag is indented; `None` for the tag's own width.
+    /// The indentation of the elements after a tag, or `None` to use the tag's width.
     hang: Option<usize>,
-    /// Whether no indentation was too deep so far.
+    /// Whether all indentation so far has been within the limit.
     fits: bool,
 }
 
@@ -136,7 +136,7 @@ impl Layout<'_> {
         }
     }
 
-    /// A tuple behind its bracket: the tag, and the rest to the right of it or below.
+    /// Writes the contents of a tagged tuple: the tag, then the other elements to its right or below it.
     fn tagged(&mut self, tag: &Tree, rest: &[Tree], at: At) -> fmt::Result {
         let length = tag.width + 2;
         self.flat(tag)?;
@@ -160,7 +160,7 @@ impl Layout<'_> {
         self.fits &= fits;
     }
 
-    /// The place behind a record's or a field's name of this length, or on the next line.
+    /// Returns the position after a record or field name of the given length, starting a new line if necessary.
     fn behind(&mut self, length: usize, at: At, first: bool) -> Result<At, fmt::Error> {
         let below = self.hang.filter(|hang| length > *hang);
         let inside = at.inside(below.unwrap_or(length));
@@ -174,14 +174,15 @@ impl Layout<'_> {
         Ok(inside.used(0))
     }
 
-    /// All elements of a list, or of a tuple without a tag.
+    /// Writes the elements of a list or an untagged tuple.
     fn elements(&mut self, elements: &[Tree], tail: Option<&Tree>, at: At) -> fmt::Result {
         let Some((first, rest)) = elements.split_first() else { return Ok(()) };
         let taken = self.element(first, at.closing(last(rest, at.closing)))?;
         self.rest(rest, tail, at, at.column + taken, at.used + taken)
     }
 
-    /// One element; gives how much of the line it took. Behind what is no plain text a line begins.
+    /// Writes an element and returns the width it used. A compound element uses the full width, which forces a line
+    /// break.
     fn element(&mut self, element: &Tree, at: At) -> Result<isize, fmt::Error> {
         if element.is_text() && self.room_at(element.width, at) {
             self.flat(element)?;
@@ -191,7 +192,7 @@ impl Layout<'_> {
         Ok(self.width)
     }
 
-    /// The elements behind the first, and a tail. The last one ended before `column`.
+    /// Writes the remaining elements and the tail. The previous element ended just before `column`.
     fn rest(
         &mut self,
         elements: &[Tree],
@@ -200,8 +201,8 @@ impl Layout<'_> {
         mut column: isize,
         mut used: isize,
     ) -> fmt::Result {
-        for (place, element) in elements.iter().enumerate() {
-            let closing = last(&elements[place + 1..], at.closing);
+        for (index, element) in elements.iter().enumerate() {
+            let closing = last(&elements[index + 1..], at.closing);
             self.text(",")?;
             if element.is_text() && self.follows(element.width, column, closing, used) {
                 self.flat(element)?;
@@ -218,23 +219,23 @@ impl Layout<'_> {
             return self.flat(tail);
         }
         self.line(at.indent)?;
-        // While the indentation is tried, Erlang takes a tail to stay on the line.
+        // In the dry run, Erlang assumes that the tail stays on the same line.
         let column = if self.out.is_some() { at.column } else { column };
         self.tree(tail, At { column, ..at.closing(at.closing + 1).used(0) })
     }
 
-    /// Whether a text and a comma have room behind others.
+    /// Returns `true` if a comma and `length` more characters fit on the current line.
     fn follows(&self, length: usize, column: isize, closing: isize, used: isize) -> bool {
         self.room(length + 1, column, closing.max(1), used)
     }
 
-    /// The pairs of a map or the fields of a record.
+    /// Writes the entries of a map or the fields of a record.
     fn parts<P: Part>(&mut self, parts: &[P], at: At, counted: bool) -> fmt::Result {
         let Some((first, rest)) = parts.split_first() else { return Ok(()) };
         let taken = self.part(first, at.closing(last(rest, at.closing)))?;
         let (mut column, mut used) = (at.column + taken, if counted { at.used + taken } else { taken });
-        for (place, part) in rest.iter().enumerate() {
-            let closing = last(&rest[place + 1..], at.closing);
+        for (index, part) in rest.iter().enumerate() {
+            let closing = last(&rest[index + 1..], at.closing);
             self.text(",")?;
             if part.is_plain() && self.follows(part.width(), column, closing, used) {
                 self.flat_part(part)?;
@@ -263,15 +264,15 @@ impl Layout<'_> {
 
     fn bytes(&mut self, bytes: &[String], at: At) -> fmt::Result {
         let at = at.inside(2);
-        let all = ((self.width - at.column).min(self.most - 4 - at.used) - at.closing).max(8);
-        let mut left = all;
+        let line_width = ((self.width - at.column).min(self.most - 4 - at.used) - at.closing).max(8);
+        let mut left = line_width;
         self.text("<<")?;
-        for (place, byte) in bytes.iter().enumerate() {
-            let comma = place + 1 < bytes.len();
+        for (index, byte) in bytes.iter().enumerate() {
+            let comma = index + 1 < bytes.len();
             let length = size(byte.len()) + isize::from(comma);
             if length > left {
                 self.line(at.indent)?;
-                left = all;
+                left = line_width;
             }
             self.text(byte)?;
             if comma {
@@ -283,15 +284,15 @@ impl Layout<'_> {
     }
 }
 
-/// How many brackets close behind an element with these others behind it.
+/// Returns the number of brackets that close directly after an element, given the elements that follow it.
 fn last<T>(rest: &[T], closing: isize) -> isize {
     if rest.is_empty() { closing + 1 } else { 0 }
 }
 
-/// A pair of a map, or a field of a record.
+/// A map entry or a record field.
 trait Part {
     fn width(&self) -> usize;
-    /// Whether what it consists of is plain text.
+    /// Returns `true` if the entry contains no compound terms.
     fn is_plain(&self) -> bool;
     fn write(&self, out: &mut dyn Write) -> fmt::Result;
     fn lay_out(&self, layout: &mut Layout<'_>, at: At) -> fmt::Result;

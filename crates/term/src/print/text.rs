@@ -1,4 +1,4 @@
-//! Atoms and strings in Erlang's syntax: what needs quotes, and what is escaped within them. Follows `io_lib`.
+//! Quoting and escaping of atoms and strings in Erlang syntax, matching `io_lib`.
 
 use std::fmt::{self, Write};
 
@@ -15,7 +15,7 @@ fn is_name(character: char) -> bool {
     matches!(character, '0'..='9' | '_' | '@' | 'A'..='Z' | 'À'..='Ö' | 'Ø'..='Þ') || is_lower(character)
 }
 
-/// An atom with quotes where Erlang's syntax wants them.
+/// Writes an atom, in quotes if Erlang's syntax requires them.
 pub(super) fn write_atom(out: &mut dyn Write, text: &str) -> fmt::Result {
     if text.starts_with(is_lower) && text.chars().all(is_name) && !RESERVED.contains(&text) {
         return out.write_str(text);
@@ -36,7 +36,7 @@ pub(super) fn write_quoted(out: &mut dyn Write, characters: impl Iterator<Item =
             '\u{1b}' => out.write_str("\\e")?,
             '\u{7f}' => out.write_str("\\d")?,
             '\\' => out.write_str("\\\\")?,
-            own if own == quote => write!(out, "\\{own}")?,
+            delimiter if delimiter == quote => write!(out, "\\{delimiter}")?,
             control if control < ' ' => write!(out, "\\{:03o}", control as u32)?,
             control @ '\u{80}'..='\u{9f}' => write!(out, "\\{:03o}", control as u32)?,
             other => out.write_char(other)?,
@@ -45,7 +45,7 @@ pub(super) fn write_quoted(out: &mut dyn Write, characters: impl Iterator<Item =
     out.write_char(quote)
 }
 
-/// `io_lib:printable_list/1` of a node that was started with `+pc unicode`.
+/// Applies the rule of `io_lib:printable_list/1` under `+pc unicode` to one character.
 pub(super) fn is_printable(character: char) -> bool {
     matches!(character, '\u{8}'..='\r' | '\u{1b}' | ' '..='~' | '\u{a0}'..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' | '\u{10000}'..)
 }

@@ -1,4 +1,4 @@
-//! The walk over a term: its texts, and how they nest, with the width of each part.
+//! Converts a term into a tree of formatted text, with the width of each subtree.
 
 use std::fmt::{self, Write};
 
@@ -6,45 +6,45 @@ use super::text::{is_printable, write_atom, write_quoted};
 use crate::identifier::NodeText;
 use crate::{List, Map, Record, Term, float, order};
 
-/// Deeper than this `...` stands for the rest: what a person reads has an end, and so has the stack.
+/// Deeper terms are shown as `...`, which keeps the output readable and bounds stack use.
 const DEPTH: u32 = 128;
 
-/// A part of a term, ready to be laid out.
+/// A formatted term that is ready for layout.
 #[derive(Debug)]
 pub(super) struct Tree {
     pub(super) kind: Kind,
-    /// How many characters it is on one line.
+    /// The width on a single line, in characters.
     pub(super) width: usize,
 }
 
 #[derive(Debug)]
 pub(super) enum Kind {
     Text(String),
-    /// What stands between `<<` and `>>`, to be separated by commas.
+    /// The comma-separated segments between `<<` and `>>`.
     Bytes(Vec<String>),
     List(Vec<Tree>, Option<Box<Tree>>),
     Tuple {
-        /// Whether it begins with an atom and has more.
+        /// Whether the tuple starts with an atom and has more elements.
         tagged: bool,
         elements: Vec<Tree>,
     },
     Map(Vec<(Tree, Tree)>),
-    /// Its name, and the fields: name and value.
+    /// The record name, and the name and value of each field.
     Record(String, Vec<(String, Tree)>),
 }
 
 impl Tree {
-    /// The tree of a term. `raw` as `~w`: no list and no binary is a string.
+    /// Builds the tree for a term. If `raw` is set, lists and binaries are never shown as strings, like `~w`.
     pub(super) fn new(term: &Term, raw: bool) -> Result<Tree, fmt::Error> {
         Walk { raw, depth: 0 }.term(term)
     }
 
-    /// Whether it is a text that stays on one line.
+    /// Returns `true` for plain text, which is never split across lines.
     pub(super) fn is_text(&self) -> bool {
         matches!(self.kind, Kind::Text(_))
     }
 
-    /// Writes it on one line.
+    /// Writes the tree on one line.
     pub(super) fn write(&self, out: &mut dyn Write) -> fmt::Result {
         match &self.kind {
             Kind::Text(text) => out.write_str(text),
@@ -81,22 +81,22 @@ impl Tree {
     }
 }
 
-/// `key => value`.
+/// Writes `key => value`.
 pub(super) fn write_pair(out: &mut dyn Write, (key, value): &(Tree, Tree)) -> fmt::Result {
     key.write(out)?;
     out.write_str(" => ")?;
     value.write(out)
 }
 
-/// `name = value`.
+/// Writes `name = value`.
 pub(super) fn write_field(out: &mut dyn Write, (name, value): &(String, Tree)) -> fmt::Result {
     write!(out, "{name} = ")?;
     value.write(out)
 }
 
 fn joined<T>(out: &mut dyn Write, elements: &[T], write: impl Fn(&mut dyn Write, &T) -> fmt::Result) -> fmt::Result {
-    for (place, element) in elements.iter().enumerate() {
-        if place > 0 {
+    for (index, element) in elements.iter().enumerate() {
+        if index > 0 {
             out.write_str(",")?;
         }
         write(out, element)?;
@@ -104,9 +104,9 @@ fn joined<T>(out: &mut dyn Write, elements: &[T], write: impl Fn(&mut dyn Write,
     Ok(())
 }
 
-/// The width of parts with commas between them, and of what stands around them.
-fn width(around: usize, parts: impl ExactSizeIterator<Item = usize>) -> usize {
-    around + parts.len().saturating_sub(1) + parts.sum::<usize>()
+/// Returns the total width of comma-separated parts and their delimiters.
+fn width(delimiters: usize, parts: impl ExactSizeIterator<Item = usize>) -> usize {
+    delimiters + parts.len().saturating_sub(1) + parts.sum::<usize>()
 }
 
 fn count(text: &str) -> usize {
@@ -163,7 +163,7 @@ impl Walk {
         })
     }
 
-    // Plain loops: an adapter would take several frames of the stack for each level.
+    // Use plain loops, because iterator adapters would add several stack frames per nesting level.
     fn terms(&mut self, terms: &[Term]) -> Result<Vec<Tree>> {
         let mut trees = Vec::with_capacity(terms.len());
         for term in terms {
@@ -235,7 +235,7 @@ impl Walk {
     }
 }
 
-/// A binary as a string: of UTF-8, or else of Latin-1, if all of it is printable.
+/// Formats a printable binary as a string. Falls back to Latin-1 if it is not valid UTF-8.
 fn string(bytes: &[u8]) -> Option<Tree> {
     let mut out = String::from("<<");
     match std::str::from_utf8(bytes) {
@@ -252,7 +252,7 @@ fn string(bytes: &[u8]) -> Option<Tree> {
     Some(text(out))
 }
 
-/// What holds no other terms.
+/// Writes a term that has no children.
 fn write_leaf(out: &mut String, term: &Term) -> fmt::Result {
     match term {
         Term::Integer(number) => write!(out, "{number}"),

@@ -1,4 +1,4 @@
-//! A term from whatever serde offers: another format, or what serde kept of our own for later.
+//! Builds a term from any serde value, whether it comes from another format or from serde's internal buffer.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::passing::is_ours;
 use crate::codec::Decoder;
 use crate::{Atom, Term};
 
-/// Makes a term of anything.
+/// A visitor that converts any value to a term.
 pub(super) struct AnyVisitor;
 
 impl<'de> Visitor<'de> for AnyVisitor {
@@ -19,8 +19,8 @@ impl<'de> Visitor<'de> for AnyVisitor {
         f.write_str("a term")
     }
 
-    fn visit_bool<E: de::Error>(self, truth: bool) -> Result<Term, E> {
-        Ok(truth.into())
+    fn visit_bool<E: de::Error>(self, value: bool) -> Result<Term, E> {
+        Ok(value.into())
     }
 
     fn visit_i64<E: de::Error>(self, number: i64) -> Result<Term, E> {
@@ -40,11 +40,11 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 
     fn visit_f64<E: de::Error>(self, number: f64) -> Result<Term, E> {
-        if number.is_finite() { Ok(number.into()) } else { Err(E::custom("Erlang's floats are finite")) }
+        if number.is_finite() { Ok(number.into()) } else { Err(E::custom("Erlang floats must be finite")) }
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Term, E> {
-        // What our own format keeps for later is owned if it is an atom, and borrowed if it is a binary.
+        // When serde buffers our format, atoms become owned strings and binaries become borrowed strings.
         if is_ours::<E>() { Atom::new(text).map(Term::Atom).map_err(E::custom) } else { Ok(text.into()) }
     }
 
@@ -53,7 +53,8 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Term, E> {
-        // Terms that serde knows no form for; and so do formats keep them that no person reads.
+        // These bytes are an encoded term. Binary formats store terms this way, as do we when serde has no matching
+        // type.
         let bytes = Bytes::copy_from_slice(bytes);
         let mut decoder = Decoder::new(&bytes);
         let term = decoder.term().map_err(E::custom)?;

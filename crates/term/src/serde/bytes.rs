@@ -1,8 +1,10 @@
-//! Byte strings as binaries: `#[serde(with = "beamline_term::serde::bytes")]`.
+//! Serializes byte strings as binaries: `#[serde(with = "beamline_term::serde::bytes")]`.
 //!
-//! serde takes a `Vec<u8>` for a list of numbers, and so it is written. With this module a field is a binary instead: a
-//! `Vec<u8>`, `Box<[u8]>`, `[u8; N]`, [`Bytes`], [`Binary`], `&[u8]` (which borrows from the input), or an `Option` of one.
-//! `Bytes` and `Binary` are read without a copy, as slices of the input's buffer. A list of bytes is read too.
+//! By default, serde treats a `Vec<u8>` as a list of integers. This module makes the field a binary instead. It
+//! supports `Vec<u8>`, `Box<[u8]>`, `[u8; N]`, [`Bytes`], [`Binary`], `&[u8]` and an `Option` of any of these.
+//!
+//! A `&[u8]` borrows from the input, and `Bytes` and `Binary` share the input buffer without copying. Deserialization
+//! also accepts a list of bytes.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,22 +16,22 @@ use serde::ser::Serializer;
 use super::{passing, special};
 use crate::Binary;
 
-/// The types that this module writes and reads.
+/// A type that this module can serialize as a binary.
 pub trait ByteString<'de>: Sized {
-    /// The bytes; `None` for a `None`.
+    /// Returns the bytes, or `None` for an empty `Option`.
     fn as_bytes(&self) -> Option<&[u8]>;
 
-    /// Reads the value.
+    /// Deserializes the value.
     ///
     /// # Errors
-    /// Something else stands there, or it does not fit the type.
+    /// Fails if the input is not a byte string or does not fit the type.
     fn read<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 }
 
-/// Writes a binary.
+/// Serializes a byte string as a binary.
 ///
 /// # Errors
-/// It is larger than the format allows.
+/// Fails if the value is too large for the format.
 pub fn serialize<'de, T: ByteString<'de>, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     match value.as_bytes() {
         Some(bytes) => serializer.serialize_bytes(bytes),
@@ -37,10 +39,10 @@ pub fn serialize<'de, T: ByteString<'de>, S: Serializer>(value: &T, serializer: 
     }
 }
 
-/// Reads a binary.
+/// Deserializes a byte string from a binary.
 ///
 /// # Errors
-/// Something else stands there, or it does not fit the type.
+/// Fails if the input is not a byte string or does not fit the type.
 pub fn deserialize<'de, T: ByteString<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     T::read(deserializer)
 }
@@ -167,7 +169,7 @@ impl<'de> Visitor<'de> for Copied {
     }
 }
 
-/// Takes a slice of the input's buffer from our own format, and a copy from others.
+/// A visitor that shares the input buffer in our format, and copies the bytes in other formats.
 struct Shared;
 
 impl<'de> Visitor<'de> for Shared {

@@ -1,4 +1,4 @@
-//! Why a value and a term do not fit each other, and where: the path to the place is built only when something failed.
+//! The serde error type. Its path is only built when an error occurs.
 
 use std::fmt::{self, Display, Write};
 
@@ -7,56 +7,61 @@ use serde::ser;
 
 use crate::{Atom, DecodeError, Term, inspect};
 
-/// Why a value and a term do not fit each other. It prints as
-/// `.users[3].name: expected a float, found the atom :x at byte 57`; the parts are there as data too.
+/// The error returned when a value cannot be serialized or deserialized.
+///
+/// It displays as `.users[3].name: expected a float, found the atom :x at byte 57`. The parts are available from
+/// [`path`](Error::path), [`kind`](Error::kind) and [`at`](Error::at).
+///
+/// The message is always complete. For invalid input, it includes the message of the [`DecodeError`] that `source`
+/// returns, so there is no need to print the source too. Beamline's `ErrorChain` prints it only once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error(Box<Parts>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Parts {
     kind: ErrorKind,
-    /// From the inside out, as it is found.
+    /// Stored innermost first, because segments are added as the error propagates.
     path: Vec<Segment>,
     at: Option<usize>,
 }
 
-/// What is wrong.
+/// The cause of an [`Error`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The bytes are no term.
+    /// The input is not a valid term.
     Decode(DecodeError),
-    /// A term of another kind than the type wants, or a value out of its range.
+    /// The term has the wrong type, or its value is out of range.
     Mismatch {
-        /// What the type wants.
+        /// A description of the expected term.
         expected: String,
-        /// What stands there.
+        /// A description of the actual term.
         found: String,
     },
-    /// An Elixir struct of another module.
+    /// The term is an Elixir struct with the wrong module.
     WrongStruct {
-        /// The module that the type names.
+        /// The module that the Rust type specifies.
         expected: Atom,
-        /// The module that stands there.
+        /// The actual value of `__struct__`.
         found: Term,
     },
-    /// A field without a default is not there.
+    /// A required field is missing.
     MissingField(&'static str),
-    /// What a `Serialize` or `Deserialize` says.
+    /// A custom message, such as one from a `Serialize` or `Deserialize` implementation.
     Message(String),
 }
 
-/// One step on the way from the outermost value to the place of an error.
+/// A step in the path from the outermost value to the location of an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Segment {
-    /// Into the value of this key.
+    /// A map key or struct field.
     Key(Term),
-    /// Into this element of a list, counted from 0.
+    /// A zero-based list index.
     Index(usize),
-    /// Into this element of a tuple, counted from 0; in a variant with a name, behind the name.
+    /// A zero-based tuple index. The tag of an enum variant is not counted.
     Element(usize),
-    /// Into the variant of this name.
+    /// An enum variant.
     Variant(String),
 }
 
@@ -65,7 +70,7 @@ impl Error {
         Error(Box::new(Parts { kind, path: Vec::new(), at: None }))
     }
 
-    /// An error with a text of your own, for what stands around a value.
+    /// Creates an error with a custom message, for example about the data that surrounds a value.
     pub fn message(text: impl Display) -> Error {
         Error::new(ErrorKind::Message(text.to_string()))
     }
@@ -74,31 +79,32 @@ impl Error {
         Error::new(ErrorKind::Mismatch { expected: expected.to_string(), found: found.to_string() })
     }
 
-    /// The same error, seen from one step further out.
+    /// Prepends a segment to the path.
     #[cold]
     pub(super) fn within(mut self, segment: Segment) -> Error {
         self.0.path.push(segment);
         self
     }
 
-    /// The same error at this byte, if it is not known better already.
+    /// Sets the byte offset, unless a more precise one is already set.
     #[cold]
     pub(super) fn located(mut self, at: usize) -> Error {
         self.0.at.get_or_insert(at);
         self
     }
 
-    /// What is wrong.
+    /// Returns the cause of the error.
     pub fn kind(&self) -> &ErrorKind {
         &self.0.kind
     }
 
-    /// The way from the outermost value to the place, in that order.
+    /// Returns the path to the error, starting at the outermost value.
     pub fn path(&self) -> impl DoubleEndedIterator<Item = &Segment> + ExactSizeIterator {
         self.0.path.iter().rev()
     }
 
-    /// At which byte of the input the term in question begins, counted as [`DecodeError`] counts. `None` when writing.
+    /// Returns the byte offset of the offending term, counted as in [`DecodeError`]. Serialization errors have no
+    /// offset.
     pub fn at(&self) -> Option<usize> {
         self.0.at
     }
@@ -112,7 +118,7 @@ impl Display for Error {
         }
         self.0.kind.fmt(f)?;
         match (&self.0.kind, self.0.at) {
-            // It says itself where.
+            // A `DecodeError` already includes its offset.
             (ErrorKind::Decode(_), _) | (_, None) => Ok(()),
             (_, Some(at)) => write!(f, " at byte {at}"),
         }
@@ -134,7 +140,7 @@ impl Display for ErrorKind {
 }
 
 impl Display for Segment {
-    /// As in Rust code, near enough: `.name`, `["any key"]`, `[3]`, `.0`; a variant as `:name`.
+    /// Formats the segment in Rust-like syntax: `.name`, `["any key"]`, `[3]` or `.0`. A variant is `:name`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Segment::Key(Term::Atom(name)) if is_plain(name.as_str()) => write!(f, ".{name}"),
@@ -199,20 +205,20 @@ impl ser::Error for Error {
     }
 }
 
-/// What serde met, in the words of Erlang.
+/// An adapter that describes serde's `Unexpected` in Erlang terminology.
 struct Found<'a>(Unexpected<'a>);
 
 impl Display for Found<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            Unexpected::Bool(truth) => write!(f, "the atom :{truth}"),
+            Unexpected::Bool(value) => write!(f, "the atom :{value}"),
             Unexpected::Unsigned(number) => write!(f, "the integer {number}"),
             Unexpected::Signed(number) => write!(f, "the integer {number}"),
             Unexpected::Float(number) => write!(f, "the float {}", Term::Float(number)),
-            Unexpected::Str(text) => write!(f, "the text {:.60}", Term::from(text).to_string()),
+            Unexpected::Str(text) => write!(f, "the string {:.60}", Term::from(text).to_string()),
             Unexpected::Bytes(bytes) => write!(f, "the binary {:.60}", Term::from(bytes).to_string()),
             Unexpected::Unit | Unexpected::Option => f.write_str("the atom :nil"),
-            Unexpected::NewtypeStruct => f.write_str("a term without a counterpart"),
+            Unexpected::NewtypeStruct => f.write_str("a term that serde cannot represent"),
             Unexpected::Seq => f.write_str("a list or tuple"),
             Unexpected::Map => f.write_str("a map"),
             Unexpected::UnitVariant => f.write_str("an atom"),

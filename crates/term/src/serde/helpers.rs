@@ -1,5 +1,5 @@
-//! Forms that a field can ask for: `#[serde(with = "beamline_term::serde::keyword")]` and the like. Other formats than
-//! ours see the plain value.
+//! Modules that change how a field is represented, as in `#[serde(with = "beamline_term::serde::keyword")]`. They have
+//! no effect in other formats.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -7,21 +7,21 @@ use std::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-/// Takes what the newtype of a helper holds, however it is handed over.
+/// A visitor that unwraps a helper's marker newtype, whichever way the deserializer presents it.
 struct Inner<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> Visitor<'de> for Inner<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("what the field holds")
+        f.write_str("the field's value")
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
         T::deserialize(deserializer)
     }
 
-    /// As serde's own deserializers of plain values do.
+    /// Handles serde's value deserializers, which pass the value without the newtype.
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<T, E> {
         T::deserialize(serde::de::IntoDeserializer::<E>::into_deserializer(text))
     }
@@ -48,7 +48,7 @@ macro_rules! helper {
             $(#[$write])*
             ///
             /// # Errors
-            /// The value cannot take this form, or its own `Serialize` fails.
+            /// Fails if the value has no such representation, or its `Serialize` implementation fails.
             pub fn serialize<T: Serialize + ?Sized, S: Serializer>(
                 $value: &T,
                 serializer: S,
@@ -59,7 +59,7 @@ macro_rules! helper {
             $(#[$read])*
             ///
             /// # Errors
-            /// Something else stands there.
+            /// Fails if the input does not match the type.
             pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
                 $deserializer: D,
             ) -> Result<T, D::Error> {
@@ -70,55 +70,60 @@ macro_rules! helper {
 }
 
 helper! {
-    /// A struct, a map or a list of pairs as a keyword list: `[port: 4369, active: true]`.
+    /// Serializes a struct, map or list of pairs as a keyword list: `[port: 4369, active: true]`.
     ///
-    /// Keys that are texts become atoms. For a field of a type like `Options`, `Option<Options>`, `BTreeMap<String, V>` or
-    /// `Vec<(Atom, V)>`. A struct takes the first of two equal keys, as `Keyword.get/2`
-    /// does, a map the last, as `Map.new/1` does. A map is read too.
+    /// Use it for fields with types such as `Options`, `Option<Options>`, `BTreeMap<String, V>` or `Vec<(Atom, V)>`.
+    /// String keys become atoms. Deserialization also accepts a map.
+    ///
+    /// If a key is repeated, a struct takes the first value, like `Keyword.get/2`. A map takes the last, like
+    /// `Map.new/1`.
     keyword: KEYWORD,
-    /// Writes a keyword list.
+    /// Serializes a value as a keyword list.
     |value: T| value,
-    /// Reads a keyword list.
+    /// Deserializes a value from a keyword list.
     |deserializer| deserializer.deserialize_newtype_struct(special::KEYWORD, Inner(PhantomData))
 }
 
 helper! {
-    /// As [`keyword`](super::keyword), for Erlang's property lists: a bare atom is read as a key whose value is `true`, so
-    /// that `[binary, {active, false}]` is a struct with `binary: bool` and `active: bool`.
+    /// Serializes a value as an Erlang property list.
+    ///
+    /// This works like [`keyword`](super::keyword), but also reads a bare atom as a key with the value `true`. For
+    /// example, `[binary, {active, false}]` fits a struct with the fields `binary: bool` and `active: bool`.
     proplist: PROPLIST,
-    /// Writes a property list, without bare atoms.
+    /// Serializes a value as a property list. Bare atoms are never written.
     |value: T| value,
-    /// Reads a property list.
+    /// Deserializes a value from a property list.
     |deserializer| deserializer.deserialize_newtype_struct(special::PROPLIST, Inner(PhantomData))
 }
 
 helper! {
-    /// An `Option` whose `None` is written as `undefined`, as Erlang does, and not as `nil`. Both are always read.
+    /// Serializes `None` as Erlang's `undefined` instead of `nil`. Deserialization always accepts both.
     undefined: UNDEFINED,
-    /// Writes the value, or `undefined`.
+    /// Serializes a value, writing `None` as `undefined`.
     |value: T| value,
-    /// Reads the value; `nil` and `undefined` are `None`.
+    /// Deserializes a value, reading `nil` and `undefined` as `None`.
     |deserializer| T::deserialize(deserializer)
 }
 
 helper! {
-    /// A `String` (or `Option`, or `Vec`, of them) that is written as an atom. It is read from a binary too; a field of
-    /// the type [`Atom`](crate::Atom) is not.
+    /// Serializes a `String` as an atom. Also works for an `Option` or `Vec` of strings.
     ///
-    /// Reading makes no atom: nothing is interned.
+    /// Unlike a field of type [`Atom`](crate::Atom), the field also accepts a binary. Deserialization does not create
+    /// or intern an atom.
     atom: ATOM,
-    /// Writes an atom.
+    /// Serializes a string as an atom.
     |value: T| value,
-    /// Reads the text of an atom.
+    /// Deserializes a string from an atom.
     |deserializer| deserializer.deserialize_newtype_struct(special::TEXTS, Inner(PhantomData))
 }
 
 helper! {
-    /// A `String` (or `Option`, or `Vec`, of them) that is written as a list of its characters, as Erlang's own libraries
-    /// want it: file names, host names.
+    /// Serializes a `String` as a charlist. Also works for an `Option` or `Vec` of strings.
+    ///
+    /// Erlang's standard library expects charlists for values such as file names and host names.
     charlist: CHARLIST,
-    /// Writes a charlist.
+    /// Serializes a string as a charlist.
     |value: T| value,
-    /// Reads the text of a charlist.
+    /// Deserializes a string from a charlist.
     |deserializer| T::deserialize(deserializer)
 }

@@ -1,7 +1,7 @@
-//! serde for terms: your own types straight to and from bytes, without a term between.
+//! Converts your own types directly to and from the external term format, with no intermediate [`Term`].
 //!
-//! [`to_bytes`](to_bytes()) and [`from_bytes`] have the version byte 131 in front, as `:erlang.term_to_binary/1` does;
-//! [`write`](write()) and [`read`] do without it; [`to_term`] and [`from_term`] go by way of a [`Term`].
+//! [`to_bytes`](to_bytes()) and [`from_bytes`] include the leading version byte (131), like `:erlang.term_to_binary/1`.
+//! [`write`](write()) and [`read`] omit it. [`to_term`] and [`from_term`] convert to and from a [`Term`].
 //!
 //! ```
 //! use beamline_term::serde::{from_bytes, to_bytes};
@@ -20,43 +20,43 @@
 //! # Ok::<(), beamline_term::serde::Error>(())
 //! ```
 //!
-//! # What becomes what
+//! # Type mapping
 //!
-//! | Rust | is written as | is read from besides |
+//! | Rust type | Serialized as | Also deserialized from |
 //! | --- | --- | --- |
-//! | integers, also `i128` and `u128` | integer | |
+//! | integers, including `i128` and `u128` | integer | |
 //! | `char` | integer (`?a`) | a binary of one character |
-//! | `f32`, `f64`; not finite: an error | float | integer |
+//! | `f32`, `f64` (infinity and NaN are errors) | float | integer |
 //! | `bool` | `true`, `false` | |
-//! | `String`, `&str` | binary | atom, charlist (not into `&str`); `nil`, `undefined`, `true` and `false` only as a key of a map |
-//! | `Option`: `None`, and what is in `Some` | `nil`, and that | `undefined` |
+//! | `String`, `&str` | binary | atom, charlist (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
+//! | `Option` | `nil` for `None`, otherwise the inner value | `undefined` |
 //! | `()`, unit structs | `nil` | `undefined`, `:ok`, `[]`, `{}` |
-//! | `Vec<T>` and other sequences, `Vec<u8>` too | list | tuple |
-//! | tuples, arrays, tuple structs | tuple | list of that length |
-//! | newtype structs | what is in them | |
+//! | `Vec<T>` and other sequences, including `Vec<u8>` | list | tuple |
+//! | tuples, arrays, tuple structs | tuple | list of the same length |
+//! | newtype structs | the inner value | |
 //! | maps | map | |
-//! | structs | map with atoms as keys | keys that are binaries, keyword list, tuple of the fields in order |
+//! | structs | map with atom keys | map with binary keys, keyword list, tuple of the fields in order |
 //! | structs named `%MyApp.User` | Elixir struct | map without `__struct__` |
 //! | unit variants | atom | binary, `{atom}` |
-//! | variants with values | tuple that begins with the variant's atom | |
+//! | variants with values | tuple tagged with the variant's atom | |
 //! | variants named `%MyApp.User` | Elixir struct | |
 //! | `Result`: `Ok(value)`, `Err(reason)` | `{:ok, value}`, `{:error, reason}` | [see below](#enums) |
-//! | [`Term`], [`Atom`](crate::Atom), [`Pid`](crate::Pid), [`Reference`](crate::Reference), [`Binary`](crate::Binary) ... | themselves | |
-//! | [`Date`](elixir::Date), [`DateTime`](elixir::DateTime), [`Range`](elixir::Range), [`MapSet`](elixir::MapSet) ... | themselves | |
+//! | [`Term`], [`Atom`](crate::Atom), [`Pid`](crate::Pid), [`Reference`](crate::Reference), [`Binary`](crate::Binary) ... | the term itself | |
+//! | [`Date`](elixir::Date), [`DateTime`](elixir::DateTime), [`Range`](elixir::Range), [`MapSet`](elixir::MapSet) ... | the matching Elixir struct | |
 //!
-//! Keys of a map that are no field of its struct are passed over, unless the struct has `#[serde(deny_unknown_fields)]`.
-//! A `&str` or `&[u8]` borrows from the input; a `Binary`, and a `Bytes` with the helper below, share its buffer.
+//! Unknown map keys are ignored unless the struct has `#[serde(deny_unknown_fields)]`. A `&str` or `&[u8]` borrows from
+//! the input. A `Binary` shares the input buffer, as does a `Bytes` that uses the helper below.
 //!
-//! Fields that are to look otherwise say so, with `#[serde(with = "beamline_term::serde::NAME")]`:
+//! To change how a field is represented, add `#[serde(with = "beamline_term::serde::NAME")]`:
 //!
-//! | NAME | field | is written as |
+//! | NAME | Field type | Serialized as |
 //! | --- | --- | --- |
 //! | [`bytes`](mod@bytes) | `Vec<u8>`, `[u8; N]`, `&[u8]`, `Bytes` ..., or an `Option` | binary |
-//! | [`atom`](mod@atom) | `String`, or an `Option` or `Vec` of it | atom |
-//! | [`charlist`](mod@charlist) | `String`, or an `Option` or `Vec` of it | list of characters |
+//! | [`atom`](mod@atom) | `String`, or an `Option` or `Vec` of strings | atom |
+//! | [`charlist`](mod@charlist) | `String`, or an `Option` or `Vec` of strings | list of characters |
 //! | [`keyword`](mod@keyword) | struct, map, `Vec<(Atom, V)>` | keyword list |
-//! | [`proplist`](mod@proplist) | the same; a bare atom is read as `true` | property list |
-//! | [`undefined`](mod@undefined) | `Option` | `undefined` where it is `None` |
+//! | [`proplist`](mod@proplist) | same as `keyword`; a bare atom is read as `true` | property list |
+//! | [`undefined`](mod@undefined) | `Option` | `undefined` for `None` |
 //! | [`bigint`](mod@bigint) | [`BigInt`](crate::BigInt) | integer |
 //!
 //! [`Options::undefined`] writes every `None` as `undefined`.
@@ -82,7 +82,8 @@
 //! # Ok::<(), beamline_term::serde::Error>(())
 //! ```
 //!
-//! Rust's own `Result` is what functions answer in Erlang and Elixir. `Ok(())` is `:ok` alone, and `Err(())` is `:error`:
+//! `Result` maps to the usual Erlang and Elixir return values. `Ok(())` is a bare `:ok`, and `Err(())` is a bare
+//! `:error`:
 //!
 //! ```
 //! # use beamline_term::serde::{from_term, to_term};
@@ -95,9 +96,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Read besides are `:ok` and `:error` alone as if `nil` were in them, for types that take it, and `{:ok, a, b}` as
-//! `Ok((a, b))`. serde knows `Result` by its name only, so that an enum of your own with that name and a variant `Ok(value)` or
-//! `Err(value)` is written likewise, and read back.
+//! A bare `:ok` or `:error` deserializes as if it contained `nil`, provided that the type accepts `nil`. `{:ok, a, b}`
+//! deserializes as `Ok((a, b))`. serde identifies `Result` only by name, so these rules also apply to the `Ok(value)`
+//! and `Err(value)` variants of your own enum if it is named `Result`.
 //!
 //! # Keyword lists
 //!
@@ -129,10 +130,12 @@
 //!
 //! # Elixir structs
 //!
-//! A type whose serde name begins with `%` (or `Elixir.`) is the Elixir struct of that module: `__struct__` is written, and
-//! checked where it is read. A map without it is read too, as Erlang or an older peer may send it; another module is
-//! an error that names both. `%MyApp.Gone{__exception__: true}` is an exception, `%:my_mod` the struct of an Erlang module.
-//! Variants can be structs as well, so an enum is "one of these structs":
+//! A type whose serde name starts with `%` or `Elixir.` maps to the Elixir struct of that module. Serialization adds
+//! `__struct__`, and deserialization checks it: a different module is an error that names both modules. A map without
+//! `__struct__` is accepted, since Erlang code or an older peer can send one.
+//!
+//! Use `%MyApp.Gone{__exception__: true}` for an exception, and `%:my_mod` for the struct of an Erlang module. Variants
+//! can be structs too, so an enum can represent one of several structs:
 //!
 //! ```
 //! # use beamline_term::serde::{from_term, to_term};
@@ -163,7 +166,7 @@
 //! # Ok::<(), beamline_term::serde::Error>(())
 //! ```
 //!
-//! Elixir's own structs are in [`elixir`]:
+//! The [`elixir`] module has types for the structs in Elixir's standard library:
 //!
 //! ```
 //! # use beamline_term::serde::{from_term, to_term};
@@ -181,11 +184,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Anything at all
+//! # Arbitrary terms and extra fields
 //!
-//! A [`Term`] takes whatever stands in its place; and a field that is named `$rest` takes all the pairs that no other
-//! field of its struct takes, and writes them beside those, in maps and in keyword lists. A key that it shares with another
-//! field is an error, as no map has one twice:
+//! A [`Term`] field accepts any value. A field renamed to `$rest` collects all entries that match no other field, and
+//! serializes them back into the same map or keyword list. Maps cannot have duplicate keys, so it is an error if
+//! `$rest` contains the key of another field.
 //!
 //! ```
 //! # use beamline_term::serde::{from_term, to_term};
@@ -208,22 +211,24 @@
 //! # Ok::<(), beamline_term::serde::Error>(())
 //! ```
 //!
-//! Serde's own `#[serde(flatten)]`, `#[serde(untagged)]` and `#[serde(tag = "...")]` work too. They keep the input for later
-//! in a form of serde's own, so that there, and only there:
-//! - a `Term` that was a tuple becomes a list (a field that asks for a tuple gets one); all else in it stays what it was;
-//! - serde cannot read a variant with values (`{:circle, 2.5}`), a `Result`, an `i128` or a `char` from an integer: use the helpers
-//!   and `Term`, or `$rest` in place of `flatten`;
-//! - `keyword` and `proplist` read only lists of pairs, and what is named `%MyApp.User` is not checked to be one;
-//! - the tag is written as a binary (an atom is read as well), except for `#[serde(tag = "__struct__")]`;
-//! - a struct with a `flatten` field is written as serde writes maps: its keys are binaries, and one that is named `%MyApp.User`
-//!   has no `__struct__`. A `$rest` field changes neither.
+//! `#[serde(flatten)]`, `#[serde(untagged)]` and `#[serde(tag = "...")]` also work. They make serde buffer the input in
+//! its own data model, so these limitations apply inside them:
 //!
-//! In other formats, such as JSON, a `Term` is what comes nearest: atoms and binaries are texts, tuples are lists, a pid is
-//! its text.
+//! - Tuples in a `Term` become lists. All other terms are preserved, and fields with a Rust tuple type still work.
+//! - serde cannot read a variant with values (`{:circle, 2.5}`), a `Result`, an `i128`, or a `char` from an integer.
+//!   Use the helpers and `Term`, or use `$rest` instead of `flatten`.
+//! - `keyword` and `proplist` only read lists of pairs, and the module of a type named `%MyApp.User` is not checked.
+//! - The tag is written as a binary, except with `#[serde(tag = "__struct__")]`. An atom is also accepted.
+//! - A struct with a `flatten` field is serialized as a map: its keys are binaries, and it has no `__struct__` even if
+//!   it is named `%MyApp.User`. A `$rest` field has neither effect.
+//!
+//! In other formats, such as JSON, a `Term` becomes the closest equivalent. Atoms, binaries and pids become strings,
+//! and tuples become lists.
 //!
 //! # Errors
 //!
-//! An [`Error`] tells the way to the place, in words and as [data](Error::path); and costs nothing until there is one.
+//! An [`Error`] includes the [path](Error::path) to the offending value. The path is only built on failure, so it costs
+//! nothing otherwise.
 //!
 //! ```
 //! # use beamline_term::serde::from_term;
@@ -244,10 +249,11 @@
 //! assert_eq!(error.to_string(), ".users[1].score: expected a float, found the atom :x at byte 51");
 //! ```
 //!
-//! What comes from a peer may nest without end. Types that hold themselves are read to 512 levels, or to the depth of
-//! [`Limits`](crate::Limits) if that is less, and more is an error; a [`Term`] may be as deep as `Limits` allows. Writing such a
-//! type recurses as deep as the value does, and the value is your own. Compressed terms are for [`Term::decode`]; what it gives can
-//! be read with [`from_term`].
+//! Input from a peer can be nested arbitrarily deeply. Deserializing a recursive type fails beyond 512 levels, or
+//! beyond the depth in [`Limits`](crate::Limits) if that is lower. A [`Term`] can be as deep as `Limits` allows.
+//! Serialization recurses as deeply as your value is nested.
+//!
+//! To deserialize a compressed term, call [`Term::decode`] and pass the result to [`from_term`].
 
 mod any;
 pub mod bytes;
@@ -273,41 +279,43 @@ use serde::ser::Serialize;
 use crate::Term;
 use crate::codec::{Decoder, Improper, Rope, tag};
 
-/// Writes a value as a term with its version byte.
+/// Serializes a value, starting with the version byte.
 ///
 /// # Errors
-/// The value's own `Serialize` fails, or it has no form as a term: a text that is too long for an atom, a float that is
-/// not finite, a map with a key twice, as `#[serde(flatten)]` may make one.
+/// Fails if the value's `Serialize` implementation fails, or if the value cannot be a term. Examples are a string that
+/// is too long for an atom, a non-finite float, and a duplicate map key, which `#[serde(flatten)]` can produce.
 pub fn to_bytes<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
     Options::new().to_bytes(value)
 }
 
-/// Appends a value as a term without version byte.
+/// Serializes a value and appends it to `out`, without a version byte.
 ///
 /// # Errors
-/// As [`to_bytes`]; what was appended until then stays.
+/// Fails in the same cases as [`to_bytes`]. Any partial output remains in `out`.
 pub fn write<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), Error> {
     Options::new().write(value, out)
 }
 
-/// Writes a value as a term without version byte, and shares the [`Binary`](crate::Binary) of at least `least` bytes in it rather
-/// than to copy them, also those within a [`Term`]. Other bytes are copied: a `Serialize` only lends them.
+/// Serializes a value into a rope, without a version byte.
+///
+/// Every [`Binary`](crate::Binary) of at least `threshold` bytes is shared instead of copied, even inside a [`Term`].
+/// Other byte strings are copied, because `Serialize` only lends them.
 ///
 /// # Errors
-/// As [`to_bytes`].
-pub fn to_rope<T: Serialize + ?Sized>(value: &T, least: usize) -> Result<Rope, Error> {
-    passing::share(least, |out| write(value, out))
+/// Fails in the same cases as [`to_bytes`].
+pub fn to_rope<T: Serialize + ?Sized>(value: &T, threshold: usize) -> Result<Rope, Error> {
+    passing::share(threshold, |out| write(value, out))
 }
 
-/// The term for a value.
+/// Converts a value to a [`Term`].
 ///
 /// # Errors
-/// As [`to_bytes`].
+/// Fails in the same cases as [`to_bytes`].
 pub fn to_term<T: Serialize + ?Sized>(value: &T) -> Result<Term, Error> {
     Options::new().to_term(value)
 }
 
-/// How values are written, where there is a choice.
+/// Serialization options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
@@ -315,47 +323,47 @@ pub struct Options {
 }
 
 impl Options {
-    /// As the functions of this module write.
+    /// Returns the default options, which the free functions in this module use.
     pub fn new() -> Options {
         Options::default()
     }
 
-    /// Writes `None` as `undefined`, for Erlang, instead of `nil`. Both are always read.
+    /// Serializes `None` as Erlang's `undefined` instead of `nil`. Deserialization always accepts both.
     pub fn undefined(self) -> Options {
         Options { undefined: true }
     }
 
-    /// As [`to_bytes`](to_bytes()), so.
+    /// Works like [`to_bytes`](to_bytes()), using these options.
     ///
     /// # Errors
-    /// As there.
+    /// Fails in the same cases as [`to_bytes`](to_bytes()).
     pub fn to_bytes<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, Error> {
         let mut out = vec![tag::VERSION];
         self.write(value, &mut out)?;
         Ok(out)
     }
 
-    /// As [`write`](write()), so.
+    /// Works like [`write`](write()), using these options.
     ///
     /// # Errors
-    /// As there.
+    /// Fails in the same cases as [`write`](write()).
     pub fn write<T: Serialize + ?Sized>(self, value: &T, out: &mut Vec<u8>) -> Result<(), Error> {
         value.serialize(ser::Serializer::new(out, ser::Form::new(self.undefined)))
     }
 
-    /// As [`to_term`](to_term()), so.
+    /// Works like [`to_term`](to_term()), using these options.
     ///
     /// # Errors
-    /// As there.
+    /// Fails in the same cases as [`to_term`](to_term()).
     pub fn to_term<T: Serialize + ?Sized>(self, value: &T) -> Result<Term, Error> {
         Ok(Term::decode(&Bytes::from(self.to_bytes(value)?))?)
     }
 }
 
-/// Reads a value from a term with its version byte, which must fill the input. The value may borrow from the input.
+/// Deserializes a value from a term that starts with the version byte. The value can borrow from the input.
 ///
 /// # Errors
-/// The bytes are not one whole term, or not one that fits the type.
+/// Fails if the input is not exactly one valid term, or the term does not match the type.
 pub fn from_bytes<'de, T: Deserialize<'de>>(bytes: &'de Bytes) -> Result<T, Error> {
     let mut decoder = Decoder::new(bytes);
     decoder.version()?;
@@ -364,16 +372,16 @@ pub fn from_bytes<'de, T: Deserialize<'de>>(bytes: &'de Bytes) -> Result<T, Erro
     Ok(value)
 }
 
-/// Reads a value from the term that comes next.
+/// Deserializes a value from the decoder's next term.
 ///
 /// # Errors
-/// As [`from_bytes`], but bytes may follow.
+/// Fails in the same cases as [`from_bytes`], except that trailing bytes are allowed.
 pub fn read<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
     let start = decoder.position();
     T::deserialize(de::Deserializer::new(decoder)).or_else(|error| read_again(decoder, start, error))
 }
 
-/// Reads once more if an improper list was taken for a proper one.
+/// Retries with a full scan if the first attempt mistook an improper list for a proper one.
 #[cold]
 fn read_again<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, start: usize, error: Error) -> Result<T, Error> {
     if decoder.improper != Improper::Missed {
@@ -384,10 +392,10 @@ fn read_again<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, start: usize
     T::deserialize(de::Deserializer::new(decoder)).map_err(|error| error.located(start))
 }
 
-/// The value for a term.
+/// Converts a [`Term`] to a value.
 ///
 /// # Errors
-/// The term does not fit the type.
+/// Fails if the term does not match the type.
 pub fn from_term<T: DeserializeOwned>(term: &Term) -> Result<T, Error> {
     from_bytes(&Bytes::from(term.encode()))
 }

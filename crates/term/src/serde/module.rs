@@ -1,4 +1,4 @@
-//! Elixir structs by the name of a Rust type: `#[serde(rename = "%MyApp.User")]`.
+//! Maps serde type names to Elixir struct modules: `#[serde(rename = "%MyApp.User")]`.
 
 use crate::Atom;
 
@@ -8,21 +8,23 @@ pub(super) const STRUCT: &str = "__struct__";
 /// The key that marks an Elixir exception.
 pub(super) const EXCEPTION: &str = "__exception__";
 
-/// What stands behind the module of an exception.
+/// The name suffix that marks a type as an exception.
 const EXCEPTION_MARK: &str = "{__exception__: true}";
 
-/// The module that the name of a type or variant asks for.
+/// The struct module specified by the name of a type or variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Module {
-    /// Whether `Elixir.` stands before the name.
+    /// Whether the module atom starts with `Elixir.`.
     prefixed: bool,
     name: &'static str,
     pub(super) exception: bool,
 }
 
 impl Module {
-    /// `%MyApp.User` and `Elixir.MyApp.User` name the module `MyApp.User`, `%:queue` names the module `:queue`;
-    /// `%MyApp.Gone{__exception__: true}` is an exception. Other names are those of plain types.
+    /// Parses a type name. Returns `None` for a type that is not an Elixir struct.
+    ///
+    /// `%MyApp.User` and `Elixir.MyApp.User` specify the module `MyApp.User`, and `%:queue` specifies `:queue`.
+    /// `%MyApp.Gone{__exception__: true}` is an exception.
     #[inline]
     pub(super) fn of(name: &'static str) -> Option<Module> {
         match name.as_bytes().first() {
@@ -35,8 +37,8 @@ impl Module {
         }
     }
 
-    /// The module of a variant that is a struct: `%MyApp.Circle`. `Elixir.MyApp.Circle` is the plain atom there, so that an
-    /// enum can be one of several modules.
+    /// Parses a variant name. Only `%MyApp.Circle` is a struct: `Elixir.MyApp.Circle` stays a plain atom, so that an
+    /// enum can list module names.
     #[inline]
     pub(super) fn of_variant(name: &'static str) -> Option<Module> {
         name.strip_prefix('%').map(Module::percent)
@@ -50,12 +52,12 @@ impl Module {
         }
     }
 
-    /// Its atom, in parts that are to be joined.
+    /// Returns the prefix and the name that make up the module atom.
     pub(super) fn parts(&self) -> [&'static str; 2] {
         [if self.prefixed { "Elixir." } else { "" }, self.name]
     }
 
-    /// Whether this is its atom.
+    /// Returns `true` if `atom` names this module.
     #[inline]
     pub(super) fn is(&self, atom: &str) -> bool {
         match self.prefixed {
@@ -64,7 +66,6 @@ impl Module {
         }
     }
 
-    /// Its atom.
     pub(super) fn atom(&self) -> Atom {
         Atom::new(&self.parts().concat()).unwrap_or(const { Atom::from_static("nil") })
     }
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_their_modules() {
+    fn parses_modules_from_type_names() {
         for (name, atom, exception) in [
             ("%MyApp.User", "Elixir.MyApp.User", false),
             ("%Elixir.MyApp.User", "Elixir.MyApp.User", false),

@@ -1,8 +1,10 @@
-//! Terms as parts of your own types. Inside our own format they are handed over whole, past serde's data model: a place of
-//! this thread holds them while the call goes through serde. To other formats they show themselves as that model allows.
+//! `Serialize` and `Deserialize` for the term types.
 //!
-//! Where serde keeps a part of the input for later (inside `#[serde(flatten)]`, untagged and internally tagged enums), a
-//! term is rebuilt from what was kept; that the errors are ours shows that it came from our own format.
+//! In our format, a term bypasses serde's data model: it travels through a thread-local for the duration of the serde
+//! call. Other formats get the closest representation that the data model allows.
+//!
+//! When serde buffers input (for `#[serde(flatten)]`, and untagged or internally tagged enums), the term is rebuilt
+//! from the buffer. The error type shows whether the input came from our format.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -24,70 +26,71 @@ use crate::{
 };
 
 thread_local! {
-    // All are empty but for the moment of a call. That they are not dropped with the thread makes them cheap to reach.
-    /// What the next term is to be written to.
+    // These are only set during a call. They have no destructors, which makes them cheap to access.
+    /// The destination of the next term.
     static OUT: Cell<Option<ManuallyDrop<Rope>>> = const { Cell::new(None) };
-    /// To which buffer a value is being written that shares its binaries from a size on, and that size.
+    /// The address of the buffer that `to_rope` is filling, and its threshold for sharing binaries.
     static SHARING: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
-    /// What that value has shared, if anything, without its buffer.
+    /// The binaries that `to_rope` has shared so far, in a rope with an empty buffer.
     static SHARED: Cell<Option<ManuallyDrop<Rope>>> = const { Cell::new(None) };
-    /// The term that has just been read.
+    /// The term that was just decoded.
     static READ: Cell<Option<ManuallyDrop<Term>>> = const { Cell::new(None) };
 }
 
-/// Whether an error type is our own: then the values come from our own format, or go to it.
+/// Returns `true` if `E` is our error type, which means that the format is the external term format.
 pub(super) fn is_ours<E>() -> bool {
     std::any::type_name::<E>() == std::any::type_name::<Error>()
 }
 
-/// Lets a term write itself to `out`. `serialize` gets a buffer for the case that it was turned into bytes before.
+/// Encodes a term directly into `out`. `serialize` gets a fallback buffer for terms that serde has already buffered as
+/// bytes.
 pub(super) fn write(out: &mut Vec<u8>, serialize: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<(), Error> {
-    let mut kept = Vec::new();
-    let (buffer, least) = SHARING.get();
+    let mut fallback = Vec::new();
+    let (buffer, threshold) = SHARING.get();
     let is_shared = buffer == place(out);
     let mut rope = match is_shared {
-        true => SHARED.take().map_or_else(|| Rope::sharing(least), ManuallyDrop::into_inner),
+        true => SHARED.take().map_or_else(|| Rope::sharing(threshold), ManuallyDrop::into_inner),
         false => Rope::sharing(usize::MAX),
     };
     std::mem::swap(rope.buffer(), out);
     OUT.set(Some(ManuallyDrop::new(rope)));
-    let result = serialize(&mut kept);
+    let result = serialize(&mut fallback);
     if let Some(mut written) = OUT.take().map(ManuallyDrop::into_inner) {
         std::mem::swap(written.buffer(), out);
         if is_shared && !written.is_empty() {
             SHARED.set(Some(ManuallyDrop::new(written)));
         }
     }
-    out.extend_from_slice(&kept);
+    out.extend_from_slice(&fallback);
     result
 }
 
-/// Lets a value write itself, and shares its binaries of at least `least` bytes.
-pub(super) fn share(least: usize, write: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<Rope, Error> {
+/// Calls `write` and returns its output as a rope that shares binaries of at least `threshold` bytes.
+pub(super) fn share(threshold: usize, write: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<Rope, Error> {
     let mut out = Vec::with_capacity(64);
-    // A value may write others meanwhile: what is shared belongs to this buffer alone.
-    let _outer = Outer(SHARING.replace((place(&out), least)), SHARED.take());
+    // A `Serialize` implementation can start a nested serialization, so the sharing state is scoped to this buffer.
+    let _outer = Outer(SHARING.replace((place(&out), threshold)), SHARED.take());
     write(&mut out)?;
     let mut rope = SHARED.take().map_or_else(Rope::new, ManuallyDrop::into_inner);
     std::mem::swap(rope.buffer(), &mut out);
     Ok(rope)
 }
 
-/// A copy of what was written to a buffer from a place on, with empty binaries in place of those that it shares.
+/// Copies the output from `start` onwards, replacing shared binaries with empty ones.
 pub(super) fn written(out: &Vec<u8>, start: usize) -> Bytes {
     let mut written = out.get(start..).unwrap_or_default().to_vec();
     if SHARING.get().0 == place(out)
         && let Some(rope) = SHARED.take()
     {
-        // The length of a binary stands before it.
-        let lengths = rope.shared().filter_map(|end| end.checked_sub(start + 4));
+        // Zero the length field that precedes each shared binary.
+        let lengths = rope.shared_offsets().filter_map(|end| end.checked_sub(start + 4));
         lengths.for_each(|at| written[at..at + 4].fill(0));
         SHARED.set(Some(rope));
     }
     written.into()
 }
 
-/// What was being shared before, put back when this is dropped.
+/// A guard that restores the previous sharing state when it is dropped.
 struct Outer((usize, usize), Option<ManuallyDrop<Rope>>);
 
 impl Drop for Outer {
@@ -97,12 +100,12 @@ impl Drop for Outer {
     }
 }
 
-/// Which of several buffers this is.
+/// Returns an address that identifies the buffer.
 fn place(out: &Vec<u8>) -> usize {
     std::ptr::from_ref(out).addr()
 }
 
-/// Hands a term to the visitor that asked for it.
+/// Passes a decoded term to the visitor that requested it.
 pub(super) fn read<'de, V: Visitor<'de>>(term: Term, visitor: V) -> Result<V::Value, Error> {
     READ.set(Some(ManuallyDrop::new(term)));
     let value = visitor.visit_unit();
@@ -114,7 +117,7 @@ fn taken() -> Option<Term> {
     READ.take().map(ManuallyDrop::into_inner)
 }
 
-/// The binary that has just been read, for a visitor that wants its bytes.
+/// Takes the term that was just decoded, if it is a binary.
 pub(super) fn taken_binary() -> Option<Binary> {
     match taken() {
         Some(Term::Binary(binary)) => Some(binary),
@@ -122,10 +125,10 @@ pub(super) fn taken_binary() -> Option<Binary> {
     }
 }
 
-/// A term on its way out, by reference.
+/// A borrowed term that is being serialized.
 struct Passing<'a, T>(&'a T);
 
-/// What can stand for itself as a term.
+/// A type that represents one or more kinds of term.
 trait Pass: Sized {
     const WHAT: &'static str;
 
@@ -133,8 +136,9 @@ trait Pass: Sized {
 
     fn encode(&self, out: &mut Rope);
 
-    /// `ours` says that it comes from our own format, which has all kinds of terms.
-    fn from_term(term: Term, ours: bool) -> Result<Self, Term>;
+    /// Converts from a term, or returns it if it has the wrong type. `is_native` is set if it came from our format,
+    /// which preserves every term type.
+    fn from_term(term: Term, is_native: bool) -> Result<Self, Term>;
 }
 
 impl<T: Pass> Serialize for Passing<'_, T> {
@@ -153,7 +157,7 @@ impl<T: Pass> Serialize for Passing<'_, T> {
     }
 }
 
-/// Takes over the term that was read, or makes one of what another format has.
+/// A visitor that takes the decoded term, or builds a term from a value in another format.
 struct PassVisitor<T>(PhantomData<T>);
 
 impl<'de, T: Pass> Visitor<'de> for PassVisitor<T> {
@@ -181,7 +185,7 @@ fn fitting<T: Pass, E: de::Error>(term: Term) -> Result<T, E> {
     T::from_term(term, is_ours::<E>()).map_err(|other| E::invalid_type(Unexpected::Other(&describe(&other)), &T::WHAT))
 }
 
-/// `the atom :x`, cut to a length that fits a line.
+/// Describes a term for an error message, as in `the atom :x`. Long terms are truncated to fit on a line.
 pub(super) fn describe(term: &Term) -> String {
     let kind = match term {
         Term::Integer(_) | Term::BigInteger(_) => "the integer",
@@ -208,22 +212,22 @@ pub(super) fn describe(term: &Term) -> String {
 }
 
 macro_rules! pass {
-    ($($type:ty: $what:literal, |$own:ident| $term:expr, |$out:ident| $encode:expr, |$ours:pat_param| $($pattern:pat $(if $guard:expr)? => $value:expr),+;)*) => {
+    ($($type:ty: $what:literal, |$this:ident| $term:expr, |$out:ident| $encode:expr, |$is_native:pat_param| $($pattern:pat $(if $guard:expr)? => $value:expr),+;)*) => {
         $(impl Pass for $type {
             const WHAT: &'static str = $what;
 
             fn as_term(&self) -> Cow<'_, Term> {
-                let $own = self;
+                let $this = self;
                 Cow::Owned($term)
             }
 
             #[inline]
             fn encode(&self, $out: &mut Rope) {
-                let $own = self;
+                let $this = self;
                 $encode;
             }
 
-            fn from_term(term: Term, $ours: bool) -> Result<$type, Term> {
+            fn from_term(term: Term, $is_native: bool) -> Result<$type, Term> {
                 match term {
                     $($pattern $(if $guard)? => Ok($value),)+
                     other => Err(other),
@@ -234,26 +238,26 @@ macro_rules! pass {
 }
 
 pass! {
-    Pid: "a pid", |own| own.clone().into(), |out| encode::pid(out.buffer(), own), |_| Term::Pid(pid) => pid;
-    Port: "a port", |own| own.clone().into(), |out| out.term(&own.as_term()), |_| Term::Port(port) => port;
-    Reference: "a reference", |own| own.clone().into(), |out| encode::reference(out.buffer(), own), |_|
+    Pid: "a pid", |this| this.clone().into(), |out| encode::pid(out.buffer(), this), |_| Term::Pid(pid) => pid;
+    Port: "a port", |this| this.clone().into(), |out| out.term(&this.as_term()), |_| Term::Port(port) => port;
+    Reference: "a reference", |this| this.clone().into(), |out| encode::reference(out.buffer(), this), |_|
         Term::Reference(reference) => reference;
-    Binary: "a binary", |own| own.clone().into(), |out| out.binary(own), |ours|
+    Binary: "a binary", |this| this.clone().into(), |out| out.binary(this), |is_native|
         Term::Binary(binary) => binary,
-        Term::List(list) if !ours && list.as_bytes().is_some() => list.as_bytes().unwrap_or_default().as_ref().into();
-    BitString: "a bit string", |own| own.clone().into(), |out| out.term(&own.as_term()), |_|
+        Term::List(list) if !is_native && list.as_bytes().is_some() => list.as_bytes().unwrap_or_default().as_ref().into();
+    BitString: "a bit string", |this| this.clone().into(), |out| out.term(&this.as_term()), |_|
         Term::BitString(bits) => *bits;
-    Tuple: "a tuple", |own| own.clone().into(), |out| out.term(&own.as_term()), |_|
+    Tuple: "a tuple", |this| this.clone().into(), |out| out.term(&this.as_term()), |_|
         Term::Tuple(tuple) => tuple;
-    ImproperList: "an improper list", |own| own.clone().into(), |out| out.term(&own.as_term()), |_|
+    ImproperList: "an improper list", |this| this.clone().into(), |out| out.term(&this.as_term()), |_|
         Term::ImproperList(list) => list;
-    Fun: "a fun", |own| Term::Fun(Box::new(own.clone())), |out| out.term(&own.as_term()), |_|
+    Fun: "a fun", |this| Term::Fun(Box::new(this.clone())), |out| out.term(&this.as_term()), |_|
         Term::Fun(fun) => *fun;
-    ExportFun: "an external fun", |own| own.clone().into(), |out| out.term(&own.as_term()), |_|
+    ExportFun: "an external fun", |this| this.clone().into(), |out| out.term(&this.as_term()), |_|
         Term::Export(fun) => *fun;
-    Record: "a native record", |own| Term::Record(Box::new(own.clone())), |out| out.term(&own.as_term()), |_|
+    Record: "a native record", |this| Term::Record(Box::new(this.clone())), |out| out.term(&this.as_term()), |_|
         Term::Record(record) => *record;
-    BigInt: "an integer", |own| own.clone().into(), |out| encode::big_integer(out.buffer(), own), |_|
+    BigInt: "an integer", |this| this.clone().into(), |out| encode::big_integer(out.buffer(), this), |_|
         Term::Integer(number) => number.into(), Term::BigInteger(number) => *number;
 }
 
@@ -292,22 +296,22 @@ macro_rules! through_serde {
 
 through_serde!(Term Pid Port Reference Binary BitString Tuple ImproperList Fun ExportFun Record);
 
-/// An integer of any size as a field: `#[serde(with = "beamline_term::serde::bigint")]`.
+/// Serializes a [`BigInt`] as an integer: `#[serde(with = "beamline_term::serde::bigint")]`.
 pub mod bigint {
     use super::{BigInt, Deserializer, PassVisitor, Passing, PhantomData, Serializer, special};
 
-    /// Writes an integer.
+    /// Serializes an integer of any size.
     ///
     /// # Errors
-    /// Those of the format.
+    /// Returns any error from the serializer.
     pub fn serialize<S: Serializer>(number: &BigInt, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_newtype_struct(special::TERM, &Passing(number))
     }
 
-    /// Reads an integer.
+    /// Deserializes an integer of any size.
     ///
     /// # Errors
-    /// Something else stands there.
+    /// Fails if the input is not an integer.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BigInt, D::Error> {
         deserializer.deserialize_newtype_struct(special::TERM, PassVisitor(PhantomData))
     }
@@ -386,12 +390,12 @@ impl<'de> Visitor<'de> for AtomVisitor {
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<Atom, E> {
-        // What our own format keeps for later is borrowed if it is a binary.
+        // When serde buffers our format, a borrowed string is a binary.
         if is_ours::<E>() { Err(E::invalid_type(Unexpected::Str(text), &self)) } else { self.visit_str(text) }
     }
 
-    fn visit_bool<E: de::Error>(self, truth: bool) -> Result<Atom, E> {
-        Ok(Atom::from_static(if truth { "true" } else { "false" }))
+    fn visit_bool<E: de::Error>(self, value: bool) -> Result<Atom, E> {
+        Ok(Atom::from_static(if value { "true" } else { "false" }))
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<Atom, E> {

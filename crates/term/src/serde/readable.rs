@@ -1,14 +1,14 @@
-//! Terms in formats that people read, such as JSON: as near as their data models allow.
+//! Serializes terms in human-readable formats such as JSON.
 
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use crate::Term;
 
-/// How deep a term may nest for a format that people read: it calls itself for each level, as serde does.
+/// The maximum nesting depth. Like serde itself, this serializer recurses at each level.
 const LEVELS: u32 = 128;
 
-/// A term for a format that people read, such as JSON: as near as its data model allows. What has no counterpart there is
-/// its text in Elixir. The number says how many levels may still follow.
+/// A term and its remaining depth limit, serialized as the closest equivalent in serde's data model. A term with no
+/// equivalent becomes a string in Elixir syntax.
 pub(super) struct Readable<'a>(&'a Term, u32);
 
 impl<'a> Readable<'a> {
@@ -19,7 +19,7 @@ impl<'a> Readable<'a> {
 
 impl Serialize for Readable<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let inner = || self.1.checked_sub(1).ok_or_else(|| serde::ser::Error::custom("the term nests too deep"));
+        let inner = || self.1.checked_sub(1).ok_or_else(|| serde::ser::Error::custom("the term is nested too deeply"));
         match self.0 {
             Term::Integer(number) => serializer.serialize_i64(*number),
             Term::BigInteger(number) => match u64::try_from(number.as_ref()) {
@@ -55,7 +55,7 @@ impl Serialize for Readable<'_> {
     }
 }
 
-/// A key for a format whose keys are texts.
+/// A map key for formats that require string keys.
 pub(super) struct ReadableKey<'a>(pub(super) &'a Term);
 
 impl Serialize for ReadableKey<'_> {

@@ -1,7 +1,7 @@
-//! Rust's `Result` as Erlang has it: `{:ok, value}` and `{:error, reason}`. serde tells it from other enums only by its name
-//! and the names of its variants.
+//! Maps `Result` to `{:ok, value}` and `{:error, reason}`. In serde, `Result` can only be recognised by its name and
+//! its variant names.
 
-/// The atom of a variant: of an enum named `Result` those of Erlang, of others the variant's own name.
+/// Returns the atom for a variant: `ok` or `error` for an enum named `Result`, otherwise the variant's name.
 #[inline]
 pub(super) fn atom(name: &str, variant: &'static str) -> &'static str {
     match (name, variant) {
@@ -11,7 +11,7 @@ pub(super) fn atom(name: &str, variant: &'static str) -> &'static str {
     }
 }
 
-/// The variant of an enum named `Result` that has this atom for its name.
+/// Returns the variant for the atom `ok` or `error`, if the enum is named `Result`.
 #[inline]
 pub(super) fn variant(name: &str, variants: &[&'static str], text: &str) -> Option<&'static str> {
     match name {
@@ -20,7 +20,7 @@ pub(super) fn variant(name: &str, variants: &[&'static str], text: &str) -> Opti
     }
 }
 
-/// Whether these are the name and the variants of Rust's own.
+/// Returns `true` if the name and variants match the standard library's `Result`.
 pub(super) fn is_own(name: &str, variants: &[&str]) -> bool {
     name == "Result" && variants == ["Ok", "Err"]
 }

@@ -1,24 +1,24 @@
-//! Names of newtypes by which our own types and helpers tell our own format what they mean. Other formats see through a
-//! newtype to what is in it.
+//! Marker newtype names, which term types and helpers use to request special handling from our format. Other formats
+//! ignore the newtype and see the inner value.
 
-/// What all of them begin with.
+/// The prefix of every marker name.
 pub(super) const PREFIX: &str = "$beamline::";
-/// A term, of any kind.
+/// Any term.
 pub(super) const TERM: &str = "$beamline::Term";
-/// A text that becomes an atom.
+/// A string that is written as an atom.
 pub(super) const ATOM: &str = "$beamline::Atom";
-/// Texts that are read from atoms, whatever these say.
+/// Strings that can be read from any atom, including `nil` and `true`.
 pub(super) const TEXTS: &str = "$beamline::atoms";
-/// A text that becomes a list of its characters.
+/// A string that is written as a charlist.
 pub(super) const CHARLIST: &str = "$beamline::charlist";
-/// `None` in it is `undefined`.
+/// A value in which `None` is written as `undefined`.
 pub(super) const UNDEFINED: &str = "$beamline::undefined";
-/// A struct, map or list of pairs that becomes a keyword list.
+/// A struct, map or list of pairs that is written as a keyword list.
 pub(super) const KEYWORD: &str = "$beamline::keyword";
-/// The same, with bare atoms for what is `true`.
+/// A keyword list in which a bare atom is read as `true`.
 pub(super) const PROPLIST: &str = "$beamline::proplist";
-/// A byte string that is to be handed over without a copy.
+/// A byte string that shares the input buffer.
 pub(super) const BYTES: &str = "$beamline::bytes";
 
-/// The name of the field that takes what no other field of its struct takes.
+/// The name of the field that collects the entries that match no other field.
 pub(super) const REST: &str = "$rest";

@@ -1,8 +1,8 @@
 #!/usr/bin/env escript
-%% Writes what this Erlang makes of terms of every kind: one line a term, `name TAB bytes TAB canonical TAB text`.
-%% `bytes` are what term_to_binary gave (or, for forms that are only read, what was fed to binary_to_term), `canonical`
-%% what term_to_binary gives for the same term with the options of OTP 26 and later, or `=` for the same bytes, `text`
-%% what ~w prints where that is short.
+%% Records how this Erlang encodes every type of term, one per line: `name TAB bytes TAB canonical TAB text`.
+%% `bytes` is the output of term_to_binary or, for decode-only encodings, the input to binary_to_term. `canonical` is
+%% the encoding with the options of OTP 26 and later, or `=` if it is identical. `text` is the output of ~w, if that
+%% is short.
 %%   escript generate.escript > otp25.txt
 
 -mode(compile).
@@ -24,8 +24,8 @@ line(Name, Bytes, Term) ->
 read(Name, Bytes) ->
     try line(Name, Bytes, binary_to_term(Bytes)) catch error:badarg -> io:format("~s\t~s\trefused\t~n", [Name, hex(Bytes)]) end.
 
-%% Local identifiers and funs are printed in a way that only their own node understands.
-text(Map) when map_size(Map) > 32 -> ""; % in the order of hashes
+%% The printed form of local identifiers and funs is only meaningful on their own node.
+text(Map) when map_size(Map) > 32 -> ""; % large maps print in hash order
 text(Term) ->
     Text = lists:flatten(io_lib:format("~tw", [Term])),
     case re:run(Text, "<[0-9]+[.]|#Ref|#Port|#Fun|fun ", [unicode]) of nomatch when length(Text) < 1000 -> Text; _ -> "" end.
@@ -58,7 +58,7 @@ terms() ->
     [{mixed, {'$gen_call', {self(), [alias | make_ref()]}, {get, <<"key">>, [1, 2, 3]}}}] ++
     records().
 
-%% Native records are of OTP 29; its compiler alone can read their syntax, so the module is compiled here.
+%% Only the OTP 29 compiler can parse native records, so compile the module at run time.
 records() ->
     Source = "-module(nr).\n-export([all/0]).\n-export_record([shown]).\n-record #shown{a}.\n-record #pt{x = 1, y = 2}.\n-record #empty{}.\n"
              "all() -> [#pt{x = 10, y = 2}, #empty{}, {#pt{}, [#pt{y = [a]}]}, #shown{a = #{#empty{} => <<1:1>>}}].\n",
@@ -85,7 +85,7 @@ with_options() ->
 
 large_map() -> maps:from_list([{I, -I} || I <- lists:seq(1, 40)]).
 
-%% Forms that today's Erlang reads and no longer writes, and forms that are longer than they need to be.
+%% Legacy and non-minimal encodings, which current Erlang accepts but does not produce.
 only_read() ->
     Node = <<100, 0, 3, "a@b">>,
     [{small_atom, <<131, 115, 2, "ok">>}, {small_atom, <<131, 115, 1, 255>>}, {atom_utf8, <<131, 118, 0, 2, "ok">>},
@@ -103,7 +103,7 @@ only_read() ->
      {empty_with_tail, <<131, 108, 0:32, 97, 7>>}, {whole_bits, <<131, 77, 2:32, 8, 1, 2>>},
      {export, <<131, 113, 119, 5, "lists", 119, 3, "map", 97, 2>>}].
 
-%% What it refuses, and so what nobody may rely on.
+%% Input that Erlang rejects, and that senders therefore cannot rely on.
 refused() ->
     Bad = [{duplicate_key, <<131, 116, 2:32, 97, 1, 97, 1, 97, 1, 97, 2>>}, {nan, <<131, 70, 16#7ff8:16, 0:48>>},
            {infinity, <<131, 70, 16#7ff0:16, 0:48>>}, {no_bits, <<131, 77, 1:32, 0, 255>>}, {nine_bits, <<131, 77, 1:32, 9, 255>>},
@@ -115,7 +115,7 @@ refused() ->
            {compressed_inside, <<131, 104, 1, 80, 2:32, (zlib:compress(<<97, 1>>))/binary>>},
            {compressed_wrong_size, <<131, 80, 3:32, (zlib:compress(<<97, 1>>))/binary>>}, {empty, <<>>}, {version, <<130, 106>>}],
     [read(["refused_", atom_to_list(Name)], Bytes) || {Name, Bytes} <- Bad],
-    %% OTP 26 and later can write terms that only they themselves read again.
+    %% OTP 26 and later can encode terms that only the same node can decode.
     try term_to_binary({a, self()}, [local]) of
         Local -> io:format("refused_own_local\t~s\trefused\t~n", [hex(Local)])
     catch error:badarg -> ok end.

@@ -1,5 +1,5 @@
-# One line for each of some 400 terms, in Base64 with a tab between the columns: the term in the external term format, then
-# what this Elixir's inspect makes of it with each of the `options`, which the test has in the same order.
+# Prints one line for each of about 400 terms. The tab-separated Base64 columns are the encoded term, then the output of
+# inspect for each entry in `options`. The Rust test lists the options in the same order.
 
 atoms =
   ~w(ok a A nil true false foo? foo! foo@bar _x _ __struct__ a1 é ünï 日本 app_a@127.0.0.1 nonode@nohost with-dash
@@ -39,7 +39,7 @@ structs = [1..3, 1..10//2, 5..1//-1, MapSet.new([]), MapSet.new([1, 2, :a]), ~D[
   %RuntimeError{message: "x"}, %ArgumentError{}, {:badrpc, {:EXIT, {%RuntimeError{message: "boom"}, [{AppB, :f, 0, [file: ~c"lib/b.ex", line: 3]}]}}}, %{at: ~D[0001-01-01]}, [~T[00:00:00.000001]]]
 funs = [&Enum.map/2, &:lists.map/2, &Kernel.+/2, &:erlang.+/2, &:"my mod".f/1, &A."b c"/0, &A.b?/0, &:a.nil/0, &:a."B"/0, &A.B.c/3]
 
-# What is wide, nested, or both, for the layout.
+# Wide and nested terms that exercise the layout.
 words = ~w(alpha beta gamma delta epsilon zeta eta theta iota kappa lambda mu nu xi omicron pi rho sigma tau upsilon)
 wide = [words, Enum.map(words, &String.to_atom/1), List.to_tuple(words), Enum.map(words, &{&1, 1}), Enum.map(words, &{String.to_atom(&1), &1}),
   Map.new(words, &{&1, String.length(&1)}), Map.new(words, &{String.to_atom(&1), [&1, &1]}), Enum.map(1..20, &[&1, &1 * 1000, [&1]]),
@@ -73,7 +73,7 @@ options = [[], [width: 80], [width: 40], [width: 10], [width: 0], [limit: 5], [l
   [binaries: :as_strings, width: 20], [binaries: :as_binaries, width: 20], [charlists: :as_lists, width: 40], [structs: false, width: 60]]
 
 for term <- terms do
-  # What re makes of a pattern is for its own node only.
+  # A compiled pattern is only valid on its own node, so never print a regex as a plain map.
   options = if term in regexes, do: Enum.drop(options, -1), else: options
   texts = for chosen <- options, do: inspect(term, [pretty: chosen[:width] != nil, custom_options: [sort_maps: true]] ++ chosen)
   IO.puts(Enum.map_join([:erlang.term_to_binary(term) | texts], "\t", &Base.encode64/1))

@@ -1,5 +1,5 @@
-//! Terms that nest 200 000 levels deep, in each way there is, on a thread with a small stack: nothing that the crate does with a
-//! term may call itself for each level, and nothing may take time with the square of them.
+//! Tests every kind of nesting at 200 000 levels, on a thread with a small stack. No operation is allowed to recurse at
+//! each level or take quadratic time.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -9,10 +9,9 @@ use beamline_term::{Inspect, Map, Term, Tuple, serde};
 use bytes::Bytes;
 
 const LEVELS: usize = 200_000;
-/// Without optimization each call takes more of it.
+/// Stack frames are larger in unoptimised builds.
 const STACK: usize = if cfg!(debug_assertions) { 512 << 10 } else { 256 << 10 };
 
-/// Runs on a thread with a small stack.
 fn with_small_stack(run: impl FnOnce() + Send + 'static) {
     let thread = std::thread::Builder::new().stack_size(STACK).spawn(run).expect("a thread");
     if let Err(panic) = thread.join() {
@@ -22,7 +21,7 @@ fn with_small_stack(run: impl FnOnce() + Send + 'static) {
 
 type Wrap = fn(Term) -> Term;
 
-/// The ways in which a term may hold another. Two keys make that they have to be put in order.
+/// Every way to nest one term in another. Maps with two keys force a sort.
 const WRAPS: [(&str, Wrap); 9] = [
     ("tuples", |inner| Term::tuple([inner])),
     ("lists", |inner| Term::list([inner])),
@@ -31,7 +30,7 @@ const WRAPS: [(&str, Wrap); 9] = [
     ("improper tails", |inner| Term::improper([1.into()], Term::tuple([inner]))),
     ("values", |inner| Term::map([(1.into(), inner), (2.into(), Term::nil())])),
     ("keys", |inner| Term::map([(inner, 1.into())])),
-    ("keys beside keys", |inner| {
+    ("multiple compound keys", |inner| {
         Term::map([
             (Term::map([(Term::tuple([1.into()]), 1.into()), (1.into(), 1.into())]), 3.into()),
             (inner, 1.into()),
@@ -40,13 +39,13 @@ const WRAPS: [(&str, Wrap); 9] = [
     ("records", record),
 ];
 
-/// A record has no constructor, since only nodes of OTP 29 define them.
+/// Builds a record by decoding one. There is no constructor, because only OTP 29 nodes define records.
 fn record(inner: Term) -> Term {
     let mut record = match Term::decode(&Bytes::from_static(&[
         131, 67, 0, 0, 0, 1, 1, 119, 1, 109, 119, 1, 114, 119, 1, 102, 106,
     ])) {
         Ok(Term::Record(record)) => record,
-        other => panic!("a record: {other:?}"),
+        other => panic!("expected a record, found {other:?}"),
     };
     record.fields[0].1 = inner;
     Term::Record(record)
@@ -56,7 +55,7 @@ fn nested(wrap: Wrap, innermost: i64) -> Term {
     (0..LEVELS).fold(Term::from(innermost), |inner, _| wrap(inner))
 }
 
-/// Every operation on a term, on two that are equal, and on two of which only the innermost differ.
+/// Runs every operation on one term, on two equal terms, and on two terms that differ only at the innermost level.
 fn all_operations(name: &str, wrap: Wrap) {
     let (one, greater) = (nested(wrap, 300), nested(wrap, 301));
     let copy = one.clone();
@@ -71,8 +70,8 @@ fn all_operations(name: &str, wrap: Wrap) {
     rope.term(&one);
     assert!(rope.into_pieces().concat() == bytes[1..], "{name}: pieces");
     assert!(serde::to_bytes(&one).is_ok_and(|written| written == bytes), "{name}: serde");
-    // What has no form there is a text.
-    assert!(serde_json::to_string(&one).map_or(true, |json| json.contains("...")), "{name}: another format of serde");
+    // Terms that JSON cannot represent become truncated strings.
+    assert!(serde_json::to_string(&one).map_or(true, |json| json.contains("...")), "{name}: JSON");
     let mut decoder = Decoder::new(&bytes);
     decoder.version().expect("a version");
     assert_eq!(decoder.skip().map(|bytes| bytes.len()), Ok(bytes.len() - 1), "{name}: skipping");
@@ -102,7 +101,7 @@ fn all_operations(name: &str, wrap: Wrap) {
 }
 
 #[test]
-fn long_nothing_follows_the_levels_by_recursion() {
+fn long_deep_terms_do_not_overflow_the_stack() {
     for (name, wrap) in WRAPS {
         println!("{name}");
         with_small_stack(move || all_operations(name, wrap));
@@ -110,7 +109,7 @@ fn long_nothing_follows_the_levels_by_recursion() {
 }
 
 #[test]
-fn nor_where_they_are_mixed() {
+fn mixed_nesting_does_not_overflow_the_stack() {
     with_small_stack(|| {
         let mixed = |innermost: i64| {
             (0..LEVELS).fold(Term::from(innermost), |inner, level| WRAPS[level % WRAPS.len()].1(inner))
@@ -125,7 +124,7 @@ fn nor_where_they_are_mixed() {
 }
 
 #[test]
-fn a_list_beside_an_improper_one_takes_no_stack_either() {
+fn comparing_proper_and_improper_lists_does_not_overflow_the_stack() {
     with_small_stack(|| {
         let one = (0..LEVELS).fold(Term::from(1), |inner, _| Term::list([inner, 1.into()]));
         let two = (0..LEVELS).fold(Term::from(2), |inner, _| Term::improper([inner], 1.into()));
@@ -134,7 +133,7 @@ fn a_list_beside_an_improper_one_takes_no_stack_either() {
 }
 
 #[test]
-fn what_is_cut_off_is_freed() {
+fn partially_decoded_terms_are_dropped_safely() {
     with_small_stack(|| {
         for (_, wrap) in WRAPS {
             let bytes = Bytes::from(nested(wrap, 1).encode());

@@ -1,4 +1,4 @@
-//! The other ways to write a term: in pieces, and compressed; and the forms that nobody writes but Erlang reads.
+//! Tests for ropes, compression, and the non-canonical encodings that Erlang accepts.
 
 use crate::common::term;
 use beamline_term::codec::{Decoder, Rope, encode, tag};
@@ -15,7 +15,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn a_rope_holds_the_same_bytes(parts in proptest::collection::vec(prop_oneof![term(), large()], 0..6)) {
+    fn rope_matches_contiguous_encoding(parts in proptest::collection::vec(prop_oneof![term(), large()], 0..6)) {
         let term = Term::list([Term::tuple(parts.clone()), Term::map(parts.iter().map(|part| (part.clone(), part.clone())))]);
         let mut rope = Rope::new();
         for _ in 0..2 {
@@ -32,16 +32,16 @@ proptest! {
     }
 
     #[test]
-    fn a_compressed_term_comes_back(term in term()) {
-        let (packed, plain) = (term.encode_compressed(), term.encode());
-        prop_assert!(packed.len() <= plain.len());
-        prop_assert_eq!(packed.get(1) == Some(&tag::COMPRESSED), packed != plain);
-        prop_assert_eq!(Term::decode(&packed.into()), Ok(term));
+    fn compressed_terms_round_trip(term in term()) {
+        let (compressed, plain) = (term.encode_compressed(), term.encode());
+        prop_assert!(compressed.len() <= plain.len());
+        prop_assert_eq!(compressed.get(1) == Some(&tag::COMPRESSED), compressed != plain);
+        prop_assert_eq!(Term::decode(&compressed.into()), Ok(term));
     }
 }
 
 #[test]
-fn large_binaries_are_shared_wherever_they_stand() {
+fn large_binaries_are_shared_at_any_position() {
     let picture = Bytes::from(vec![7; Rope::SHARED]);
     let part = || Term::from(picture.clone());
     let deep = (0..300).fold(part(), |inner, _| Term::tuple([inner]));
@@ -57,7 +57,7 @@ fn large_binaries_are_shared_wherever_they_stand() {
 }
 
 #[test]
-fn forms_that_erlang_reads_too() {
+fn accepts_the_same_non_canonical_encodings_as_erlang() {
     let number = |number: i64| Term::from(number);
     let cases: &[(&[u8], Term)] = &[
         (&[98, 0, 0, 0, 5], number(5)),
@@ -102,14 +102,14 @@ fn forms_that_erlang_reads_too() {
 }
 
 #[test]
-fn whole_bytes_are_no_bit_string() {
+fn bit_string_rejects_whole_bytes() {
     let bits = |last| BitString::new(Binary::from("x"), last);
     assert!(bits(7).is_some() && bits(8).is_none() && bits(0).is_none());
 }
 
 #[test]
-fn a_reference_may_have_no_words() {
-    // As OTP 25, 27 and 29 read it and write it again.
+fn reference_without_words_round_trips() {
+    // OTP 25, 27 and 29 accept this encoding and write it back unchanged.
     let bytes =
         Bytes::from_static(&[131, tag::NEWER_REFERENCE, 0, 0, tag::SMALL_ATOM_UTF8, 3, b'a', b'@', b'b', 0, 0, 0, 1]);
     let term = Term::decode(&bytes).expect("a reference");

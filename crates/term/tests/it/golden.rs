@@ -1,5 +1,5 @@
-//! The bytes that real `term_to_binary` of OTP 25, 27 and 29 gives for terms of every kind, and what they refuse.
-//! `golden/generate.escript` records them.
+//! Golden tests against the output of `term_to_binary` on OTP 25, 27 and 29, and against inputs that those releases
+//! reject. `golden/generate.escript` records the data.
 
 use std::collections::HashSet;
 
@@ -10,13 +10,13 @@ use bytes::Bytes;
 struct Line<'a> {
     name: &'a str,
     bytes: Bytes,
-    /// The bytes in which OTP 26 and later write the same term; `None` if it is refused.
+    /// The encoding of the same term on OTP 26 and later, or `None` if Erlang rejects the input.
     canonical: Option<Bytes>,
     text: &'a str,
 }
 
 fn bytes(hex: &str) -> Bytes {
-    let digit = |place: usize| u8::from_str_radix(&hex[place..place + 2], 16).expect("hexadecimal");
+    let digit = |index: usize| u8::from_str_radix(&hex[index..index + 2], 16).expect("hexadecimal");
     (0..hex.len()).step_by(2).map(digit).collect()
 }
 
@@ -25,7 +25,7 @@ fn lines(file: &str) -> Vec<Line<'_>> {
         .lines()
         .map(|line| {
             let columns: Vec<&str> = line.splitn(4, '\t').collect();
-            let [name, input, canonical, text] = columns[..] else { panic!("four columns: {line}") };
+            let [name, input, canonical, text] = columns[..] else { panic!("expected four columns: {line}") };
             let input = bytes(input);
             let canonical = match canonical {
                 "refused" => None,
@@ -35,7 +35,7 @@ fn lines(file: &str) -> Vec<Line<'_>> {
             Line { name, bytes: input, canonical, text }
         })
         .collect();
-    assert!(lines.len() > 150, "the file is whole");
+    assert!(lines.len() > 150, "the golden file is incomplete");
     lines
 }
 
@@ -46,16 +46,16 @@ const FILES: [(u32, &str); 3] = [
 ];
 
 #[test]
-fn what_erlang_writes_is_read_and_written_back_in_its_own_bytes() {
+fn golden_terms_reencode_to_canonical_bytes() {
     for (otp, file) in FILES {
         for line in lines(file) {
             let Some(canonical) = &line.canonical else { continue };
             let context = format!("OTP {otp}, {} {:.200}", line.name, format!("{:02x?}", &line.bytes[..]));
             let term = Term::decode(&line.bytes).unwrap_or_else(|error| panic!("{context}: {error}"));
             match term {
-                // Never looked into, so given back as it came.
+                // Funs are opaque, so they keep their original encoding.
                 Term::Fun(_) => assert_eq!(term.encode(), line.bytes[..], "{context}"),
-                // OTP 25 writes those below 2^28 in the older form.
+                // OTP 25 uses the older encoding for port numbers below 2^28.
                 Term::Port(_) if otp == 25 => assert_eq!(Term::decode(canonical), Ok(term), "{context}"),
                 _ => {
                     assert_eq!(Term::decode(canonical).as_ref(), Ok(&term), "{context}");
@@ -73,21 +73,21 @@ fn what_erlang_writes_is_read_and_written_back_in_its_own_bytes() {
 }
 
 #[test]
-fn terms_are_printed_as_erlang_prints_them() {
+fn formatting_matches_erlang() {
     for (otp, file) in FILES {
         for line in lines(file) {
             if line.text.is_empty() || line.canonical.is_none() {
                 continue;
             }
-            let term = Term::decode(&line.bytes).expect("read in another test");
+            let term = Term::decode(&line.bytes).expect("a valid golden term");
             assert_eq!(Erlang::raw(&term).to_string(), line.text, "OTP {otp}, {}", line.name);
         }
     }
 }
 
-/// Too long for the files: up to 65535 bytes a list is a string, from there on it is a list.
+/// These lists are too large for the golden files. Erlang uses the string encoding for up to 65535 bytes.
 #[test]
-fn lists_of_bytes_have_the_form_that_erlang_gives_them() {
+fn byte_lists_switch_encoding_at_the_same_length_as_erlang() {
     for (length, head) in [(65_535, &[131, 107, 0xff, 0xff, 7][..]), (65_536, &[131, 108, 0, 1, 0, 0, 97, 7, 97, 7])] {
         let list = Term::list(std::iter::repeat_n(Term::from(7), length));
         let bytes = Bytes::from(list.encode());
@@ -97,7 +97,7 @@ fn lists_of_bytes_have_the_form_that_erlang_gives_them() {
     }
 }
 
-/// Every tag of the format is in the files, but for those that no BEAM writes or reads any more.
+/// The golden files cover every tag, except those that no current BEAM reads or writes.
 #[test]
 fn every_tag_is_recorded() {
     let mut seen = HashSet::new();
@@ -110,26 +110,26 @@ fn every_tag_is_recorded() {
 }
 
 #[test]
-fn what_erlang_refuses_is_refused() {
+fn rejects_input_that_erlang_rejects() {
     for (otp, file) in FILES {
         for line in lines(file).iter().filter(|line| line.canonical.is_none()) {
             let read = Term::decode(&line.bytes);
-            assert!(read.is_err(), "OTP {otp} refuses {}, this gave {read:?}", line.name);
+            assert!(read.is_err(), "OTP {otp} rejects {}, but it decoded as {read:?}", line.name);
         }
     }
 }
 
 #[test]
-fn every_prefix_of_a_term_is_refused() {
+fn rejects_every_truncation() {
     for line in lines(FILES[2].1).iter().filter(|line| line.canonical.is_some() && line.bytes.len() < 400) {
         for end in 0..line.bytes.len() {
-            assert!(Term::decode(&line.bytes.slice(..end)).is_err(), "{}: {end} bytes of it", line.name);
+            assert!(Term::decode(&line.bytes.slice(..end)).is_err(), "{}: truncated to {end} bytes", line.name);
         }
     }
 }
 
 #[test]
-fn what_inflates_beyond_the_limit_is_refused() {
+fn rejects_compressed_terms_over_the_limit() {
     let bomb = lines(FILES[0].1).into_iter().rfind(|line| line.name == "compressed").expect("a compressed term");
     let mut limits = Limits::default();
     limits.inflated_bytes = 1000;

@@ -1,4 +1,4 @@
-//! Terms behind a distribution header, where tag 82 stands for one of the header's atoms.
+//! Tests for atom cache references (tag 82), which refer to the atoms of a distribution header.
 
 use crate::common::term;
 use beamline_term::codec::{Decoder, encode, tag};
@@ -10,11 +10,12 @@ fn atoms() -> Vec<Atom> {
     vec![atom("ok"), atom("n@host"), Atom::new(&"é".repeat(200)).expect("200 characters"), atom("m")]
 }
 
-/// A fun of module 3, made by a process of node 1, with two free terms: the first atom, and a fun of the same kind.
+/// Encodes a fun whose module is atom 3 and whose creator's node is atom 1. Its free variables are atom 0 and another
+/// such fun.
 fn fun(depth: usize, cached: bool) -> Vec<u8> {
-    let put = |out: &mut Vec<u8>, place: u8| match cached {
-        true => out.extend_from_slice(&[tag::ATOM_CACHE_REF, place]),
-        false => encode::atom(out, &atoms()[usize::from(place)]),
+    let put = |out: &mut Vec<u8>, index: u8| match cached {
+        true => out.extend_from_slice(&[tag::ATOM_CACHE_REF, index]),
+        false => encode::atom(out, &atoms()[usize::from(index)]),
     };
     let mut body = vec![1];
     body.extend_from_slice(&[7; 16]);
@@ -32,7 +33,7 @@ fn fun(depth: usize, cached: bool) -> Vec<u8> {
 }
 
 #[test]
-fn a_number_stands_for_an_atom() {
+fn resolves_atom_cache_references() {
     let atoms = atoms();
     let bytes = Bytes::from_static(&[104, 3, 82, 0, 82, 2, 108, 0, 0, 0, 1, 82, 3, 106]);
     let term = Decoder::new(&bytes).with_atoms(&atoms).term().expect("all atoms are known");
@@ -44,7 +45,7 @@ fn a_number_stands_for_an_atom() {
 }
 
 #[test]
-fn identifiers_may_leave_their_node_to_the_header() {
+fn identifiers_can_use_cached_node_names() {
     let atoms = atoms();
     for rest in [
         &[88, 82, 1, 0, 0, 0, 5, 0, 0, 0, 6, 0, 0, 0, 7][..],
@@ -62,12 +63,12 @@ fn identifiers_may_leave_their_node_to_the_header() {
 }
 
 #[test]
-fn without_the_atoms_or_behind_the_last_it_is_an_error() {
+fn rejects_unresolvable_cache_references() {
     let bytes = Bytes::from_static(&[82, 4]);
-    let wanted = Decoder::new(&bytes).term().expect_err("no header").to_string();
+    let message = Decoder::new(&bytes).term().expect_err("no header").to_string();
     assert_eq!(
-        wanted,
-        "unexpected tag 82 at byte 0 where an atom written out, for lack of a distribution header was wanted"
+        message,
+        "unexpected tag 82 at byte 0: expected a literal atom (atom cache references need a distribution header)"
     );
     assert!(matches!(Decoder::new(&bytes).with_atoms(&atoms()).term(), Err(DecodeError::Invalid { .. })));
     assert!(Decoder::new(&bytes).skip().is_err());
@@ -77,7 +78,7 @@ fn without_the_atoms_or_behind_the_last_it_is_an_error() {
 }
 
 #[test]
-fn funs_come_back_unchanged() {
+fn funs_round_trip_unchanged() {
     for depth in 0..40 {
         let bytes = Bytes::from(fun(depth, false));
         let term = Decoder::new(&bytes).term().expect("a fun");
@@ -88,7 +89,7 @@ fn funs_come_back_unchanged() {
 }
 
 #[test]
-fn funs_are_carried_without_the_header_of_their_frame() {
+fn expands_cache_references_inside_funs() {
     let atoms = atoms();
     for depth in [0, 1, 2, 1000] {
         let bytes = Bytes::from(fun(depth, true));
@@ -96,12 +97,12 @@ fn funs_are_carried_without_the_header_of_their_frame() {
         let term = decoder.term().expect("a fun");
         assert!(decoder.finish().is_ok());
         assert!(term.encode()[1..] == fun(depth, false), "{depth}");
-        assert!(Decoder::new(&bytes).term().is_err(), "its atoms are not known");
+        assert!(Decoder::new(&bytes).term().is_err(), "decoding needs the header atoms");
     }
 }
 
 #[test]
-fn a_fun_whose_parts_do_not_fill_it_is_an_error() {
+fn rejects_funs_with_the_wrong_size() {
     let whole = fun(1, false);
     for change in [-1_i32, 1, 5] {
         let mut bytes = whole.clone();
@@ -115,14 +116,14 @@ fn a_fun_whose_parts_do_not_fill_it_is_an_error() {
 }
 
 #[test]
-fn what_may_not_leave_its_node_is_refused() {
+fn rejects_node_local_terms() {
     let bytes = Bytes::from_static(&[131, 121, 0, 0, 0, 0, 0, 0, 0, 0, 97, 1]);
     let error = Term::decode(&bytes).expect_err("a local term");
     assert!(matches!(error, DecodeError::Tag { tag: tag::LOCAL, at: 1, .. }));
-    assert!(error.to_string().contains("may not"), "{error}");
+    assert!(error.to_string().contains("only valid on the node that encoded it"), "{error}");
 }
 
-/// Writes a term with its short atoms as numbers, where it has any: the same bytes with 82 in their places.
+/// Replaces each occurrence of `atoms` in an encoded term with a cache reference.
 fn cached(bytes: &[u8], atoms: &[Atom]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut left = bytes;
@@ -130,13 +131,13 @@ fn cached(bytes: &[u8], atoms: &[Atom]) -> Vec<u8> {
         let found = atoms.iter().position(|atom| {
             let mut written = Vec::new();
             encode::atom(&mut written, atom);
-            // Long enough not to be part of a number by chance.
+            // Require enough bytes to rule out an accidental match inside a number.
             written.len() > 8 && left.starts_with(&written)
         });
         match found {
-            Some(place) => {
-                out.extend_from_slice(&[tag::ATOM_CACHE_REF, place as u8]);
-                left = &left[2 + atoms[place].as_str().len()..];
+            Some(index) => {
+                out.extend_from_slice(&[tag::ATOM_CACHE_REF, index as u8]);
+                left = &left[2 + atoms[index].as_str().len()..];
             }
             None => {
                 out.push(*first);
@@ -149,7 +150,7 @@ fn cached(bytes: &[u8], atoms: &[Atom]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn any_term_can_be_read_both_ways(inner in term()) {
+    fn terms_decode_the_same_with_and_without_the_cache(inner in term()) {
         let atoms = [atom("a_longer_atom"), atom("another_long_atom")];
         let term = Term::tuple([atoms[0].clone().into(), inner, atoms[1].clone().into()]);
         let plain = Bytes::from(term.encode()).slice(1..);

@@ -1,5 +1,5 @@
-//! Bytes made to do harm: those that are known to break other decoders, and those that aim at this one. Each ends in an
-//! error, on a thread of the ordinary size and without the memory that it claims.
+//! Tests with malicious input, both known attacks on other decoders and attacks aimed at this one. Each must fail
+//! cleanly on a normal-sized stack, without allocating the memory that it claims.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -27,8 +27,8 @@ fn lengths_beyond_the_input_allocate_nothing() {
 }
 
 #[test]
-fn a_length_cannot_be_claimed_again_at_every_level() {
-    // Each list claims all that follows: 16 GB of terms for 1 MB of input if each were believed.
+fn nested_lists_cannot_claim_the_same_input() {
+    // Each list claims all remaining input. Trusting every length would allocate 16 GB for 1 MB of input.
     let size = 1 << 20;
     let mut bytes = vec![tag::VERSION];
     for level in 0..500 {
@@ -40,7 +40,7 @@ fn a_length_cannot_be_claimed_again_at_every_level() {
 }
 
 #[test]
-fn an_unknown_tag_is_an_error() {
+fn rejects_unknown_tags() {
     for tag in (0..=255_u8).filter(|tag| !(67..=120).contains(tag)).chain([82, 117]) {
         let bytes = with_version([tag, 0, 0, 0, 0, 0, 0, 0, 0]);
         assert!(matches!(Term::decode(&bytes), Err(DecodeError::Tag { .. })), "tag {tag}");
@@ -69,12 +69,12 @@ enum Chain {
 }
 
 #[test]
-fn nesting_has_a_limit() {
+fn enforces_the_default_depth_limit() {
     let levels = Limits::default().depth as usize + 1;
     for opening in OPENINGS {
         let bytes = nested(opening, levels, &[tag::NIL]);
         assert!(matches!(Term::decode(&bytes), Err(DecodeError::Limit { what: "depth", .. })), "{opening:?}");
-        assert!(Decoder::new(&bytes.slice(1..)).skip().is_ok(), "reading over it needs no stack");
+        assert!(Decoder::new(&bytes.slice(1..)).skip().is_ok(), "skipping does not recurse");
         assert!(serde::from_bytes::<::serde::de::IgnoredAny>(&bytes).is_ok());
         assert!(serde::from_bytes::<Term>(&bytes).is_err());
     }
@@ -85,7 +85,7 @@ fn nesting_has_a_limit() {
 }
 
 #[test]
-fn what_is_within_the_limit_can_be_worked_with() {
+fn deep_terms_within_the_limit_are_usable() {
     let depth = 20_000;
     for opening in [OPENINGS[0], OPENINGS[1], OPENINGS[2]] {
         let bytes = nested(opening, depth, &[tag::NIL]);
@@ -98,9 +98,9 @@ fn what_is_within_the_limit_can_be_worked_with() {
 }
 
 #[test]
-fn keys_that_nest_take_neither_stack_nor_time() {
+fn nested_keys_use_bounded_stack_and_time() {
     let depth = 20_000;
-    // The second key is a map again; the first stands after it in Erlang's order.
+    // The second key is another map, and sorts before the first key.
     let opening = [tag::MAP, 0, 0, 0, 2, tag::NIL, tag::NIL];
     let inner: Vec<u8> = [tag::SMALL_INTEGER, 1].into_iter().chain(std::iter::repeat_n(tag::NIL, depth)).collect();
     let bytes = nested(&opening, depth, &inner);
@@ -111,7 +111,7 @@ fn keys_that_nest_take_neither_stack_nor_time() {
 }
 
 #[test]
-fn a_program_may_nest_deeper_than_the_stack() {
+fn locally_built_deep_terms_do_not_overflow_the_stack() {
     let deep = || (0..300_000).fold(Term::nil(), |inner, _| Term::tuple([Term::list([inner])]));
     let (one, two) = (deep(), deep());
     assert_eq!(one, two);
@@ -124,8 +124,8 @@ fn a_program_may_nest_deeper_than_the_stack() {
 }
 
 #[test]
-fn keys_cannot_be_made_to_collide() {
-    // A set of maps takes quadratic time if all of them have one hash.
+fn maps_of_equal_size_do_not_share_a_hash() {
+    // Building a set of maps would take quadratic time if they all had the same hash.
     let count = 100_000_u32;
     let mut bytes = vec![tag::VERSION];
     encode::map_header(&mut bytes, count as usize);
@@ -141,20 +141,20 @@ fn keys_cannot_be_made_to_collide() {
 }
 
 #[test]
-fn compressed_terms_cannot_nest_or_lie() {
+fn rejects_nested_compression_and_wrong_sizes() {
     use std::io::Write;
-    let pack = |bytes: &[u8], claimed: u32| {
-        let mut packer = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::best());
-        packer.write_all(bytes).expect("memory");
-        let packed = packer.finish().expect("memory");
-        with_version([tag::COMPRESSED].into_iter().chain(claimed.to_be_bytes()).chain(packed))
+    let compress = |bytes: &[u8], claimed: u32| {
+        let mut encoder = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::best());
+        encoder.write_all(bytes).expect("writing to a Vec succeeds");
+        let compressed = encoder.finish().expect("writing to a Vec succeeds");
+        with_version([tag::COMPRESSED].into_iter().chain(claimed.to_be_bytes()).chain(compressed))
     };
-    assert_eq!(Term::decode(&pack(&[tag::NIL], 1)), Ok(Term::nil()));
-    assert!(Term::decode(&pack(&[tag::NIL], 2)).is_err());
-    assert!(Term::decode(&pack(&[tag::NIL, tag::NIL], 1)).is_err());
-    assert!(Term::decode(&pack(&[tag::NIL, tag::NIL], 2)).is_err());
-    let inner = pack(&[tag::NIL], 1);
-    assert!(Term::decode(&pack(&inner[1..], inner.len() as u32 - 1)).is_err(), "one level is enough");
-    assert!(Term::decode(&pack(&vec![0; 50 << 20], 1)).is_err());
-    assert!(matches!(Term::decode(&pack(&[tag::NIL], u32::MAX)), Err(DecodeError::Limit { .. })));
+    assert_eq!(Term::decode(&compress(&[tag::NIL], 1)), Ok(Term::nil()));
+    assert!(Term::decode(&compress(&[tag::NIL], 2)).is_err());
+    assert!(Term::decode(&compress(&[tag::NIL, tag::NIL], 1)).is_err());
+    assert!(Term::decode(&compress(&[tag::NIL, tag::NIL], 2)).is_err());
+    let inner = compress(&[tag::NIL], 1);
+    assert!(Term::decode(&compress(&inner[1..], inner.len() as u32 - 1)).is_err(), "compression must not nest");
+    assert!(Term::decode(&compress(&vec![0; 50 << 20], 1)).is_err());
+    assert!(matches!(Term::decode(&compress(&[tag::NIL], u32::MAX)), Err(DecodeError::Limit { .. })));
 }

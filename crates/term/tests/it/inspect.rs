@@ -1,6 +1,7 @@
-//! Terms are printed as Elixir 1.14, 1.18 and 1.20 print them: `inspect/terms.exs` writes some 400 terms and their texts,
-//! on one line, in lines of several widths, with limits and with other options; and as Erlang of OTP 25, 27 and 29 prints
-//! them (`inspect/terms.eval`).
+//! Compares formatting with real Elixir 1.14, 1.18 and 1.20, and with Erlang/OTP 25, 27 and 29.
+//!
+//! `inspect/terms.exs` prints about 400 terms with various widths, limits and other options. `inspect/terms.eval` does
+//! the same job for Erlang's formats.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -11,7 +12,7 @@ use beamline_term::print::Erlang;
 use beamline_term::{Inspect, Term};
 use bytes::Bytes;
 
-/// Base64, as Elixir writes it.
+/// A minimal decoder for the scripts' Base64 output.
 mod base64 {
     pub(super) fn decode(text: &str) -> Vec<u8> {
         let value = |byte: u8| match byte {
@@ -31,7 +32,7 @@ mod base64 {
     }
 }
 
-/// Says that the test did not run, and where the list of such tests is made.
+/// Reports a skipped test on stderr and in the skip log.
 fn skip(test: &str, needs: &str) {
     let line = format!("skipped: {test}: needs {needs}\n");
     eprint!("{line}");
@@ -41,7 +42,7 @@ fn skip(test: &str, needs: &str) {
     }
 }
 
-/// The options with which `terms.exs` calls `inspect`, in its order.
+/// The options that `terms.exs` passes to `inspect`, in the same order.
 const OPTIONS: [fn(Inspect<'_>) -> Inspect<'_>; 15] = [
     |inspect| inspect,
     |inspect| inspect.width(80),
@@ -60,7 +61,7 @@ const OPTIONS: [fn(Inspect<'_>) -> Inspect<'_>; 15] = [
     |inspect| inspect.structs(false).width(60),
 ];
 
-/// What Erlang's formats are here, in the order of `terms.eval`.
+/// The formats that `terms.eval` uses, in the same order.
 const FORMATS: [fn(&Term) -> String; 7] = [
     |term| Erlang::new(term).to_string(),
     |term| Erlang::raw(term).to_string(),
@@ -71,48 +72,48 @@ const FORMATS: [fn(&Term) -> String; 7] = [
     |term| Erlang::new(term).width(120).to_string(),
 ];
 
-/// Compares every text that the program which this command starts writes with what `print` makes of the term before it.
-/// The second argument of `print` is the text's place in the line.
-fn compare(mut command: Command, least: usize, test: &str, needs: &str, print: impl Fn(&Term, usize) -> String) {
+/// Runs `command` and compares each string that it outputs with the result of `print` for the same term. The second
+/// argument of `print` is the string's index in its line.
+fn compare(mut command: Command, min_terms: usize, test: &str, needs: &str, print: impl Fn(&Term, usize) -> String) {
     let output = command.env("HOME", "/").env("LC_ALL", "C.UTF-8").stdin(Stdio::null()).output();
-    // Chroot ends with 125 to 127 where there is no such tree or no such program in it.
+    // chroot exits with 125 to 127 if the directory or the program is missing.
     let Some(output) = output.ok().filter(|output| !matches!(output.status.code(), Some(125..=127))) else {
         return skip(test, needs);
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).expect("Base64");
-    let (mut terms, mut texts, mut wrong) = (0, 0, Vec::new());
+    let (mut terms, mut texts, mut mismatches) = (0, 0, Vec::new());
     for line in text.lines() {
         let mut columns = line.split('\t').map(decode);
         let term = Term::decode(&Bytes::from(columns.next().expect("a term"))).expect("a term");
         terms += 1;
-        for (place, expected) in columns.enumerate() {
+        for (index, expected) in columns.enumerate() {
             let expected = String::from_utf8_lossy(&expected).into_owned();
-            let printed = print(&term, place);
+            let printed = print(&term, index);
             texts += 1;
             if printed != expected {
-                wrong.push(format!("there ({place}): {expected:.700}\nhere:      {printed:.700}"));
+                mismatches.push(format!("expected ({index}): {expected:.700}\nactual:       {printed:.700}"));
             }
         }
     }
-    assert!(terms >= least, "only {terms} terms came; {}", String::from_utf8_lossy(&output.stderr));
-    assert!(wrong.is_empty(), "{} of {texts} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(terms >= min_terms, "received only {terms} terms: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(mismatches.is_empty(), "{} of {texts} differ:\n{}", mismatches.len(), mismatches.join("\n"));
 }
 
 fn compare_elixir(mut command: Command, elixir: Elixir, test: &str, needs: &str) {
     command.args(["-e", include_str!("../inspect/terms.exs")]);
-    compare(command, 400, test, needs, |term, place| OPTIONS[place](Inspect::new(term).like(elixir)).to_string());
+    compare(command, 400, test, needs, |term, index| OPTIONS[index](Inspect::new(term).like(elixir)).to_string());
 }
 
 fn compare_erlang(mut command: Command, test: &str, needs: &str) {
     command.args(["+pc", "unicode", "-noshell", "-eval", include_str!("../inspect/terms.eval")]);
-    compare(command, 80, test, needs, |term, place| FORMATS[place](term));
+    compare(command, 80, test, needs, |term, index| FORMATS[index](term));
 }
 
-/// A program in one of the trees that `cargo xtask tools` makes.
-fn in_tree(tree: &str, program: &str) -> Command {
+/// Builds a command that runs `program` in a chroot created by `cargo xtask tools`.
+fn in_chroot(root: &str, program: &str) -> Command {
     let mut command = Command::new("/usr/sbin/chroot");
-    command.args([tree, program]);
+    command.args([root, program]);
     command
 }
 
@@ -126,25 +127,25 @@ fn otp25_inspect_equals_elixir_1_14() {
 
 #[test]
 fn otp27_inspect_equals_elixir_1_18() {
-    compare_elixir(in_tree(TRIXIE, "elixir"), Elixir::V1_18, "otp27_inspect_equals_elixir_1_18", "otp27");
+    compare_elixir(in_chroot(TRIXIE, "elixir"), Elixir::V1_18, "otp27_inspect_equals_elixir_1_18", "otp27");
 }
 
 #[test]
 fn otp29_inspect_equals_elixir_1_20() {
-    compare_elixir(in_tree(SID, "elixir"), Elixir::V1_20, "otp29_inspect_equals_elixir_1_20", "otp29");
+    compare_elixir(in_chroot(SID, "elixir"), Elixir::V1_20, "otp29_inspect_equals_elixir_1_20", "otp29");
 }
 
 #[test]
-fn otp25_erlangs_formats() {
-    compare_erlang(Command::new("erl"), "otp25_erlangs_formats", "erl");
+fn otp25_formatting_matches_erlang() {
+    compare_erlang(Command::new("erl"), "otp25_formatting_matches_erlang", "erl");
 }
 
 #[test]
-fn otp27_erlangs_formats() {
-    compare_erlang(in_tree(TRIXIE, "erl"), "otp27_erlangs_formats", "otp27");
+fn otp27_formatting_matches_erlang() {
+    compare_erlang(in_chroot(TRIXIE, "erl"), "otp27_formatting_matches_erlang", "otp27");
 }
 
 #[test]
-fn otp29_erlangs_formats() {
-    compare_erlang(in_tree(SID, "erl"), "otp29_erlangs_formats", "otp29");
+fn otp29_formatting_matches_erlang() {
+    compare_erlang(in_chroot(SID, "erl"), "otp29_formatting_matches_erlang", "otp29");
 }

@@ -1,4 +1,5 @@
-//! Each limit at its edge: what just fits is read, one more is an error, and never a panic or the memory that was claimed.
+//! Boundary tests for each limit. Input at the limit decodes, and input just over it fails without panicking or
+//! allocating the memory that it claims.
 
 use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{BigInt, DecodeError, Limits, Term, atom};
@@ -12,17 +13,17 @@ fn decode(bytes: &Bytes, limits: Limits) -> Result<Term, DecodeError> {
     Ok(term)
 }
 
-/// Reads with a limit and with one less.
-fn at_edge(term: &Term, fits: Limits, short: Limits, name: &str) {
+/// Asserts that `term` decodes under `fits`, and exceeds the limit called `name` under `too_low`.
+fn assert_boundary(term: &Term, fits: Limits, too_low: Limits, name: &str) {
     let bytes = Bytes::from(term.encode());
     assert_eq!(decode(&bytes, fits).as_ref(), Ok(term), "{name}");
-    assert!(matches!(decode(&bytes, short), Err(DecodeError::Limit { what, .. }) if what == name), "{name}");
+    assert!(matches!(decode(&bytes, too_low), Err(DecodeError::Limit { what, .. }) if what == name), "{name}");
 }
 
 const TERM: usize = size_of::<Term>();
 
 #[test]
-fn depth() {
+fn enforces_depth_limit() {
     let limits = Limits::default();
     for (term, depth) in [
         (Term::tuple([]), 1),
@@ -30,12 +31,12 @@ fn depth() {
         (Term::map([(1.into(), Term::tuple([Term::list([1.5.into()])]))]), 3),
         (Term::improper([1.into()], Term::tuple([2.into()])), 2),
     ] {
-        at_edge(&term, limits.with_depth(depth), limits.with_depth(depth - 1), "depth");
+        assert_boundary(&term, limits.with_depth(depth), limits.with_depth(depth - 1), "depth");
     }
 }
 
 #[test]
-fn depth_can_be_chosen_without_regard_to_the_stack() {
+fn depth_limit_is_independent_of_stack_size() {
     let limits = Limits::default().with_depth(u32::MAX);
     let levels = 200_000;
     for opening in [&[tag::SMALL_TUPLE, 1][..], &[tag::LIST, 0, 0, 0, 1], &[tag::MAP, 0, 0, 0, 1, tag::NIL]] {
@@ -45,18 +46,18 @@ fn depth_can_be_chosen_without_regard_to_the_stack() {
         bytes.extend([tag::SMALL_INTEGER, 1]);
         bytes.extend(end.repeat(levels));
         let bytes = Bytes::from(bytes);
-        let term = decode(&bytes, limits).expect("as deep as allowed");
+        let term = decode(&bytes, limits).expect("within the depth limit");
         if opening[0] != tag::LIST {
             assert!(term.encode() == bytes);
         }
-        let deep = u32::try_from(levels).expect("small");
+        let deep = u32::try_from(levels).expect("fits in u32");
         assert!(decode(&bytes, limits.with_depth(deep)).is_ok());
         assert!(matches!(decode(&bytes, limits.with_depth(deep - 1)), Err(DecodeError::Limit { what: "depth", .. })));
     }
 }
 
 #[test]
-fn text_may_be_put_together_of_many_pieces() {
+fn default_limits_allow_deeply_nested_iodata() {
     // lists:foldl(fun(I, A) -> [A, integer_to_binary(I)] end, [], lists:seq(1, 100000))
     let text = (1..=100_000).fold(Term::nil(), |before, piece: i32| Term::list([before, piece.to_string().into()]));
     let bytes = Bytes::from(text.encode());
@@ -65,25 +66,25 @@ fn text_may_be_put_together_of_many_pieces() {
 }
 
 #[test]
-fn what_is_open_is_memory() {
+fn open_containers_count_towards_memory() {
     let levels = 100_000;
     let bytes: Bytes = [&[tag::VERSION][..], &[tag::SMALL_TUPLE, 1].repeat(levels), &[tag::NIL]].concat().into();
     let limits = Limits::default().with_memory_bytes(2 * levels * TERM);
     assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. })));
-    // And no more when it is closed.
+    // The memory is refunded when a container is complete.
     let row: Bytes = [&[tag::SMALL_TUPLE, 1].repeat(20)[..], &[tag::NIL]].concat().repeat(1000).into();
     let mut decoder = Decoder::with_limits(&row, Limits::default().with_memory_bytes((1000 * 20 + 100) * TERM));
     (0..1000).for_each(|_| assert!(decoder.term().is_ok()));
 }
 
 #[test]
-fn input_bytes() {
+fn enforces_input_limit() {
     let limits = Limits::default();
     for term in [Term::from("some bytes that are read"), Term::list([1.into(), 300.into()]), Term::from(1)] {
         let length = term.encode().len();
-        at_edge(&term, limits.with_input_bytes(length), limits.with_input_bytes(length - 1), "input");
+        assert_boundary(&term, limits.with_input_bytes(length), limits.with_input_bytes(length - 1), "input");
     }
-    // What comes behind the limit is no part of the term and stands in nobody's way.
+    // Input after the limit does not affect a term that ends before it.
     let bytes = Bytes::from_static(&[97, 1, 97, 2]);
     let mut decoder = Decoder::with_limits(&bytes, limits.with_input_bytes(2));
     assert_eq!(decoder.term(), Ok(1.into()));
@@ -94,7 +95,7 @@ fn input_bytes() {
 }
 
 #[test]
-fn memory_bytes() {
+fn enforces_memory_limit() {
     let limits = Limits::default();
     let row = |count: i64| Term::list((0..count).map(Term::from));
     for (term, terms) in [
@@ -104,12 +105,12 @@ fn memory_bytes() {
         (Term::list((0..9).map(|_| row(300))), 9 + 9 * 300),
         (Term::map([(1.into(), 2.into()), (3.into(), 4.into())]), 4),
         (Term::improper([atom("alias").into()], 1.5.into()), 2),
-        (Term::from("no memory of its own, since it is a slice of the input"), 0),
+        (Term::from("a binary is a slice of the input, so it uses no memory"), 0),
     ] {
         let bytes = Bytes::from(term.encode());
         assert_eq!(decode(&bytes, limits.with_memory_bytes(terms * TERM)).as_ref(), Ok(&term));
         if terms > 0 {
-            at_edge(
+            assert_boundary(
                 &term,
                 limits.with_memory_bytes(terms * TERM),
                 limits.with_memory_bytes(terms * TERM - 1),
@@ -120,7 +121,7 @@ fn memory_bytes() {
 }
 
 #[test]
-fn memory_is_counted_over_all_terms_of_a_decoder() {
+fn memory_budget_spans_all_terms_of_a_decoder() {
     let mut bytes = Vec::new();
     for _ in 0..3 {
         encode::term(&mut bytes, &Term::tuple([1.into(), 2.into()]));
@@ -132,8 +133,8 @@ fn memory_is_counted_over_all_terms_of_a_decoder() {
 }
 
 #[test]
-fn a_byte_cannot_become_more_memory_than_is_said() {
-    // The dearest input: empty lists, a byte each. Three megabytes of them would take 96.
+fn memory_limit_bounds_amplification() {
+    // Empty lists are the worst case at one byte each: 3 MB of them decode to 96 MB.
     let count = 3 << 20;
     let mut bytes = vec![tag::VERSION];
     encode::list_header(&mut bytes, count);
@@ -142,7 +143,7 @@ fn a_byte_cannot_become_more_memory_than_is_said() {
     let limits = Limits::default().with_memory_bytes(64 << 20);
     assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. })));
     assert!(Term::decode(&bytes).is_ok());
-    // A list in the tail of a list in the tail of a list: joined, each element is paid for as often as it is moved.
+    // Lists nested in list tails are joined, and each element is charged every time it is moved.
     let mut bytes = vec![tag::VERSION];
     for _ in 0..400 {
         bytes.extend_from_slice(&[tag::LIST, 0, 0, 0, 2, tag::NIL, tag::NIL]);
@@ -155,15 +156,15 @@ fn a_byte_cannot_become_more_memory_than_is_said() {
 }
 
 #[test]
-fn inflated_bytes() {
+fn enforces_inflated_size_limit() {
     let limits = Limits::default();
     let term = Term::from("again and ".repeat(100));
     let bytes = Bytes::from(term.encode_compressed());
     let size = term.encode().len() - 1;
     assert_eq!(decode(&bytes, limits.with_inflated_bytes(size)).as_ref(), Ok(&term));
-    let short = decode(&bytes, limits.with_inflated_bytes(size - 1));
-    assert!(matches!(short, Err(DecodeError::Limit { what: "inflated size", .. })));
-    // It is memory too.
+    let too_low = decode(&bytes, limits.with_inflated_bytes(size - 1));
+    assert!(matches!(too_low, Err(DecodeError::Limit { what: "inflated size", .. })));
+    // Decompressed data also counts towards the memory limit.
     assert!(decode(&bytes, limits.with_memory_bytes(size)).is_ok());
     assert!(matches!(
         decode(&bytes, limits.with_memory_bytes(size - 1)),
@@ -172,7 +173,7 @@ fn inflated_bytes() {
 }
 
 #[test]
-fn what_inflates_is_held_to_all_limits() {
+fn all_limits_apply_to_decompressed_data() {
     let limits = Limits::default();
     let list = |count| Term::list(std::iter::repeat_n(Term::nil(), count));
     let deep = (0..100).fold(Term::nil(), |inner, _| Term::tuple([inner]));
@@ -191,11 +192,11 @@ fn what_inflates_is_held_to_all_limits() {
 }
 
 #[test]
-fn integer_bytes() {
+fn enforces_integer_size_limit() {
     let limits = Limits::default();
     for bytes in [9_u32, 255, 256, 5000] {
         let number: Term = (BigInt::from(1) << (8 * bytes - 1)).into();
         let edge = bytes as usize;
-        at_edge(&number, limits.with_integer_bytes(edge), limits.with_integer_bytes(edge - 1), "integer");
+        assert_boundary(&number, limits.with_integer_bytes(edge), limits.with_integer_bytes(edge - 1), "integer");
     }
 }

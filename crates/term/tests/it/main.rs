@@ -1,6 +1,6 @@
-//! The tests of `beamline-term` that need no access to its internals: one program, a module for each subject.
+//! Integration tests for `beamline-term`, built as one binary with a module per topic.
 
-#![allow(clippy::unwrap_used, reason = "a test ends where a step fails")]
+#![allow(clippy::unwrap_used, reason = "a failed step should fail the test")]
 
 mod common;
 mod deep;

@@ -1,5 +1,6 @@
-//! What is inside lists, tuples, maps and structs, one after the other. Places are kept as numbers: only an error makes a
-//! path of them.
+//! Sequential access to the contents of lists, tuples, maps and structs.
+//!
+//! Positions are tracked as integers, and are only turned into a path when an error occurs.
 
 use std::borrow::Cow;
 
@@ -15,7 +16,7 @@ use crate::serde::module::{EXCEPTION, Module, STRUCT};
 use crate::serde::special::REST;
 use crate::{DecodeError, Term};
 
-/// Reads one level deeper, so that no input makes types that hold themselves use up the stack.
+/// Calls `read` one nesting level deeper. The depth limit keeps recursive types from overflowing the stack.
 pub(super) fn nested<'de, T>(
     decoder: &mut Decoder<'de>,
     read: impl FnOnce(&mut Decoder<'de>) -> Result<T, Error>,
@@ -23,8 +24,8 @@ pub(super) fn nested<'de, T>(
     decoder.nested(|decoder| Ok(read(decoder)))?
 }
 
-/// Takes memory for a value that is about to be read. Numbers are free: they take little more than the input that they
-/// come as.
+/// Charges the next value to the memory budget. Values of up to 8 bytes are free, because they are not much larger than
+/// their encoding.
 #[inline]
 pub(super) fn charge<T>(decoder: &mut Decoder<'_>) -> Result<(), Error> {
     if size_of::<T>() <= size_of::<u64>() {
@@ -36,11 +37,11 @@ pub(super) fn charge<T>(decoder: &mut Decoder<'_>) -> Result<(), Error> {
 pub(super) fn finish(left: usize) -> Result<(), Error> {
     match left {
         0 => Ok(()),
-        left => Err(de::Error::custom(format_args!("there are {left} more elements than the type takes"))),
+        left => Err(de::Error::custom(format_args!("too many elements ({left} more than expected)"))),
     }
 }
 
-/// Lets the visitor take the elements of a list or tuple whose head has been read.
+/// Visits the elements of a list or tuple whose header has been read.
 pub(super) fn visit_sequence<'de, V: Visitor<'de>>(
     decoder: &mut Decoder<'de>,
     count: usize,
@@ -60,7 +61,7 @@ struct Elements<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     count: usize,
     left: usize,
-    /// What the containers around this one still wait for.
+    /// The number of elements that the enclosing containers still expect.
     outer: usize,
     is_list: bool,
 }
@@ -80,8 +81,8 @@ impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
         match seed.deserialize(Deserializer::new(self.decoder)) {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
-                let place = self.count - self.left - 1;
-                let segment = if self.is_list { Segment::Index(place) } else { Segment::Element(place) };
+                let index = self.count - self.left - 1;
+                let segment = if self.is_list { Segment::Index(index) } else { Segment::Element(index) };
                 Err(error.located(start).within(segment))
             }
         }
@@ -92,7 +93,7 @@ impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
     }
 }
 
-/// The pairs of a map whose head has been read.
+/// The entries of a map whose header has been read.
 pub(super) struct Pairs<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     left: usize,
@@ -116,10 +117,10 @@ impl<'d, 'de> Pairs<'d, 'de> {
     }
 }
 
-/// The key that stands at a place, for a path.
+/// Decodes the key at `offset` for an error path.
 #[cold]
-pub(super) fn key_at(decoder: &Decoder<'_>, place: usize) -> Segment {
-    let mut ahead = decoder.revisit(place);
+pub(super) fn key_at(decoder: &Decoder<'_>, offset: usize) -> Segment {
+    let mut ahead = decoder.revisit(offset);
     Segment::Key(ahead.term().unwrap_or_else(|_| Term::atom("?")))
 }
 
@@ -152,7 +153,7 @@ impl<'de> de::MapAccess<'de> for Pairs<'_, 'de> {
     }
 }
 
-/// The pairs of a map that becomes a struct.
+/// The entries of a map that is deserialized into a struct.
 pub(super) struct Fields<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     left: usize,
@@ -182,7 +183,7 @@ impl<'d, 'de> Fields<'d, 'de> {
         })
     }
 
-    /// Whether the key that has been read is of no interest to the type; then its value is read too.
+    /// Consumes the value and returns `true` if `key` is a struct marker or belongs to the `$rest` field.
     fn is_passed_over(&mut self, key: Option<&str>) -> Result<bool, Error> {
         if key.is_some_and(|key| self.fields.contains(&key)) {
             return Ok(false);
@@ -209,7 +210,7 @@ impl<'d, 'de> Fields<'d, 'de> {
     }
 }
 
-/// Reads the value of `__struct__`, which must be this module.
+/// Reads the value of `__struct__` and checks that it is `module`.
 fn check_module(decoder: &mut Decoder<'_>, module: Module) -> Result<(), Error> {
     let start = decoder.position();
     if is_text(decoder.peek_tag()?) && matches!(read_text(decoder)?, Some(text) if module.is(&text)) {
@@ -219,7 +220,7 @@ fn check_module(decoder: &mut Decoder<'_>, module: Module) -> Result<(), Error> 
     Err(Error::new(ErrorKind::WrongStruct { expected: module.atom(), found }).located(start))
 }
 
-/// An atom or a binary as text; `None` if the binary is not UTF-8.
+/// Reads an atom or binary as a string. Returns `None` if the binary is not UTF-8.
 pub(super) fn read_text<'de>(decoder: &mut Decoder<'de>) -> Result<Option<Cow<'de, str>>, DecodeError> {
     match decoder.peek_tag()? {
         tag::BINARY => Ok(std::str::from_utf8(decoder.binary_bytes()?).ok().map(Cow::Borrowed)),
@@ -248,7 +249,7 @@ impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
             }
             let key = match &text {
                 Some(text) => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(text.as_ref())),
-                // No field has such a name.
+                // Pass a placeholder name for a key that cannot be a field.
                 None => seed.deserialize(de::value::BytesDeserializer::new(&[tag::NIL])),
             };
             return key.map(Some).map_err(|error| error.located(self.key));
@@ -278,8 +279,7 @@ impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
     }
 }
 
-/// What to say of a term that is no pair.
 #[cold]
 pub(super) fn no_pair(decoder: &Decoder<'_>) -> Error {
-    wrong(decoder, "a pair of a key and a value")
+    wrong(decoder, "a key-value pair")
 }

@@ -1,4 +1,4 @@
-//! Integers, as the smallest type that holds them.
+//! Deserialization of integers, using the smallest type that fits.
 
 use serde::de::Visitor;
 
@@ -17,7 +17,7 @@ impl<'de> Deserializer<'_, 'de> {
         }
     }
 
-    /// An integer of any size, as the smallest type that holds it.
+    /// Visits an integer of any size as the smallest type that fits.
     pub(super) fn large_integer<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let start = self.decoder.position();
         match self.decoder.peek_tag()? {
@@ -41,24 +41,24 @@ impl<'de> Deserializer<'_, 'de> {
         }
     }
 
-    /// A large integer as a float that goes as far as `most`.
+    /// Visits a big integer as a float, provided that its magnitude is at most `max`.
     #[cold]
-    pub(super) fn large_float<V: Visitor<'de>>(self, most: f64, visitor: V) -> Result<V::Value, Error> {
+    pub(super) fn large_float<V: Visitor<'de>>(self, max: f64, visitor: V) -> Result<V::Value, Error> {
         let start = self.decoder.position();
         let number: Option<f64> = match self.decoder.any_integer()? {
             Term::Integer(number) => return visitor.visit_i64(number),
-            // No float has more; to write down a number that has takes long.
+            // No float exceeds 1024 bits, and formatting a larger integer is slow.
             Term::BigInteger(number) if number.bits() <= 1024 => number.to_string().parse().ok(),
             _ => None,
         };
-        match number.filter(|number| number.abs() <= most) {
+        match number.filter(|number| number.abs() <= max) {
             Some(number) => visitor.visit_f64(number),
             None => Err(wrong(&self.decoder.revisit(start), "an integer within the range of a float")),
         }
     }
 }
 
-/// An integer that fits 64 bits with a sign; `None`, and nothing read, for anything else.
+/// Reads an integer that is encoded in one or four bytes. Returns `None` and consumes nothing for any other term.
 #[inline]
 pub(super) fn small_integer(decoder: &mut Decoder<'_>) -> Result<Option<i64>, DecodeError> {
     match decoder.peek_tag()? {

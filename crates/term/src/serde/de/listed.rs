@@ -1,4 +1,4 @@
-//! Keyword lists and property lists where a struct, a map or a list of pairs is wanted.
+//! Deserializes keyword lists and property lists into structs, maps and lists of pairs.
 
 use std::borrow::Cow;
 
@@ -15,18 +15,18 @@ use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
 use crate::serde::{passing, special};
 
-/// Reads `[key: value]`; with bare atoms for what is `true`, if that is allowed.
+/// A deserializer for `[key: value]`. If `allow_bare` is set, a bare atom is a key with the value `true`.
 pub(super) struct Listed<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
-    bare: bool,
+    allow_bare: bool,
 }
 
 impl<'d, 'de> Listed<'d, 'de> {
-    pub(super) fn new(decoder: &'d mut Decoder<'de>, bare: bool) -> Listed<'d, 'de> {
-        Listed { decoder, bare }
+    pub(super) fn new(decoder: &'d mut Decoder<'de>, allow_bare: bool) -> Listed<'d, 'de> {
+        Listed { decoder, allow_bare }
     }
 
-    /// Opens the list, and lets `visit` take its elements.
+    /// Reads the list header and passes the elements to `visit`.
     fn open<T>(
         self,
         expected: &str,
@@ -37,10 +37,11 @@ impl<'d, 'de> Listed<'d, 'de> {
             tag::LIST | tag::NIL => self.decoder.list_header()?,
             _ => return Err(wrong(self.decoder, expected)),
         };
-        let bare = self.bare;
+        let allow_bare = self.allow_bare;
         let value = nested(self.decoder, |decoder| {
             let outer = decoder.owed();
-            let mut items = Items { decoder, count, left: count, outer, bare, fields, seen: 0, pending: Pending::None };
+            let mut items =
+                Items { decoder, count, left: count, outer, allow_bare, fields, seen: 0, pending: Pending::None };
             let value = visit(&mut items)?;
             finish(items.left)?;
             Ok(value)
@@ -51,7 +52,7 @@ impl<'d, 'de> Listed<'d, 'de> {
         Ok(value)
     }
 
-    /// The fields of a struct. Of a key that stands twice the first counts, as everywhere in Erlang and Elixir.
+    /// Visits the list as a struct. If a key is repeated, the first value wins, as is usual in Erlang and Elixir.
     pub(super) fn fields<V: Visitor<'de>>(
         self,
         fields: &'static [&'static str],
@@ -68,13 +69,13 @@ impl<'d, 'de> Listed<'d, 'de> {
     }
 }
 
-/// What the value that comes next is.
+/// The source of the next value.
 #[derive(Clone, Copy, PartialEq)]
 enum Pending {
     None,
-    /// It stands in the input; its key at this place.
+    /// The value is in the input. Contains the offset of its key.
     Value(usize),
-    /// The key stood alone.
+    /// The key was a bare atom.
     True,
 }
 
@@ -83,15 +84,15 @@ struct Items<'d, 'de> {
     count: usize,
     left: usize,
     outer: usize,
-    bare: bool,
+    allow_bare: bool,
     fields: Option<&'static [&'static str]>,
-    /// Which of the first 64 fields have been met.
+    /// A bit set that records which of the first 64 fields have been seen.
     seen: u64,
     pending: Pending,
 }
 
 impl<'de> Items<'_, 'de> {
-    /// Goes to the key of the next element.
+    /// Advances to the key of the next element. Returns `false` at the end of the list.
     fn next(&mut self) -> Result<bool, Error> {
         if self.left == 0 {
             return Ok(false);
@@ -107,7 +108,7 @@ impl<'de> Items<'_, 'de> {
                 self.decoder.owe(self.outer, self.left + 1);
                 self.pending = Pending::Value(self.decoder.position());
             }
-            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM if self.bare => {
+            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM if self.allow_bare => {
                 self.pending = Pending::True;
             }
             _ => return Err(self.placed(no_pair(self.decoder))),
@@ -120,7 +121,7 @@ impl<'de> Items<'_, 'de> {
         error.within(Segment::Index(self.count - self.left - 1))
     }
 
-    /// Whether this key was met before, for the fields of a struct.
+    /// Marks the next key as seen, and returns `true` if it is a struct field that was seen before.
     fn is_repeated(&mut self) -> Result<bool, Error> {
         let Some(fields) = self.fields else {
             return Ok(false);
@@ -130,7 +131,7 @@ impl<'de> Items<'_, 'de> {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => atom_text(&mut ahead)?,
             _ => return Ok(false),
         };
-        let Some(bit) = fields.iter().position(|field| *field == key).filter(|place| *place < 64) else {
+        let Some(bit) = fields.iter().position(|field| *field == key).filter(|index| *index < 64) else {
             return Ok(false);
         };
         let before = self.seen;
@@ -147,7 +148,7 @@ impl<'de> Items<'_, 'de> {
         Ok(())
     }
 
-    /// Reads over all elements, and gives the places of those that count.
+    /// Skips all elements and returns their offsets, omitting repeated fields.
     fn places(&mut self) -> Result<Vec<usize>, Error> {
         let mut places = Vec::new();
         loop {
@@ -221,7 +222,7 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
     }
 }
 
-/// The key of a struct's field; keys that are no text are those of no field.
+/// A deserializer for field names. A key that is not an atom or binary is treated as an unknown field.
 pub(super) struct Name<'d, 'de>(pub(super) Deserializer<'d, 'de>);
 
 impl<'de> de::Deserializer<'de> for Name<'_, 'de> {
@@ -243,7 +244,7 @@ impl<'de> de::Deserializer<'de> for Name<'_, 'de> {
     }
 }
 
-/// One element as a tuple of two.
+/// A deserializer that presents one element as a 2-tuple.
 struct Pair<'i, 'd, 'de> {
     items: &'i mut Items<'d, 'de>,
 }
@@ -305,7 +306,7 @@ impl<'de> SeqAccess<'de> for PairElements<'_, '_, 'de> {
     }
 }
 
-/// The value of a key that stands alone.
+/// A deserializer for the implicit `true` of a bare atom.
 pub(super) struct True;
 
 impl<'de> de::Deserializer<'de> for True {

@@ -1,4 +1,4 @@
-//! What is said when another term stands there than was asked for.
+//! Builds the errors for type mismatches.
 
 use serde::de::Visitor;
 
@@ -6,7 +6,7 @@ use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
 use crate::serde::passing;
 
-/// What the visitor expects, in words that fit a term.
+/// An adapter that displays a visitor's `expecting` message.
 pub(super) struct Wanted<'a, V>(pub(super) &'a V);
 
 impl<'de, V: Visitor<'de>> std::fmt::Display for Wanted<'_, V> {
@@ -15,7 +15,7 @@ impl<'de, V: Visitor<'de>> std::fmt::Display for Wanted<'_, V> {
     }
 }
 
-/// How much of a term is read again to say what it is.
+/// The encoded size of the largest term that is decoded for an error message.
 const SHOWN: usize = 4096;
 
 #[cold]
@@ -24,7 +24,7 @@ pub(super) fn wrong(decoder: &Decoder<'_>, expected: impl std::fmt::Display) -> 
     Error::mismatch(expected, found(&mut decoder.revisit(place))).located(place)
 }
 
-/// What stands there, for a person.
+/// Describes the next term for an error message.
 fn found(ahead: &mut Decoder<'_>) -> String {
     let place = ahead.position();
     let is_short = ahead.skip().is_ok_and(|bytes| bytes.len() <= SHOWN);

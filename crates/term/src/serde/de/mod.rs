@@ -1,4 +1,4 @@
-//! Bytes to values.
+//! The serde deserializer.
 
 mod access;
 mod integer;
@@ -28,7 +28,7 @@ use shape::{UnitOf, is_improper};
 use text::{atom_text, is_nothing, is_text, read_if, with_atoms};
 use variant::{StructVariant, Variant};
 
-/// Reads the next term of a decoder into whatever asks for it.
+/// A deserializer for the next term in a decoder.
 pub(super) struct Deserializer<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
 }
@@ -39,7 +39,7 @@ impl<'d, 'de> Deserializer<'d, 'de> {
         Deserializer { decoder }
     }
 
-    /// A newtype of ours, but for those that hold others: what is here stays off the stack while they are read.
+    /// Handles the non-recursive marker newtypes. A separate function keeps its locals out of recursive stack frames.
     #[inline]
     fn special<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
@@ -59,7 +59,7 @@ impl<'d, 'de> Deserializer<'d, 'de> {
         }
     }
 
-    /// What to say when the term that comes next is not what was asked for.
+    /// Builds a type mismatch error for the next term.
     #[cold]
     fn wrong(&self, expected: impl std::fmt::Display) -> Error {
         wrong(self.decoder, expected)
@@ -145,10 +145,8 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         let start = self.decoder.position();
         match self.decoder.peek_tag()? {
             tag::NEW_FLOAT | tag::FLOAT => match self.decoder.float()? {
-                // serde would make it infinite.
-                number if (number as f32).is_infinite() => {
-                    Err(wrong(&self.decoder.revisit(start), "a float of 32 bits"))
-                }
+                // serde would silently convert this to infinity.
+                number if (number as f32).is_infinite() => Err(wrong(&self.decoder.revisit(start), "a 32-bit float")),
                 number => visitor.visit_f64(number),
             },
             tag::SMALL_BIG | tag::LARGE_BIG => self.large_float(f64::from(f32::MAX), visitor),
@@ -221,7 +219,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_unit = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                // What functions answer that have nothing to say.
+                // Functions with no meaningful result return one of these atoms.
                 read_if(self.decoder, |atom| is_nothing(atom) || atom == "ok")?
             }
             tag::NIL => self.decoder.u8().is_ok(),
@@ -302,7 +300,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                 let start = self.decoder.position();
                 let left = match self.decoder.tuple_header()?.checked_sub(1) {
                     Some(left) if is_text(self.decoder.peek_tag()?) => left,
-                    _ => return Err(wrong(&self.decoder.revisit(start), "an atom or a tuple that begins with one")),
+                    _ => return Err(wrong(&self.decoder.revisit(start), "an atom or a tagged tuple")),
                 };
                 let named = variant::read_name(self.decoder, name, variants)?;
                 access::nested(self.decoder, |decoder| visitor.visit_enum(Variant { decoder, named, left }))
@@ -315,16 +313,16 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                 let named = variant::read_name(self.decoder, name, variants)?;
                 visitor.visit_enum(Variant { decoder: self.decoder, named, left: 0 })
             }
-            _ => Err(self.wrong("an atom or a tuple that begins with one")),
+            _ => Err(self.wrong("an atom or a tagged tuple")),
         }
     }
 
-    /// The key of a map of which some keys are fields.
+    /// Deserializes a map key that could be a field name.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
             tag if is_text(tag) => self.deserialize_any_text(visitor),
             tag::SMALL_INTEGER | tag::INTEGER => self.integer(visitor),
-            // No field has such a name; whoever keeps it makes a term of it again.
+            // This cannot be a field name. Pass the encoded bytes, from which a `Term` can be rebuilt.
             _ => visitor.visit_bytes(&self.decoder.skip()?),
         }
     }

@@ -1,5 +1,6 @@
-//! Terms that serde has no form for (pids, funs, large integers ...) where it wants to keep any value for later: they are
-//! kept as their bytes, in a newtype that nothing but a term takes for its own.
+//! Lets serde buffer terms that are outside its data model, such as pids, funs and big integers.
+//!
+//! The encoded bytes are wrapped in a newtype that only term types recognise.
 
 use serde::de::{self, Visitor};
 use serde::forward_to_deserialize_any;
@@ -12,7 +13,7 @@ pub(super) fn opaque<'de, V: Visitor<'de>>(decoder: &mut Decoder<'de>, visitor: 
     visitor.visit_newtype_struct(Opaque(raw.to_vec()))
 }
 
-/// The bytes of one term.
+/// An encoded term.
 struct Opaque(Vec<u8>);
 
 impl<'de> de::Deserializer<'de> for Opaque {

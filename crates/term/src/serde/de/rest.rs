@@ -1,5 +1,6 @@
-//! The pairs that no field of their struct takes: they are read again, from their places, into the field that is named
-//! `$rest`. Nothing of them is lost, as it is where serde's own `flatten` keeps them.
+//! Deserializes a `$rest` field, which collects the entries that match no other field.
+//!
+//! The entries are reread from their recorded offsets. Unlike serde's `flatten`, this loses no information.
 
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
@@ -16,7 +17,7 @@ use crate::serde::{passing, special};
 
 pub(super) struct Rest<'d, 'de> {
     pub(super) decoder: &'d mut Decoder<'de>,
-    /// Where the keys stand; in a list the elements.
+    /// The offsets of the map keys or list elements.
     pub(super) places: std::vec::IntoIter<usize>,
     pub(super) is_list: bool,
 }
@@ -25,7 +26,7 @@ impl<'de> Rest<'_, 'de> {
     fn visit<V: Visitor<'de>>(self, fields: Option<&'static [&'static str]>, visitor: V) -> Result<V::Value, Error> {
         let Rest { decoder, places, is_list } = self;
         let rest = fields.filter(|fields| fields.contains(&REST)).map(|_| Vec::new());
-        // It takes a level of its own, though nothing of the input has been read: a `$rest` may hold itself.
+        // Count a nesting level even though no input is consumed, because a `$rest` type can be recursive.
         nested(decoder, |decoder| {
             let end = decoder.position();
             let mut pairs = Pairs { decoder, places, is_list, key: 0, is_bare: false, fields, rest, in_rest: false };
@@ -36,7 +37,7 @@ impl<'de> Rest<'_, 'de> {
     }
 }
 
-/// Goes to the key at a place. True if it stands alone, as in a property list.
+/// Moves to the key of the entry at `place`. Returns `true` if it is a bare atom in a property list.
 fn open(decoder: &mut Decoder<'_>, place: usize, is_list: bool) -> Result<bool, Error> {
     decoder.return_to(place);
     let is_pair = !is_list || matches!(decoder.peek_tag()?, tag::SMALL_TUPLE | tag::LARGE_TUPLE);
@@ -99,17 +100,17 @@ struct Pairs<'d, 'de> {
     places: std::vec::IntoIter<usize>,
     is_list: bool,
     key: usize,
-    /// The key stood alone.
+    /// Whether the current key is a bare atom.
     is_bare: bool,
-    /// Those of the struct that is read.
+    /// The field names, if the target is a struct.
     fields: Option<&'static [&'static str]>,
-    /// What that struct's own `$rest` takes.
+    /// The offsets collected for that struct's own `$rest` field.
     rest: Option<Vec<usize>>,
     in_rest: bool,
 }
 
 impl Pairs<'_, '_> {
-    /// Whether the key that comes next is that of a field. Nothing is read.
+    /// Returns `true` if the next key names a field. Consumes nothing.
     fn is_field(&self) -> Result<bool, Error> {
         let mut ahead = self.decoder.revisit(self.key);
         let text = if is_text(ahead.peek_tag()?) { read_text(&mut ahead)? } else { None };

@@ -1,4 +1,4 @@
-//! What holds others: in which forms sequences, maps and structs may stand.
+//! The terms that are accepted as sequences, maps and structs.
 
 use serde::de::{self, Visitor};
 
@@ -11,7 +11,7 @@ use crate::serde::error::Error;
 use crate::serde::module::Module;
 
 impl<'de> Deserializer<'_, 'de> {
-    /// The elements of a list or tuple, however it is written.
+    /// Visits the elements of a list or tuple, in any encoding.
     pub(super) fn sequence<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
             tag::STRING => string::visit(self.decoder, visitor),
@@ -69,8 +69,9 @@ pub(super) fn end_of_list(decoder: &mut Decoder<'_>) -> Result<(), Error> {
     }
 }
 
-/// Whether a list is an improper one such as `[alias | Reference]`, which has no form in serde. At first only short ones of
-/// simple elements are looked at, so that no input is read over again and again.
+/// Returns `true` if the next term is an improper list, such as `[alias | Reference]`, which serde cannot represent.
+///
+/// The first attempt only checks short lists of simple elements, to avoid rescanning nested input at every level.
 pub(super) fn is_improper(decoder: &Decoder<'_>) -> Result<bool, Error> {
     let mut ahead = decoder.revisit(decoder.position());
     let count = ahead.list_header()?;
@@ -85,7 +86,7 @@ pub(super) fn is_improper(decoder: &Decoder<'_>) -> Result<bool, Error> {
     Ok(!matches!(ahead.peek_tag()?, tag::NIL | tag::LIST))
 }
 
-/// Takes the end of a struct without fields for a unit.
+/// A visitor adapter that reads a struct without fields as a unit.
 pub(super) struct UnitOf<V>(pub(super) V);
 
 impl<'de, V: Visitor<'de>> Visitor<'de> for UnitOf<V> {

@@ -1,4 +1,4 @@
-//! The short form of lists of small numbers: a row of bytes, each of which is an element of any type that takes a number.
+//! Deserializes the compact encoding of byte lists (tag 107). Each byte can become any type that accepts an integer.
 
 use serde::de::{self, DeserializeSeed, Visitor};
 use serde::forward_to_deserialize_any;
@@ -8,14 +8,14 @@ use crate::codec::Decoder;
 use crate::serde::error::{Error, Segment};
 use crate::serde::{passing, special};
 
-/// Reads such a list.
+/// Visits the elements of a byte list.
 pub(super) fn visit<'de, V: Visitor<'de>>(decoder: &mut Decoder<'de>, visitor: V) -> Result<V::Value, Error> {
     decoder.u8()?;
     let length = decoder.u16()?;
     let start = decoder.position();
-    let mut row = Row { bytes: decoder.take(length)?, next: 0, start, decoder };
-    let value = visitor.visit_seq(&mut row)?;
-    finish(row.bytes.len() - row.next)?;
+    let mut elements = Row { bytes: decoder.take(length)?, next: 0, start, decoder };
+    let value = visitor.visit_seq(&mut elements)?;
+    finish(elements.bytes.len() - elements.next)?;
     Ok(value)
 }
 
@@ -82,7 +82,7 @@ impl<'de> de::Deserializer<'de> for Byte {
     }
 }
 
-/// Hands a list of bytes to a visitor of a byte string.
+/// A visitor adapter that collects a list of bytes into a byte string.
 pub(super) struct BytesOf<V>(pub(super) V);
 
 impl<'de, V: Visitor<'de>> Visitor<'de> for BytesOf<V> {

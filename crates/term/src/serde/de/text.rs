@@ -1,4 +1,4 @@
-//! Texts: binaries, atoms, and lists of characters.
+//! Deserializes strings from binaries, atoms and charlists.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
 
 impl<'de> Deserializer<'_, 'de> {
-    /// A text, borrowed if it stands in the input as a binary.
+    /// Visits a string. A binary is borrowed from the input.
     #[inline]
     pub(super) fn text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
@@ -29,7 +29,7 @@ impl<'de> Deserializer<'_, 'de> {
                     text if is_value(&text) && !self.decoder.wants_atoms => {
                         Err(wrong(&self.decoder.revisit(start), Wanted(&visitor)))
                     }
-                    // Owned for the visitor: so it knows later that it was an atom.
+                    // Never visit an atom as borrowed, so that it can be distinguished from a binary after buffering.
                     Cow::Borrowed(text) => visitor.visit_str(text),
                     Cow::Owned(text) => visitor.visit_string(text),
                 }
@@ -42,7 +42,7 @@ impl<'de> Deserializer<'_, 'de> {
         }
     }
 
-    /// An atom or a binary, valid as text or not.
+    /// Visits an atom or a binary, even if the binary is not UTF-8.
     pub(super) fn deserialize_any_text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
             tag::BINARY => {
@@ -64,7 +64,7 @@ pub(super) fn atom_text<'de>(decoder: &mut Decoder<'de>) -> Result<Cow<'de, str>
     }
 }
 
-/// The text of a list of characters; `None`, and nothing read, if it is none.
+/// Reads a charlist as a string. Returns `None` and consumes nothing if the list is not a charlist.
 fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
     let start = decoder.position();
     let mut text = String::new();
@@ -98,12 +98,12 @@ fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
     Ok(Some(text))
 }
 
-/// Atoms that say something else than their text: a name that is missing is not `"nil"`.
+/// Returns `true` for atoms that represent a value instead of a name. A missing string must not become `"nil"`.
 fn is_value(atom: &str) -> bool {
     is_nothing(atom) || matches!(atom, "true" | "false")
 }
 
-/// Reads what is meant to be an atom, such as the key of a pair: any of them may be a text there.
+/// Calls `read` where an atom is expected, such as for a key. There, every atom can be deserialized as a string.
 #[inline]
 pub(super) fn with_atoms<'de, T>(decoder: &mut Decoder<'de>, read: impl FnOnce(Deserializer<'_, 'de>) -> T) -> T {
     let outer = std::mem::replace(&mut decoder.wants_atoms, true);
@@ -121,7 +121,7 @@ pub(super) fn is_text(tag: u8) -> bool {
     matches!(tag, tag::BINARY | tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM)
 }
 
-/// Reads an atom if its text passes the test.
+/// Consumes the next atom if its text satisfies `test`.
 #[inline]
 pub(super) fn read_if(decoder: &mut Decoder<'_>, test: impl FnOnce(&str) -> bool) -> Result<bool, DecodeError> {
     let start = decoder.position();

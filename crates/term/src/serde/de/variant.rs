@@ -1,4 +1,4 @@
-//! Enums: an atom, a tuple that begins with one, or an Elixir struct whose module names the variant.
+//! Deserializes enums from atoms, tagged tuples, and Elixir structs whose module selects the variant.
 
 use std::borrow::Cow;
 
@@ -18,13 +18,13 @@ use crate::serde::{passing, result, special};
 
 /// The name of a variant.
 pub(super) struct Named<'de> {
-    /// As it stands in the input.
+    /// The name in the input.
     text: Cow<'de, str>,
-    /// What Rust's `Result` calls it, if it is one of those.
+    /// The corresponding variant of `Result`, if the enum is a `Result`.
     result: Option<&'static str>,
 }
 
-/// Reads the name of a variant, an atom or a binary.
+/// Reads a variant name from an atom or a binary.
 pub(super) fn read_name<'de>(
     decoder: &mut Decoder<'de>,
     name: &'static str,
@@ -32,10 +32,10 @@ pub(super) fn read_name<'de>(
 ) -> Result<Named<'de>, Error> {
     let start = decoder.position();
     let Some(text) = read_text(decoder)? else {
-        return Err(wrong(&decoder.revisit(start), "the name of a variant"));
+        return Err(wrong(&decoder.revisit(start), "a variant name"));
     };
     let result = result::variant(name, variants, &text);
-    // serde would ask for `Ok` or `Err`, which nobody sends.
+    // serde's default error would ask for `Ok` or `Err`, which Erlang and Elixir do not use.
     if result.is_none() && result::is_own(name, variants) && !variants.contains(&text.as_ref()) {
         return Err(wrong(&decoder.revisit(start), ":ok or :error"));
     }
@@ -43,10 +43,10 @@ pub(super) fn read_name<'de>(
 }
 
 fn of_module(module: &str, variants: &'static [&'static str]) -> Option<&'static str> {
-    variants.iter().copied().find(|variant| Module::of_variant(variant).is_some_and(|own| own.is(module)))
+    variants.iter().copied().find(|variant| Module::of_variant(variant).is_some_and(|candidate| candidate.is(module)))
 }
 
-/// Looks into a map for the variant that is named by its `__struct__`. Nothing is read.
+/// Finds the variant that matches the `__struct__` of the next map. Consumes nothing.
 pub(super) fn of_struct(decoder: &Decoder<'_>, variants: &'static [&'static str]) -> Result<&'static str, Error> {
     let mut ahead = decoder.revisit(decoder.position());
     for _ in 0..ahead.map_header()? {
@@ -67,14 +67,14 @@ pub(super) fn of_struct(decoder: &Decoder<'_>, variants: &'static [&'static str]
         }
         ahead.skip()?;
     }
-    let wanted = match variants.iter().any(|variant| Module::of_variant(variant).is_some()) {
-        true => "a struct of one of the modules that the variants name",
-        false => "an atom or a tuple that begins with one",
+    let expected = match variants.iter().any(|variant| Module::of_variant(variant).is_some()) {
+        true => "a struct that matches one of the enum's variants",
+        false => "an atom or a tagged tuple",
     };
-    Err(wrong(decoder, wanted))
+    Err(wrong(decoder, expected))
 }
 
-/// The variant of an atom or tuple; its values come next.
+/// A variant encoded as an atom or a tagged tuple. The decoder is positioned at its values.
 pub(super) struct Variant<'d, 'de> {
     pub(super) decoder: &'d mut Decoder<'de>,
     pub(super) named: Named<'de>,
@@ -82,7 +82,7 @@ pub(super) struct Variant<'d, 'de> {
 }
 
 impl<'de> Variant<'_, 'de> {
-    /// Runs `read`, and names the variant where it fails.
+    /// Calls `read` and adds the variant name to the path of any error.
     fn read<T>(self, read: impl FnOnce(&mut Decoder<'de>, usize) -> Result<T, Error>) -> Result<T, Error> {
         let start = self.decoder.position();
         read(self.decoder, self.left)
@@ -111,7 +111,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
         let is_result = self.named.result.is_some();
         self.read(|decoder, left| {
-            let count = || de::Error::custom(format_args!("the variant has 1 value, not {left}"));
+            let count = || de::Error::custom(format_args!("expected 1 value, found {left}"));
             match left {
                 1 => seed.deserialize(Deserializer::new(decoder)),
                 0 if is_result => {
@@ -130,12 +130,13 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
         self.read(|decoder, left| match left {
             1 => Deserializer::new(decoder).fields("", fields, visitor),
-            left => Err(de::Error::custom(format_args!("the variant has 1 value, a map, not {left}"))),
+            left => Err(de::Error::custom(format_args!("expected 1 value (a map), found {left}"))),
         })
     }
 }
 
-/// Several values behind `:ok` or `:error`, where `Result` has room for one: they are a tuple.
+/// A deserializer that presents several values after `:ok` or `:error` as one tuple, since `Result` holds a single
+/// value.
 struct Values<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     left: usize,
@@ -170,7 +171,7 @@ impl<'de> de::Deserializer<'de> for Values<'_, 'de> {
     }
 }
 
-/// The variant that is an Elixir struct; the map comes next.
+/// A variant encoded as an Elixir struct. The decoder is positioned at the map.
 pub(super) struct StructVariant<'d, 'de> {
     pub(super) decoder: &'d mut Decoder<'de>,
     pub(super) variant: &'static str,
@@ -200,12 +201,12 @@ impl<'de> de::VariantAccess<'de> for StructVariant<'_, 'de> {
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
-        // One that holds itself takes a level, though nothing of the input has been read.
+        // Count a nesting level even though no input is consumed, because the variant can be recursive.
         nested(self.decoder, |decoder| seed.deserialize(Deserializer::new(decoder)))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, Error> {
-        Err(wrong(self.decoder, "a struct, which a tuple variant cannot be"))
+        Err(wrong(self.decoder, "a tuple (tuple variants cannot be Elixir structs)"))
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {

@@ -1,4 +1,4 @@
-//! `Date`: a day of the proleptic Gregorian calendar.
+//! Dates in the proleptic Gregorian calendar.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{ISO, Invalid, check_calendar};
 use crate::Atom;
 
-/// Elixir's `Date` in its default calendar, from the year -9999 to 9999.
+/// An Elixir `Date` in the default calendar, with a year from -9999 to 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
 pub struct Date {
@@ -26,35 +26,35 @@ struct Fields {
 }
 
 impl Date {
-    /// The date of a year, a month from 1, a day from 1.
+    /// Creates a date. Months and days start at 1.
     ///
     /// # Errors
-    /// The year is not from -9999 to 9999, or has no such day.
+    /// Fails if the year is outside -9999 to 9999, or the date does not exist.
     pub fn new(year: i32, month: u8, day: u8) -> Result<Date, Invalid> {
-        if !(-9999..=9999).contains(&year) || day < 1 || day > days_of_month(year, month) {
+        if !(-9999..=9999).contains(&year) || day < 1 || day > days_in_month(year, month) {
             return Err(Invalid::Date { year: year.into(), month, day });
         }
         Ok(Date { year, month, day })
     }
 
-    /// The year.
+    /// Returns the year.
     pub fn year(self) -> i32 {
         self.year
     }
 
-    /// The month, from 1.
+    /// Returns the month, from 1 to 12.
     pub fn month(self) -> u8 {
         self.month
     }
 
-    /// The day of the month, from 1.
+    /// Returns the day of the month, starting at 1.
     pub fn day(self) -> u8 {
         self.day
     }
 
-    /// How many days it is after 1970-01-01.
+    /// Returns the number of days since 1970-01-01.
     pub fn days_since_1970(self) -> i32 {
-        // The year begins in March: then the leap day is its last, and months follow a pattern of five.
+        // Start the year in March, so that the leap day comes last and month lengths repeat every five months.
         let years = self.year - i32::from(self.month <= 2);
         let month = (i32::from(self.month) + 9) % 12;
         let day_of_year = (153 * month + 2) / 5 + i32::from(self.day) - 1;
@@ -62,10 +62,10 @@ impl Date {
         era * 146_097 + year * 365 + year / 4 - year / 100 + day_of_year - 719_468
     }
 
-    /// The date so many days after 1970-01-01.
+    /// Creates a date from the number of days since 1970-01-01.
     ///
     /// # Errors
-    /// It is not in the years -9999 to 9999.
+    /// Fails if the year is outside -9999 to 9999.
     pub fn from_days_since_1970(days: i64) -> Result<Date, Invalid> {
         let days = days.saturating_add(719_468);
         let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
@@ -82,7 +82,7 @@ impl Date {
     }
 }
 
-fn days_of_month(year: i32, month: u8) -> u8 {
+fn days_in_month(year: i32, month: u8) -> u8 {
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     match month {
         2 => 28 + u8::from(is_leap),
@@ -93,7 +93,7 @@ fn days_of_month(year: i32, month: u8) -> u8 {
 }
 
 impl fmt::Display for Date {
-    /// As `Date.to_iso8601/1`.
+    /// Formats the date like `Date.to_iso8601/1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = if self.year < 0 { "-" } else { "" };
         write!(f, "{sign}{:04}-{:02}-{:02}", self.year.unsigned_abs(), self.month, self.day)
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_are_counted_as_the_calendar_has_them() {
+    fn day_counts_round_trip() {
         let first = Date::new(-9999, 1, 1).unwrap().days_since_1970();
         let mut before = None;
         for days in first..=Date::new(9999, 12, 31).unwrap().days_since_1970() {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_date() {
+    fn rejects_invalid_dates() {
         for (year, month, day) in
             [(2023, 2, 29), (1900, 2, 29), (2024, 13, 1), (2024, 0, 1), (2024, 4, 31), (10_000, 1, 1)]
         {

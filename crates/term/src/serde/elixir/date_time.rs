@@ -1,4 +1,4 @@
-//! `NaiveDateTime` and `DateTime`: a day and a time of day, without and with a time zone.
+//! Combined dates and times, with and without a time zone.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -8,30 +8,31 @@ use serde::{Deserialize, Serialize};
 use super::{Date, ISO, Invalid, Microsecond, Time, check_calendar};
 use crate::Atom;
 
-/// Elixir's `NaiveDateTime`: a date and a time that say nothing of a time zone.
+/// An Elixir `NaiveDateTime`: a date and time without a time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "NaiveFields", into = "NaiveFields")]
 pub struct NaiveDateTime {
-    /// The day.
+    /// The date.
     pub date: Date,
     /// The time of day.
     pub time: Time,
 }
 
-/// Elixir's `DateTime`. Equality and order are of the fields, not of the moments: for those compare
-/// [`unix_microseconds`](DateTime::unix_microseconds).
+/// An Elixir `DateTime`: a date and time in a time zone.
+///
+/// Equality compares the fields. To compare instants, use [`unix_microseconds`](DateTime::unix_microseconds).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
 pub struct DateTime {
-    /// Date and time on the clocks of the zone.
+    /// The wall-clock date and time in the time zone.
     pub local: NaiveDateTime,
-    /// The name of the zone, such as `Etc/UTC`.
+    /// The time zone name, such as `Etc/UTC`.
     pub time_zone: String,
-    /// Its abbreviation, such as `UTC`.
+    /// The time zone abbreviation, such as `UTC`.
     pub zone_abbr: String,
-    /// How far its standard time is ahead of UTC, in seconds.
+    /// The offset of standard time from UTC, in seconds.
     pub utc_offset: i32,
-    /// How far its summer time is ahead of that, in seconds.
+    /// The daylight saving offset from standard time, in seconds.
     pub std_offset: i32,
 }
 
@@ -66,7 +67,7 @@ struct Fields {
 }
 
 impl NaiveDateTime {
-    /// Microseconds from 1970-01-01 00:00:00 of the same clock.
+    /// Returns the microseconds since 1970-01-01 00:00:00 in the same time zone.
     fn microseconds_since_1970(self) -> i64 {
         let day = self.time.since_midnight().as_micros() as i64;
         i64::from(self.date.days_since_1970()) * MICROSECONDS_A_DAY + day
@@ -82,21 +83,21 @@ impl NaiveDateTime {
 const MICROSECONDS_A_DAY: i64 = 86_400_000_000;
 
 impl DateTime {
-    /// The moment at which a clock of UTC shows this.
+    /// Interprets a naive date and time as UTC.
     pub fn utc(at: NaiveDateTime) -> DateTime {
         let (time_zone, zone_abbr) = ("Etc/UTC".to_owned(), "UTC".to_owned());
         DateTime { local: at, time_zone, zone_abbr, utc_offset: 0, std_offset: 0 }
     }
 
-    /// The moment so many microseconds after 1970-01-01 00:00:00 UTC, as `DateTime.from_unix(n, :microsecond)`.
+    /// Creates a UTC value from a Unix timestamp in microseconds, like `DateTime.from_unix(n, :microsecond)`.
     ///
     /// # Errors
-    /// It is not in the years -9999 to 9999.
+    /// Fails if the year is outside -9999 to 9999.
     pub fn from_unix_microseconds(microseconds: i64) -> Result<DateTime, Invalid> {
         NaiveDateTime::from_microseconds_since_1970(microseconds).map(DateTime::utc)
     }
 
-    /// The moment in microseconds after 1970-01-01 00:00:00 UTC, as `DateTime.to_unix(datetime, :microsecond)`.
+    /// Returns the Unix timestamp in microseconds, like `DateTime.to_unix(datetime, :microsecond)`.
     pub fn unix_microseconds(&self) -> i64 {
         let offset = i64::from(self.utc_offset) + i64::from(self.std_offset);
         self.local.microseconds_since_1970() - offset * 1_000_000
@@ -104,15 +105,15 @@ impl DateTime {
 }
 
 impl From<&DateTime> for SystemTime {
-    fn from(moment: &DateTime) -> SystemTime {
-        let microseconds = moment.unix_microseconds();
-        let distance = Duration::from_micros(microseconds.unsigned_abs());
+    fn from(datetime: &DateTime) -> SystemTime {
+        let microseconds = datetime.unix_microseconds();
+        let duration = Duration::from_micros(microseconds.unsigned_abs());
         let time = if microseconds < 0 {
-            SystemTime::UNIX_EPOCH.checked_sub(distance)
+            SystemTime::UNIX_EPOCH.checked_sub(duration)
         } else {
-            SystemTime::UNIX_EPOCH.checked_add(distance)
+            SystemTime::UNIX_EPOCH.checked_add(duration)
         };
-        // Every system's clock reaches over these years.
+        // `SystemTime` is expected to cover this range of years on every platform.
         time.unwrap_or(SystemTime::UNIX_EPOCH)
     }
 }
@@ -120,12 +121,12 @@ impl From<&DateTime> for SystemTime {
 impl TryFrom<SystemTime> for DateTime {
     type Error = Invalid;
 
-    /// The moment in UTC, to the microsecond.
+    /// Converts a system time to UTC, with microsecond precision.
     ///
     /// # Errors
-    /// It is not in the years -9999 to 9999.
+    /// Fails if the year is outside -9999 to 9999.
     fn try_from(time: SystemTime) -> Result<DateTime, Invalid> {
-        let bounded = |distance: Duration| i64::try_from(distance.as_micros()).unwrap_or(i64::MAX);
+        let bounded = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         DateTime::from_unix_microseconds(match time.duration_since(SystemTime::UNIX_EPOCH) {
             Ok(after) => bounded(after),
             Err(before) => -bounded(before.duration()),
@@ -134,7 +135,7 @@ impl TryFrom<SystemTime> for DateTime {
 }
 
 impl fmt::Display for NaiveDateTime {
-    /// As `NaiveDateTime.to_string/1`.
+    /// Formats the value like `NaiveDateTime.to_string/1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.date, self.time)
     }
@@ -167,9 +168,9 @@ impl TryFrom<NaiveFields> for NaiveDateTime {
 }
 
 impl From<DateTime> for Fields {
-    fn from(moment: DateTime) -> Fields {
-        let NaiveFields { calendar, year, month, day, hour, minute, second, microsecond } = moment.local.into();
-        let DateTime { time_zone, zone_abbr, utc_offset, std_offset, .. } = moment;
+    fn from(datetime: DateTime) -> Fields {
+        let NaiveFields { calendar, year, month, day, hour, minute, second, microsecond } = datetime.local.into();
+        let DateTime { time_zone, zone_abbr, utc_offset, std_offset, .. } = datetime;
         Fields {
             calendar,
             year,
@@ -203,16 +204,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_and_the_numbers_that_elixir_has_for_them() {
-        let moment = DateTime::from_unix_microseconds(1_709_209_800_123_456).unwrap();
-        assert_eq!(moment.local.to_string(), "2024-02-29 12:30:00.123456");
-        assert_eq!(moment.unix_microseconds(), 1_709_209_800_123_456);
+    fn unix_timestamps_match_elixir() {
+        let datetime = DateTime::from_unix_microseconds(1_709_209_800_123_456).unwrap();
+        assert_eq!(datetime.local.to_string(), "2024-02-29 12:30:00.123456");
+        assert_eq!(datetime.unix_microseconds(), 1_709_209_800_123_456);
         assert_eq!(DateTime::from_unix_microseconds(-1).unwrap().local.to_string(), "1969-12-31 23:59:59.999999");
-        let summer = DateTime { utc_offset: 3600, std_offset: 3600, ..moment.clone() };
+        let summer = DateTime { utc_offset: 3600, std_offset: 3600, ..datetime.clone() };
         assert_eq!(summer.unix_microseconds(), 1_709_209_800_123_456 - 7_200_000_000);
-        for moment in [moment, summer, DateTime::from_unix_microseconds(-1).unwrap()] {
-            let back = DateTime::try_from(SystemTime::from(&moment)).unwrap();
-            assert_eq!(back.unix_microseconds(), moment.unix_microseconds());
+        for datetime in [datetime, summer, DateTime::from_unix_microseconds(-1).unwrap()] {
+            let back = DateTime::try_from(SystemTime::from(&datetime)).unwrap();
+            assert_eq!(back.unix_microseconds(), datetime.unix_microseconds());
         }
         assert!(DateTime::from_unix_microseconds(i64::MIN).is_err());
         assert!(DateTime::from_unix_microseconds(i64::MAX).is_err());

@@ -1,8 +1,9 @@
-//! `MapSet`: sets. A field of any set type takes this form with `#[serde(with = "beamline_term::elixir::map_set")]`.
+//! Serializes any set type as an Elixir `MapSet`: `#[serde(with = "beamline_term::elixir::map_set")]`.
 //!
-//! A `MapSet` is a map in a struct, with the elements as keys. Elixir up to 1.14 puts a version beside it, later ones do not;
-//! both are read. It is written as by the later ones, which every version's functions take; `==` with a set that
-//! Elixir 1.14 made is false there, `MapSet.equal?/2` is true.
+//! A `MapSet` is a struct that stores its elements as the keys of a map. Up to Elixir 1.14, it also has a `version`
+//! field. This module reads both layouts and writes the newer one, which the `MapSet` functions of every release
+//! accept. On Elixir 1.14, compare such a set with `MapSet.equal?/2`, because `==` with a locally built set returns
+//! false.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -15,7 +16,7 @@ use serde::ser::{Serialize, SerializeMap, SerializeStruct, Serializer};
 
 use crate::List;
 
-/// A set that is an Elixir `MapSet`.
+/// A set that serializes as an Elixir `MapSet`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MapSet<T>(pub BTreeSet<T>);
 
@@ -96,10 +97,10 @@ impl<'de, T: Deserialize<'de> + Ord> Deserialize<'de> for MapSet<T> {
     }
 }
 
-/// Writes a set.
+/// Serializes a collection as a `MapSet`.
 ///
 /// # Errors
-/// An element's own `Serialize` fails.
+/// Fails if an element cannot be serialized.
 pub fn serialize<'a, C, T, S>(set: &'a C, serializer: S) -> Result<S::Ok, S::Error>
 where
     &'a C: IntoIterator<Item = &'a T>,
@@ -111,10 +112,10 @@ where
     fields.end()
 }
 
-/// Reads a set.
+/// Deserializes a collection from a `MapSet`.
 ///
 /// # Errors
-/// Something else stands there.
+/// Fails if the input is not a `MapSet` of the element type.
 pub fn deserialize<'de, C, T, D>(deserializer: D) -> Result<C, D::Error>
 where
     C: IntoIterator<Item = T> + FromIterator<T>,
@@ -154,7 +155,7 @@ enum Field {
     Other,
 }
 
-/// The elements as the keys of a map.
+/// An adapter that serializes elements as the keys of a map.
 struct Keys<'a, C>(&'a C);
 
 impl<'a, C, T> Serialize for Keys<'a, C>

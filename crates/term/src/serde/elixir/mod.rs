@@ -1,7 +1,7 @@
-//! The data types of Elixir's own library: dates and times, ranges, sets.
+//! Types from Elixir's standard library: dates, times, ranges and sets.
 //!
-//! Each is written as the Elixir struct that `~D[2024-02-29]`, `1..10//2` or `MapSet.new/1` makes, and read back from one.
-//! What is read is checked as Elixir's constructors check it: a 30 February is an error.
+//! Each type serializes as the corresponding Elixir struct, such as `~D[2024-02-29]`, `1..10//2` or the result of
+//! `MapSet.new/1`. Deserialization validates values like Elixir's constructors do, so 30 February is an error.
 //!
 //! ```
 //! use beamline_term::elixir::{Date, Range};
@@ -27,15 +27,15 @@ pub use time::{Microsecond, Time};
 
 use crate::Atom;
 
-/// The calendar of all dates and times here, Elixir's default.
+/// Elixir's default calendar, and the only one supported.
 pub(crate) const ISO: Atom = Atom::from_static("Elixir.Calendar.ISO");
 
-/// Why some numbers are no date, time or range.
+/// The error returned for an invalid date, time or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
-    /// Not a year from -9999 to 9999, or not a month or day that it has.
-    #[error("{year}-{month}-{day} is no date of the years -9999 to 9999")]
+    /// The year is outside -9999 to 9999, or the date does not exist.
+    #[error("{year}-{month}-{day} is not a valid date in the years -9999 to 9999")]
     Date {
         /// The year.
         year: i64,
@@ -44,8 +44,8 @@ pub enum Invalid {
         /// The day.
         day: u8,
     },
-    /// Not a time of day.
-    #[error("{hour}:{minute}:{second} is no time of day")]
+    /// The hour, minute or second is out of range.
+    #[error("{hour}:{minute}:{second} is not a valid time")]
     Time {
         /// The hour.
         hour: u8,
@@ -54,22 +54,22 @@ pub enum Invalid {
         /// The second.
         second: u8,
     },
-    /// Not less than a second, or more than 6 digits.
-    #[error("{{{value}, {precision}}} is no fraction of a second: up to 999999 with up to 6 digits")]
+    /// The value is a second or more, or the precision is more than 6 digits.
+    #[error("invalid microsecond {{{value}, {precision}}}: the maximum is 999999 with a precision of 6")]
     Microsecond {
-        /// How many microseconds.
+        /// The number of microseconds.
         value: u32,
-        /// How many digits of them count.
+        /// The precision, in decimal digits.
         precision: u8,
     },
-    /// A calendar other than `Calendar.ISO`.
-    #[error("the calendar {0:?} is not known here, only Calendar.ISO")]
+    /// The calendar is not `Calendar.ISO`.
+    #[error("the calendar {0:?} is not supported (only Calendar.ISO is)")]
     Calendar(Atom),
-    /// A range cannot go by steps of 0.
-    #[error("a range cannot go by steps of 0")]
+    /// The step of a range is 0.
+    #[error("the step of a range must not be 0")]
     Step,
-    /// The range has steps, or ends, that a range of Rust's cannot have.
-    #[error("a range of Rust goes by steps of 1, this one by {0}")]
+    /// The range cannot be converted to a Rust range because its step is not 1.
+    #[error("cannot convert to a Rust range: the step is {0} instead of 1")]
     NotByOne(i64),
 }
 

@@ -1,4 +1,4 @@
-//! `Range`: whole numbers from one to another, by steps.
+//! Integer ranges with a step.
 
 use std::fmt;
 use std::ops::{self, RangeInclusive};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Invalid;
 
-/// Elixir's `first..last//step`. Both ends belong to it.
+/// An Elixir range, `first..last//step`. Both bounds are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
 pub struct Range {
@@ -21,35 +21,35 @@ pub struct Range {
 struct Fields {
     first: i64,
     last: i64,
-    /// Elixir before 1.12 has none.
+    /// Absent before Elixir 1.12.
     step: Option<i64>,
 }
 
 impl Range {
-    /// The range from one number to another by this step.
+    /// Creates the range `first..last//step`.
     ///
     /// # Errors
-    /// The step is 0.
+    /// Fails if `step` is 0.
     pub fn new(first: i64, last: i64, step: i64) -> Result<Range, Invalid> {
         if step == 0 { Err(Invalid::Step) } else { Ok(Range { first, last, step }) }
     }
 
-    /// Where it begins.
+    /// Returns the start of the range.
     pub fn first(self) -> i64 {
         self.first
     }
 
-    /// Where it ends, at the latest.
+    /// Returns the inclusive end of the range, which the step can jump over.
     pub fn last(self) -> i64 {
         self.last
     }
 
-    /// From one of its numbers to the next.
+    /// Returns the step.
     pub fn step(self) -> i64 {
         self.step
     }
 
-    /// Its numbers in order.
+    /// Returns an iterator over the integers in the range.
     pub fn iter(self) -> impl Iterator<Item = i64> {
         let inside = move |number: &i64| if self.step > 0 { *number <= self.last } else { *number >= self.last };
         std::iter::successors(Some(self.first), move |number| number.checked_add(self.step)).take_while(inside)
@@ -57,7 +57,7 @@ impl Range {
 }
 
 impl fmt::Display for Range {
-    /// As Elixir writes it.
+    /// Formats the range in Elixir syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}..{}", self.first, self.last)?;
         if self.step == 1 { Ok(()) } else { write!(f, "//{}", self.step) }
@@ -71,11 +71,11 @@ impl From<RangeInclusive<i64>> for Range {
 }
 
 impl From<ops::Range<i64>> for Range {
-    /// The same numbers: the last one is one before the end.
+    /// Converts a half-open range to the inclusive range that ends at `end - 1`.
     fn from(range: ops::Range<i64>) -> Range {
         match range.end.checked_sub(1) {
             Some(last) => Range { first: range.start, last, step: 1 },
-            // Nothing is before it, so the range is empty.
+            // A range that ends at `i64::MIN` is empty.
             None => Range { first: 1, last: 0, step: 1 },
         }
     }
@@ -84,10 +84,10 @@ impl From<ops::Range<i64>> for Range {
 impl TryFrom<Range> for RangeInclusive<i64> {
     type Error = Invalid;
 
-    /// The same numbers.
+    /// Converts an Elixir range to a Rust range with the same elements.
     ///
     /// # Errors
-    /// The step is not 1.
+    /// Fails if the step is not 1.
     fn try_from(range: Range) -> Result<RangeInclusive<i64>, Invalid> {
         if range.step == 1 { Ok(range.first..=range.last) } else { Err(Invalid::NotByOne(range.step)) }
     }
@@ -103,7 +103,7 @@ impl TryFrom<Fields> for Range {
     type Error = Invalid;
 
     fn try_from(Fields { first, last, step }: Fields) -> Result<Range, Invalid> {
-        // What such a range means to the Elixir that has no steps.
+        // Before Elixir 1.12, the bounds determined the direction.
         let step = step.unwrap_or(if first <= last { 1 } else { -1 });
         Range::new(first, last, step)
     }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_of_both_languages_hold_the_same_numbers() {
+    fn elixir_and_rust_ranges_have_the_same_elements() {
         for (first, last, step, numbers) in [
             (1, 5, 2, vec![1, 3, 5]),
             (5, 1, -2, vec![5, 3, 1]),

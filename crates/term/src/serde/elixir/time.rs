@@ -1,4 +1,4 @@
-//! `Time`: a time of day, to the microsecond.
+//! Times of day with microsecond precision.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{ISO, Invalid, check_calendar};
 use crate::Atom;
 
-/// A fraction of a second, and how many digits of it count: `.120` is `{120000, 3}`.
+/// A fraction of a second and its precision. For example, `.120` is `{120000, 3}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "(u32, u8)", into = "(u32, u8)")]
 pub struct Microsecond {
@@ -17,10 +17,10 @@ pub struct Microsecond {
 }
 
 impl Microsecond {
-    /// So many microseconds, of which so many digits count.
+    /// Creates a fraction of `value` microseconds with `precision` decimal digits.
     ///
     /// # Errors
-    /// It is a second or more, or more than 6 digits.
+    /// Fails if `value` is more than 999999 or `precision` is more than 6.
     pub fn new(value: u32, precision: u8) -> Result<Microsecond, Invalid> {
         match (value, precision) {
             (0..1_000_000, 0..=6) => Ok(Microsecond { value, precision }),
@@ -28,12 +28,12 @@ impl Microsecond {
         }
     }
 
-    /// How many microseconds, 0 to 999999.
+    /// Returns the number of microseconds, from 0 to 999999.
     pub fn value(self) -> u32 {
         self.value
     }
 
-    /// How many digits count, 0 to 6.
+    /// Returns the number of decimal digits, from 0 to 6.
     pub fn precision(self) -> u8 {
         self.precision
     }
@@ -53,7 +53,7 @@ impl TryFrom<(u32, u8)> for Microsecond {
     }
 }
 
-/// Elixir's `Time`.
+/// An Elixir `Time`: a time of day without a time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
 pub struct Time {
@@ -74,10 +74,10 @@ struct Fields {
 }
 
 impl Time {
-    /// A time of day, without a fraction of a second.
+    /// Creates a time with no fractional seconds.
     ///
     /// # Errors
-    /// Hour, minute or second are not less than 24, 60, 60.
+    /// Fails if `hour` is more than 23, or `minute` or `second` is more than 59.
     pub fn new(hour: u8, minute: u8, second: u8) -> Result<Time, Invalid> {
         match (hour, minute, second) {
             (0..24, 0..60, 0..60) => Ok(Time { hour, minute, second, microsecond: Microsecond::default() }),
@@ -85,38 +85,38 @@ impl Time {
         }
     }
 
-    /// The same time with this fraction of a second.
+    /// Sets the fractional seconds.
     pub fn with_microsecond(self, microsecond: Microsecond) -> Time {
         Time { microsecond, ..self }
     }
 
-    /// The hour, 0 to 23.
+    /// Returns the hour, from 0 to 23.
     pub fn hour(self) -> u8 {
         self.hour
     }
 
-    /// The minute, 0 to 59.
+    /// Returns the minute, from 0 to 59.
     pub fn minute(self) -> u8 {
         self.minute
     }
 
-    /// The second, 0 to 59.
+    /// Returns the second, from 0 to 59.
     pub fn second(self) -> u8 {
         self.second
     }
 
-    /// The fraction of a second.
+    /// Returns the fractional seconds.
     pub fn microsecond(self) -> Microsecond {
         self.microsecond
     }
 
-    /// The time since midnight.
+    /// Returns the duration since midnight.
     pub fn since_midnight(self) -> Duration {
         let seconds = (u64::from(self.hour) * 60 + u64::from(self.minute)) * 60 + u64::from(self.second);
         Duration::new(seconds, self.microsecond.value * 1000)
     }
 
-    /// The time of day so many microseconds after midnight, all 6 digits of them counting. A day's worth begins anew.
+    /// Creates a time with 6 digits of precision from the microseconds since midnight. Wraps around after 24 hours.
     pub fn from_microseconds_since_midnight(microseconds: u64) -> Time {
         let (seconds, value) = (microseconds / 1_000_000 % 86_400, (microseconds % 1_000_000) as u32);
         let [hour, minute, second] = [seconds / 3600, seconds / 60 % 60, seconds % 60].map(|part| part as u8);
@@ -125,7 +125,7 @@ impl Time {
 }
 
 impl fmt::Display for Time {
-    /// As `Time.to_iso8601/1`.
+    /// Formats the time like `Time.to_iso8601/1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:02}:{:02}:{:02}", self.hour, self.minute, self.second)?;
         match self.microsecond.precision {

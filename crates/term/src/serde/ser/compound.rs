@@ -1,5 +1,5 @@
-//! Lists, tuples, maps and structs as they are written. Counts that the value did not know, or got wrong, are set right at
-//! the end.
+//! Serializes lists, tuples, maps and structs. If the length of a list or map was unknown or wrong, its header is
+//! patched at the end.
 
 use serde::ser::{self, Serialize};
 
@@ -11,20 +11,20 @@ use crate::serde::passing;
 use crate::serde::special::REST;
 use crate::{Term, serde::ser::rest::Inline};
 
-/// A collection whose head has been written.
+/// A collection whose header has been written.
 pub(in crate::serde) struct Compound<'a> {
     out: &'a mut Vec<u8>,
     form: Form,
     kind: Kind,
-    /// Where the head stands.
+    /// The offset of the header.
     start: usize,
-    /// How many elements or pairs the head promises.
+    /// The number of elements or entries declared in the header.
     promised: usize,
     written: usize,
-    /// Where the key of the value that comes next stands.
+    /// The offset of the current key.
     key: usize,
     variant: Option<&'static str>,
-    /// Whether pairs of a `$rest` field are among them.
+    /// Whether the entries include a `$rest` field.
     has_rest: bool,
 }
 
@@ -33,7 +33,7 @@ enum Kind {
     List,
     Tuple,
     Map,
-    /// Pairs that belong to a map whose head another has written.
+    /// Entries that are appended to an enclosing collection, without a header.
     Inline,
 }
 
@@ -49,7 +49,7 @@ impl<'a> Compound<'a> {
         Compound::new(out, form, Kind::List, start, length)
     }
 
-    /// A tuple whose head, and the name of the variant, stand already.
+    /// Continues a tuple whose header and variant tag have already been written.
     #[inline]
     pub(super) fn tuple(
         out: &'a mut Vec<u8>,
@@ -75,7 +75,7 @@ impl<'a> Compound<'a> {
         Compound { variant: Some(variant), ..self }
     }
 
-    /// What makes a map an Elixir struct.
+    /// Writes the entries that make a map an Elixir struct.
     pub(super) fn module(&mut self, module: Module) -> Result<(), Error> {
         encode::atom_str(self.out, STRUCT);
         atom(self.out, &module.parts().concat())?;
@@ -88,22 +88,21 @@ impl<'a> Compound<'a> {
         Ok(())
     }
 
-    /// Where to write what belongs to the next element.
     pub(super) fn out(&mut self) -> &mut Vec<u8> {
         self.out
     }
 
-    /// Notes that a key comes next.
+    /// Records that a key starts at the current offset.
     pub(super) fn at_key(&mut self) {
         self.key = self.out.len();
     }
 
-    /// Counts elements that another has written.
+    /// Counts elements that were written directly to the buffer.
     pub(super) fn add(&mut self, count: usize) {
         self.written += count;
     }
 
-    /// How many elements have been written.
+    /// Returns the number of elements written.
     pub(super) fn count(&self) -> usize {
         self.written
     }
@@ -155,12 +154,14 @@ impl<'a> Compound<'a> {
         self.finish_counted().map(drop)
     }
 
-    /// As `finish`; gives how many have been written.
+    /// Finishes the collection and returns the number of elements written.
     pub(super) fn finish_counted(self) -> Result<usize, Error> {
         if self.written != self.promised && self.kind != Kind::Inline {
             if self.kind == Kind::Tuple {
                 let (promised, written) = (self.promised, self.written);
-                return Err(ser::Error::custom(format_args!("a tuple of {promised} got {written} elements")));
+                return Err(ser::Error::custom(format_args!(
+                    "expected {promised} tuple elements, but {written} were serialized"
+                )));
             }
             check_size(self.written)?;
             if let Some(count) = self.out.get_mut(self.start + 1..self.start + 5) {
@@ -180,7 +181,7 @@ impl<'a> Compound<'a> {
     }
 }
 
-/// The keys of the map that was written at a place.
+/// Decodes the keys of the map at offset `start`.
 fn keys(out: &Vec<u8>, start: usize) -> Result<Vec<Term>, Error> {
     let written = passing::written(out, start);
     let mut decoder = Decoder::new(&written);
@@ -192,20 +193,20 @@ fn keys(out: &Vec<u8>, start: usize) -> Result<Vec<Term>, Error> {
     Ok(keys)
 }
 
-/// A peer closes the connection over a map in which a key stands twice, as one may of which some come from `$rest`.
+/// Rejects duplicate keys, which a `$rest` field can introduce. A peer would close the connection on receiving them.
 fn check_keys(out: &Vec<u8>, start: usize) -> Result<(), Error> {
     let mut keys = keys(out, start)?;
     keys.sort();
     match keys.windows(2).find(|pair| pair[0] == pair[1]) {
-        Some(pair) => Err(ser::Error::custom(format_args!("{} is a key in $rest, and beside it", pair[0]))),
+        Some(pair) => Err(ser::Error::custom(format_args!("duplicate map key {} in $rest", pair[0]))),
         None => Ok(()),
     }
 }
 
-/// Makes what was written at a place the struct that a variant names, unless it is one.
+/// Turns the map at offset `start` into the struct that `variant` names, unless it is already a struct.
 #[inline]
 pub(super) fn into_struct(out: &mut Vec<u8>, form: Form, start: usize, variant: &'static str) -> Result<(), Error> {
-    // Where the value knows its module, that stands first: the atom `__struct__`.
+    // A type that names its module writes `__struct__` as the first key.
     let head = out.get(start..).and_then(<[u8]>::first_chunk::<17>);
     if head.is_some_and(|head| head[0] == tag::MAP && head[5..] == *b"w\x0a__struct__") {
         return Ok(());
@@ -217,7 +218,9 @@ pub(super) fn into_struct(out: &mut Vec<u8>, form: Form, start: usize, variant: 
 fn add_module(out: &mut Vec<u8>, form: Form, start: usize, mut module: Module) -> Result<(), Error> {
     if out.get(start) != Some(&tag::MAP) {
         let name = Term::Atom(module.atom());
-        return Err(ser::Error::custom(format_args!("only a struct or a map can be a struct of the module {name}")));
+        return Err(ser::Error::custom(format_args!(
+            "cannot serialize the value as a {name} struct: expected a struct or a map"
+        )));
     }
     let keys = keys(out, start)?;
     let has = |name| keys.iter().any(|key| key.is_atom(name));
@@ -225,7 +228,7 @@ fn add_module(out: &mut Vec<u8>, form: Form, start: usize, mut module: Module) -
         return Ok(());
     }
     module.exception &= !has(EXCEPTION);
-    // Behind the others: what is shared has its place in the buffer.
+    // Append the entries, because inserting them would invalidate the offsets of shared binaries.
     let mut fields = Compound::new(out, form, Kind::Map, start, keys.len());
     fields.add(keys.len());
     fields.module(module)?;

@@ -1,4 +1,4 @@
-//! Structs, maps and lists of pairs as keyword lists.
+//! Serializes structs, maps and lists of pairs as keyword lists.
 
 use serde::ser::{self, Impossible, Serialize};
 
@@ -9,33 +9,33 @@ use crate::codec::{encode, tag};
 use crate::serde::error::{Error, Segment};
 use crate::serde::special;
 
-/// Writes `[key: value]`.
+/// A serializer that writes `[key: value]`.
 pub(super) struct ListedSerializer<'a> {
     out: &'a mut Vec<u8>,
     form: Form,
-    /// For pairs that belong to a list whose head another has written: there they are counted.
-    within: Option<&'a mut usize>,
+    /// The element count of the enclosing list, if the pairs are appended to one.
+    outer_count: Option<&'a mut usize>,
 }
 
 impl<'a> ListedSerializer<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>, form: Form) -> ListedSerializer<'a> {
-        ListedSerializer { out, form: form.of_text(Text::Binary), within: None }
+        ListedSerializer { out, form: form.of_text(Text::Binary), outer_count: None }
     }
 
     fn pairs(self, length: Option<usize>) -> Result<Listed<'a>, Error> {
-        let list = match self.within {
+        let list = match self.outer_count {
             None => Compound::list(self.out, self.form, length.unwrap_or(0)),
             Some(_) => Compound::inline(self.out, self.form),
         };
-        Ok(Listed { form: self.form, list, within: self.within })
+        Ok(Listed { form: self.form, list, outer_count: self.outer_count })
     }
 }
 
-/// A keyword list that has been opened.
+/// A keyword list that is being written.
 pub(super) struct Listed<'a> {
     form: Form,
     list: Compound<'a>,
-    within: Option<&'a mut usize>,
+    outer_count: Option<&'a mut usize>,
 }
 
 impl Listed<'_> {
@@ -51,18 +51,18 @@ impl Listed<'_> {
         self.list.put(value, form)
     }
 
-    /// The pairs of a `$rest` field.
+    /// Appends the pairs of a `$rest` field.
     fn rest<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let mut count = 0;
-        value.serialize(ListedSerializer { out: self.list.out(), form: self.form, within: Some(&mut count) })?;
+        value.serialize(ListedSerializer { out: self.list.out(), form: self.form, outer_count: Some(&mut count) })?;
         self.list.add(count);
         Ok(())
     }
 
     fn finish(self) -> Result<(), Error> {
         let count = self.list.finish_counted()?;
-        if let Some(all) = self.within {
-            *all += count;
+        if let Some(total) = self.outer_count {
+            *total += count;
         }
         Ok(())
     }
@@ -73,7 +73,7 @@ fn write_key<T: Serialize + ?Sized>(key: &T, out: &mut Vec<u8>, form: Form) -> R
     key.serialize(Serializer::new(out, form))?;
     match out.get(start) {
         Some(&(tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8)) => Ok(()),
-        _ => Err(ser::Error::custom("the keys of a keyword list are atoms")),
+        _ => Err(ser::Error::custom("keyword list keys must be atoms")),
     }
 }
 
@@ -125,7 +125,7 @@ impl ser::SerializeSeq for Listed<'_> {
     }
 }
 
-/// Writes one pair of a list of pairs, the first of it as an atom.
+/// A serializer for one pair, which writes the key as an atom.
 struct PairSerializer<'a> {
     out: &'a mut Vec<u8>,
     form: Form,
@@ -159,11 +159,11 @@ impl ser::SerializeTuple for Pair<'_> {
 }
 
 fn no_pair() -> Error {
-    ser::Error::custom("the elements of a keyword list are pairs of a key and a value")
+    ser::Error::custom("keyword list elements must be key-value pairs")
 }
 
 fn no_list() -> Error {
-    ser::Error::custom("only a struct, a map or a list of pairs can be written as a keyword list")
+    ser::Error::custom("cannot serialize the value as a keyword list: expected a struct, a map or a list of pairs")
 }
 
 impl<'a> ser::Serializer for ListedSerializer<'a> {
@@ -180,14 +180,14 @@ impl<'a> ser::Serializer for ListedSerializer<'a> {
     refuse!((), no_list);
 
     fn serialize_none(self) -> Result<(), Error> {
-        match self.within {
+        match self.outer_count {
             None => Serializer::new(self.out, self.form).serialize_none(),
             Some(_) => Ok(()),
         }
     }
 
     fn serialize_unit(self) -> Result<(), Error> {
-        if self.within.is_none() {
+        if self.outer_count.is_none() {
             encode::nil(self.out);
         }
         Ok(())
@@ -262,7 +262,7 @@ impl<'a> ser::Serializer for PairSerializer<'a> {
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Error> {
         match name {
-            // A term that is a pair already, or not: it is the caller's.
+            // A term is written unchanged. The caller must ensure that it is a pair.
             special::TERM => Serializer::new(self.out, self.form).serialize_newtype_struct(name, value),
             _ => value.serialize(self),
         }

@@ -1,4 +1,4 @@
-//! Values to bytes.
+//! The serde serializer.
 
 mod compound;
 mod listed;
@@ -19,18 +19,18 @@ use compound::Compound;
 use listed::ListedSerializer;
 use pairs::Pairs;
 
-/// Appends one value to a buffer.
+/// A serializer that appends one value to a buffer.
 pub(super) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     form: Form,
 }
 
-/// In which of several forms a value is written.
+/// The settings for values that have more than one representation.
 #[derive(Clone, Copy)]
 pub(super) struct Form {
-    /// `None` is `undefined` rather than `nil`.
+    /// Whether `None` is written as `undefined` instead of `nil`.
     pub(super) undefined: bool,
-    /// What a text becomes.
+    /// The representation of strings.
     pub(super) text: Text,
 }
 
@@ -39,7 +39,7 @@ pub(super) enum Text {
     Binary,
     Atom,
     Charlist,
-    /// The bytes are a term already.
+    /// The bytes are already an encoded term.
     Raw,
 }
 
@@ -64,7 +64,7 @@ impl<'a> Serializer<'a> {
             encode::nil(self.out);
             return Ok(());
         }
-        // As Erlang writes it: a list of bytes has a short form.
+        // Like Erlang, use the compact encoding for a list of bytes.
         if count <= usize::from(u16::MAX) && text.chars().all(|character| u32::from(character) < 256) {
             self.out.push(tag::STRING);
             self.out.extend_from_slice(&(count as u16).to_be_bytes());
@@ -87,7 +87,7 @@ impl<'a> Serializer<'a> {
     }
 }
 
-/// Writes an atom whose text comes from a program or a value.
+/// Writes `text` as an atom after checking its length.
 #[inline]
 fn atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
     if text.len() > 255
@@ -102,7 +102,7 @@ fn atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
 fn check_size(size: usize) -> Result<(), Error> {
     match u32::try_from(size) {
         Ok(_) => Ok(()),
-        Err(_) => Err(ser::Error::custom(format_args!("the format has no room for a size of {size}"))),
+        Err(_) => Err(ser::Error::custom(format_args!("the length {size} is too large for the external term format"))),
     }
 }
 
@@ -162,15 +162,15 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     fn serialize_f64(self, number: f64) -> Result<(), Error> {
         if !number.is_finite() {
-            return Err(ser::Error::custom(format_args!("Erlang has no float {number}")));
+            return Err(ser::Error::custom(format_args!("cannot serialize {number}: Erlang floats must be finite")));
         }
         encode::float(self.out, number);
         Ok(())
     }
 
     #[inline]
-    fn serialize_bool(self, truth: bool) -> Result<(), Error> {
-        encode::atom_str(self.out, if truth { "true" } else { "false" });
+    fn serialize_bool(self, value: bool) -> Result<(), Error> {
+        encode::atom_str(self.out, if value { "true" } else { "false" });
         Ok(())
     }
 
@@ -252,15 +252,15 @@ impl<'a> ser::Serializer for Serializer<'a> {
         value: &T,
     ) -> Result<(), Error> {
         let Serializer { out, form } = self;
-        let own = variant;
-        let variant = result::atom(name, own);
+        let rust_name = variant;
+        let variant = result::atom(name, rust_name);
         let written = if Module::of_variant(variant).is_some() {
-            // The value is the struct.
+            // The inner value becomes the struct.
             let start = out.len();
             let written = value.serialize(Serializer::new(out, form));
             written.and_then(|()| compound::into_struct(out, form, start, variant))
-        } else if variant != own && std::any::type_name::<T>() == "()" {
-            // Told by the type, as `Ok(None)` writes `nil` too, and that is a value.
+        } else if variant != rust_name && std::any::type_name::<T>() == "()" {
+            // Check the type instead of the output, because `Ok(None)` also writes `nil` and must stay `{:ok, nil}`.
             atom(out, variant)
         } else {
             encode::tuple_header(out, 2);
@@ -292,7 +292,9 @@ impl<'a> ser::Serializer for Serializer<'a> {
         length: usize,
     ) -> Result<Compound<'a>, Error> {
         if Module::of_variant(variant).is_some() {
-            return Err(ser::Error::custom(format_args!("{variant} is a struct, which has names for its values")));
+            return Err(ser::Error::custom(format_args!(
+                "cannot serialize the tuple variant {variant} as a struct: it has no field names"
+            )));
         }
         check_size(length)?;
         encode::tuple_header(self.out, length + 1);

@@ -1,4 +1,4 @@
-//! Maps as serde hands them over, key by key.
+//! Serializes maps and detects duplicate keys.
 
 use serde::ser::{self, Serialize};
 
@@ -7,18 +7,21 @@ use super::compound::Compound;
 use crate::codec::Decoder;
 use crate::serde::error::Error;
 
-/// A map whose head has been written.
+/// A map whose header has been written.
 pub(in crate::serde) struct Pairs<'a> {
     map: Compound<'a>,
-    /// Between which places of the buffer the first key stands.
+    /// The byte range of the first key.
     first: Option<(usize, usize)>,
-    /// The same of all keys, where any may come twice.
+    /// The byte ranges of all keys, if any key could be a duplicate.
     keys: Option<Vec<(usize, usize)>>,
 }
 
 impl<'a> Pairs<'a> {
-    /// Who knows how many there are has a map, in which no key is twice, though serde may have put the tag of an enum before it; to
-    /// look at each would take as long as to write it. A struct with `flatten` fields never knows.
+    /// Starts a map.
+    ///
+    /// Checking every key takes as long as writing it, so that is only done if the length is unknown, as for a struct
+    /// with `flatten` fields. A known length implies a real map with unique keys. Then only the first key can clash,
+    /// because serde can prepend an enum tag.
     pub(super) fn new(out: &'a mut Vec<u8>, form: Form, length: Option<usize>) -> Pairs<'a> {
         Pairs { map: Compound::map(out, form, length.unwrap_or(0)), first: None, keys: length.is_none().then(Vec::new) }
     }
@@ -31,14 +34,14 @@ impl ser::SerializeMap for Pairs<'_> {
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         let start = self.map.out().len();
         self.map.serialize_key(key)?;
-        let place = (start, self.map.out().len());
-        let first = *self.first.get_or_insert(place);
+        let range = (start, self.map.out().len());
+        let first = *self.first.get_or_insert(range);
         if let Some(keys) = &mut self.keys {
-            keys.push(place);
-        } else if first != place {
+            keys.push(range);
+        } else if first != range {
             let out: &[u8] = self.map.out();
-            if out[first.0..first.1] == out[place.0..place.1] {
-                check_keys(out, &[first, place])?;
+            if out[first.0..first.1] == out[range.0..range.1] {
+                check_keys(out, &[first, range])?;
             }
         }
         Ok(())
@@ -56,14 +59,15 @@ impl ser::SerializeMap for Pairs<'_> {
     }
 }
 
-/// A peer closes the connection over a map in which a key stands twice.
-fn check_keys(out: &[u8], places: &[(usize, usize)]) -> Result<(), Error> {
-    let mut keys: Vec<&[u8]> = places.iter().filter_map(|(start, end)| out.get(*start..*end)).collect();
+/// Rejects duplicate keys. A peer would close the connection on receiving them.
+fn check_keys(out: &[u8], ranges: &[(usize, usize)]) -> Result<(), Error> {
+    let mut keys: Vec<&[u8]> = ranges.iter().filter_map(|(start, end)| out.get(*start..*end)).collect();
     keys.sort_unstable();
     let mut repeated = keys.windows(2).filter(|pair| pair[0] == pair[1]);
-    // Of a binary that is shared only the head stands here, which another may have, too: that is no whole term.
+    // The buffer only holds the header of a shared binary, and different binaries can have equal headers. A bare header
+    // does not decode, so it is ignored.
     match repeated.find_map(|pair| Decoder::of_slice(pair[0]).term().ok()) {
-        Some(key) => Err(ser::Error::custom(format_args!("{key} is a key of the map twice"))),
+        Some(key) => Err(ser::Error::custom(format_args!("duplicate map key {key}"))),
         None => Ok(()),
     }
 }

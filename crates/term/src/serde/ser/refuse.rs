@@ -1,6 +1,6 @@
-//! Serializers that take few kinds of values.
+//! A helper macro for serializers that only accept a few types.
 
-/// What a serializer that takes few kinds of values says to all the others.
+/// Implements the serializer methods for scalars and enums by returning `$error()`.
 macro_rules! refuse {
     ($ok:ty, $error:ident: $($method:ident($($type:ty),*);)*) => {
         $(fn $method(self, $(_: $type),*) -> Result<$ok, Error> {

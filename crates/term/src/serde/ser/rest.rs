@@ -1,4 +1,4 @@
-//! A `$rest` field: pairs that are written into the map of the struct around it.
+//! Serializes a `$rest` field into the map of its enclosing struct.
 
 use serde::ser::{self, Impossible, Serialize};
 
@@ -7,7 +7,7 @@ use super::compound::Compound;
 use super::refuse::refuse;
 use crate::serde::error::Error;
 
-/// Pairs that are written into the map of another. Gives how many they are.
+/// A serializer that appends entries to an enclosing map and returns their number.
 pub(super) struct Inline<'a> {
     out: &'a mut Vec<u8>,
     form: Form,
@@ -102,5 +102,5 @@ impl<'a> ser::Serializer for Inline<'a> {
 }
 
 fn no_map() -> Error {
-    ser::Error::custom("only a struct or a map can be written into the map around it")
+    ser::Error::custom("a $rest field must be a struct or a map")
 }

@@ -1,11 +1,11 @@
-//! Terms of every kind, made at random.
+//! Proptest strategies for every type of term.
 
 use beamline_term::{Atom, Binary, BitString, Creation, ExportFun, Origin, Pid, Port, Record, Reference, Term};
 use proptest::prelude::*;
 
 fn text() -> impl Strategy<Value = Atom> {
     prop_oneof![
-        "[a-z_@A-Z0-9 é日]{0,30}".prop_map(|text| Atom::new(&text).expect("short")),
+        "[a-z_@A-Z0-9 é日]{0,30}".prop_map(|text| Atom::new(&text).expect("a valid atom")),
         Just(Atom::from_static("true")),
         Just(Atom::from_static("nil")),
         Just(Atom::from_static("Elixir.AppB")),
@@ -17,7 +17,7 @@ fn origin() -> impl Strategy<Value = Origin> {
 }
 
 fn float() -> impl Strategy<Value = f64> {
-    any::<f64>().prop_filter("Erlang has finite floats only", |number| number.is_finite())
+    any::<f64>().prop_filter("Erlang floats are finite", |number| number.is_finite())
 }
 
 fn leaf() -> impl Strategy<Value = Term> {
@@ -31,7 +31,7 @@ fn leaf() -> impl Strategy<Value = Term> {
         proptest::collection::vec(any::<u8>(), 0..40).prop_map(Term::from),
         "\\PC{0,20}".prop_map(|text| Term::charlist(&text)),
         (proptest::collection::vec(any::<u8>(), 1..9), 1..8_u8)
-            .prop_filter_map("one byte at least", |(bytes, bits)| BitString::new(Binary::from(bytes), bits))
+            .prop_filter_map("at least one byte", |(bytes, bits)| BitString::new(Binary::from(bytes), bits))
             .prop_map(Term::from),
         (origin(), any::<u32>(), any::<u32>()).prop_map(|(origin, id, serial)| Pid::at(&origin, id, serial).into()),
         (origin(), any::<u64>()).prop_map(|(origin, id)| Port::at(&origin, id).into()),
@@ -46,7 +46,7 @@ fn leaf() -> impl Strategy<Value = Term> {
     ]
 }
 
-/// A term that may hold others.
+/// Generates an arbitrary, possibly nested term.
 pub(crate) fn term() -> impl Strategy<Value = Term> {
     leaf().prop_recursive(6, 60, 8, |inner| {
         let many = proptest::collection::vec(inner.clone(), 0..8);

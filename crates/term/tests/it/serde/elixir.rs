@@ -1,4 +1,4 @@
-//! Elixir's own data types: how they print, and what is refused.
+//! Tests for the serialization and validation of Elixir's standard types.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::common::{is, read, round_trip};
 
 #[test]
-fn each_is_the_struct_that_elixir_has() {
+fn types_serialize_as_elixir_structs() {
     let date = Date::new(2024, 2, 29).unwrap();
     let time = Time::new(12, 30, 0).unwrap().with_microsecond(Microsecond::new(123_000, 3).unwrap());
     let naive = NaiveDateTime { date, time };
@@ -31,7 +31,7 @@ fn each_is_the_struct_that_elixir_has() {
 }
 
 #[test]
-fn older_forms_are_read() {
+fn accepts_older_struct_layouts() {
     let old = term!(%{__struct__: :"Elixir.MapSet", map: %{1 => [], 2 => []}, version: 2});
     assert_eq!(read::<MapSet<i64>>(old.clone()).unwrap(), MapSet::from_iter([1, 2]));
     assert_eq!(HashSet::from(read::<MapSet<i64>>(old).unwrap()), HashSet::from([1, 2]));
@@ -42,16 +42,16 @@ fn older_forms_are_read() {
 }
 
 #[test]
-fn what_is_no_such_value_is_refused() {
+fn rejects_invalid_values() {
     let date = |month: i64, day: i64| term!(%{__struct__: :"Elixir.Date", calendar: :"Elixir.Calendar.ISO", year: 2023, month: month, day: day});
     assert!(read::<Date>(date(2, 28)).is_ok());
     let error = read::<Vec<Date>>(term!([(date(13, 1))])).unwrap_err().to_string();
-    assert_eq!(error, "[0]: 2023-13-1 is no date of the years -9999 to 9999 at byte 6");
+    assert_eq!(error, "[0]: 2023-13-1 is not a valid date in the years -9999 to 9999 at byte 6");
     assert!(read::<Date>(date(2, 29)).is_err());
     let error = read::<Date>(date(300, 1)).unwrap_err().to_string();
     assert!(error.starts_with(".month: expected u8, found the integer 300"), "{error}");
     let other = term!(%{__struct__: :"Elixir.Date", calendar: :"Elixir.Cal.Mars", year: 2023, month: 1, day: 1});
-    assert!(read::<Date>(other).unwrap_err().to_string().contains("Cal.Mars is not known here"));
+    assert!(read::<Date>(other).unwrap_err().to_string().contains("Cal.Mars is not supported"));
     let error = read::<Time>(date(1, 1)).unwrap_err().to_string();
     assert!(error.starts_with("expected the struct Time, found the struct Date at byte"), "{error}");
     let time = |hour: i64, micro: i64, precision: i64| term!(%{calendar: :"Elixir.Calendar.ISO", hour: hour, minute: 0, second: 0, microsecond: {micro, precision}});
@@ -65,7 +65,7 @@ fn what_is_no_such_value_is_refused() {
 }
 
 #[test]
-fn any_set_can_be_a_field() {
+fn map_set_helper_supports_any_collection() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Sets {
         #[serde(with = "beamline_term::elixir::map_set")]
@@ -80,7 +80,7 @@ fn any_set_can_be_a_field() {
 }
 
 #[test]
-fn they_are_read_where_serde_keeps_them_first() {
+fn types_survive_serde_buffering() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     #[serde(tag = "kind")]
     enum Event {

@@ -1,4 +1,4 @@
-//! Errors tell the way to the place.
+//! Tests for error messages and paths.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::common::read;
 
 #[derive(Deserialize, Debug)]
-#[expect(dead_code, reason = "only the reading is looked at")]
+#[expect(dead_code, reason = "only deserialization is tested")]
 struct Config {
     users: Vec<User>,
 }
 
 #[derive(Deserialize, Debug)]
-#[expect(dead_code, reason = "only the reading is looked at")]
+#[expect(dead_code, reason = "only deserialization is tested")]
 struct User {
     name: f64,
 }
@@ -31,7 +31,7 @@ enum Shape {
 type ByName = BTreeMap<String, Vec<(u8, Shape)>>;
 
 #[test]
-fn reading() {
+fn deserialization_errors_include_path_and_offset() {
     fn message<T: for<'a> Deserialize<'a>>(term: Term) -> String {
         read::<T>(term).map(drop).unwrap_err().to_string()
     }
@@ -57,17 +57,14 @@ fn reading() {
         message::<Shape>(term!(:ring)),
         "unknown variant `ring`, expected one of `circle`, `box`, `dot` at byte 1"
     );
-    assert_eq!(
-        message::<Shape>(term!({})),
-        "expected an atom or a tuple that begins with one, found the tuple {} at byte 1"
-    );
+    assert_eq!(message::<Shape>(term!({})), "expected an atom or a tagged tuple, found the tuple {} at byte 1");
     assert_eq!(message::<Config>(term!(%{})), "the field users is missing at byte 1");
     assert_eq!(message::<Config>(term!(%{users: [%{}]})), ".users[0]: the field name is missing at byte 18");
     assert_eq!(
         message::<Vec<bool>>(term!([true, :maybe])),
         "[1]: expected a boolean, found the atom :maybe at byte 12"
     );
-    assert_eq!(message::<(i64, i64)>(term!({1, 2, 3})), "there are 1 more elements than the type takes at byte 1");
+    assert_eq!(message::<(i64, i64)>(term!({1, 2, 3})), "too many elements (1 more than expected) at byte 1");
     assert_eq!(message::<(i64, i64)>(term!({ 1 })), "invalid length 1, expected a tuple of size 2 at byte 1");
     assert_eq!(message::<Vec<i64>>(term!([1 | 2])), "expected the end of the list, found the integer 2 at byte 8");
     assert_eq!(message::<String>(term!(%{a: 1})), "expected a string, found the map %{a: 1} at byte 1");
@@ -80,7 +77,7 @@ fn reading() {
 }
 
 #[test]
-fn the_parts_are_data() {
+fn errors_expose_path_offset_and_kind() {
     let error = read::<ByName>(term!(%{"a" => [{1, {:circle, "r"}}]})).unwrap_err();
     let path: Vec<Segment> = error.path().cloned().collect();
     assert_eq!(
@@ -94,24 +91,27 @@ fn the_parts_are_data() {
 }
 
 #[test]
-fn a_term_that_breaks_off() {
+fn truncated_input_is_a_decode_error() {
     let mut bytes = to_bytes(&vec![("ab", 1), ("cd", 2)]).unwrap();
     bytes.truncate(bytes.len() - 3);
     let error = from_bytes::<Vec<(String, i64)>>(&bytes.into()).unwrap_err();
-    assert_eq!(error.to_string(), "[1].1: the term breaks off at byte 26: 1 more bytes are needed");
+    assert_eq!(error.to_string(), "[1].1: unexpected end of input at byte 26: at least 1 more byte(s) needed");
     assert!(matches!(error.kind(), ErrorKind::Decode(_)));
 }
 
 #[test]
-fn writing() {
+fn serialization_errors_include_path() {
     #[derive(Serialize)]
     struct Reading {
         values: Vec<(i64, f64)>,
     }
     let error = to_bytes(&Reading { values: vec![(1, 1.0), (2, f64::NAN)] }).unwrap_err();
-    assert_eq!(error.to_string(), ".values[1].1: Erlang has no float NaN");
+    assert_eq!(error.to_string(), ".values[1].1: cannot serialize NaN: Erlang floats must be finite");
     let map = BTreeMap::from([("k", Shape::Box { size: (1, 2) }), ("l", Shape::Circle(f64::INFINITY))]);
-    assert_eq!(to_bytes(&map).unwrap_err().to_string(), "[\"l\"]:circle: Erlang has no float inf");
+    assert_eq!(
+        to_bytes(&map).unwrap_err().to_string(),
+        "[\"l\"]:circle: cannot serialize inf: Erlang floats must be finite"
+    );
 
     struct Fails;
     impl Serialize for Fails {
@@ -125,19 +125,19 @@ fn writing() {
     #[derive(Serialize)]
     struct Long(#[serde(with = "beamline_term::serde::atom")] String);
     let error = to_bytes(&[Long("x".repeat(256))][..]).unwrap_err();
-    assert_eq!(error.to_string(), "[0]: an atom has at most 255 characters, this text has 256");
+    assert_eq!(error.to_string(), "[0]: atom is too long: 256 characters (the maximum is 255)");
     assert!(to_bytes(&Long("é".repeat(255))).is_ok());
 }
 
 #[test]
-fn a_float_is_not_made_infinite() {
+fn rejects_floats_that_overflow_f32() {
     assert_eq!(read::<f32>(1.5).unwrap(), 1.5);
     let error = read::<f32>(-1.0e300).unwrap_err().to_string();
-    assert_eq!(error, "expected a float of 32 bits, found the float -1.0e300 at byte 1");
+    assert_eq!(error, "expected a 32-bit float, found the float -1.0e300 at byte 1");
 }
 
 #[test]
-fn an_integer_is_a_float_as_far_as_floats_go() {
+fn integers_deserialize_as_floats_within_range() {
     let ten = |exponent| Term::from(BigInt::from(10).pow(exponent));
     for exponent in [0, 9, 18, 19, 20, 38] {
         let text = format!("1e{exponent}");

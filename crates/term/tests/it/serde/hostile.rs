@@ -1,4 +1,4 @@
-//! Types that hold themselves, and bytes that nest without end: the limit of the depth ends it, not the stack.
+//! Tests that deeply nested input for a recursive type hits the depth limit instead of overflowing the stack.
 
 use std::collections::BTreeMap;
 
@@ -78,37 +78,37 @@ fn levels(levels: usize, opening: &[u8], inner: &[u8]) -> Bytes {
 }
 
 #[track_caller]
-fn is_too_deep<T: for<'a> Deserialize<'a> + std::fmt::Debug>(bytes: &Bytes) {
+fn assert_too_deep<T: for<'a> Deserialize<'a> + std::fmt::Debug>(bytes: &Bytes) {
     let error = from_bytes::<T>(bytes).map(drop).expect_err("too deep");
     assert!(matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "depth", .. })), "{error:.200}");
     assert!(error.path().count() <= 1024);
 }
 
 #[test]
-fn types_that_hold_themselves() {
+fn recursive_types_hit_the_depth_limit() {
     let list = nested(&[tag::LIST, 0, 0, 0, 1], &[tag::NIL]);
     let map = nested(&[tag::MAP, 0, 0, 0, 1, tag::SMALL_ATOM_UTF8, 1, b'x'], &[tag::NIL]);
     let tuple = nested(&[tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, 1, b'x'], &[tag::NIL]);
-    is_too_deep::<List>(&list);
-    is_too_deep::<Map>(&map);
-    is_too_deep::<Struct>(&map);
-    is_too_deep::<Flat>(&map);
-    // What is left is read over before it is read: at every level that the limit allows, and no more.
-    is_too_deep::<Rest>(&levels(2_000, &[tag::MAP, 0, 0, 0, 1, tag::SMALL_ATOM_UTF8, 1, b'x'], &[tag::NIL]));
-    is_too_deep::<Chain>(&tuple);
-    is_too_deep::<Untagged>(&list);
-    is_too_deep::<Untagged>(&map);
-    is_too_deep::<serde_json::Value>(&map);
+    assert_too_deep::<List>(&list);
+    assert_too_deep::<Map>(&map);
+    assert_too_deep::<Struct>(&map);
+    assert_too_deep::<Flat>(&map);
+    // `$rest` entries are skipped before they are read, once per level up to the limit, so use a smaller input.
+    assert_too_deep::<Rest>(&levels(2_000, &[tag::MAP, 0, 0, 0, 1, tag::SMALL_ATOM_UTF8, 1, b'x'], &[tag::NIL]));
+    assert_too_deep::<Chain>(&tuple);
+    assert_too_deep::<Untagged>(&list);
+    assert_too_deep::<Untagged>(&map);
+    assert_too_deep::<serde_json::Value>(&map);
     let tagged = [
         &[tag::MAP, 0, 0, 0, 2, tag::SMALL_ATOM_UTF8, 1, b't', tag::SMALL_ATOM_UTF8, 1, b'A'][..],
         &[tag::SMALL_ATOM_UTF8, 1, b'x'],
     ];
-    is_too_deep::<Tagged>(&nested(&tagged.concat(), &[tag::NIL]));
+    assert_too_deep::<Tagged>(&nested(&tagged.concat(), &[tag::NIL]));
     let keywords = [tag::LIST, 0, 0, 0, 1, tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, 1, b'x'];
-    is_too_deep::<Keywords>(&nested(&keywords, &[tag::NIL]));
-    // A variant that is its own content takes nothing of the input.
-    let own = term_with_struct();
-    is_too_deep::<Chain>(&own);
+    assert_too_deep::<Keywords>(&nested(&keywords, &[tag::NIL]));
+    // This variant recurses without consuming any input.
+    let recursive = term_with_struct();
+    assert_too_deep::<Chain>(&recursive);
 }
 
 fn term_with_struct() -> Bytes {
@@ -116,7 +116,7 @@ fn term_with_struct() -> Bytes {
 }
 
 #[test]
-fn a_length_cannot_be_claimed_again_at_every_level() {
+fn nested_lists_cannot_claim_the_same_input() {
     let size = 1_u32 << 20;
     let mut bytes = vec![tag::VERSION];
     for level in 0..500 {
@@ -129,7 +129,7 @@ fn a_length_cannot_be_claimed_again_at_every_level() {
 }
 
 #[test]
-fn elements_are_memory() {
+fn elements_count_towards_memory() {
     #[derive(Deserialize, Default)]
     #[serde(default)]
     struct Wide {
@@ -142,21 +142,21 @@ fn elements_are_memory() {
         Small(u8),
         Wide([u64; 32]),
     }
-    let is_too_much = |error: beamline_term::serde::Error| {
+    let assert_memory_limit = |error: beamline_term::serde::Error| {
         assert!(matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "memory", .. })), "{error:.200}");
     };
     let count = 2_000_000_u32;
     let mut bytes = [&[tag::VERSION, tag::LIST][..], &count.to_be_bytes()].concat();
     bytes.resize(bytes.len() + count as usize + 1, tag::NIL);
-    is_too_much(from_bytes::<Vec<Wide>>(&bytes.into()).map(drop).unwrap_err());
+    assert_memory_limit(from_bytes::<Vec<Wide>>(&bytes.into()).map(drop).unwrap_err());
     let row = [&[tag::STRING, 0xff, 0xff][..], &[7; 0xffff]].concat();
     let rows = [&[tag::VERSION, tag::LIST, 0, 0, 0, 50][..], &row.repeat(50), &[tag::NIL]].concat();
-    is_too_much(from_bytes::<Vec<Vec<Number>>>(&rows.into()).map(drop).unwrap_err());
+    assert_memory_limit(from_bytes::<Vec<Vec<Number>>>(&rows.into()).map(drop).unwrap_err());
 }
 
 #[test]
-fn the_key_of_an_error_is_read_within_the_limits() {
-    // A value that is wrong, behind a key that nests to the limit.
+fn error_path_handles_deeply_nested_keys() {
+    // The value has the wrong type, and its key is nested almost to the limit.
     let mut bytes = vec![tag::VERSION, tag::MAP, 0, 0, 0, 1];
     bytes.extend([tag::SMALL_TUPLE, 1].repeat(500));
     bytes.extend([tag::NIL, tag::NIL]);

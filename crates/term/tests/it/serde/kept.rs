@@ -1,4 +1,4 @@
-//! Where serde keeps a part of the input for later (`flatten`, untagged and internally tagged enums), and other formats.
+//! Tests for input that serde buffers (`flatten`, and untagged or internally tagged enums), and for other formats.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ fn pid() -> Pid {
     Pid::new(atom("a@b"), 1, 0, Creation::new(5))
 }
 
-/// Terms of every kind that keeps its nature. Only tuples do not: see below.
+/// Returns terms of every type that survives buffering. Only tuples do not.
 fn kinds() -> Vec<Term> {
     let origin = pid().origin().clone();
     vec![
@@ -87,7 +87,7 @@ fn kinds() -> Vec<Term> {
 }
 
 #[test]
-fn a_term_survives_being_kept() {
+fn terms_survive_buffering() {
     for term in kinds() {
         let flat = Flat { name: "x".into(), rest: BTreeMap::from([(atom("k"), term.clone())]) };
         round_trip(&flat);
@@ -101,21 +101,21 @@ fn a_term_survives_being_kept() {
 }
 
 #[test]
-fn a_tuple_that_is_kept_becomes_a_list() {
+fn buffered_tuples_become_lists() {
     let flat: Flat = read(term!(%{name: "x", at: {1, {:a, "b"}}})).unwrap();
     assert_eq!(flat.rest[&atom("at")], term!([1, [:a, "b"]]));
-    // A field that asks for a tuple gets one.
+    // A field with a Rust tuple type still works.
     assert!(read::<Message>(term!(%{type: :numbers, list: [1], pair: {1, 2.0}})).is_ok());
 }
 
 #[test]
-fn enums_of_every_representation() {
+fn supports_every_enum_representation() {
     let text = Message::Text { body: "b".into(), from: pid(), extra: term!(:x) };
     is(&text, "%{body: \"b\", extra: :x, from: #PID<a@b.1.0>, type: \"text\"}");
     let inner = Some(Box::new(Message::Ping));
     round_trip(&Message::Numbers { list: vec![1, -2], pair: (1, 2.5), maybe: inner });
     is(&Message::Ping, "%{type: \"ping\"}");
-    // The tag may be an atom, and stand anywhere; keys may be texts.
+    // The tag can be an atom and can be in any position. Keys can be strings.
     assert_eq!(read::<Message>(term!(%{type: :ping})).unwrap(), Message::Ping);
     let texts = term!(%{"list" => [3], "maybe" => :undefined, "pair" => {1, 2}, "type" => :numbers});
     assert_eq!(read::<Message>(texts).unwrap(), Message::Numbers { list: vec![3], pair: (1, 2.0), maybe: None });
@@ -133,7 +133,7 @@ fn enums_of_every_representation() {
 }
 
 #[test]
-fn structs_that_are_kept_are_written_whole() {
+fn terms_survive_buffering_during_serialization() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     enum Inner {
         Wide { any: Term, pid: Pid },
@@ -143,13 +143,13 @@ fn structs_that_are_kept_are_written_whole() {
     enum Outer {
         Held(Inner),
     }
-    // serde keeps the inner variant before it writes it.
+    // serde buffers the inner variant before writing it.
     let term = to_term(&Outer::Held(Inner::Wide { any: term!({:a, "b"}), pid: pid() })).unwrap();
     assert_eq!(term.to_string(), "%{\"Wide\" => %{any: {:a, \"b\"}, pid: #PID<a@b.1.0>}, \"kind\" => \"Held\"}");
 }
 
 #[test]
-fn a_term_in_json() {
+fn terms_convert_to_and_from_json() {
     let term = term!(%{:ok => [1, 2.5, nil, true], "text" => {:a, :"b c"}, 5 => %{}, {1} => (pid())});
     let json: serde_json::Value = serde_json::to_value(&term).unwrap();
     let expected = serde_json::json!({
@@ -168,7 +168,7 @@ fn a_term_in_json() {
 }
 
 #[test]
-fn any_term_as_json() {
+fn json_values_convert_to_and_from_terms() {
     let term = term!(%{name: "x", list: [1, :b, 2.5], at: {1, nil}});
     let json = from_term::<serde_json::Value>(&term).unwrap();
     assert_eq!(json, serde_json::json!({"name": "x", "list": [1, "b", 2.5], "at": [1, null]}));

@@ -1,5 +1,4 @@
-//! Your own types as terms and back: what each kind of type becomes, how errors tell their place, what survives serde's
-//! own buffering, and what real Elixir makes of it.
+//! Tests for serde support: the type mapping, error paths, buffering, and interoperability with real Elixir.
 
 mod common {
     use std::fmt::Debug;
@@ -7,7 +6,7 @@ mod common {
     use beamline_term::{Term, serde};
     use bytes::Bytes;
 
-    /// The bytes of a value, which read back as an equal value.
+    /// Asserts that a value round-trips, and returns its encoding.
     pub(crate) fn round_trip<T>(value: &T) -> Bytes
     where
         T: ::serde::Serialize + ::serde::de::DeserializeOwned + PartialEq + Debug,
@@ -18,7 +17,7 @@ mod common {
         bytes
     }
 
-    /// As `round_trip`; the term prints as this.
+    /// Asserts that a value round-trips and that its term displays as `printed`.
     pub(crate) fn is<T>(value: &T, printed: &str)
     where
         T: ::serde::Serialize + ::serde::de::DeserializeOwned + PartialEq + Debug,
@@ -26,7 +25,7 @@ mod common {
         assert_eq!(Term::decode(&round_trip(value)).expect("a term").to_string(), printed, "{value:?}");
     }
 
-    /// What a term is as a value.
+    /// Deserializes a value from a term.
     pub(crate) fn read<T: ::serde::de::DeserializeOwned>(term: impl Into<Term>) -> Result<T, serde::Error> {
         serde::from_term(&term.into())
     }

@@ -1,4 +1,4 @@
-//! What each kind of type becomes.
+//! Tests for the mapping between Rust types and terms.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -29,7 +29,7 @@ struct Meters(f64);
 struct Point(i64, i64);
 
 #[test]
-fn values_and_their_terms() {
+fn values_serialize_to_expected_terms() {
     is(&(1, -300, u64::MAX), "{1, -300, 18446744073709551615}");
     is(&(i128::MIN, u128::MAX), "{-170141183460469231731687303715884105728, 340282366920938463463374607431768211455}");
     is(&(i64::MIN, i64::MAX, i32::MIN, u8::MAX), "{-9223372036854775808, 9223372036854775807, -2147483648, 255}");
@@ -53,7 +53,7 @@ fn values_and_their_terms() {
 }
 
 #[test]
-fn the_bytes_are_these() {
+fn values_serialize_to_expected_bytes() {
     let bytes = |value: &dyn Fn() -> Vec<u8>| value();
     for (written, expected) in [
         (bytes(&|| to_bytes(&5).unwrap()), &b"\x83a\x05"[..]),
@@ -80,7 +80,7 @@ fn the_bytes_are_these() {
 }
 
 #[test]
-fn what_is_read_besides() {
+fn accepts_alternative_representations() {
     assert_eq!(read::<String>(term!(:text)).unwrap(), "text");
     assert_eq!(read::<String>(Term::charlist("é日")).unwrap(), "é日");
     assert_eq!(read::<String>(Term::nil()).unwrap(), "");
@@ -118,14 +118,14 @@ fn what_is_read_besides() {
 }
 
 #[test]
-fn keys_that_are_no_fields_are_passed_over() {
+fn ignores_unknown_keys() {
     let plain =
         term!(%{0 => "x", "other" => 1, {1, 2} => 3, width: 1, height: 2, 1 => "y", (Term::from(&[255_u8][..])) => 4});
     assert_eq!(read::<Shape>((atom("box"), plain)).unwrap(), Shape::Box { width: 1, height: Some(2) });
 }
 
 #[test]
-fn texts_and_bytes_are_borrowed_from_the_input() {
+fn strings_and_bytes_borrow_from_the_input() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Borrowed<'a> {
         name: &'a str,
@@ -158,7 +158,7 @@ struct ByteFields {
 }
 
 #[test]
-fn byte_strings_are_binaries_where_asked() {
+fn bytes_helper_serializes_binaries() {
     let value = ByteFields {
         vector: vec![0, 255],
         array: [1, 2, 3],
@@ -169,8 +169,8 @@ fn byte_strings_are_binaries_where_asked() {
     };
     let bytes = round_trip(&value);
     let read: ByteFields = from_bytes(&bytes).unwrap();
-    for place in [read.shared.as_ptr(), read.binary.as_ptr()] {
-        assert!(bytes.as_ptr_range().contains(&place), "no copy");
+    for pointer in [read.shared.as_ptr(), read.binary.as_ptr()] {
+        assert!(bytes.as_ptr_range().contains(&pointer), "the bytes were copied");
     }
     let term = Term::decode(&bytes).unwrap();
     assert_eq!(term.as_map().unwrap().get_atom("list"), Some(&term!([1])));
@@ -182,9 +182,9 @@ fn byte_strings_are_binaries_where_asked() {
     assert_eq!(serde_json::from_str::<ByteFields>(&json).unwrap(), shorter);
 }
 
-/// A name that is missing is not "nil"; but where an atom is meant these are atoms as all others.
+/// A missing string must not become "nil". Where an atom is expected, these atoms behave like any other.
 #[test]
-fn values_that_are_atoms_are_no_texts() {
+fn nil_and_booleans_are_not_strings() {
     #[derive(Deserialize, PartialEq, Debug)]
     struct Lists {
         #[serde(with = "beamline_term::serde::keyword")]
@@ -224,7 +224,7 @@ impl Texts {
 }
 
 #[test]
-fn fields_ask_for_other_forms() {
+fn helpers_change_field_representation() {
     is(&Texts::new(), "%{file: [97, 233], name: :ok, none: :undefined}");
     let other = Texts { name: "a b".into(), file: "日".into(), none: Some(1) };
     is(&other, "%{file: [26085], name: :\"a b\", none: 1}");
@@ -244,7 +244,7 @@ fn fields_ask_for_other_forms() {
 }
 
 #[test]
-fn nothing_is_nil_or_undefined_by_choice() {
+fn none_serializes_as_nil_or_undefined() {
     let value = (None::<i64>, Some(1), vec![None::<bool>], BTreeMap::from([(1, None::<()>)]));
     assert_eq!(to_term(&value).unwrap().to_string(), "{nil, 1, [nil], %{1 => nil}}");
     let erlang = Options::new().undefined().to_term(&value).unwrap();
@@ -279,7 +279,7 @@ impl Limits {
 }
 
 #[test]
-fn keyword_lists() {
+fn keyword_lists_round_trip() {
     is(&Limits::new(), "%{list: [port: 1, up: true]}");
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
@@ -308,13 +308,13 @@ fn keyword_lists() {
         "%{atoms: [], map: [a: 1, \"b c\": 2], maybe: [port: 0, up: false], pairs: [x: {1, 2}, x: nil], texts: [k: 1]}",
     );
 
-    // The first of two equal keys counts for a struct; a map is read too, with either kind of key.
+    // A struct takes the first value of a repeated key. A map with atom or string keys is also accepted.
     let twice = term!(%{list: [{:port, 1}, {:other, [1]}, {:up, true}, {:port, :no_port}]});
     assert_eq!(read::<Limits>(twice).unwrap(), Limits::new());
     assert_eq!(read::<Limits>(term!(%{list: %{"port" => 1, up: true}})).unwrap(), Limits::new());
     assert_eq!(read::<Limits>(term!(%{list: []})).unwrap().list, Listen::default());
     assert!(
-        to_bytes(&Keys(BTreeMap::from([(1, 2)]))).unwrap_err().to_string().contains("keys of a keyword list are atoms")
+        to_bytes(&Keys(BTreeMap::from([(1, 2)]))).unwrap_err().to_string().contains("keyword list keys must be atoms")
     );
     assert!(to_bytes(&Keys(5)).is_err());
     assert_eq!(serde_json::to_string(&Limits::new()).unwrap(), r#"{"list":{"port":1,"up":true}}"#);
@@ -325,14 +325,14 @@ fn keyword_lists() {
 struct Keys<T: Serialize>(#[serde(with = "beamline_term::serde::keyword")] T);
 
 #[test]
-fn property_lists_have_bare_atoms() {
+fn property_lists_accept_bare_atoms() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Holder<T: Serialize + for<'a> Deserialize<'a>>(#[serde(with = "beamline_term::serde::proplist")] T);
 
     let listen = Listen { port: 1, up: true, host: None };
     let list = term!([:binary, :up, {:port, 1}, {:up, false}, "stray"]);
     let error = read::<Holder<Listen>>(list).unwrap_err();
-    assert_eq!(error.to_string(), "[4]: expected a pair of a key and a value, found the binary \"stray\" at byte 41");
+    assert_eq!(error.to_string(), "[4]: expected a key-value pair, found the binary \"stray\" at byte 41");
     let list = term!([:binary, :up, {:port, 1}, {:up, false}]);
     assert_eq!(read::<Holder<Listen>>(list.clone()).unwrap().0, listen);
     assert_eq!(
@@ -378,7 +378,7 @@ struct Empty {}
 struct UnitStruct;
 
 #[test]
-fn elixir_structs_by_name() {
+fn renamed_types_map_to_elixir_structs() {
     is(&User::new(), "%MyApp.User{age: 7, name: \"x\"}");
     is(&vec![Some(User::new()), None], "[%MyApp.User{age: 7, name: \"x\"}, nil]");
     is(&Gone { message: "m".into() }, "%MyApp.Gone{message: \"m\"}");
@@ -393,11 +393,11 @@ fn elixir_structs_by_name() {
         error.to_string().starts_with("[0]: expected the struct MyApp.User, found the struct MyApp.Other"),
         "{error}"
     );
-    // A plain map is read too, as from Erlang, or from before the struct was.
+    // A plain map is accepted, as sent by Erlang code or by a peer that predates the struct.
     assert_eq!(read::<User>(term!(%{"name" => "x", age: 7})).unwrap(), User::new());
-    // The module as a text, as from JSON.
+    // The module can be a string, as in data that came from JSON.
     assert_eq!(read::<User>(term!(%{"__struct__" => "Elixir.MyApp.User", name: "x", age: 7})).unwrap(), User::new());
-    // A plain type reads a struct.
+    // A plain type accepts any struct.
     assert_eq!(read::<Listen>(term!(%{__struct__: :"Elixir.Any", port: 1, up: true})).unwrap().port, 1);
     assert!(read::<Empty>(term!(%{__struct__: :"Elixir.MyApp.Empty", x: 1})).is_err());
     assert!(read::<UnitStruct>(term!(%{__struct__: :"Elixir.MyApp.Other"})).is_err());
@@ -425,7 +425,7 @@ enum Tagged {
 }
 
 #[test]
-fn elixir_structs_are_variants() {
+fn renamed_variants_map_to_elixir_structs() {
     is(&Event::Joined { name: "x".into() }, "%MyApp.Joined{name: \"x\"}");
     is(&Event::User(User::new()), "%MyApp.User{age: 7, name: \"x\"}");
     is(&Event::Closed, "%MyApp.Closed{}");
@@ -433,7 +433,7 @@ fn elixir_structs_are_variants() {
     is(&Event::Module, "MyApp.Module");
     is(&Tagged::Joined { name: "x".into(), at: (1, 2) }, "%MyApp.Joined{at: {1, 2}, name: \"x\"}");
     let error = read::<Event>(term!(%{a: 1, __struct__: :"Elixir.MyApp.Other"})).unwrap_err().to_string();
-    assert!(error.contains("expected a struct of one of the modules that the variants name"), "{error}");
+    assert!(error.contains("expected a struct that matches one of the enum's variants"), "{error}");
 }
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
@@ -444,7 +444,7 @@ struct WithRest {
 }
 
 #[test]
-fn a_field_takes_the_rest() {
+fn rest_field_collects_unknown_keys() {
     let rest = BTreeMap::from([(atom("at"), term!({1, 2})), (atom("who"), pid().into()), (atom("s"), term!(:ok))]);
     is(&WithRest { name: "x".into(), rest }, "%{at: {1, 2}, name: \"x\", s: :ok, who: #PID<a@b.1.0>}");
     is(&WithRest { name: "x".into(), rest: BTreeMap::new() }, "%{name: \"x\"}");
@@ -467,7 +467,7 @@ fn pid() -> Pid {
 }
 
 #[test]
-fn terms_are_parts_of_types() {
+fn term_types_work_as_fields() {
     let reference = Reference::at(pid().origin(), &[1, 2, 3]).unwrap();
     let port = beamline_term::Port::at(pid().origin(), 7);
     let fun = ExportFun { module: atom("lists"), function: atom("map"), arity: 2 };

@@ -1,4 +1,4 @@
-//! What holds for all values.
+//! Property tests for serde support.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -62,7 +62,7 @@ fn tree() -> impl Strategy<Value = Tree> {
 }
 
 fn float() -> impl Strategy<Value = f64> {
-    any::<f64>().prop_filter("Erlang has finite floats only", |number| number.is_finite())
+    any::<f64>().prop_filter("Erlang floats are finite", |number| number.is_finite())
 }
 
 fn everything() -> impl Strategy<Value = Everything> {
@@ -97,7 +97,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn a_value_comes_back_from_its_bytes(value in everything()) {
+    fn values_round_trip(value in everything()) {
         let bytes = round_trip(&value);
         let term = Term::decode(&bytes).unwrap();
         prop_assert_eq!(term.encode().len() <= bytes.len(), true);
@@ -105,15 +105,15 @@ proptest! {
     }
 
     #[test]
-    fn elixirs_types_come_back(
+    fn elixir_types_round_trip(
         date in date(), time in time(), offset in -50_000..50_000_i32,
         range in any::<(i64, i64, i64)>(), set in btree_set(any::<i64>(), 0..10),
     ) {
         let local = NaiveDateTime { date, time };
-        let moment = DateTime { utc_offset: offset, time_zone: "X/Y".into(), ..DateTime::utc(local) };
-        round_trip(&(date, time, local, moment.clone()));
-        let again = DateTime::from_unix_microseconds(moment.unix_microseconds()).unwrap();
-        prop_assert_eq!(again.unix_microseconds(), moment.unix_microseconds());
+        let datetime = DateTime { utc_offset: offset, time_zone: "X/Y".into(), ..DateTime::utc(local) };
+        round_trip(&(date, time, local, datetime.clone()));
+        let again = DateTime::from_unix_microseconds(datetime.unix_microseconds()).unwrap();
+        prop_assert_eq!(again.unix_microseconds(), datetime.unix_microseconds());
         if let Ok(range) = Range::new(range.0, range.1, range.2) {
             round_trip(&range);
         }
@@ -121,12 +121,12 @@ proptest! {
     }
 
     #[test]
-    fn no_damage_makes_it_panic(
-        value in everything(), place in any::<prop::sample::Index>(), byte in any::<u8>(), length in any::<prop::sample::Index>(),
+    fn corrupted_input_never_panics(
+        value in everything(), position in any::<prop::sample::Index>(), byte in any::<u8>(), length in any::<prop::sample::Index>(),
     ) {
         let mut bytes = to_bytes(&value).unwrap();
-        let place = place.index(bytes.len());
-        bytes[place] = byte;
+        let position = position.index(bytes.len());
+        bytes[position] = byte;
         for bytes in [bytes.clone(), bytes[..length.index(bytes.len())].to_vec()] {
             let bytes = Bytes::from(bytes);
             if let Err(error) = from_bytes::<Everything>(&bytes) {
@@ -138,7 +138,7 @@ proptest! {
     }
 
     #[test]
-    fn json_that_goes_through_a_term_comes_back(numbers in vec(any::<i64>(), 0..5), text in "\\PC{0,10}") {
+    fn json_round_trips_through_a_term(numbers in vec(any::<i64>(), 0..5), text in "\\PC{0,10}") {
         let json = serde_json::json!({"numbers": numbers, "text": text, "nothing": null, "nested": [{"a": true}]});
         prop_assert_eq!(from_term::<serde_json::Value>(&to_term(&json).unwrap()).unwrap(), json);
     }

@@ -1,4 +1,4 @@
-//! Real Elixir takes what is written for its own, and what it writes is read: `values.exs` has the same table as this.
+//! Exchanges serialized values with real Elixir, in both directions. `values.exs` has the same table of values.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -65,7 +65,7 @@ struct Rest {
     rest: BTreeMap<Atom, Term>,
 }
 
-/// A value that is written for Elixir, and a check of what Elixir writes for the same.
+/// A serialized value to send to Elixir, and a check for Elixir's encoding of the same value.
 struct Row {
     name: &'static str,
     written: Vec<u8>,
@@ -73,7 +73,7 @@ struct Row {
 }
 
 fn row<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(name: &'static str, value: T) -> Row {
-    let written = to_bytes(&value).expect("it can be written");
+    let written = to_bytes(&value).expect("the value serializes");
     let check = move |bytes: &Bytes| {
         let read = from_bytes::<T>(bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(read, value, "{name}");
@@ -135,7 +135,7 @@ fn rows() -> Vec<Row> {
     ]
 }
 
-/// Says that the test did not run, and where the list of such tests is made.
+/// Reports a skipped test on stderr and in the skip log.
 fn skip(test: &str, needs: &str) {
     use std::io::Write;
     let line = format!("skipped: {test}: needs {needs}\n");
@@ -146,7 +146,7 @@ fn skip(test: &str, needs: &str) {
     }
 }
 
-/// Compares the tables with the Elixir that this command starts.
+/// Runs `values.exs` with the given Elixir command and compares the two tables.
 fn compare(test: &str, needs: &str, mut elixir: Command) {
     let rows = rows();
     elixir.args(["-e", include_str!("values.exs"), "--"]);
@@ -159,40 +159,40 @@ fn compare(test: &str, needs: &str, mut elixir: Command) {
     if !output.status.success() && (errors.contains("No such file") || errors.contains("not permitted")) {
         return skip(test, needs);
     }
-    let mut answers = 0;
+    let mut replies = 0;
     for line in text.lines() {
         match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
             ["ok", name, bytes] => {
                 let row = rows.iter().find(|row| row.name == name).expect("a name that was sent");
                 (row.check)(&data_encoding::BASE64.decode(bytes.as_bytes()).expect("Base64").into());
-                answers += 1;
+                replies += 1;
             }
             _ => panic!("{line}"),
         }
     }
-    assert_eq!(answers, rows.len(), "{text}\n{errors}");
+    assert_eq!(replies, rows.len(), "{text}\n{errors}");
 }
 
-fn in_tree(tree: &str) -> Command {
-    // Not on every user's PATH, and of use to root only anyway.
+fn in_chroot(root: &str) -> Command {
+    // chroot is not on every user's PATH, and only root can use it.
     let mut command = Command::new("/usr/sbin/chroot");
-    command.arg(tree).arg("elixir");
+    command.arg(root).arg("elixir");
     command
 }
 
 #[test]
-fn elixir_on_the_path() {
-    compare("real::elixir_on_the_path", "elixir", Command::new("elixir"));
+fn values_match_system_elixir() {
+    compare("real::values_match_system_elixir", "elixir", Command::new("elixir"));
 }
 
 #[test]
-fn otp27_with_its_elixir() {
-    let needs = "otp27 (the tree of `cargo xtask tools`, entered by chroot as root)";
-    compare("real::otp27_with_its_elixir", needs, in_tree("/var/cache/beamline/trixie"));
+fn otp27_values_match_elixir() {
+    let needs = "otp27 (the chroot from `cargo xtask tools`, which requires root)";
+    compare("real::otp27_values_match_elixir", needs, in_chroot("/var/cache/beamline/trixie"));
 }
 
 #[test]
-fn otp29_with_its_elixir() {
-    let needs = "otp29 (the tree of `cargo xtask tools`, entered by chroot as root)";
-    compare("real::otp29_with_its_elixir", needs, in_tree("/var/cache/beamline/sid"));
+fn otp29_values_match_elixir() {
+    let needs = "otp29 (the chroot from `cargo xtask tools`, which requires root)";
+    compare("real::otp29_values_match_elixir", needs, in_chroot("/var/cache/beamline/sid"));
 }

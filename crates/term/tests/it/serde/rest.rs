@@ -1,4 +1,4 @@
-//! `$rest` fields wherever a struct may stand, and the maps that are put together of several parts.
+//! Tests for `$rest` fields, and for other maps that are assembled from several sources.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,16 +20,16 @@ struct Job<R> {
 type Rest = BTreeMap<Atom, Term>;
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
-struct Listed<T: Serialize + for<'a> Deserialize<'a>>(#[serde(with = "beamline_term::serde::proplist")] T);
+struct Proplist<T: Serialize + for<'a> Deserialize<'a>>(#[serde(with = "beamline_term::serde::proplist")] T);
 
 #[test]
-fn a_key_is_written_once() {
+fn rejects_duplicate_keys_in_rest() {
     let job = |key| Job { id: 1, rest: Rest::from([(atom(key), 2.into())]), last: Some(vec![7; 9000].into()) };
     round_trip(&job("other"));
     for key in ["id", "last"] {
         let error = to_bytes(&job(key)).unwrap_err().to_string();
-        assert_eq!(error, format!(":{key} is a key in $rest, and beside it"));
-        assert_eq!(to_rope(&job(key), 1000).unwrap_err().to_string(), error, "with a binary that is shared");
+        assert_eq!(error, format!("duplicate map key :{key} in $rest"));
+        assert_eq!(to_rope(&job(key), 1000).unwrap_err().to_string(), error, "with a shared binary");
     }
     assert_eq!(to_rope(&job("other"), 1000).unwrap().into_pieces().concat(), to_bytes(&job("other")).unwrap()[1..]);
 
@@ -40,28 +40,28 @@ fn a_key_is_written_once() {
         rest: Rest,
     }
     assert!(to_bytes(&Named { rest: Rest::from([(atom("__struct__"), 2.into())]) }).is_err());
-    // A plain type keeps what the struct of another is.
+    // A plain type preserves the `__struct__` key in its `$rest` field.
     let other = term!(%{__struct__: :"Elixir.Other", id: 1, last: nil});
     assert_eq!(to_term(&read::<Job<Rest>>(other.clone()).unwrap()).unwrap(), other);
 }
 
 #[test]
-fn keyword_lists_have_a_rest() {
+fn rest_works_in_keyword_lists() {
     let job = Job { id: 1, rest: Rest::from([(atom("b"), term!({2, 3})), (atom("c"), term!([]))]), last: None };
-    is(&Listed(job), "[id: 1, b: {2, 3}, c: [], last: nil]");
-    is(&Listed(Job { id: 1, rest: Rest::new(), last: None }), "[id: 1, last: nil]");
-    is(&Listed(Job { id: 1, rest: None::<Rest>, last: None }), "[id: 1, last: nil]");
+    is(&Proplist(job), "[id: 1, b: {2, 3}, c: [], last: nil]");
+    is(&Proplist(Job { id: 1, rest: Rest::new(), last: None }), "[id: 1, last: nil]");
+    is(&Proplist(Job { id: 1, rest: None::<Rest>, last: None }), "[id: 1, last: nil]");
     let list = term!([:bare, {:id, 1}, {:id, :again}, {:b, 2}, {:last, nil}]);
     let rest = Rest::from([(atom("bare"), true.into()), (atom("b"), 2.into())]);
-    assert_eq!(read::<Listed<Job<Rest>>>(list.clone()).unwrap().0.rest, rest);
-    let term = read::<Listed<Job<Term>>>(list).unwrap().0.rest;
+    assert_eq!(read::<Proplist<Job<Rest>>>(list.clone()).unwrap().0.rest, rest);
+    let term = read::<Proplist<Job<Term>>>(list).unwrap().0.rest;
     assert_eq!(term, term!(%{bare: true, b: 2}));
-    // Without the helper a keyword list is read, too.
+    // A keyword list is also accepted without the helper.
     assert_eq!(read::<Job<Rest>>(term!([{:id, 1}, {:b, 2}])).unwrap().rest, Rest::from([(atom("b"), 2.into())]));
 }
 
 #[test]
-fn a_struct_takes_the_rest_by_its_own_rules() {
+fn rest_can_be_a_struct() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct More {
         b: i64,
@@ -74,21 +74,21 @@ fn a_struct_takes_the_rest_by_its_own_rules() {
     struct One {
         b: i64,
     }
-    // A number is no field's key, though serde takes it for the place of one.
+    // An integer key must not match a field, although serde would treat it as a field index.
     let job: Job<One> = read(term!(%{0 => :x, :id => 1, :b => 2, {1} => 3})).unwrap();
     assert_eq!(job.rest, One { b: 2 });
 
     #[derive(Deserialize, Debug)]
-    struct Endless {
+    struct Recursive {
         #[serde(rename = "$rest")]
         #[expect(dead_code, reason = "only its depth matters")]
-        rest: Option<Box<Endless>>,
+        rest: Option<Box<Recursive>>,
     }
-    assert!(read::<Endless>(term!(%{a: 1})).unwrap_err().to_string().contains("depth"));
+    assert!(read::<Recursive>(term!(%{a: 1})).unwrap_err().to_string().contains("depth"));
 }
 
 #[test]
-fn a_variant_makes_a_struct_of_a_map() {
+fn renamed_variant_turns_a_map_into_a_struct() {
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Inner {
         x: i64,
@@ -113,11 +113,11 @@ fn a_variant_makes_a_struct_of_a_map() {
     let expected = term!(%{__struct__: :"Elixir.MyApp.T", a: (large)});
     assert_eq!(from_bytes::<Event>(&bytes).unwrap(), Event::Any(expected));
     let error = to_bytes(&Event::Any(5.into())).unwrap_err().to_string();
-    assert!(error.ends_with("only a struct or a map can be a struct of the module MyApp.T"), "{error}");
+    assert!(error.ends_with("cannot serialize the value as a MyApp.T struct: expected a struct or a map"), "{error}");
 }
 
 #[test]
-fn a_flattened_key_is_written_once() {
+fn rejects_duplicate_flattened_keys() {
     #[derive(Serialize)]
     struct Flat {
         id: Binary,
@@ -133,16 +133,16 @@ fn a_flattened_key_is_written_once() {
         more: [(large(1), 2), (large(2), 3), (b"more"[..].into(), 4)].into(),
     };
     assert_eq!(to_term(&flat(&["a", "b"])).unwrap().as_map().unwrap().len(), 6);
-    // Of keys that are shared only the heads are written there, and those are equal.
+    // The buffer only holds the headers of shared keys. Equal headers must not count as duplicates.
     assert!(to_rope(&flat(&["a", "b"]), 1000).is_ok());
     for key in ["id", "more"] {
         let error = to_bytes(&(flat(&["a", key]), 1)).unwrap_err().to_string();
-        assert_eq!(error, format!(".0: \"{key}\" is a key of the map twice"));
+        assert_eq!(error, format!(".0: duplicate map key \"{key}\""));
     }
 }
 
 #[test]
-fn the_tag_of_an_enum_is_no_other_key() {
+fn rejects_a_key_that_duplicates_the_enum_tag() {
     #[derive(Serialize)]
     #[serde(tag = "type")]
     enum Event {
@@ -151,5 +151,5 @@ fn the_tag_of_an_enum_is_no_other_key() {
     let counts = |key: &str| Event::Counts([(key.to_owned(), 1)].into());
     assert_eq!(to_term(&counts("a")).unwrap(), term!(%{"type" => "Counts", "a" => 1}));
     let error = to_bytes(&counts("type")).unwrap_err().to_string();
-    assert_eq!(error, "\"type\" is a key of the map twice");
+    assert_eq!(error, "duplicate map key \"type\"");
 }

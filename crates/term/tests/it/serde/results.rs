@@ -1,4 +1,4 @@
-//! Rust's `Result` is `{:ok, value}` and `{:error, reason}`.
+//! Tests for the mapping of `Result` to `{:ok, value}` and `{:error, reason}`.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::common::{is, read};
 type Reply<T> = Result<T, Atom>;
 
 #[test]
-fn results_and_their_terms() {
+fn results_serialize_as_ok_and_error_tuples() {
     assert_eq!(to_bytes(&Reply::Ok(5)).unwrap(), b"\x83h\x02w\x02oka\x05");
     assert_eq!(to_bytes(&Reply::Ok(())).unwrap(), b"\x83w\x02ok");
     assert_eq!(to_bytes(&Err::<i64, _>(())).unwrap(), b"\x83w\x05error");
@@ -25,7 +25,7 @@ fn results_and_their_terms() {
 }
 
 #[test]
-fn what_is_read_besides() {
+fn accepts_alternative_representations() {
     for done in [term!(:ok), term!({ :ok }), term!({:ok, nil}), term!({:ok, :ok})] {
         assert_eq!(read::<Reply<()>>(done).unwrap(), Ok(()));
     }
@@ -37,19 +37,19 @@ fn what_is_read_besides() {
 }
 
 #[test]
-fn what_is_no_result() {
+fn rejects_invalid_results() {
     let message = |term: Term| read::<Reply<i64>>(term).unwrap_err().to_string();
     assert_eq!(message(term!(:timeout)), "expected :ok or :error, found the atom :timeout at byte 1");
     assert_eq!(message(term!({:timeout, 1})), "expected :ok or :error, found the atom :timeout at byte 3");
     assert_eq!(message(term!({:ok, "x"})), ":ok: expected i64, found the binary \"x\" at byte 7");
-    assert_eq!(message(term!(:ok)), ":ok: the variant has 1 value, not 0 at byte 5");
+    assert_eq!(message(term!(:ok)), ":ok: expected 1 value, found 0 at byte 5");
     assert_eq!(message(term!({:ok, 1, 2})), ":ok: expected i64, found a list or tuple at byte 7");
     let error = to_bytes(&Reply::Ok(f64::NAN)).unwrap_err().to_string();
-    assert_eq!(error, ":ok: Erlang has no float NaN");
+    assert_eq!(error, ":ok: cannot serialize NaN: Erlang floats must be finite");
 }
 
 #[test]
-fn enums_of_the_same_name() {
+fn custom_enums_named_result_round_trip() {
     mod plain {
         use super::{Deserialize, Serialize};
 

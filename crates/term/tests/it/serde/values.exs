@@ -1,5 +1,5 @@
-# Gets pairs of a name and a term in Base64, written from Rust. Says of each whether it is what Elixir itself has under that
-# name, and sends back its own: lines of "ok NAME BASE64" or "wrong NAME TEXT".
+# Takes pairs of a name and a Base64-encoded term from the Rust test. Checks each term against the Elixir value with
+# that name, and prints either "ok NAME BASE64" with Elixir's encoding or "wrong NAME TEXT".
 
 defmodule MyApp.User do
   defstruct [:name, :age, tags: []]
@@ -9,7 +9,7 @@ defmodule MyApp.Gone do
   defexception [:message]
 end
 
-# By way of a variable, since structs are not known while the code that defines them is still being compiled.
+# Use struct!/2, because struct literals are unavailable while the script that defines them is being compiled.
 user = struct!(MyApp.User, name: "Zoë", age: 36, tags: [:a])
 berlin = %{~U[2024-07-01 12:00:00.5Z] | time_zone: "Europe/Berlin", zone_abbr: "CEST", utc_offset: 3600, std_offset: 3600}
 set = MapSet.new([1, 2, 3])
@@ -49,7 +49,7 @@ own = %{
 }
 
 missing = Map.keys(own) -- (System.argv() |> Enum.take_every(2))
-if missing != [], do: IO.puts("wrong #{Enum.join(missing, ",")} never came")
+if missing != [], do: IO.puts("wrong #{Enum.join(missing, ",")} was not received")
 
 for [name, bytes] <- Enum.chunk_every(System.argv(), 2) do
   value = bytes |> Base.decode64!() |> :erlang.binary_to_term()
