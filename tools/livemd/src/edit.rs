@@ -1,4 +1,4 @@
-//! Changes to the order of things: cells and sections that come, go and move.
+//! Structural edits: inserting, removing and moving cells and sections.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -10,12 +10,12 @@ use super::metadata::Metadata;
 use super::notebook::{Notebook, Section};
 use super::span::Span;
 
-/// Which way a cell moves.
+/// The direction in which to move a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// Toward the beginning.
+    /// Towards the start of the notebook.
     Up,
-    /// Toward the end.
+    /// Towards the end of the notebook.
     Down,
 }
 
@@ -26,13 +26,13 @@ impl Notebook {
         id
     }
 
-    /// A cell, to be edited.
+    /// Returns a mutable reference to the cell with this identifier.
     pub fn cell_mut(&mut self, id: Id) -> Option<&mut Cell> {
         let sections = self.sections.iter_mut().flat_map(|section| &mut section.cells);
         self.setup.iter_mut().chain(sections).find(|cell| cell.id == id)
     }
 
-    /// Where a cell is: the index of its section, and its own in it. Cells of the setup are nowhere.
+    /// Returns a cell's section index and its index in that section. Returns `None` for setup cells.
     fn place(&self, id: Id) -> Option<(usize, usize)> {
         self.sections.iter().enumerate().find_map(|(section, it)| {
             let cell = it.cells.iter().position(|cell| cell.id == id)?;
@@ -40,7 +40,7 @@ impl Notebook {
         })
     }
 
-    /// Gives the notebook another name; one that is blank changes nothing.
+    /// Renames the notebook. A blank name is ignored.
     pub fn rename(&mut self, name: &str) {
         let name = markdown::heading(name);
         if !name.is_empty() && name != self.name {
@@ -49,7 +49,7 @@ impl Notebook {
         }
     }
 
-    /// Whether outputs are written to the file.
+    /// Sets whether outputs are saved in the file.
     pub fn set_persists_outputs(&mut self, on: bool) {
         if self.metadata.set("persist_outputs", Value::Bool(on)) {
             self.head.edited = true;
@@ -58,7 +58,7 @@ impl Notebook {
         }
     }
 
-    /// The code that is to be run before all other; nothing, if it is blank.
+    /// Sets the code of the setup cell, which runs before all other cells. Blank code does not create a setup cell.
     pub fn set_setup(&mut self, source: &str) {
         match self.setup.first_mut() {
             Some(cell) => cell.set_source(source),
@@ -71,7 +71,9 @@ impl Notebook {
         }
     }
 
-    /// Puts an empty cell into a section, before the one at `index`, or at the end. None if there is no such section.
+    /// Inserts an empty cell into a section at `index`, or at the end if `index` is too large.
+    ///
+    /// Returns the new cell's identifier, or `None` if the section does not exist.
     pub fn insert_cell(&mut self, section: Id, index: usize, kind: Kind) -> Option<Id> {
         let id = self.fresh();
         let section = self.sections.iter_mut().find(|it| it.id == section)?;
@@ -81,13 +83,13 @@ impl Notebook {
         Some(id)
     }
 
-    /// Takes a cell out. None if there is no such cell.
+    /// Removes a cell and returns it, or returns `None` if no section contains it.
     pub fn remove_cell(&mut self, id: Id) -> Option<Cell> {
         let (section, index) = self.place(id)?;
         Some(self.sections.get_mut(section)?.cells.remove(index))
     }
 
-    /// Moves a cell past its neighbour, or into the next section if it has none; true if it moved.
+    /// Moves a cell one position, crossing into the adjacent section if necessary. Returns `true` if the cell moved.
     pub fn move_cell(&mut self, id: Id, direction: Direction) -> bool {
         let Some((section, index)) = self.place(id) else { return false };
         let last = self.sections[section].cells.len() - 1;
@@ -103,7 +105,9 @@ impl Notebook {
         true
     }
 
-    /// Begins a section before the one at `index`, or at the end. None only if the name cannot be one.
+    /// Inserts an empty section at `index`, or at the end if `index` is too large.
+    ///
+    /// Returns the new section's identifier, or `None` if `name` cannot be used as a heading.
     pub fn insert_section(&mut self, index: usize, name: &str) -> Option<Id> {
         let name = markdown::heading(name);
         if name.is_empty() {
@@ -118,7 +122,7 @@ impl Notebook {
         Some(id)
     }
 
-    /// Gives a section another name; one that is blank changes nothing. True if there is such a section.
+    /// Renames a section. A blank name is ignored. Returns `true` if the section exists.
     pub fn rename_section(&mut self, id: Id, name: &str) -> bool {
         let name = markdown::heading(name);
         let Some(section) = self.sections.iter_mut().find(|section| section.id == id) else { return false };
@@ -129,7 +133,9 @@ impl Notebook {
         true
     }
 
-    /// Takes a section out with its cells; what branched from it goes on from where it stands. None if there is no such section.
+    /// Removes a section and its cells. Sections that branched from it become ordinary sections.
+    ///
+    /// Returns the removed section, or `None` if it does not exist.
     pub fn remove_section(&mut self, id: Id) -> Option<Section> {
         let index = self.sections.iter().position(|section| section.id == id)?;
         let section = self.sections.remove(index);
@@ -143,8 +149,10 @@ impl Notebook {
         Some(section)
     }
 
-    /// Lets a section branch from an earlier one, or go on from the one above. False if the parent does not come before it or is a
-    /// branch itself, or if the section has branches.
+    /// Makes a section branch from `parent`, or makes it an ordinary section if `parent` is `None`.
+    ///
+    /// Returns `false` if the section does not exist or has branches, or if the parent is not an earlier, ordinary
+    /// section.
     pub fn set_parent(&mut self, id: Id, parent: Option<Id>) -> bool {
         let Some(index) = self.sections.iter().position(|section| section.id == id) else { return false };
         if let Some(parent) = parent {
@@ -162,7 +170,8 @@ impl Notebook {
         true
     }
 
-    /// Sections name their parent by its number in the file, so those that branch are written anew when sections come or go.
+    /// Marks branching sections as edited. The file refers to parents by index, and inserting or removing a section
+    /// shifts the indices.
     fn number_parents(&mut self) {
         for section in &mut self.sections {
             section.span.edited |= section.parent.is_some();
@@ -171,13 +180,15 @@ impl Notebook {
 }
 
 impl Notebook {
-    /// Gives cells and sections the [`Id`]s that equal ones have in an earlier reading of the file, in their order; all others
-    /// get ids that none had there. For a file that was changed outside: what is remembered by id (what a cell gave, where the
-    /// cursor is) stays with what it belongs to.
+    /// Reuses the [`Id`]s of matching cells and sections in `old`, an earlier version of the same file.
+    ///
+    /// Matches are assigned in order, and everything else gets an identifier that `old` never used. Call this after
+    /// reloading a file that was changed externally, so that state keyed by identifier, such as outputs and the cursor
+    /// position, stays with the right cell.
     pub fn adopt(&mut self, old: &Notebook) {
-        let mut known: HashMap<(Kind, &str), VecDeque<Id>> = HashMap::new();
+        let mut cell_ids: HashMap<(Kind, &str), VecDeque<Id>> = HashMap::new();
         for cell in old.cells() {
-            known.entry((cell.kind, &cell.source)).or_default().push_back(cell.id);
+            cell_ids.entry((cell.kind, &cell.source)).or_default().push_back(cell.id);
         }
         let mut sections: HashMap<&str, VecDeque<Id>> = HashMap::new();
         for section in &old.sections {
@@ -188,18 +199,18 @@ impl Notebook {
             next = next.saturating_add(1);
             Id(next - 1)
         };
-        let mut moved = HashMap::new();
+        let mut new_ids = HashMap::new();
         for section in &mut self.sections {
             let id = sections.get_mut(section.name.as_str()).and_then(VecDeque::pop_front).unwrap_or_else(&mut fresh);
-            moved.insert(section.id, id);
+            new_ids.insert(section.id, id);
             section.id = id;
         }
         for section in &mut self.sections {
-            section.parent = section.parent.and_then(|parent| moved.get(&parent).copied());
+            section.parent = section.parent.and_then(|parent| new_ids.get(&parent).copied());
         }
         let cells = self.sections.iter_mut().flat_map(|section| &mut section.cells);
         for cell in self.setup.iter_mut().chain(cells) {
-            let id = known.get_mut(&(cell.kind, cell.source.as_str())).and_then(VecDeque::pop_front);
+            let id = cell_ids.get_mut(&(cell.kind, cell.source.as_str())).and_then(VecDeque::pop_front);
             cell.id = id.unwrap_or_else(&mut fresh);
         }
         self.next = next;

@@ -1,11 +1,14 @@
-//! Livebook's files, `.livemd`: Markdown in which some blocks are cells and some comments are data.
+//! Reads, edits and writes Livebook notebooks. A `.livemd` file is Markdown in which code blocks are cells and special
+//! comments hold metadata.
 //!
-//! [`Notebook::read`] takes any text and never fails: what it cannot use it keeps and names as a [`Warning`].
-//! [`Notebook::write`] gives back, byte for byte, what was read; after an edit only the parts that were edited are written
-//! anew, in Livebook's own form. Livebook reads its files with EarmarkParser, which is not CommonMark: the places where the two
-//! differ are read here as Livebook reads them, and never written.
+//! [`Notebook::read`] accepts any text and never fails. It preserves content that it cannot interpret and reports it as
+//! a [`Warning`]. [`Notebook::write`] reproduces the input byte for byte, and only reformats the parts that were
+//! edited, in Livebook's style.
 //!
-//! Nothing in here does I/O or runs a cell.
+//! Livebook parses files with EarmarkParser, which differs from CommonMark. Where they differ, this crate reads files
+//! like Livebook does, and avoids generating such syntax.
+//!
+//! This crate performs no I/O and does not run cells.
 //!
 //! ```
 //! use beamline_livemd::Notebook;
@@ -15,7 +18,7 @@
 //! assert_eq!(notebook.write(), file);
 //!
 //! let cell = notebook.sections()[0].cells()[0].id();
-//! notebook.cell_mut(cell).expect("it was read").set_source("2 + 2");
+//! notebook.cell_mut(cell).expect("the cell exists").set_source("2 + 2");
 //! assert_eq!(notebook.write(), file.replace("1 + 1", "2 + 2"));
 //! ```
 

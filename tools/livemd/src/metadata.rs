@@ -1,33 +1,34 @@
-//! The JSON of a comment: what a cell, a section or the notebook says about itself. Unknown keys are kept.
+//! The JSON metadata in `<!-- livebook:.. -->` comments.
 
 use serde_json::{Map, Value};
 
-/// Keys and values, in the order of the keys, as Livebook writes them.
+/// The metadata of a cell, section or notebook. Keys are sorted, as in Livebook's output, and unknown keys are
+/// preserved.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Metadata(pub(super) Map<String, Value>);
 
 impl Metadata {
-    /// The value of a key.
+    /// Returns the value for `key`.
     pub fn get(&self, key: &str) -> Option<&Value> {
         self.0.get(key)
     }
 
-    /// A switch that is off unless it is set to true.
+    /// Returns `true` if `key` is set to `true`.
     pub fn flag(&self, key: &str) -> bool {
         self.get(key) == Some(&Value::Bool(true))
     }
 
-    /// Whether nothing is said.
+    /// Returns `true` if there are no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// All keys and values.
+    /// Returns an iterator over the entries.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Value)> {
         self.0.iter().map(|(key, value)| (key.as_str(), value))
     }
 
-    /// Sets a key, or takes it away where the value is what holds anyway; true if that changed anything.
+    /// Sets a key, or removes it if `value` is the default. Returns `true` if the metadata changed.
     pub(super) fn set(&mut self, key: &str, value: Value) -> bool {
         let old =
             if is_default(key, &value) { self.0.remove(key) } else { self.0.insert(key.to_owned(), value.clone()) };
@@ -37,20 +38,20 @@ impl Metadata {
         }
     }
 
-    /// Without what holds anyway.
+    /// Creates metadata from a map, dropping default values.
     pub(super) fn from_map(mut map: Map<String, Value>) -> Metadata {
         map.retain(|key, value| !is_default(key, value));
         Metadata(map)
     }
 
-    /// The comment that says it. In the JSON no `-->` may stand: the comment would end there.
+    /// Formats the metadata as a comment. Any `-->` in the JSON is escaped, because it would end the comment.
     pub(super) fn comment(&self) -> String {
         let json = Value::Object(self.0.clone()).to_string().replace("-->", "--\\u003e");
         format!("<!-- livebook:{json} -->")
     }
 }
 
-/// Whether a key says what holds anyway, so that Livebook leaves it out.
+/// Returns `true` if `value` is the default for `key`, which Livebook omits.
 fn is_default(key: &str, value: &Value) -> bool {
     match key {
         "persist_outputs" | "reevaluate_automatically" | "continue_on_error" => *value == Value::Bool(false),

@@ -1,4 +1,4 @@
-//! A notebook as its file says it: a name, what to run first, sections of cells.
+//! The notebook model: a name, setup cells, and sections of cells.
 
 use serde_json::Value;
 
@@ -10,11 +10,11 @@ use super::span::Span;
 use super::warning::Warning;
 use super::write;
 
-/// A notebook, and the text that it was read from.
+/// A parsed notebook. It keeps the original text, so that unedited parts can be written back unchanged.
 #[derive(Debug, Clone)]
 pub struct Notebook {
     pub(super) name: String,
-    /// Comments at the top, each as its lines.
+    /// The comments above the title, each split into lines.
     pub(super) comments: Vec<Vec<String>>,
     pub(super) metadata: Metadata,
     pub(super) head: Span,
@@ -29,14 +29,16 @@ pub struct Notebook {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Origin {
     pub(super) text: std::sync::Arc<str>,
-    /// The end of what stands before all Markdown: a byte order mark, front matter.
+    /// The end offset of the byte order mark and front matter.
     pub(super) preamble: usize,
-    /// How many parts there were.
+    /// The number of parts (the header, section headings and cells) in the file.
     pub(super) parts: usize,
-    /// Where what follows the last part begins, and where the stamp does, if there is one.
+    /// The offset of the text after the last part.
     pub(super) tail: usize,
+    /// The offset of the stamp, if the file has one.
     pub(super) stamp: Option<usize>,
-    /// Parts are not in the notebook's order, or mean something else than they say: after an edit all is written anew.
+    /// Whether any edit must reformat the whole file, because parts were reordered or headings demoted when it was
+    /// read.
     pub(super) whole: bool,
     pub(super) crlf: bool,
 }
@@ -50,34 +52,34 @@ pub struct Section {
     pub(super) metadata: Metadata,
     pub(super) cells: Vec<Cell>,
     pub(super) span: Span,
-    /// It has no heading: it holds the cells that stand above the first section.
+    /// Whether this section has no heading and was created to hold the cells above the first section.
     pub(super) implicit: bool,
 }
 
 impl Section {
-    /// Its number within the notebook.
+    /// Returns the section's identifier.
     pub fn id(&self) -> Id {
         self.id
     }
 
-    /// Its heading.
+    /// Returns the text of the section's heading.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The earlier section whose end it goes on from, if that is not simply the one above. Such sections run at the same time.
+    /// Returns the earlier section that this section branches from, if any. Branches run concurrently.
     pub fn parent(&self) -> Option<Id> {
         self.parent
     }
 
-    /// Its cells.
+    /// Returns the section's cells.
     pub fn cells(&self) -> &[Cell] {
         &self.cells
     }
 }
 
 impl Notebook {
-    /// A notebook with one section and one empty cell.
+    /// Creates a notebook with one section that contains an empty Elixir cell.
     pub fn new(name: &str) -> Notebook {
         let mut notebook = Notebook::empty();
         notebook.name = markdown::heading(name);
@@ -101,58 +103,62 @@ impl Notebook {
         }
     }
 
-    /// Reads a file's text, whatever it is.
+    /// Parses a notebook. This never fails: problems are reported by [`Notebook::warnings`].
     pub fn read(text: &str) -> Notebook {
         read::read(text)
     }
 
-    /// The file's text. It is what was read, byte for byte, as long as nothing has been edited.
+    /// Returns the notebook as `.livemd` text. An unedited notebook reproduces its input byte for byte.
     pub fn write(&self) -> String {
         write::write(self)
     }
 
-    /// Whether what is written now differs from what was read.
+    /// Returns `true` if the notebook has edits that affect the file.
     pub fn is_edited(&self) -> bool {
         write::edited(self)
     }
 
-    /// The notebook's name.
+    /// Returns the notebook's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// What the file says of the notebook itself.
+    /// Returns the notebook-level metadata.
     pub fn metadata(&self) -> &Metadata {
         &self.metadata
     }
 
-    /// The cells that are to be run before all others: none, one of Elixir, or that and one of Python's packages.
+    /// Returns the setup cells, which run before all others.
+    ///
+    /// If present, the setup is one Elixir cell, optionally followed by a `pyproject.toml` cell.
     pub fn setup(&self) -> &[Cell] {
         &self.setup
     }
 
-    /// The sections, in order.
+    /// Returns the sections in order.
     pub fn sections(&self) -> &[Section] {
         &self.sections
     }
 
-    /// What was odd about the file.
+    /// Returns the problems that were found while parsing.
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
     }
 
-    /// The file was signed by a Livebook, which is undone by the first edit: notebooks that use Livebook's secrets or remote
-    /// files then ask for them anew.
+    /// Returns `true` if the file was signed by Livebook.
+    ///
+    /// Any edit removes the stamp from the written file. Livebook then asks again for access to the secrets and remote
+    /// files that the notebook uses.
     pub fn is_stamped(&self) -> bool {
         self.origin.stamp.is_some()
     }
 
-    /// Outputs are written to the file.
+    /// Returns `true` if outputs are saved in the file.
     pub fn persists_outputs(&self) -> bool {
         self.metadata.flag("persist_outputs")
     }
 
-    /// Seconds between two savings; none if only by hand.
+    /// Returns the autosave interval in seconds, or `None` if autosave is disabled.
     pub fn autosave_interval(&self) -> Option<u64> {
         match self.metadata.get("autosave_interval_s") {
             Some(Value::Null) => None,
@@ -161,7 +167,7 @@ impl Notebook {
         }
     }
 
-    /// The language of new code cells.
+    /// Returns the language for new code cells.
     pub fn default_language(&self) -> Language {
         match self.metadata.get("default_language").and_then(Value::as_str) {
             Some("erlang") => Language::Erlang,
@@ -169,17 +175,17 @@ impl Notebook {
         }
     }
 
-    /// All cells, those of the setup first.
+    /// Returns an iterator over all cells, starting with the setup cells.
     pub fn cells(&self) -> impl Iterator<Item = &Cell> {
         self.setup.iter().chain(self.sections.iter().flat_map(|section| &section.cells))
     }
 
-    /// A cell.
+    /// Returns the cell with this identifier.
     pub fn cell(&self, id: Id) -> Option<&Cell> {
         self.cells().find(|cell| cell.id == id)
     }
 
-    /// A section.
+    /// Returns the section with this identifier.
     pub fn section(&self, id: Id) -> Option<&Section> {
         self.sections.iter().find(|section| section.id == id)
     }
@@ -191,9 +197,9 @@ impl Notebook {
 }
 
 impl PartialEq for Notebook {
-    /// Whether both say the same, wherever they were read and in whatever form.
+    /// Compares the content of two notebooks, ignoring the formatting of their files.
     fn eq(&self, other: &Notebook) -> bool {
-        let alike = |(left, right): (&Section, &Section)| {
+        let same_section = |(left, right): (&Section, &Section)| {
             left.name == right.name
                 && self.parent_index(left) == other.parent_index(right)
                 && left.metadata == right.metadata
@@ -204,9 +210,9 @@ impl PartialEq for Notebook {
             && self.metadata == other.metadata
             && self.setup == other.setup
             && self.sections.len() == other.sections.len()
-            && self.sections.iter().zip(&other.sections).all(alike)
+            && self.sections.iter().zip(&other.sections).all(same_section)
     }
 }
 
-/// What a notebook without a name is called.
+/// The name of a notebook that has no title.
 pub(super) const UNTITLED: &str = "Untitled notebook";

@@ -1,41 +1,41 @@
-//! Where a part of a notebook stands in the text that it was read from, and whether it is still what is written there.
+//! Tracks where each part of a notebook came from in the original file, and whether it has been edited.
 
 use std::ops::Range;
 
-/// A part's place in the text. Parts are counted in the order of the notebook, so that a part whose neighbours are gone or have
-/// moved shows by its number.
+/// The source location and edit state of a part. Parts are numbered in notebook order, so a break in the sequence
+/// reveals a moved or removed part.
 ///
-/// All spans are equal: two notebooks that say the same are the same, wherever they were read.
+/// All spans compare equal, so that notebook equality depends only on content.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Span {
-    /// None of a part that was never read.
+    /// `None` for a part that was added after parsing.
     pub(super) place: Option<Place>,
-    /// The part says something else by now.
+    /// Whether the part has changed since parsing.
     pub(super) edited: bool,
 }
 
-/// The place of a part that was read.
+/// The location of a part in the original file.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
-    /// The how manieth part of the notebook it was.
+    /// The part's original index in the notebook.
     pub(super) number: usize,
-    /// Where what lies between the part before and this one begins: blank lines, marks, what could not be used.
+    /// The start offset of the gap before this part, which holds blank lines, markers and unusable comments.
     pub(super) gap: usize,
-    /// The part itself.
+    /// The byte range of the part.
     pub(super) text: Range<usize>,
-    /// The gap holds the mark that parts two Markdown cells.
+    /// Whether the gap contains a `break_markdown` marker.
     pub(super) parted: bool,
-    /// Something in it is not closed and would run into whatever follows.
+    /// Whether the part has an unclosed block, which would absorb any text after it.
     pub(super) open: bool,
 }
 
 impl Span {
-    /// Its number, if it was read.
+    /// Returns the part's original index, if it came from the file.
     pub(super) fn number(&self) -> Option<usize> {
         self.place.as_ref().map(|place| place.number)
     }
 
-    /// Its place, if it still says what is written there.
+    /// Returns the part's location, if it is unedited.
     pub(super) fn intact(&self) -> Option<&Place> {
         self.place.as_ref().filter(|_| !self.edited)
     }

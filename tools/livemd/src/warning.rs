@@ -1,13 +1,13 @@
-//! What was odd about a file, as data.
+//! Warnings about problems in a notebook file.
 
 use std::fmt;
 
-/// Something in a file that Livebook would read otherwise than it looks, or not at all.
+/// A problem in a file, which Livebook would reject or interpret in a surprising way.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// What is the matter there.
+    /// The kind of problem.
     pub trouble: Trouble,
 }
 
@@ -17,80 +17,83 @@ impl fmt::Display for Warning {
     }
 }
 
-/// What can be the matter with a file.
+/// The kind of problem that a [`Warning`] reports.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Trouble {
-    /// A fence has no end, so that all after it is code.
-    #[error("the block opened with {marker} is not closed: all below belongs to it")]
+    /// A code fence is not closed, so the rest of the file is code.
+    #[error("unclosed {marker} code block extends to the end of the file")]
     FenceNotClosed {
-        /// The fence.
+        /// The opening fence.
         marker: String,
     },
-    /// A backquote in a paragraph has no partner, so that all after it is text.
-    #[error("the code opened with {marker} is not closed: all below is text")]
+    /// Inline code is not closed, so the rest of the file is text.
+    #[error("unclosed {marker} turns the rest of the file into text")]
     BackquotesNotClosed {
-        /// The run of backquotes.
+        /// The opening backticks.
         marker: String,
     },
-    /// A comment has no end.
-    #[error("the comment is not closed: all below belongs to it")]
+    /// A comment is not closed.
+    #[error("unclosed comment extends to the end of the file")]
     CommentNotClosed,
     /// An HTML element has no end tag.
-    #[error("<{tag}> is not closed: all below belongs to it")]
+    #[error("unclosed <{tag}> element extends to the end of the file")]
     ElementNotClosed {
-        /// The element.
+        /// The tag name.
         tag: String,
     },
-    /// There is more than one heading of the first level, so each is a section, and all headings are taken one level down.
-    #[error("{count} headings of the first level: every heading is taken as one level lower")]
+    /// There are several level 1 headings. Each becomes a section, and all headings are demoted by one level.
+    #[error("found {count} top-level headings, so all headings are demoted by one level")]
     ManyNames {
-        /// How many there are.
+        /// The number of level 1 headings.
         count: usize,
     },
-    /// Text stands above the notebook's name; it is shown below it.
-    #[error("the notebook's name is not at the top: what is above it is shown below")]
+    /// There is content above the title. It is shown below the title instead.
+    #[error("the title is not at the top, so the content above it is shown below it")]
     NameNotFirst,
-    /// A comment stands between the notebook's metadata and its name, where Livebook drops both.
-    #[error("a comment between the notebook's metadata and its name: Livebook drops both; put it at the very top")]
+    /// There is a comment between the notebook's metadata and its title. Livebook drops the comment and the metadata.
+    #[error(
+        "a comment separates the notebook's metadata from its title, so Livebook drops the comment and the metadata; \
+         move the comment to the top of the file"
+    )]
     CommentAfterMetadata,
-    /// A comment that begins with `livebook:` does not go on as JSON. Livebook cannot open such a file.
-    #[error("the comment says livebook: but goes on with {reason}; Livebook cannot open this file")]
+    /// A `livebook:` comment does not contain a JSON object. Livebook cannot open such a file.
+    #[error("invalid JSON in a Livebook comment ({reason}), so Livebook cannot open this file")]
     NotJson {
-        /// What is wrong with it.
+        /// The parse error.
         reason: String,
     },
-    /// Metadata that no cell, section or name follows.
-    #[error("metadata that belongs to nothing; it is kept in the file and has no effect")]
+    /// Metadata is not followed by a cell, section or title.
+    #[error("this metadata is not attached to anything, so it stays in the file but has no effect")]
     Orphan,
-    /// A smart cell without kind or attributes.
-    #[error("a smart cell without {missing}; its code is taken as a code cell")]
+    /// A smart cell has no kind or no attributes.
+    #[error("the smart cell has no valid {missing} field, so it is treated as a code cell")]
     NotSmart {
-        /// The key that is missing or of the wrong type.
+        /// The key that is missing or has the wrong type.
         missing: &'static str,
     },
-    /// An input cell of an old Livebook.
-    #[error("an input cell, as old notebooks had them: it is not shown")]
+    /// The file contains an input cell from an old Livebook version.
+    #[error("input cells from old Livebook versions are not shown")]
     Input {
-        /// It asked for cells to be run again by themselves.
+        /// Whether the input was set to rerun cells automatically.
         reactive: bool,
     },
-    /// A section is said to branch from one that does not come before it.
-    #[error("section {section:?} is to branch from one that does not come before it: it is taken as an ordinary one")]
+    /// The parent of a branching section is not an earlier section.
+    #[error("section {section:?} can only branch from an earlier section, so it is treated as an ordinary section")]
     ParentLater {
         /// The section's name.
         section: String,
     },
-    /// A section is said to branch from one that is a branch.
-    #[error("section {section:?} is to branch from one that is a branch itself: it is taken as an ordinary one")]
+    /// The parent of a branching section is itself a branch.
+    #[error("section {section:?} cannot branch from another branch, so it is treated as an ordinary section")]
     ParentBranches {
         /// The section's name.
         section: String,
     },
-    /// Markdown points at `images/`, which Livebook no longer uses.
-    #[error("an image in images/: Livebook no longer looks there")]
+    /// Markdown refers to the `images/` directory, which Livebook no longer uses.
+    #[error("Livebook no longer loads images from the images/ directory")]
     OldImages,
-    /// An entry in the notebook's list of files that says too little.
-    #[error("an entry in file_entries that cannot be read")]
+    /// An item in `file_entries` lacks a required field.
+    #[error("file_entries contains an invalid entry")]
     FileEntry,
 }

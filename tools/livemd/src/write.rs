@@ -1,7 +1,7 @@
-//! From a notebook to a file's text.
+//! Serializes a notebook to `.livemd` text.
 //!
-//! What has not been edited is written as it was read. That is right as long as it still means the same beside what is new
-//! there, which is seen by reading the result: if it says anything else, all is written anew, in Livebook's form.
+//! Unedited parts are copied from the original file. A nearby edit can change how they parse, so the result is parsed
+//! again as a check. If it does not match the notebook, the whole file is reformatted in Livebook's style.
 
 use std::borrow::Cow;
 
@@ -17,15 +17,15 @@ pub(super) fn write(notebook: &Notebook) -> String {
         return origin.text.to_string();
     }
     if origin.parts > 0 && !origin.whole {
-        let kept = Writer::new(notebook, true).finish();
-        if as_written(&Notebook::read(&kept)) == as_written(notebook) {
-            return kept;
+        let text = Writer::new(notebook, true).finish();
+        if as_written(&Notebook::read(&text)) == as_written(notebook) {
+            return text;
         }
     }
     Writer::new(notebook, false).finish()
 }
 
-/// Whether anything but the text that was read is to be written.
+/// Returns `true` if the notebook cannot be written by returning its original text.
 pub(super) fn edited(notebook: &Notebook) -> bool {
     let mut number = 0;
     let mut follows = |span: &Span| {
@@ -46,19 +46,19 @@ pub(super) fn edited(notebook: &Notebook) -> bool {
     !intact || number != notebook.origin.parts
 }
 
-/// A section whose cells stand above the first heading.
+/// Returns `true` if the section can be written without a heading.
 fn implicit(section: &Section, index: usize) -> bool {
     section.implicit && index == 0 && !section.span.edited
 }
 
-/// Whether other outputs are to be written than were read.
+/// Returns `true` if the cell's saved outputs need updating.
 fn outputs_change(notebook: &Notebook, cell: &Cell) -> bool {
-    let had = cell.span.place.as_ref().is_some_and(|place| cell.outputs_end > place.text.end);
-    cell.outputs_edited && (had || (notebook.persists_outputs() && !cell.outputs.is_empty()))
+    let had_outputs = cell.span.place.as_ref().is_some_and(|place| cell.outputs_end > place.text.end);
+    cell.outputs_edited && (had_outputs || (notebook.persists_outputs() && !cell.outputs.is_empty()))
 }
 
-/// The notebook as it is read from its file: without what is not written, and
-/// with what is open closed.
+/// Returns the notebook as it would be after saving and reloading, with unsaved content removed and unclosed blocks
+/// closed.
 pub(super) fn as_written(notebook: &Notebook) -> Notebook {
     let mut notebook = notebook.clone();
     if !notebook.persists_outputs() {
@@ -77,7 +77,7 @@ pub(super) fn as_written(notebook: &Notebook) -> Notebook {
     notebook
 }
 
-/// What stands above the next part.
+/// The kind of the previously written part.
 #[derive(Clone, Copy, PartialEq)]
 enum After {
     Start,
@@ -89,14 +89,14 @@ enum After {
 struct Writer<'n> {
     notebook: &'n Notebook,
     out: String,
-    /// Parts that have not been edited are written as they were read.
+    /// Whether to copy unedited parts from the original file.
     keep: bool,
-    /// The number of the part before, if that was read.
+    /// The original index of the previous part, if it came from the file.
     last: Option<usize>,
-    /// The part before is not written as it was read.
+    /// Whether the previous part was formatted instead of copied.
     fresh: bool,
     after: After,
-    /// The part at the end.
+    /// The original index of the notebook's final part.
     end: Option<usize>,
 }
 
@@ -113,12 +113,12 @@ impl<'n> Writer<'n> {
         let notebook = self.notebook;
         let origin = &notebook.origin;
         self.parts();
-        // A text that begins as a byte order mark would be taken for one.
+        // A leading U+FEFF would be read as a byte order mark, so add a real one before it.
         if origin.preamble == 0 && self.out.starts_with('\u{feff}') {
             self.out.insert(0, '\u{feff}');
         }
         if self.keep && self.last.is_some_and(|last| last + 1 == origin.parts) {
-            // What stood below the last part stays, but for the stamp, which says that nothing has been changed.
+            // Keep the text after the last part. Drop the stamp, which certifies that the file is unchanged.
             self.out.push_str(&origin.text[origin.tail..origin.stamp.unwrap_or(origin.text.len())]);
             if origin.stamp.is_none() {
                 return self.out;
@@ -159,17 +159,17 @@ impl<'n> Writer<'n> {
         }
     }
 
-    /// Takes white space from the end, but for the space that makes a heading without a name of `##`.
+    /// Trims trailing whitespace, except for the space that makes `## ` an empty heading.
     fn end_line(&mut self) {
-        let said = self.out.trim_end_matches([' ', '\t', '\r', '\n']).len();
-        let text = &self.out[..said];
+        let length = self.out.trim_end_matches([' ', '\t', '\r', '\n']).len();
+        let text = &self.out[..length];
         let line = text.strip_prefix('\u{feff}').unwrap_or(text).rsplit('\n').next().unwrap_or_default();
         let is_nameless = !line.is_empty() && line.bytes().all(|byte| byte == b'#');
-        let space = is_nameless && self.out[said..].starts_with([' ', '\t']);
-        self.out.truncate(said + usize::from(space));
+        let space = is_nameless && self.out[length..].starts_with([' ', '\t']);
+        self.out.truncate(length + usize::from(space));
     }
 
-    /// A blank line, unless this is the start.
+    /// Writes a blank line, except at the start of the file.
     fn part(&mut self) {
         if !self.out.is_empty() {
             self.end_line();
@@ -177,8 +177,8 @@ impl<'n> Writer<'n> {
         }
     }
 
-    /// What comes before a part: what was there, if the part stands where it was, or a blank line. True if a mark is in it that
-    /// parts Markdown cells.
+    /// Writes the gap before a part: the original text if the part has not moved, otherwise a blank line. Returns
+    /// `true` if the gap contains a break marker.
     fn gap(&mut self, span: &Span) -> bool {
         let place = span.place.as_ref().filter(|_| self.keep);
         let follows = place.filter(|place| self.last.is_some_and(|last| last + 1 == place.number));
@@ -187,7 +187,7 @@ impl<'n> Writer<'n> {
         let new = self.kept(span).is_none();
         let fresh = self.fresh || new;
         self.fresh = new;
-        // Beside something new a blank line is due.
+        // Newly formatted parts need a blank line on both sides.
         if follows.is_none() || (fresh && gap.trim().is_empty() && gap.matches('\n').count() < 2) {
             self.part();
             return false;
@@ -196,7 +196,7 @@ impl<'n> Writer<'n> {
         follows.is_some_and(|place| place.parted)
     }
 
-    /// The text of a part, if it can be written as it was read.
+    /// Returns the original text of a part, if it can be reused.
     fn kept(&self, span: &Span) -> Option<&'n str> {
         let place = span.intact().filter(|place| self.keep && (!place.open || self.end == Some(place.number)))?;
         Some(&self.notebook.origin.text[place.text.clone()])
@@ -232,10 +232,11 @@ impl<'n> Writer<'n> {
         }
     }
 
-    /// Whether the text above takes the blank line below it, as indented code does: a line there is then none to underline.
+    /// Returns `true` if the previous block absorbs the blank line after it, as indented code does. An underlined
+    /// heading would not be recognised there.
     fn swallows(&self) -> bool {
-        let said = self.out.trim_end_matches([' ', '\t', '\r', '\n']);
-        let last = said.rsplit(['\r', '\n']).next().unwrap_or_default();
+        let text = self.out.trim_end_matches([' ', '\t', '\r', '\n']);
+        let last = text.rsplit(['\r', '\n']).next().unwrap_or_default();
         self.after == After::Markdown && last.starts_with([' ', '\t'])
     }
 
@@ -269,17 +270,17 @@ impl<'n> Writer<'n> {
         self.after = if cell.kind == Kind::Markdown { After::Markdown } else { After::Code };
         if cell.kind == Kind::Markdown {
             let kept = self.kept(&cell.span);
-            // What was read may be open, and is no longer at the end.
+            // Even unedited text needs normalising if it has an unclosed block and is no longer last.
             let source = match kept {
                 Some(_) => Cow::Borrowed(&*cell.source),
                 None => Cow::Owned(markdown::storable(&cell.source)),
             };
-            let alone = source.is_empty() || (after == After::Code && markdown::begins_as_output(&source));
-            let joins = after == After::Markdown && cell.metadata.is_empty();
+            let is_ambiguous = source.is_empty() || (after == After::Code && markdown::begins_as_output(&source));
+            let would_merge = after == After::Markdown && cell.metadata.is_empty();
             if kept.is_none() && !parted {
                 self.data(&cell.metadata);
             }
-            if (alone || joins) && !parted {
+            if (is_ambiguous || would_merge) && !parted {
                 self.push(BREAK);
                 self.push("\n\n");
             }
@@ -320,7 +321,7 @@ impl<'n> Writer<'n> {
     }
 }
 
-/// A setup that is one cell without code is left out.
+/// Returns `true` if the setup is a single empty cell, which is omitted from the file.
 fn bare(setup: &[Cell]) -> bool {
     matches!(setup, [cell] if cell.source.is_empty() && cell.metadata.is_empty())
 }

@@ -1,4 +1,4 @@
-//! Puts a notebook together, block by block.
+//! Builds a notebook block by block.
 
 use serde_json::{Map, Value};
 
@@ -17,15 +17,16 @@ pub(super) struct Builder<'a> {
     notebook: Notebook,
     warnings: Vec<Warning>,
     lowered: bool,
-    /// The parts so far, and where the last one ended.
+    /// The number of parts so far.
     parts: usize,
+    /// The end offset of the last part.
     end: usize,
-    /// Data that waits for the cell or section it belongs to: what it is, where it begins, its line.
+    /// The metadata for the next cell or section, with its start offset and line number.
     data: Option<(Map<String, Value>, usize, usize)>,
     smart: bool,
-    /// The Markdown cell that further blocks belong to.
+    /// The Markdown cell that further blocks are appended to.
     open: Option<Text>,
-    /// The parent that each section names, and the section's line.
+    /// The `branch_parent_index` and line number of each section.
     parents: Vec<(Option<Value>, usize)>,
     /// Cells before the first section.
     early: Vec<Cell>,
@@ -71,7 +72,7 @@ impl<'a> Builder<'a> {
         id
     }
 
-    /// The place of the next part, from `start` to `end`.
+    /// Records the next part, which covers `start..end`.
     fn span(&mut self, start: usize, end: usize, parted: bool, open: bool) -> Span {
         let place = Place { number: self.parts, gap: self.end, text: start..end, parted, open };
         self.parts += 1;
@@ -79,7 +80,7 @@ impl<'a> Builder<'a> {
         Span { place: Some(place), edited: false }
     }
 
-    /// The name, and the comments and data above it.
+    /// Reads the title, and the comments and metadata above it.
     pub(super) fn head(&mut self, blocks: &[Block<'a>], shape: &Shape) {
         let mut data = None;
         for block in shape.comments.iter().map(|index| &blocks[*index]) {
@@ -111,7 +112,7 @@ impl<'a> Builder<'a> {
         self.notebook.head = self.span(0, end, false, false);
     }
 
-    /// Data that nothing has followed.
+    /// Discards pending metadata that has no cell or section, and warns about it.
     fn drop_data(&mut self) {
         self.smart = false;
         if let Some((_, _, line)) = self.data.take() {
@@ -119,7 +120,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A comment that says something to Livebook where that can mean nothing.
+    /// Warns about a Livebook comment that has no effect in this position.
     pub(super) fn orphan(&mut self, block: &Block<'a>) {
         self.close();
         self.warn(block.line, Trouble::Orphan);
@@ -159,7 +160,7 @@ impl<'a> Builder<'a> {
         self.smart = smart;
     }
 
-    /// The data that has waited, and where the part that it belongs to begins.
+    /// Takes the pending metadata and returns it with the start offset of its part.
     fn take_data(&mut self, block: &Block<'a>) -> (Map<String, Value>, usize) {
         self.smart = false;
         match self.data.take() {
@@ -206,7 +207,7 @@ impl<'a> Builder<'a> {
         self.push(cell);
     }
 
-    /// Takes the outputs that follow a code cell; says how many blocks they were.
+    /// Attaches the outputs that follow a code cell, and returns the number of blocks consumed.
     pub(super) fn outputs<'b>(&mut self, mut rest: impl Iterator<Item = &'b Block<'b>>) -> usize {
         let mut taken = 0;
         let mut outputs = Vec::new();
@@ -249,23 +250,24 @@ impl<'a> Builder<'a> {
         self.add(block, block);
     }
 
-    /// A block that a mark keeps from being a cell.
+    /// Adds a block that a `force_markdown` marker keeps from being a code cell.
     pub(super) fn forced(&mut self, mark: &Block<'a>, block: &Block<'a>) {
         self.add(mark, block);
     }
 
-    /// Adds a block to the Markdown cell that is open, or to a new one. `first` is the block or the mark before it.
+    /// Appends a block to the current Markdown cell, or starts a new cell. `first` is the block's marker, or the block
+    /// itself.
     fn add(&mut self, first: &Block<'a>, block: &Block<'a>) {
         let mut text = match self.open.take() {
             Some(text) => text,
             None => self.begin(first),
         };
         if text.source.is_empty() {
-            // A cell without data begins with its first block, and one that a mark has parted from others too.
+            // A cell without metadata starts at its first block, even if a break marker precedes it.
             text.start = if text.metadata.is_empty() { first.start } else { text.start };
             text.line = block.line;
         } else {
-            // Blocks that have been put together from two places have a blank line between them.
+            // Join blocks that were not adjacent in the file with a blank line.
             let between = self.text.get(text.end..first.start).filter(|between| between.trim().is_empty());
             text.source.push_str(between.unwrap_or("\n\n"));
         }
@@ -281,7 +283,7 @@ impl<'a> Builder<'a> {
         self.open = Some(text);
     }
 
-    /// Ends the Markdown cell that is open.
+    /// Finishes the current Markdown cell.
     fn close(&mut self) {
         let Some(text) = self.open.take() else { return };
         let source = markdown::trimmed(&markdown::newlines(&text.source)).to_owned();
@@ -299,8 +301,8 @@ impl<'a> Builder<'a> {
         self.close();
         self.drop_data();
         self.early_cells();
-        let Builder { mut notebook, mut warnings, parents: wanted, parts, end, .. } = self;
-        parents(&mut notebook, &wanted, &mut warnings);
+        let Builder { mut notebook, mut warnings, parents: parent_indices, parts, end, .. } = self;
+        parents(&mut notebook, &parent_indices, &mut warnings);
         notices(&notebook, &mut warnings);
         warnings.sort_by_key(|warning| warning.line);
         notebook.warnings = warnings;
@@ -308,7 +310,7 @@ impl<'a> Builder<'a> {
         notebook
     }
 
-    /// Cells above the first section are the setup, if they look like one, and otherwise a section without a heading.
+    /// Turns the cells above the first section into setup cells if they qualify, or else into an implicit section.
     fn early_cells(&mut self) {
         let cells = std::mem::take(&mut self.early);
         let kinds: Vec<Kind> = cells.iter().map(Cell::kind).collect();

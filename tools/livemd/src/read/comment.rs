@@ -1,29 +1,29 @@
-//! What a comment says to Livebook.
+//! Parses `<!-- livebook:.. -->` comments.
 
 use serde_json::{Map, Value};
 
 use crate::warning::Trouble;
 
-/// What a comment says.
+/// The meaning of a comment.
 #[derive(Debug, PartialEq)]
 pub(super) enum Said {
-    /// Nothing to Livebook.
+    /// An ordinary comment, which Livebook ignores.
     Other,
     /// The next block is Markdown.
     Force,
-    /// Another Markdown cell begins.
+    /// A new Markdown cell starts.
     Break,
-    /// The next fence is an output.
+    /// The next fenced block is an output.
     Output,
-    /// A signature of the file.
+    /// The file's signature.
     Stamp,
-    /// The form of a smart cell, whose code follows.
+    /// The attributes of a smart cell, whose code follows.
     Smart(Map<String, Value>),
-    /// What holds for the next cell, section or name.
+    /// Metadata for the next cell, section or title.
     Data(Map<String, Value>),
-    /// Nothing that can be used, and why.
+    /// Valid JSON that cannot be used.
     Useless(Trouble),
-    /// Nothing that can be used, but text to keep.
+    /// A malformed annotation, which is preserved as text.
     Broken(Trouble),
 }
 
@@ -38,7 +38,7 @@ pub(super) fn said(lines: &[&str]) -> Said {
     }
     let map = match serde_json::from_str(json) {
         Ok(Value::Object(map)) => map,
-        Ok(_) => return Said::Broken(Trouble::NotJson { reason: "a value that is no object".into() }),
+        Ok(_) => return Said::Broken(Trouble::NotJson { reason: "expected an object".into() }),
         Err(error) => return Said::Broken(Trouble::NotJson { reason: error.to_string() }),
     };
     match map.get("livebook_object").and_then(Value::as_str) {

@@ -1,12 +1,14 @@
-//! The top of a file: what stands before all Markdown, and which heading is the notebook's name.
+//! Finds the front matter and the title of a notebook.
 
 use serde_json::Value;
 
 use crate::scan::{Block, BlockKind};
 use crate::warning::{Trouble, Warning};
 
-/// The end of a byte order mark and of front matter: data between two lines of `---` at the very top, which other programs use.
-/// Livebook has no idea of it and would make text of it.
+/// Returns the end offset of the byte order mark and front matter.
+///
+/// Front matter is data for other tools, between two `---` lines at the top of the file. Livebook does not recognise it
+/// and would treat it as text.
 pub(super) fn preamble(text: &str) -> usize {
     let start = if text.starts_with('\u{feff}') { '\u{feff}'.len_utf8() } else { 0 };
     let mut lines = text[start..].split_inclusive('\n');
@@ -24,18 +26,18 @@ pub(super) fn preamble(text: &str) -> usize {
     start
 }
 
-/// Which block is what.
+/// The role of each block, by index.
 #[derive(Debug, Default)]
 pub(super) struct Shape {
-    /// The name's heading.
+    /// The title heading.
     pub(super) name: Option<usize>,
-    /// The comments above it.
+    /// The comments above the title.
     pub(super) comments: Vec<usize>,
-    /// All others, in the notebook's order.
+    /// All other blocks, in notebook order.
     pub(super) body: Vec<usize>,
-    /// The name stands below other things.
+    /// Whether the title came after other content.
     pub(super) moved: bool,
-    /// All headings are one level lower than they look.
+    /// Whether all headings are demoted by one level.
     pub(super) lowered: bool,
 }
 
@@ -63,7 +65,7 @@ pub(super) fn shape(blocks: &[Block<'_>], warnings: &mut Vec<Warning>) -> Shape 
     }
 }
 
-/// Whether an entry of the notebook's files says what it must.
+/// Returns `true` if an item in `file_entries` has all required fields.
 pub(super) fn is_file_entry(entry: &Value) -> bool {
     let text = |key: &str| entry.get(key).and_then(Value::as_str);
     let file = |key: &str| entry.get("file").and_then(|file| file.get(key)).is_some_and(Value::is_string);

@@ -1,4 +1,4 @@
-//! From blocks to a notebook: which block is whose, as Livebook decides it.
+//! Groups Markdown blocks into sections and cells, following Livebook's rules.
 
 mod build;
 mod comment;
@@ -57,7 +57,7 @@ pub(super) fn read(text: &str) -> Notebook {
     builder.finish()
 }
 
-/// What Livebook ignores or drops without a word, and a reader should know.
+/// Warns about invalid file entries, which Livebook silently drops.
 fn notices(notebook: &Notebook, warnings: &mut Vec<Warning>) {
     let entries = notebook.metadata.get("file_entries").and_then(Value::as_array);
     if entries.is_some_and(|entries| !entries.iter().all(head::is_file_entry)) {
@@ -65,9 +65,9 @@ fn notices(notebook: &Notebook, warnings: &mut Vec<Warning>) {
     }
 }
 
-/// Lets sections branch from those that they name, where that can be.
-fn parents(notebook: &mut Notebook, wanted: &[(Option<Value>, usize)], warnings: &mut Vec<Warning>) {
-    for (index, (parent, line)) in wanted.iter().enumerate() {
+/// Resolves each section's `branch_parent_index`, and warns about invalid ones.
+fn parents(notebook: &mut Notebook, parent_indices: &[(Option<Value>, usize)], warnings: &mut Vec<Warning>) {
+    for (index, (parent, line)) in parent_indices.iter().enumerate() {
         let Some(parent) = parent else { continue };
         let name = notebook.sections[index].name.clone();
         let earlier = parent.as_u64().and_then(|parent| usize::try_from(parent).ok()).filter(|parent| *parent < index);

@@ -1,12 +1,13 @@
-//! How far an item of a list reaches. Fences and headings in it do not shape the notebook.
+//! Finds the end of a list item. Fences and headings inside an item do not affect the notebook's structure.
 
 use super::line::{Line, LineKind};
 
-/// The line after the item whose first line is the one before `at`, and the fence in it that is not closed.
+/// Returns the index of the line after the item that starts at `at - 1`, and any unclosed fence in the item.
 ///
-/// Up to a blank line all text belongs to it that begins nothing of its own; after that, what is indented as far as its text.
+/// Before the first blank line, the item includes every line that does not start a new block. After it, the item only
+/// includes lines that are indented by at least `width`.
 pub(super) fn end<'l, 'a>(lines: &'l [Line<'a>], mut at: usize, width: usize) -> (usize, Option<&'l Line<'a>>) {
-    let mut head = true;
+    let mut in_first_paragraph = true;
     while let Some(line) = lines.get(at) {
         match &line.kind {
             LineKind::Blank => {
@@ -15,7 +16,7 @@ pub(super) fn end<'l, 'a>(lines: &'l [Line<'a>], mut at: usize, width: usize) ->
                     Some(next) if next.indent >= width => at += blank,
                     _ => return (at, None),
                 }
-                head = false;
+                in_first_paragraph = false;
                 continue;
             }
             LineKind::Heading { .. } | LineKind::Quote | LineKind::Rule { .. } | LineKind::Item { .. }
@@ -23,12 +24,12 @@ pub(super) fn end<'l, 'a>(lines: &'l [Line<'a>], mut at: usize, width: usize) ->
             {
                 return (at, None);
             }
-            LineKind::Fence { marker, .. } if head || line.indent >= width => {
-                let within = line.indent >= width;
+            LineKind::Fence { marker, .. } if in_first_paragraph || line.indent >= width => {
+                let is_indented = line.indent >= width;
                 let rest = &lines[at + 1..];
                 let ends = |line: &Line<'_>| {
                     let closes = matches!(line.kind, LineKind::Fence { marker: other, .. } if other == *marker);
-                    closes || (within && line.indent < width && !matches!(line.kind, LineKind::Blank))
+                    closes || (is_indented && line.indent < width && !matches!(line.kind, LineKind::Blank))
                 };
                 match rest.iter().position(ends) {
                     Some(length) if matches!(rest[length].kind, LineKind::Fence { .. }) => at += length + 2,
@@ -37,7 +38,7 @@ pub(super) fn end<'l, 'a>(lines: &'l [Line<'a>], mut at: usize, width: usize) ->
                 }
                 continue;
             }
-            _ if !head && line.indent < width => return (at, None),
+            _ if !in_first_paragraph && line.indent < width => return (at, None),
             _ => {}
         }
         at += 1;

@@ -1,14 +1,14 @@
-//! What one line is, looked at by itself, as EarmarkParser tells lines apart: the first rule that fits holds.
+//! Classifies single lines like EarmarkParser. The first matching rule wins.
 
-/// A line of the text.
+/// A line of input.
 #[derive(Debug)]
 pub(in super::super) struct Line<'a> {
-    /// Without its newline.
+    /// The text, without the line ending.
     pub(super) text: &'a str,
     pub(super) start: usize,
-    /// From 1.
+    /// The 1-based line number.
     pub(super) number: usize,
-    /// The columns of space before it; a tab goes on to the next multiple of four.
+    /// The indentation in columns. A tab advances to the next multiple of four.
     pub(super) indent: usize,
     pub(super) kind: LineKind<'a>,
 }
@@ -30,29 +30,29 @@ pub(super) enum LineKind<'a> {
         marker: &'a str,
         info: &'a str,
     },
-    /// The start of an HTML element that does not end on the line.
+    /// The start tag of an HTML element that continues on later lines.
     Element {
         tag: &'a str,
     },
     ElementEnd {
         tag: &'a str,
     },
-    /// A list's item, and the column where its text begins.
+    /// A list item, with the column at which its content starts.
     Item {
         width: usize,
     },
     Table,
-    /// What makes a heading of a line above.
+    /// An underline that turns the previous line into a heading.
     Underline {
         level: usize,
     },
-    /// A block of its own: an element on one line, the target of a reference, attributes.
+    /// A single-line block: an HTML element, a link reference definition or an attribute list.
     Single,
     Text,
 }
 
 impl<'a> Line<'a> {
-    /// The marks of a fence.
+    /// Returns the backticks or tildes of a fence, or an empty string for any other line.
     pub(super) fn marker(&self) -> &'a str {
         match self.kind {
             LineKind::Fence { marker, .. } => marker,
@@ -61,7 +61,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// The lines of `text` from the byte `from` on; a line ends with `\n`, `\r\n` or `\r`.
+/// Splits `text` into lines, starting at byte `from`. Lines end with `\n`, `\r\n` or `\r`.
 pub(super) fn lines(text: &str, from: usize) -> Vec<Line<'_>> {
     let skipped = newlines(&text[..from]);
     let mut lines = Vec::new();
@@ -96,23 +96,23 @@ fn indent(line: &str) -> usize {
 
 fn kind(line: &str, indent: usize) -> LineKind<'_> {
     let content = line.trim_start_matches([' ', '\t']);
-    let near = indent < 4;
+    let is_shallow = indent < 4;
     if content.is_empty() {
         return LineKind::Blank;
     }
-    if near && content.starts_with("<!--") {
+    if is_shallow && content.starts_with("<!--") {
         return LineKind::Comment;
     }
-    if let Some(mark) = ['-', '*', '_'].into_iter().find(|mark| near && is_rule(content, *mark)) {
+    if let Some(mark) = ['-', '*', '_'].into_iter().find(|mark| is_shallow && is_rule(content, *mark)) {
         return LineKind::Rule { mark };
     }
     if let Some((level, name)) = heading(line) {
         return LineKind::Heading { level, name };
     }
-    if near && content.starts_with('>') {
+    if is_shallow && content.starts_with('>') {
         return LineKind::Quote;
     }
-    if !near {
+    if !is_shallow {
         return LineKind::Indented;
     }
     fence(content)
@@ -126,7 +126,7 @@ fn kind(line: &str, indent: usize) -> LineKind<'_> {
         .unwrap_or(LineKind::Text)
 }
 
-/// Three or more of the mark, each with at most one space behind it.
+/// Returns `true` for three or more `mark` characters, each followed by at most one space.
 fn is_rule(content: &str, mark: char) -> bool {
     let (mut marks, mut spaces) = (0, 1);
     for char in content.chars() {
@@ -141,7 +141,8 @@ fn is_rule(content: &str, mark: char) -> bool {
     marks >= 3
 }
 
-/// At the first column only. Number signs at the end are taken off, unless there are others within the name.
+/// Parses a heading that starts in the first column. Trailing `#` characters are removed, unless the name contains
+/// other ones.
 fn heading(line: &str) -> Option<(usize, &str)> {
     let line = without_attributes(line);
     let level = line.bytes().take_while(|byte| *byte == b'#').count();
@@ -158,7 +159,7 @@ fn heading(line: &str) -> Option<(usize, &str)> {
     }
 }
 
-/// Without `{: .class}` at its end.
+/// Removes a trailing `{: .class}`.
 fn without_attributes(line: &str) -> &str {
     let Some(inner) = line.trim_end().strip_suffix('}') else { return line };
     let from = inner.rfind('}').map_or(0, |brace| brace + 1);
@@ -182,7 +183,7 @@ fn tag(text: &str) -> Option<&str> {
     (end > 0).then(|| &text[..end])
 }
 
-/// An element that begins at the first column.
+/// Parses an HTML start tag in the first column.
 fn element(line: &str) -> Option<LineKind<'_>> {
     const VOID: [&str; 5] = ["area", "br", "hr", "img", "wbr"];
     let inner = line.strip_prefix('<')?;
@@ -206,7 +207,7 @@ fn element_end(content: &str) -> Option<LineKind<'_>> {
     content[2 + tag.len()..].starts_with('>').then_some(LineKind::ElementEnd { tag })
 }
 
-/// `[id]: address "title"`
+/// Returns `true` for a link reference definition: `[id]: address "title"`.
 fn is_reference(content: &str) -> bool {
     let Some((id, rest)) = content.strip_prefix('[').and_then(|rest| rest.split_once("]:")) else { return false };
     let target = rest.trim();
@@ -251,13 +252,14 @@ fn is_attributes(content: &str) -> bool {
     inner.is_some_and(|inner| !inner.is_empty() && !inner.contains('}'))
 }
 
-/// A comment that ends on its line with `-- >`, which is no end elsewhere.
+/// Returns `true` for a single-line comment. Unlike a multi-line comment, it can also end with `-- >`.
 pub(super) fn is_whole_comment(text: &str) -> bool {
     let inner = text.trim().strip_prefix("<!--").and_then(|rest| rest.strip_suffix('>'));
     inner.is_some_and(|inner| inner.trim_end().ends_with("--"))
 }
 
-/// The lines within a comment: one line is trimmed, of several the blank ones at both ends are dropped.
+/// Returns the lines inside a comment. A single line is trimmed. Otherwise, leading and trailing blank lines are
+/// removed.
 pub(super) fn comment<'a>(lines: &[Line<'a>]) -> Vec<&'a str> {
     let mut inner: Vec<&str> = lines.iter().map(|line| line.text).collect();
     if let Some(first) = inner.first_mut() {
@@ -279,7 +281,7 @@ pub(super) fn comment<'a>(lines: &[Line<'a>]) -> Vec<&'a str> {
     inner[front..inner.len() - back].to_vec()
 }
 
-/// The length of the run of backquotes that is open at the end of a line, if `open` was at its start.
+/// Returns the length of the unclosed backtick run at the end of `line`, given the run that was `open` at its start.
 pub(super) fn backquotes(line: &str, mut open: Option<usize>) -> Option<usize> {
     let bytes = line.as_bytes();
     let mut at = 0;
@@ -288,7 +290,7 @@ pub(super) fn backquotes(line: &str, mut open: Option<usize>) -> Option<usize> {
         let from = at + usize::from(escaped);
         let run = bytes[from..].iter().take_while(|byte| **byte == b'`').count();
         match (escaped, run, open) {
-            // A backslash takes the whole run that follows it, or another backslash.
+            // A backslash escapes the whole run that follows it, or another backslash.
             (true, 0, _) => at += if bytes.get(from) == Some(&b'\\') { 2 } else { 1 },
             (true, _, _) => at = from + run,
             (false, 0, _) => at += 1,

@@ -1,8 +1,8 @@
-//! Cuts text into the blocks that EarmarkParser would see at its top level. Only what the shape of a notebook hangs on is told
-//! apart: headings, fences, comments. In one pass, without recursion, whatever the text.
+//! Splits text into the same top-level blocks as EarmarkParser, in one pass and without recursion. Only headings,
+//! fences and comments are distinguished, because only they affect a notebook's structure.
 //!
-//! Two oddities of the parser are left out, since they only ever lose text: a `<!--` inside a fence that keeps the fence from
-//! closing, and a fence inside a list item that ends at a blank line.
+//! Two EarmarkParser quirks are not reproduced, because they can only lose text: a `<!--` inside a fence stops the
+//! fence from closing, and a fence inside a list item ends at a blank line.
 
 mod item;
 mod line;
@@ -12,16 +12,17 @@ use line::LineKind;
 
 use super::warning::{Trouble, Warning};
 
-/// A run of lines that belong together.
+/// A top-level Markdown block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Block<'a> {
     pub(super) kind: BlockKind<'a>,
-    /// The byte where its first line begins, and where its last ends, without its newline.
+    /// The byte offset of the first line.
     pub(super) start: usize,
+    /// The end offset of the last line, excluding its line ending.
     pub(super) end: usize,
-    /// The number of its first line, from 1.
+    /// The 1-based number of the first line.
     pub(super) line: usize,
-    /// It is not closed: whatever follows it belongs to it.
+    /// Whether the block is unclosed, and would absorb any text after it.
     pub(super) open: bool,
 }
 
@@ -35,13 +36,13 @@ pub(super) enum BlockKind<'a> {
         info: &'a str,
         code: String,
     },
-    /// The comment's lines, trimmed as Livebook does it.
+    /// The comment's lines, trimmed as in Livebook.
     Comment(Vec<&'a str>),
-    /// Any other: paragraphs, lists, quotes, tables, rules, HTML, indented code.
+    /// A paragraph, list, quote, table, rule, HTML element or indented code block.
     Other,
 }
 
-/// The blocks of `text` from the byte `from` on, and what is not closed in it.
+/// Scans `text` from byte `from`. Returns the blocks, and a warning for each unclosed construct.
 pub(super) fn scan(text: &str, from: usize) -> (Vec<Block<'_>>, Vec<Warning>) {
     let lines = line::lines(text, from);
     let mut scanner = Scanner { lines: &lines, at: 0, after_blank: true, warnings: Vec::new(), open: false };
@@ -50,9 +51,9 @@ pub(super) fn scan(text: &str, from: usize) -> (Vec<Block<'_>>, Vec<Warning>) {
         let first = scanner.at;
         scanner.open = false;
         if let Some(kind) = scanner.next() {
-            let filled = lines[first..scanner.at].iter().rev().find(|line| line.kind != LineKind::Blank);
+            let last_non_blank = lines[first..scanner.at].iter().rev().find(|line| line.kind != LineKind::Blank);
             let start = &lines[first];
-            let last = filled.unwrap_or(start);
+            let last = last_non_blank.unwrap_or(start);
             let (line, open) = (start.number, scanner.open);
             blocks.push(Block { kind, start: start.start, end: last.start + last.text.len(), line, open });
         }
@@ -63,14 +64,14 @@ pub(super) fn scan(text: &str, from: usize) -> (Vec<Block<'_>>, Vec<Warning>) {
 struct Scanner<'a, 'l> {
     lines: &'l [Line<'a>],
     at: usize,
-    /// A line of text may be a heading that is underlined.
+    /// Whether the next line can start an underlined heading.
     after_blank: bool,
     warnings: Vec<Warning>,
     open: bool,
 }
 
 impl<'a> Scanner<'a, '_> {
-    /// Takes the lines of the next block; nothing for a blank line.
+    /// Consumes the next block. Returns `None` for a blank line.
     fn next(&mut self) -> Option<BlockKind<'a>> {
         let line = &self.lines[self.at];
         let after_blank = std::mem::replace(&mut self.after_blank, false);
@@ -118,7 +119,7 @@ impl<'a> Scanner<'a, '_> {
         self.warnings.push(Warning { line, trouble });
     }
 
-    /// The level of the heading that the next line makes of the last.
+    /// Returns the heading level if the next line underlines the previous one.
     fn underline(&self) -> Option<usize> {
         match self.lines.get(self.at)?.kind {
             LineKind::Underline { level } => Some(level),
@@ -127,7 +128,8 @@ impl<'a> Scanner<'a, '_> {
         }
     }
 
-    /// The lines up to a fence of the same marks: neither a longer one nor what stands behind it matters.
+    /// Consumes lines up to a fence with exactly the same marker. A longer fence does not close the block, and the
+    /// closing fence's info string is ignored.
     fn code(&mut self, opener: &Line<'a>, marker: &str) -> String {
         let rest = &self.lines[self.at..];
         let closes = |line: &Line<'_>| matches!(line.kind, LineKind::Fence { marker: other, .. } if other == marker);
@@ -144,7 +146,7 @@ impl<'a> Scanner<'a, '_> {
         code.join("\n")
     }
 
-    /// The lines up to one that holds `-->`; what stands behind that is lost, to Livebook as here.
+    /// Consumes lines up to the first `-->`. As in Livebook, the rest of that line is ignored.
     fn comment(&mut self, opener: &Line<'a>) -> BlockKind<'a> {
         let first = self.at - 1;
         if !line::is_whole_comment(opener.text) {
@@ -160,23 +162,23 @@ impl<'a> Scanner<'a, '_> {
     }
 
     fn element(&mut self, opener: &Line<'a>, tag: &'a str) -> BlockKind<'a> {
-        let mut within = vec![(tag, opener.number)];
-        while let Some((tag, _)) = within.last() {
+        let mut open_tags = vec![(tag, opener.number)];
+        while let Some((tag, _)) = open_tags.last() {
             let Some(line) = self.lines.get(self.at) else { break };
             self.at += 1;
             match line.kind {
-                LineKind::ElementEnd { tag: end } if end == *tag => drop(within.pop()),
-                LineKind::Element { tag } => within.push((tag, line.number)),
+                LineKind::ElementEnd { tag: end } if end == *tag => drop(open_tags.pop()),
+                LineKind::Element { tag } => open_tags.push((tag, line.number)),
                 _ => {}
             }
         }
-        for (tag, line) in within {
+        for (tag, line) in open_tags {
             self.warn(line, Trouble::ElementNotClosed { tag: tag.to_owned() });
         }
         BlockKind::Other
     }
 
-    /// Lines of text. A run of backquotes that is open at the end of a line takes in whatever follows, until it is closed.
+    /// Consumes a paragraph. An unclosed backtick run extends it over all following lines until the run is closed.
     fn paragraph(&mut self, opener: &Line<'a>) -> BlockKind<'a> {
         let mut open = line::backquotes(opener.text, None).map(|run| (run, opener.number));
         while let Some(line) = self.lines.get(self.at) {

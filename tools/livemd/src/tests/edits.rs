@@ -1,107 +1,107 @@
-//! An edit changes what was edited, and nothing else.
+//! Tests that an edit changes only the edited part of the file.
 
 use crate::{Direction, Id, Kind, Language, Notebook, Output};
 
-/// As odd as a file may be that means what it looks like.
-const ODD: &str = "\u{feff}---\ntitle: x\n---\n<!--tight-->\n<!-- livebook:{ \"mine\" : 1 } -->\n#   Name  ##\n\n\n~~~elixir\nsetup\n~~~\n\
+/// A notebook with formatting that is as unusual as possible without changing its meaning.
+const MESSY: &str = "\u{feff}---\ntitle: x\n---\n<!--tight-->\n<!-- livebook:{ \"mine\" : 1 } -->\n#   Name  ##\n\n\n~~~elixir\nsetup\n~~~\n\
 ## One\n* a\n\npara   \n   ```elixir\n   1\n```\n<!-- livebook:{\"livebook_object\":\"cell_input\"} -->\n\n\n\n\
 Text   \n```erlang\n2.\n```\n<!-- livebook:{\"output\":true} -->\n```\nout\n```\n\n  <!-- livebook:{\"branch_parent_index\": 0} -->\n\
 ## Two {: .x}\n\n\n\nlast\n\n";
 
 fn id(notebook: &Notebook, source: &str) -> Id {
-    notebook.cells().find(|cell| cell.source().trim() == source).map(|cell| cell.id()).expect("there is such a cell")
+    notebook.cells().find(|cell| cell.source().trim() == source).map(|cell| cell.id()).expect("the cell exists")
 }
 
 fn edit(source: &str, new: &str) -> String {
-    let mut notebook = Notebook::read(ODD);
+    let mut notebook = Notebook::read(MESSY);
     let cell = id(&notebook, source);
-    notebook.cell_mut(cell).expect("it is there").set_source(new);
+    notebook.cell_mut(cell).expect("the cell exists").set_source(new);
     assert!(notebook.is_edited());
     notebook.write()
 }
 
 #[test]
-fn the_odd_file_is_read_as_it_looks() {
+fn parses_unusual_formatting() {
     assert_eq!(
-        super::outline(ODD),
+        super::outline(MESSY),
         "# Name\ncomment [\"tight\"]\n<!-- livebook:{\"mine\":1} -->\nsetup elixir \"setup\"\n## One\n\
          text \"* a\\n\\npara\"\nelixir \"   1\"\ntext \"Text\"\nerlang \"2.\" => \"out\"\n## Two <- 0\ntext \"last\"\n\
-         ! line 19: an input cell, as old notebooks had them: it is not shown"
+         ! line 19: input cells from old Livebook versions are not shown"
     );
 }
 
 #[test]
-fn an_edited_code_cell_is_all_that_changes() {
-    assert_eq!(edit("1", "3"), ODD.replace("para   \n   ```elixir\n   1\n", "para\n\n```elixir\n3\n"));
-    assert_eq!(edit("2.", "3."), ODD.replace("Text   \n```erlang\n2.", "Text\n\n```erlang\n3."));
-    assert_eq!(edit("setup", "other"), ODD.replace("~~~elixir\nsetup\n~~~\n", "```elixir\nother\n```\n\n"));
+fn editing_code_changes_only_that_cell() {
+    assert_eq!(edit("1", "3"), MESSY.replace("para   \n   ```elixir\n   1\n", "para\n\n```elixir\n3\n"));
+    assert_eq!(edit("2.", "3."), MESSY.replace("Text   \n```erlang\n2.", "Text\n\n```erlang\n3."));
+    assert_eq!(edit("setup", "other"), MESSY.replace("~~~elixir\nsetup\n~~~\n", "```elixir\nother\n```\n\n"));
 }
 
 #[test]
-fn edited_text_is_all_that_changes() {
-    assert_eq!(edit("last", "New."), ODD.replace("last", "New."));
-    assert_eq!(edit("Text", "New."), ODD.replace("Text   \n", "New.\n\n"));
+fn editing_markdown_changes_only_that_cell() {
+    assert_eq!(edit("last", "New."), MESSY.replace("last", "New."));
+    assert_eq!(edit("Text", "New."), MESSY.replace("Text   \n", "New.\n\n"));
 }
 
 #[test]
-fn text_stays_as_it_is_typed_and_is_written_as_a_file_can_hold_it() {
-    let mut notebook = Notebook::read(ODD);
-    let cell = notebook.cell_mut(id(&notebook.clone(), "last")).expect("it is there");
+fn markdown_is_only_normalised_when_written() {
+    let mut notebook = Notebook::read(MESSY);
+    let cell = notebook.cell_mut(id(&notebook.clone(), "last")).expect("the cell exists");
     cell.set_source("# Hello \r\n\n```\nopen ");
     assert_eq!(cell.source(), "# Hello \n\n```\nopen ");
-    assert_eq!(notebook.write(), ODD.replace("last", "### Hello\n\n```\nopen\n```"));
+    assert_eq!(notebook.write(), MESSY.replace("last", "### Hello\n\n```\nopen\n```"));
 }
 
 #[test]
-fn an_edit_that_is_taken_back_writes_livebooks_form_of_that_cell() {
-    let mut notebook = Notebook::read(ODD);
+fn setting_the_same_source_is_not_an_edit() {
+    let mut notebook = Notebook::read(MESSY);
     let cell = id(&notebook, "last");
-    let cell = notebook.cell_mut(cell).expect("it is there");
+    let cell = notebook.cell_mut(cell).expect("the cell exists");
     cell.set_source("last");
-    assert!(!notebook.is_edited(), "the same source is no edit");
+    assert!(!notebook.is_edited(), "unchanged source must not count as an edit");
 }
 
 #[test]
-fn a_new_name_keeps_what_stands_around_it() {
-    let mut notebook = Notebook::read(ODD);
+fn renaming_preserves_surrounding_content() {
+    let mut notebook = Notebook::read(MESSY);
     notebook.rename("Other");
-    let (old, rest) = ODD.split_once("\n\n\n~~~").expect("it is there");
+    let (old, rest) = MESSY.split_once("\n\n\n~~~").expect("the fixture has this text");
     let head = "\u{feff}---\ntitle: x\n---\n\n<!-- tight -->\n\n<!-- livebook:{\"mine\":1} -->\n\n# Other";
     assert!(old.ends_with("##"));
     assert_eq!(notebook.write(), format!("{head}\n\n\n~~~{rest}"));
 }
 
 #[test]
-fn a_new_section_name_keeps_its_cells() {
-    let mut notebook = Notebook::read(ODD);
+fn renaming_a_section_preserves_its_cells() {
+    let mut notebook = Notebook::read(MESSY);
     let two = notebook.sections()[1].id();
     notebook.rename_section(two, "Deux");
     let old = "  <!-- livebook:{\"branch_parent_index\": 0} -->\n## Two {: .x}";
-    assert_eq!(notebook.write(), ODD.replace(old, "<!-- livebook:{\"branch_parent_index\":0} -->\n\n## Deux"));
+    assert_eq!(notebook.write(), MESSY.replace(old, "<!-- livebook:{\"branch_parent_index\":0} -->\n\n## Deux"));
 }
 
 #[test]
-fn a_cell_that_goes_takes_its_gap_along() {
-    let mut notebook = Notebook::read(ODD);
+fn removing_a_cell_removes_its_gap() {
+    let mut notebook = Notebook::read(MESSY);
     let cell = id(&notebook, "1");
     notebook.remove_cell(cell);
-    let mark = "<!-- livebook:{\"break_markdown\":true} -->";
-    let (before, rest) = ODD.split_once("   \n   ```elixir").expect("it is there");
-    let (_, after) = rest.split_once("Text   ").expect("it is there");
-    assert_eq!(notebook.write(), format!("{before}\n\n{mark}\n\nText   {after}"));
+    let marker = "<!-- livebook:{\"break_markdown\":true} -->";
+    let (before, rest) = MESSY.split_once("   \n   ```elixir").expect("the fixture has this text");
+    let (_, after) = rest.split_once("Text   ").expect("the fixture has this text");
+    assert_eq!(notebook.write(), format!("{before}\n\n{marker}\n\nText   {after}"));
 }
 
 #[test]
-fn a_new_cell_stands_between_blank_lines() {
+fn inserted_cell_is_surrounded_by_blank_lines() {
     let mut notebook = Notebook::read("# N\n## S\n```elixir\n1\n```\ntext\n");
     let section = notebook.sections()[0].id();
-    let cell = notebook.insert_cell(section, 1, Kind::Code(Language::Elixir)).expect("the section is there");
-    notebook.cell_mut(cell).expect("it is there").set_source("2");
+    let cell = notebook.insert_cell(section, 1, Kind::Code(Language::Elixir)).expect("the section exists");
+    notebook.cell_mut(cell).expect("the cell exists").set_source("2");
     assert_eq!(notebook.write(), "# N\n## S\n```elixir\n1\n```\n\n```elixir\n2\n```\n\ntext\n");
 }
 
 #[test]
-fn cells_move_past_each_other_and_into_sections() {
+fn cells_move_within_and_between_sections() {
     let mut notebook = Notebook::read("# N\n\n## S\n\n```elixir\n1\n```\n\ntext\n\n## T\n\n~~~erlang\n2.\n~~~\n");
     let (text, erlang) = (id(&notebook, "text"), id(&notebook, "2."));
     assert!(notebook.move_cell(text, Direction::Up));
@@ -114,7 +114,7 @@ fn cells_move_past_each_other_and_into_sections() {
 }
 
 #[test]
-fn what_is_open_is_closed_before_something_follows_it() {
+fn unclosed_fence_is_closed_when_a_cell_is_appended() {
     let text = "# N\n\n## S\n\n~~~elixir\n1\n";
     let mut notebook = Notebook::read(text);
     let section = notebook.sections()[0].id();
@@ -126,21 +126,21 @@ fn what_is_open_is_closed_before_something_follows_it() {
 }
 
 #[test]
-fn the_stamp_goes_with_the_first_edit() {
+fn editing_removes_the_stamp() {
     let body = "# N\n\n## S\n\n```elixir\n1\n```\n";
     let text = format!("{body}\n<!-- livebook:{{\"offset\":30,\"stamp\":{{\"token\":\"X\",\"version\":2}}}} -->\n");
     let mut notebook = Notebook::read(&text);
     assert_eq!(notebook.write(), text);
     let cell = id(&notebook, "1");
-    notebook.cell_mut(cell).expect("it is there").set_source("2");
+    notebook.cell_mut(cell).expect("the cell exists").set_source("2");
     assert_eq!(notebook.write(), body.replace('1', "2"));
 }
 
 #[test]
-fn outputs_change_without_their_code() {
-    let mut notebook = Notebook::read(&ODD.replace("{ \"mine\" : 1 }", "{\"persist_outputs\":true}"));
+fn changing_outputs_preserves_code_formatting() {
+    let mut notebook = Notebook::read(&MESSY.replace("{ \"mine\" : 1 }", "{\"persist_outputs\":true}"));
     let cell = id(&notebook, "2.");
-    notebook.cell_mut(cell).expect("it is there").set_outputs(vec![Output::text("new")]);
+    notebook.cell_mut(cell).expect("the cell exists").set_outputs(vec![Output::text("new")]);
     let written = notebook.write();
     assert!(
         written.contains("Text   \n```erlang\n2.\n```\n\n<!-- livebook:{\"output\":true} -->\n\n```\nnew\n```\n"),
@@ -150,50 +150,50 @@ fn outputs_change_without_their_code() {
 }
 
 #[test]
-fn outputs_that_are_not_kept_do_not_touch_the_file() {
+fn unsaved_outputs_do_not_change_the_file() {
     let text = "# N\n\n## S\n\n```elixir\n1\n```\n";
     let mut notebook = Notebook::read(text);
     let cell = id(&notebook, "1");
-    notebook.cell_mut(cell).expect("it is there").set_outputs(vec![Output::text("1")]);
+    notebook.cell_mut(cell).expect("the cell exists").set_outputs(vec![Output::text("1")]);
     assert!(!notebook.is_edited());
     assert_eq!(notebook.write(), text);
 }
 
 #[test]
-fn a_file_with_many_names_is_written_anew() {
+fn file_with_multiple_titles_is_reformatted() {
     let mut notebook = Notebook::read("# One\n\na\n\n# Two\n\nb\n");
     let cell = id(&notebook, "b");
-    notebook.cell_mut(cell).expect("it is there").set_source("c");
+    notebook.cell_mut(cell).expect("the cell exists").set_source("c");
     assert_eq!(notebook.write(), "# Untitled notebook\n\n## One\n\na\n\n## Two\n\nc\n");
 }
 
 #[test]
-fn a_name_that_stood_below_is_written_first() {
+fn misplaced_title_is_written_first() {
     let mut notebook = Notebook::read("a\n\n<!-- livebook:{\"x\":1} -->\n\n# N\n\n## S\n");
     notebook.rename("M");
     assert_eq!(notebook.write(), "<!-- livebook:{\"x\":1} -->\n\n# M\n\n## Section\n\na\n\n## S\n");
 }
 
 #[test]
-fn lines_end_as_they_did() {
+fn preserves_crlf_line_endings() {
     let mut notebook = Notebook::read("# N\r\n\r\n## S\r\n\r\n```elixir\r\n1\r\n```\r\n");
     let cell = id(&notebook, "1");
-    notebook.cell_mut(cell).expect("it is there").set_source("2\n3");
+    notebook.cell_mut(cell).expect("the cell exists").set_source("2\n3");
     assert_eq!(notebook.write(), "# N\r\n\r\n## S\r\n\r\n```elixir\r\n2\r\n3\r\n```\r\n");
 }
 
 #[test]
-fn a_smart_cell_whose_code_is_edited_is_a_code_cell() {
+fn edited_smart_cell_becomes_a_code_cell() {
     let data = r#"<!-- livebook:{"attrs":"e30","kind":"k","livebook_object":"smart_cell"} -->"#;
     let text = format!("# N\n\n## S\n\n{data}\n\n```elixir\n1\n```\n");
     let mut notebook = Notebook::read(&text);
     let cell = id(&notebook, "1");
-    notebook.cell_mut(cell).expect("it is there").set_source("2");
+    notebook.cell_mut(cell).expect("the cell exists").set_source("2");
     assert_eq!(notebook.write(), "# N\n\n## S\n\n```elixir\n2\n```\n");
 }
 
 #[test]
-fn sections_name_their_parents_anew_when_others_come_and_go() {
+fn parent_indices_follow_section_changes() {
     let branch =
         |parent| format!("# N\n\n## A\n\n## B\n\n<!-- livebook:{{\"branch_parent_index\":{parent}}} -->\n\n## C\n");
     let mut notebook = Notebook::read(&branch(1));
@@ -208,7 +208,7 @@ fn sections_name_their_parents_anew_when_others_come_and_go() {
 }
 
 #[test]
-fn a_section_without_a_name_is_one_after_an_edit_beside_it() {
+fn unnamed_section_survives_other_edits() {
     let text = "# A\n\ntext\n\n# \n\n~~~\nopen\n";
     let mut notebook = Notebook::read(text);
     let names =
@@ -220,7 +220,7 @@ fn a_section_without_a_name_is_one_after_an_edit_beside_it() {
 }
 
 #[test]
-fn a_name_may_begin_as_a_byte_order_mark() {
+fn title_can_start_with_a_byte_order_mark() {
     let mut notebook = Notebook::empty();
     notebook.rename("\u{feff} {: .x}");
     let text = notebook.write();
@@ -230,14 +230,14 @@ fn a_name_may_begin_as_a_byte_order_mark() {
 }
 
 #[test]
-fn a_notebook_without_a_name_may_begin_with_a_byte_order_mark() {
+fn empty_title_can_follow_a_byte_order_mark() {
     let mut notebook = Notebook::read("\u{feff}# \n## S\n");
     notebook.rename_section(notebook.sections()[0].id(), "T");
     assert_eq!(notebook.write(), "\u{feff}# \n\n## T\n");
 }
 
 #[test]
-fn text_that_would_be_a_heading_where_it_is_moved_keeps_what_is_said() {
+fn moved_markdown_does_not_become_a_heading() {
     let mut notebook = Notebook::read("## S\n\n```elixir\n1\n```\n\u{a0}\n=====\n");
     let text = notebook.sections()[0].cells()[1].id();
     assert!(notebook.move_cell(text, Direction::Up));
@@ -245,18 +245,18 @@ fn text_that_would_be_a_heading_where_it_is_moved_keeps_what_is_said() {
 }
 
 #[test]
-fn text_of_which_nothing_can_be_written_is_an_empty_cell() {
+fn markdown_that_normalises_to_nothing_is_an_empty_cell() {
     let force = "<!-- livebook:{\"force_markdown\":true} -->";
     let mut notebook = Notebook::read(&format!("```elixir\n1\n```\n\n# N\n\n{force}\n\n##\u{a0}\n"));
     notebook.rename("M");
-    let mark = "<!-- livebook:{\"break_markdown\":true} -->";
-    assert_eq!(notebook.write(), format!("# M\n\n## Section\n\n```elixir\n1\n```\n\n{mark}\n"));
+    let marker = "<!-- livebook:{\"break_markdown\":true} -->";
+    assert_eq!(notebook.write(), format!("# M\n\n## Section\n\n```elixir\n1\n```\n\n{marker}\n"));
 }
 
 #[test]
-fn outputs_that_the_setup_had_are_kept_when_all_is_written_anew() {
+fn reformatting_preserves_existing_setup_outputs() {
     let mut notebook = Notebook::read("```elixir\n1\n```\n\n```output\n2\n```\n\n# N\n");
     notebook.rename("M");
-    let mark = "<!-- livebook:{\"output\":true} -->";
-    assert_eq!(notebook.write(), format!("# M\n\n```elixir\n1\n```\n\n{mark}\n\n```\n2\n```\n"));
+    let marker = "<!-- livebook:{\"output\":true} -->";
+    assert_eq!(notebook.write(), format!("# M\n\n```elixir\n1\n```\n\n{marker}\n\n```\n2\n```\n"));
 }

@@ -1,11 +1,11 @@
-//! The laws: what is read is written byte for byte; what is written is read as it was; nothing panics.
+//! Property tests: files round-trip byte for byte, notebooks round-trip through files, and nothing panics.
 
 use proptest::prelude::*;
 
 use crate::write::as_written;
 use crate::{Direction, Kind, Language, Notebook, Output};
 
-/// Lines that mean something, and some that nearly do.
+/// Generates lines with special syntax, including near misses.
 fn line() -> impl Strategy<Value = String> {
     let special = prop::sample::select(vec![
         "",
@@ -91,7 +91,7 @@ fn kind() -> impl Strategy<Value = Kind> {
     ])
 }
 
-type Part = (String, Vec<(Kind, String, Vec<String>, bool)>, Option<usize>);
+type SectionSpec = (String, Vec<(Kind, String, Vec<String>, bool)>, Option<usize>);
 
 fn notebook() -> impl Strategy<Value = Notebook> {
     let cell = (kind(), text(), prop::collection::vec(text(), 0..3), any::<bool>());
@@ -99,7 +99,7 @@ fn notebook() -> impl Strategy<Value = Notebook> {
     (line(), text(), prop::collection::vec(section, 0..4), any::<bool>()).prop_map(build)
 }
 
-fn build((name, setup, sections, persist): (String, String, Vec<Part>, bool)) -> Notebook {
+fn build((name, setup, sections, persist): (String, String, Vec<SectionSpec>, bool)) -> Notebook {
     let mut notebook = Notebook::empty();
     notebook.rename(&name);
     notebook.set_setup(&setup);
@@ -108,11 +108,11 @@ fn build((name, setup, sections, persist): (String, String, Vec<Part>, bool)) ->
         let Some(id) = notebook.insert_section(usize::MAX, &name) else { continue };
         let parent = parent.and_then(|parent| notebook.sections().get(parent)).map(|section| section.id());
         notebook.set_parent(id, parent);
-        for (kind, source, outputs, again) in cells {
-            let cell = notebook.insert_cell(id, usize::MAX, kind).expect("the section is there");
-            let cell = notebook.cell_mut(cell).expect("it was put there");
+        for (kind, source, outputs, reevaluates) in cells {
+            let cell = notebook.insert_cell(id, usize::MAX, kind).expect("the section exists");
+            let cell = notebook.cell_mut(cell).expect("the cell exists");
             cell.set_source(&source);
-            cell.set_reevaluates(again);
+            cell.set_reevaluates(reevaluates);
             if persist {
                 cell.set_outputs(outputs.iter().map(|text| Output::text(text)).collect());
             }
@@ -125,43 +125,42 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn what_is_read_is_written(text in file()) {
+    fn notebook_files_round_trip(text in file()) {
         let notebook = Notebook::read(&text);
         prop_assert!(!notebook.is_edited());
         prop_assert_eq!(notebook.write(), text);
     }
 
     #[test]
-    fn any_text_is_read_and_written(text in "(?s).{0,200}") {
+    fn arbitrary_text_round_trips(text in "(?s).{0,200}") {
         prop_assert_eq!(Notebook::read(&text).write(), text);
     }
 
     #[test]
-    fn what_is_written_is_read(notebook in notebook()) {
+    fn notebooks_round_trip(notebook in notebook()) {
         let text = notebook.write();
         prop_assert_eq!(&Notebook::read(&text), &as_written(&notebook), "{}", text);
     }
 
     #[test]
-    fn what_is_written_is_written_again(notebook in notebook()) {
+    fn written_files_are_stable(notebook in notebook()) {
         let text = notebook.write();
         prop_assert_eq!(Notebook::read(&text).write(), text);
     }
 
-    /// Whatever the file and the edit: what is then written says what the notebook says.
     #[test]
-    fn an_edited_file_is_read_as_it_was_meant(text in file(), source in text(), at in any::<prop::sample::Index>(), what in 0..7) {
+    fn edited_notebooks_round_trip(text in file(), source in text(), at in any::<prop::sample::Index>(), operation in 0..7) {
         let mut notebook = Notebook::read(&text);
         let ids: Vec<_> = notebook.cells().map(|cell| cell.id()).collect();
         let sections: Vec<_> = notebook.sections().iter().map(|section| section.id()).collect();
-        match what {
+        match operation {
             0 => notebook.rename(&source),
             1 if !sections.is_empty() => drop(notebook.insert_cell(*at.get(&sections), at.index(3), Kind::Markdown)),
             2 if !sections.is_empty() => drop(notebook.rename_section(*at.get(&sections), &source)),
             3 if !sections.is_empty() => drop(notebook.remove_section(*at.get(&sections))),
             4 if !ids.is_empty() => drop(notebook.move_cell(*at.get(&ids), Direction::Up)),
             5 if !ids.is_empty() => drop(notebook.remove_cell(*at.get(&ids))),
-            _ if !ids.is_empty() => notebook.cell_mut(*at.get(&ids)).expect("it is there").set_source(&source),
+            _ if !ids.is_empty() => notebook.cell_mut(*at.get(&ids)).expect("the cell exists").set_source(&source),
             _ => {}
         }
         let written = notebook.write();

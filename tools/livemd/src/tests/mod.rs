@@ -1,4 +1,4 @@
-//! The rules of the format and the oddities of its parser, each as a case; and the laws of reading and writing.
+//! Tests for the file format, the quirks of Livebook's parser, and round-tripping.
 
 mod edits;
 mod laws;
@@ -8,27 +8,27 @@ mod writing;
 
 use super::{Cell, Kind, Notebook};
 
-/// What was read, a line for each part; warnings at the end.
+/// Parses `text` and summarises it with one line per part, followed by the warnings.
 fn outline(text: &str) -> String {
     let notebook = Notebook::read(text);
-    assert_eq!(notebook.write(), text, "what is not edited is written as it was read");
+    assert_eq!(notebook.write(), text, "an unedited notebook must round-trip");
     let mut lines = vec![format!("# {}", notebook.name)];
     lines.extend(notebook.comments.iter().map(|comment| format!("comment {comment:?}")));
     if !notebook.metadata.is_empty() {
         lines.push(notebook.metadata.comment());
     }
-    lines.extend(notebook.setup.iter().map(|cell| format!("setup {}", of_cell(cell))));
+    lines.extend(notebook.setup.iter().map(|cell| format!("setup {}", outline_cell(cell))));
     for section in &notebook.sections {
         let parent = notebook.parent_index(section).map_or(String::new(), |parent| format!(" <- {parent}"));
         let data = if section.metadata.is_empty() { String::new() } else { format!(" {}", section.metadata.comment()) };
         lines.push(format!("## {}{parent}{data}", section.name));
-        lines.extend(section.cells.iter().map(of_cell));
+        lines.extend(section.cells.iter().map(outline_cell));
     }
     lines.extend(notebook.warnings.iter().map(|warning| format!("! {warning}")));
     lines.join("\n")
 }
 
-fn of_cell(cell: &Cell) -> String {
+fn outline_cell(cell: &Cell) -> String {
     let kind = match cell.kind {
         Kind::Markdown => "text",
         Kind::Code(language) => language.info(),
@@ -42,7 +42,7 @@ fn of_cell(cell: &Cell) -> String {
     line
 }
 
-/// The same for a text whose lines begin at the column of the first.
+/// Returns the outline of a file made of these lines.
 fn outline_of(lines: &[&str]) -> String {
     outline(&(lines.join("\n") + "\n"))
 }

@@ -1,18 +1,18 @@
-//! Where EarmarkParser is not CommonMark. Each case was measured with version 1.4.46.
+//! Tests for the differences between EarmarkParser and CommonMark. Each case was checked against EarmarkParser 1.4.46.
 
 use super::{outline, outline_of};
 
 #[test]
-fn a_longer_fence_does_not_close() {
+fn fence_is_not_closed_by_a_longer_fence() {
     assert_eq!(
         outline_of(&["## S", "", "```elixir", "1", "````", "", "## T"]),
         "# Untitled notebook\n## S\nelixir \"1\\n````\\n\\n## T\"\n\
-         ! line 3: the block opened with ``` is not closed: all below belongs to it"
+         ! line 3: unclosed ``` code block extends to the end of the file"
     );
 }
 
 #[test]
-fn a_fence_with_a_language_closes() {
+fn closing_fence_can_have_a_language() {
     assert_eq!(
         outline_of(&["## S", "", "```elixir", "1", "```elixir", "2"]),
         "# Untitled notebook\n## S\nelixir \"1\"\ntext \"2\""
@@ -20,7 +20,7 @@ fn a_fence_with_a_language_closes() {
 }
 
 #[test]
-fn a_fence_with_two_words_is_text() {
+fn fence_with_two_words_is_markdown() {
     assert_eq!(
         outline_of(&["## S", "", "```elixir foo", "1", "```"]),
         "# Untitled notebook\n## S\ntext \"```elixir foo\\n1\\n```\""
@@ -28,12 +28,12 @@ fn a_fence_with_two_words_is_text() {
 }
 
 #[test]
-fn tildes_make_cells_too() {
+fn tilde_fences_create_cells() {
     assert_eq!(outline_of(&["## S", "", "~~~elixir", "1", "~~~"]), "# Untitled notebook\n## S\nelixir \"1\"");
 }
 
 #[test]
-fn an_indented_fence_keeps_the_indent_of_its_code() {
+fn indented_fence_preserves_code_indentation() {
     assert_eq!(
         outline_of(&["## S", "", "   ```elixir", "   1", "  2", "   ```"]),
         "# Untitled notebook\n## S\nelixir \"   1\\n  2\""
@@ -45,11 +45,11 @@ fn an_indented_fence_keeps_the_indent_of_its_code() {
 }
 
 #[test]
-fn an_unclosed_fence_is_code_to_the_end() {
+fn unclosed_fence_extends_to_end_of_file() {
     assert_eq!(
         outline("## S\n\n```elixir\n1\n\n2\n\n  \n"),
         "# Untitled notebook\n## S\nelixir \"1\\n\\n2\"\n\
-         ! line 3: the block opened with ``` is not closed: all below belongs to it"
+         ! line 3: unclosed ``` code block extends to the end of the file"
     );
 }
 
@@ -62,12 +62,12 @@ fn underlined_text_is_a_heading() {
 }
 
 #[test]
-fn two_lines_that_are_underlined_are_no_heading() {
+fn underlined_multi_line_text_is_not_a_heading() {
     assert_eq!(outline_of(&["# N", "", "## S", "", "a", "b", "---"]), "# N\n## S\ntext \"a\\nb\\n---\"");
 }
 
 #[test]
-fn number_signs_that_are_no_headings() {
+fn malformed_headings_are_markdown() {
     assert_eq!(
         outline_of(&["#A", "", "   ## S", "", "##"]),
         "# Untitled notebook\n## Section\ntext \"#A\\n\\n   ## S\\n\\n##\""
@@ -75,12 +75,12 @@ fn number_signs_that_are_no_headings() {
 }
 
 #[test]
-fn a_section_without_a_name() {
+fn section_name_can_be_empty() {
     assert_eq!(outline_of(&["# N", "", "## "]), "# N\n## ");
 }
 
 #[test]
-fn what_ends_a_heading_is_taken_off() {
+fn strips_trailing_hashes_and_attributes_from_headings() {
     assert_eq!(
         outline_of(&["# N ##", "", "## S {: .x}", "", "## F#", "", "## a # b #"]),
         "# N\n## S\n## F\n## a # b #"
@@ -88,7 +88,7 @@ fn what_ends_a_heading_is_taken_off() {
 }
 
 #[test]
-fn headings_within_other_blocks_are_text() {
+fn nested_headings_do_not_start_sections() {
     assert_eq!(
         outline_of(&[
             "# N", "", "## S", "", "<div>", "", "## A", "", "</div>", "", "* item", "", "  ## B", "", "> ## C", "",
@@ -99,15 +99,15 @@ fn headings_within_other_blocks_are_text() {
 }
 
 #[test]
-fn an_element_that_is_not_closed_takes_the_rest() {
+fn unclosed_element_extends_to_end_of_file() {
     assert_eq!(
         outline_of(&["## S", "", "<div>", "", "## T"]),
-        "# Untitled notebook\n## S\ntext \"<div>\\n\\n## T\"\n! line 3: <div> is not closed: all below belongs to it"
+        "# Untitled notebook\n## S\ntext \"<div>\\n\\n## T\"\n! line 3: unclosed <div> element extends to the end of the file"
     );
 }
 
 #[test]
-fn elements_on_one_line_take_nothing() {
+fn single_line_elements_do_not_absorb_later_blocks() {
     for element in
         ["<br>", "<img src=\"a.png\">", "<b>bold</b>", "<x/>", "<a href=\"x\">y</a> z", "</div>", "<https://a.b>"]
     {
@@ -117,7 +117,7 @@ fn elements_on_one_line_take_nothing() {
 }
 
 #[test]
-fn a_comment_needs_no_blank_lines_or_spaces() {
+fn annotation_needs_no_surrounding_whitespace() {
     assert_eq!(
         outline_of(&["## S", "   <!--livebook:{\"a\":1}-->", "```elixir", "1", "```"]),
         "# Untitled notebook\n## S\nelixir \"1\" <!-- livebook:{\"a\":1} -->"
@@ -125,7 +125,7 @@ fn a_comment_needs_no_blank_lines_or_spaces() {
 }
 
 #[test]
-fn data_may_stand_on_a_line_of_its_own_within_a_comment() {
+fn metadata_can_be_in_a_multi_line_comment() {
     assert_eq!(
         outline_of(&["## S", "", "<!--", "livebook:{\"a\":1}", "-->", "", "```elixir", "1", "```"]),
         "# Untitled notebook\n## S\nelixir \"1\" <!-- livebook:{\"a\":1} -->"
@@ -133,7 +133,7 @@ fn data_may_stand_on_a_line_of_its_own_within_a_comment() {
 }
 
 #[test]
-fn what_follows_a_comment_on_its_line_is_lost() {
+fn ignores_rest_of_line_after_a_comment() {
     assert_eq!(
         outline_of(&[
             "## S",
@@ -153,13 +153,13 @@ fn what_follows_a_comment_on_its_line_is_lost() {
 }
 
 #[test]
-fn an_arrow_within_data_ends_the_comment() {
+fn comment_terminator_inside_json_ends_the_comment() {
     let outline = outline_of(&["## S", "", "<!-- livebook:{\"a\":\"-->\"} -->", "", "Text."]);
-    assert!(outline.contains("! line 3: the comment says livebook:"), "{outline}");
+    assert!(outline.contains("! line 3: invalid JSON in a Livebook comment"), "{outline}");
 }
 
 #[test]
-fn tabs_and_spaces_in_code_are_kept() {
+fn preserves_whitespace_in_code() {
     assert_eq!(
         outline_of(&["## S", "", "```elixir", "\tx  ", "", " \t", "```"]),
         "# Untitled notebook\n## S\nelixir \"\\tx  \\n\\n \\t\""
@@ -167,7 +167,7 @@ fn tabs_and_spaces_in_code_are_kept() {
 }
 
 #[test]
-fn line_ends_of_other_systems() {
+fn accepts_cr_and_crlf_line_endings() {
     let lf = ["# N", "", "## S", "", "a", "b", "", "```elixir", "1", "2", "```", ""].join("\n");
     let read = "# N\n## S\ntext \"a\\nb\"\nelixir \"1\\n2\"";
     assert_eq!(outline(&lf), read);
@@ -176,20 +176,20 @@ fn line_ends_of_other_systems() {
 }
 
 #[test]
-fn a_byte_order_mark_is_not_text() {
+fn ignores_byte_order_mark() {
     assert_eq!(outline("\u{feff}# N\n\n## S\n"), "# N\n## S");
 }
 
 #[test]
-fn an_open_backquote_takes_the_rest() {
+fn unclosed_backtick_extends_to_end_of_file() {
     assert_eq!(
         outline_of(&["# N", "", "`", "", "## S"]),
-        "# N\n## Section\ntext \"`\\n\\n## S\"\n! line 3: the code opened with ` is not closed: all below is text"
+        "# N\n## Section\ntext \"`\\n\\n## S\"\n! line 3: unclosed ` turns the rest of the file into text"
     );
 }
 
 #[test]
-fn a_backquote_that_is_closed_later_takes_what_is_between() {
+fn inline_code_can_span_blocks() {
     assert_eq!(
         outline_of(&["## S", "", "a ``b", "", "## T", "c`` d", "", "## U"]),
         "# Untitled notebook\n## S\ntext \"a ``b\\n\\n## T\\nc`` d\"\n## U"
@@ -197,12 +197,12 @@ fn a_backquote_that_is_closed_later_takes_what_is_between() {
 }
 
 #[test]
-fn an_escaped_backquote_opens_nothing() {
+fn escaped_backtick_does_not_start_inline_code() {
     assert_eq!(outline_of(&["## S", "", r"a \` b", "", "## T"]), "# Untitled notebook\n## S\ntext \"a \\\\` b\"\n## T");
 }
 
 #[test]
-fn a_fence_right_below_an_item_belongs_to_it() {
+fn list_item_includes_an_adjacent_fence() {
     assert_eq!(
         outline_of(&["## S", "", "* item", "```elixir", "1", "```", "", "```elixir", "2", "```"]),
         "# Untitled notebook\n## S\ntext \"* item\\n```elixir\\n1\\n```\"\nelixir \"2\""
@@ -210,7 +210,7 @@ fn a_fence_right_below_an_item_belongs_to_it() {
 }
 
 #[test]
-fn a_fence_within_an_item_belongs_to_it() {
+fn list_item_includes_an_indented_fence() {
     assert_eq!(
         outline_of(&[
             "## S",
@@ -232,7 +232,7 @@ fn a_fence_within_an_item_belongs_to_it() {
 }
 
 #[test]
-fn a_table_and_a_quote_end_at_a_fence() {
+fn fence_ends_tables_and_quotes() {
     for text in ["| a | b |\n| - | - |\n| 1 | 2 |", "> quote\nlazy", "    indented", "[id]: https://a.b", "{: .x}"] {
         let outline = outline(&format!("## S\n\n{text}\n```elixir\n1\n```\n"));
         assert!(outline.ends_with("\nelixir \"1\""), "{text}: {outline}");

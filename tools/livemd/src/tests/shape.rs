@@ -1,10 +1,10 @@
-//! What belongs to what: names, sections, cells, data and outputs.
+//! Tests for notebook structure: titles, sections, cells, metadata and outputs.
 
 use super::{outline, outline_of};
 use crate::{Kind, Notebook};
 
 #[test]
-fn a_notebook_with_all_there_is() {
+fn parses_a_notebook_with_every_feature() {
     let text = include_str!("acceptance.livemd");
     assert_eq!(
         outline(text),
@@ -27,7 +27,7 @@ python "range(0, 10)""#
 }
 
 #[test]
-fn no_name_is_untitled() {
+fn missing_title_defaults_to_untitled() {
     assert_eq!(
         outline_of(&["## Section 1", "", "Some text."]),
         "# Untitled notebook\n## Section 1\ntext \"Some text.\""
@@ -35,31 +35,31 @@ fn no_name_is_untitled() {
 }
 
 #[test]
-fn nothing_is_an_untitled_notebook() {
+fn empty_file_is_an_untitled_notebook() {
     assert_eq!(outline(""), "# Untitled notebook");
     assert_eq!(outline(" \n\t\n"), "# Untitled notebook");
 }
 
 #[test]
-fn many_names_take_all_headings_down() {
+fn multiple_titles_demote_all_headings() {
     assert_eq!(
         outline_of(&["# One", "", "## Heading", "", "Text.", "", "# Two", "", "###### Tiny"]),
         "# Untitled notebook\n## One\ntext \"### Heading\\n\\nText.\"\n## Two\ntext \"**Tiny**\"\n\
-         ! line 1: 2 headings of the first level: every heading is taken as one level lower"
+         ! line 1: found 2 top-level headings, so all headings are demoted by one level"
     );
 }
 
 #[test]
-fn a_name_below_text_is_moved_up_with_its_comments() {
+fn misplaced_title_moves_up_with_its_comments() {
     assert_eq!(
         outline_of(&["Cool.", "", "<!-- livebook:{\"author\":\"me\"} -->", "", "# Name", "", "Text."]),
         "# Name\n<!-- livebook:{\"author\":\"me\"} -->\n## Section\ntext \"Cool.\\n\\nText.\"\n\
-         ! line 5: the notebook's name is not at the top: what is above it is shown below"
+         ! line 5: the title is not at the top, so the content above it is shown below it"
     );
 }
 
 #[test]
-fn marks_in_names_are_kept() {
+fn preserves_markup_in_headings() {
     assert_eq!(
         outline_of(&["# My *Notebook*", "", "## [S](https://example.com)", "", "## ---", "", "## # S"]),
         "# My *Notebook*\n## [S](https://example.com)\n## ---\n## # S"
@@ -67,36 +67,36 @@ fn marks_in_names_are_kept() {
 }
 
 #[test]
-fn text_above_the_first_section_is_a_section() {
+fn leading_markdown_gets_an_implicit_section() {
     assert_eq!(outline_of(&["# N", "", "Text.", "", "## S"]), "# N\n## Section\ntext \"Text.\"\n## S");
 }
 
 #[test]
-fn code_without_any_heading_is_a_section() {
+fn code_without_headings_gets_an_implicit_section() {
     assert_eq!(outline_of(&["```elixir", "1", "```"]), "# Untitled notebook\n## Section\nelixir \"1\"");
 }
 
 #[test]
-fn one_elixir_cell_above_the_first_section_is_the_setup() {
+fn single_leading_elixir_cell_is_the_setup() {
     assert_eq!(outline_of(&["# N", "", "```elixir", "1", "```", "", "## S"]), "# N\nsetup elixir \"1\"\n## S");
     assert_eq!(outline_of(&["# N", "", "```elixir", "1", "```"]), "# N\nsetup elixir \"1\"");
 }
 
 #[test]
-fn python_packages_are_the_second_cell_of_the_setup() {
+fn pyproject_is_the_second_setup_cell() {
     let lines = ["# N", "", "```elixir", "1", "```", "", "```pyproject.toml", "a = 1", "```"];
     assert_eq!(outline_of(&lines), "# N\nsetup elixir \"1\"\nsetup pyproject.toml \"a = 1\"");
 }
 
 #[test]
-fn any_other_cells_above_the_first_section_are_a_section() {
+fn other_leading_cells_get_an_implicit_section() {
     let two = ["# N", "", "```elixir", "1", "```", "", "```elixir", "2", "```"];
     assert_eq!(outline_of(&two), "# N\n## Section\nelixir \"1\"\nelixir \"2\"");
     assert_eq!(outline_of(&["# N", "", "```erlang", "1.", "```"]), "# N\n## Section\nerlang \"1.\"");
 }
 
 #[test]
-fn other_fences_are_text() {
+fn fences_in_other_languages_are_markdown() {
     assert_eq!(
         outline_of(&["## S", "", "```shell", "ls", "```", "", "```elixir", "1", "```", "", "```json", "{}", "```"]),
         "# Untitled notebook\n## S\ntext \"```shell\\nls\\n```\"\nelixir \"1\"\ntext \"```json\\n{}\\n```\""
@@ -104,13 +104,13 @@ fn other_fences_are_text() {
 }
 
 #[test]
-fn a_mark_keeps_code_text() {
-    let mark = "<!-- livebook:{\"force_markdown\":true} -->";
+fn force_marker_keeps_code_as_markdown() {
+    let marker = "<!-- livebook:{\"force_markdown\":true} -->";
     assert_eq!(
         outline_of(&[
             "## S",
             "",
-            mark,
+            marker,
             "",
             "```elixir",
             "1",
@@ -120,7 +120,7 @@ fn a_mark_keeps_code_text() {
             "",
             "Text.",
             "",
-            mark,
+            marker,
             "",
             "```erlang",
             "1.",
@@ -131,16 +131,16 @@ fn a_mark_keeps_code_text() {
 }
 
 #[test]
-fn a_mark_parts_text() {
-    let mark = "<!-- livebook:{\"break_markdown\":true} -->";
+fn break_marker_splits_markdown_cells() {
+    let marker = "<!-- livebook:{\"break_markdown\":true} -->";
     assert_eq!(
-        outline_of(&["## S", "", "One", "", mark, "", "Two", "", mark]),
+        outline_of(&["## S", "", "One", "", marker, "", "Two", "", marker]),
         "# Untitled notebook\n## S\ntext \"One\"\ntext \"Two\"\ntext \"\""
     );
 }
 
 #[test]
-fn marks_with_spaces_are_data() {
+fn marker_with_spaces_is_plain_metadata() {
     assert_eq!(
         outline_of(&["## S", "", "<!-- livebook:{\"force_markdown\": true} -->", "", "```elixir", "1", "```"]),
         "# Untitled notebook\n## S\nelixir \"1\" <!-- livebook:{\"force_markdown\":true} -->"
@@ -148,7 +148,7 @@ fn marks_with_spaces_are_data() {
 }
 
 #[test]
-fn comments_above_the_name_are_kept_as_lines() {
+fn preserves_comments_above_the_title() {
     assert_eq!(
         outline_of(&["<!-- vim: -->", "", "<!--tight-->", "", "<!--", "  Multi", "  line", "-->", "", "# N"]),
         "# N\ncomment [\"vim:\"]\ncomment [\"tight\"]\ncomment [\"  Multi\", \"  line\"]"
@@ -156,13 +156,13 @@ fn comments_above_the_name_are_kept_as_lines() {
 }
 
 #[test]
-fn a_comment_between_data_and_name_is_warned_of() {
+fn warns_about_a_comment_between_metadata_and_title() {
     let outline = outline_of(&["<!-- livebook:{\"persist_outputs\":true} -->", "", "<!-- vim -->", "", "# N"]);
-    assert!(outline.contains("! line 3: a comment between the notebook's metadata and its name"), "{outline}");
+    assert!(outline.contains("! line 3: a comment separates the notebook's metadata from its title"), "{outline}");
 }
 
 #[test]
-fn comments_in_text_are_text() {
+fn ordinary_comments_are_markdown() {
     assert_eq!(
         outline_of(&["# N", "", "## S", "", "<!-- mine -->", "", "Text."]),
         "# N\n## S\ntext \"<!-- mine -->\\n\\nText.\""
@@ -170,8 +170,8 @@ fn comments_in_text_are_text() {
 }
 
 #[test]
-fn outputs_belong_to_the_code_above() {
-    let mark = "<!-- livebook:{\"output\":true} -->";
+fn outputs_attach_to_the_preceding_code_cell() {
+    let marker = "<!-- livebook:{\"output\":true} -->";
     assert_eq!(
         outline_of(&[
             "## S",
@@ -180,13 +180,13 @@ fn outputs_belong_to_the_code_above() {
             "1",
             "```",
             "",
-            mark,
+            marker,
             "",
             "```",
             "hey",
             "```",
             "",
-            mark,
+            marker,
             "",
             "```",
             ":ok",
@@ -197,8 +197,8 @@ fn outputs_belong_to_the_code_above() {
 }
 
 #[test]
-fn outputs_of_other_kinds_are_kept_and_named() {
-    let mark = "<!-- livebook:{\"output\":true} -->";
+fn preserves_output_formats() {
+    let marker = "<!-- livebook:{\"output\":true} -->";
     assert_eq!(
         outline_of(&[
             "## S",
@@ -207,7 +207,7 @@ fn outputs_of_other_kinds_are_kept_and_named() {
             "1",
             "```",
             "",
-            mark,
+            marker,
             "",
             "```vega-lite",
             "{}",
@@ -222,7 +222,7 @@ fn outputs_of_other_kinds_are_kept_and_named() {
 }
 
 #[test]
-fn outputs_of_old_notebooks_are_read() {
+fn parses_legacy_outputs() {
     assert_eq!(
         outline_of(&["## S", "", "```elixir", "1", "```", "", "```output", "hey", "```"]),
         "# Untitled notebook\n## S\nelixir \"1\" => \"hey\""
@@ -230,16 +230,16 @@ fn outputs_of_old_notebooks_are_read() {
 }
 
 #[test]
-fn an_output_of_nothing_is_warned_of() {
-    let mark = "<!-- livebook:{\"output\":true} -->";
+fn warns_about_an_orphaned_output_marker() {
+    let marker = "<!-- livebook:{\"output\":true} -->";
     assert_eq!(
-        outline_of(&["## S", "", mark, "", "Text."]),
-        "# Untitled notebook\n## S\ntext \"Text.\"\n! line 3: metadata that belongs to nothing; it is kept in the file and has no effect"
+        outline_of(&["## S", "", marker, "", "Text."]),
+        "# Untitled notebook\n## S\ntext \"Text.\"\n! line 3: this metadata is not attached to anything, so it stays in the file but has no effect"
     );
 }
 
 #[test]
-fn data_of_the_notebook_has_its_defaults() {
+fn notebook_metadata_has_defaults() {
     let none = Notebook::read("# N\n");
     assert!(!none.persists_outputs());
     assert_eq!((none.autosave_interval(), none.default_language().info()), (Some(5), "elixir"));
@@ -251,7 +251,7 @@ fn data_of_the_notebook_has_its_defaults() {
 }
 
 #[test]
-fn a_smart_cell_keeps_its_form() {
+fn preserves_smart_cell_attributes() {
     let data = r#"<!-- livebook:{"attrs":{"text":"My text"},"kind":"text","livebook_object":"smart_cell"} -->"#;
     assert_eq!(
         outline_of(&["## S", "", data, "", "```elixir", "1", "```"]),
@@ -260,16 +260,16 @@ fn a_smart_cell_keeps_its_form() {
 }
 
 #[test]
-fn a_smart_cell_without_kind_is_code() {
+fn smart_cell_without_kind_is_a_code_cell() {
     let data = r#"<!-- livebook:{"attrs":"e30","livebook_object":"smart_cell"} -->"#;
     assert_eq!(
         outline_of(&["## S", "", data, "", "```elixir", "1", "```"]),
-        "# Untitled notebook\n## S\nelixir \"1\"\n! line 3: a smart cell without kind; its code is taken as a code cell"
+        "# Untitled notebook\n## S\nelixir \"1\"\n! line 3: the smart cell has no valid kind field, so it is treated as a code cell"
     );
 }
 
 #[test]
-fn input_cells_of_old_notebooks_are_left_out() {
+fn skips_legacy_input_cells() {
     for (more, reactive) in [("", false), (r#","reactive":true"#, true)] {
         let text = format!(
             "# N\n\n## S\n\n<!-- livebook:{{\"livebook_object\":\"cell_input\",\"name\":\"length\"{more}}} -->\n"
@@ -281,20 +281,20 @@ fn input_cells_of_old_notebooks_are_left_out() {
 }
 
 #[test]
-fn broken_data_is_text_and_warned_of() {
+fn invalid_metadata_becomes_markdown_with_a_warning() {
     let outline = outline_of(&["## S", "", "<!-- livebook:{\"a\": -->", "", "```elixir", "1", "```"]);
     assert!(outline.contains("text \"<!-- livebook:{\\\"a\\\": -->\"\nelixir \"1\""), "{outline}");
-    assert!(outline.contains("! line 3: the comment says livebook: but goes on with"), "{outline}");
+    assert!(outline.contains("! line 3: invalid JSON in a Livebook comment ("), "{outline}");
 }
 
 #[test]
-fn data_too_deep_is_broken() {
+fn deeply_nested_metadata_is_invalid() {
     let outline = outline(&format!("## S\n\n<!-- livebook:{}1 -->\n", "[".repeat(100_000)));
     assert!(outline.contains("recursion limit exceeded"), "{}", &outline[outline.len() - 200..]);
 }
 
 #[test]
-fn data_that_nothing_follows_is_warned_of() {
+fn warns_about_orphaned_metadata() {
     let outline = outline_of(&[
         "## S",
         "",
@@ -308,32 +308,32 @@ fn data_that_nothing_follows_is_warned_of() {
     assert_eq!(
         outline,
         "# Untitled notebook\n## S\nelixir \"\" <!-- livebook:{\"b\":1} -->\n\
-         ! line 3: metadata that belongs to nothing; it is kept in the file and has no effect"
+         ! line 3: this metadata is not attached to anything, so it stays in the file but has no effect"
     );
 }
 
 #[test]
-fn a_section_branches_from_an_earlier_one_only() {
+fn branch_parent_must_be_an_earlier_section() {
     let branch = |parent: &str| format!("<!-- livebook:{{\"branch_parent_index\":{parent}}} -->");
     for wrong in ["4", "0", "-1", "\"0\"", "1.5"] {
         let outline = outline_of(&["# N", "", &branch(wrong), "", "## One", "", "## Two"]);
-        assert!(outline.starts_with("# N\n## One\n## Two\n! line 5: section \"One\" is to branch"), "{outline}");
+        assert!(outline.starts_with("# N\n## One\n## Two\n! line 5: section \"One\" can only branch"), "{outline}");
     }
     assert_eq!(outline_of(&["# N", "", "## One", "", &branch("0"), "", "## Two"]), "# N\n## One\n## Two <- 0");
 }
 
 #[test]
-fn a_section_does_not_branch_from_a_branch() {
+fn branch_parent_must_not_be_a_branch() {
     let branch = |parent: usize| format!("<!-- livebook:{{\"branch_parent_index\":{parent}}} -->");
     assert_eq!(
         outline_of(&["# N", "", "## One", "", &branch(0), "", "## Two", &branch(1), "", "## Three"]),
         "# N\n## One\n## Two <- 0\n## Three\n\
-         ! line 10: section \"Three\" is to branch from one that is a branch itself: it is taken as an ordinary one"
+         ! line 10: section \"Three\" cannot branch from another branch, so it is treated as an ordinary section"
     );
 }
 
 #[test]
-fn old_images_are_warned_of_once() {
+fn warns_once_about_legacy_image_paths() {
     let outline = outline_of(&[
         "## S",
         "",
@@ -345,11 +345,11 @@ fn old_images_are_warned_of_once() {
         "```",
         "![](images/a)",
     ]);
-    assert_eq!(outline.matches("an image in images/").count(), 1, "{outline}");
+    assert_eq!(outline.matches("no longer loads images").count(), 1, "{outline}");
 }
 
 #[test]
-fn a_stamp_at_the_end_is_seen() {
+fn detects_a_trailing_stamp() {
     let text = "# N\n\n## S\n\n```elixir\n1\n```\n\n<!-- livebook:{\"offset\":30,\"stamp\":{\"token\":\"X\",\"version\":2}} -->\n";
     let notebook = Notebook::read(text);
     assert!(notebook.is_stamped() && notebook.warnings().is_empty());
@@ -362,22 +362,22 @@ fn a_stamp_at_the_end_is_seen() {
 }
 
 #[test]
-fn files_of_the_notebook_are_kept_and_checked() {
+fn preserves_and_validates_file_entries() {
     let good = r#"<!-- livebook:{"file_entries":[{"name":"a.jpg","type":"attachment"}]} -->"#;
     assert_eq!(outline_of(&[good, "", "# N"]), format!("# N\n{good}"));
     let bad = r#"<!-- livebook:{"file_entries":[{"name":"a.jpg","type":"file"}]} -->"#;
-    assert!(outline_of(&[bad, "", "# N"]).ends_with("! line 1: an entry in file_entries that cannot be read"));
+    assert!(outline_of(&[bad, "", "# N"]).ends_with("! line 1: file_entries contains an invalid entry"));
 }
 
 #[test]
-fn front_matter_stands_before_all() {
+fn skips_front_matter() {
     let outline =
         outline_of(&["---", "title: My file", "# a comment of YAML", "---", "", "# N", "", "## S", "", "Text."]);
     assert_eq!(outline, "# N\n## S\ntext \"Text.\"");
 }
 
 #[test]
-fn a_rule_at_the_top_is_not_front_matter() {
+fn leading_rule_is_not_front_matter() {
     assert_eq!(
         outline_of(&["---", "", "Text.", "", "---"]),
         "# Untitled notebook\n## Section\ntext \"---\\n\\nText.\\n\\n---\""
@@ -385,7 +385,7 @@ fn a_rule_at_the_top_is_not_front_matter() {
 }
 
 #[test]
-fn cells_of_text_have_no_language() {
+fn markdown_cells_have_no_language() {
     let notebook = Notebook::read("## S\n\ntext\n\n```erlang\n1.\n```\n");
     let cells = notebook.sections()[0].cells();
     assert_eq!((cells[0].kind(), cells[0].language()), (Kind::Markdown, None));

@@ -1,12 +1,13 @@
-//! Hostile files: large, deep, never closed. Reading and writing take a time that grows with their length, and no stack.
+//! Tests with large, deeply nested and unclosed input. Reading and writing must take linear time and bounded stack
+//! space.
 
 use std::time::{Duration, Instant};
 
 use beamline_livemd::Notebook;
 
-/// Reads, edits and writes. A slow and busy machine needs a second or two for each; what took time by the square of the length
-/// would need minutes.
-fn quick(name: &str, text: &str) {
+/// Reads, edits and writes `text` within a deadline. A slow, busy machine needs a second or two, whereas a quadratic
+/// algorithm would need minutes.
+fn assert_fast(name: &str, text: &str) {
     let start = Instant::now();
     let mut notebook = Notebook::read(text);
     notebook.rename("other");
@@ -16,17 +17,17 @@ fn quick(name: &str, text: &str) {
 }
 
 #[test]
-fn much_of_anything_is_read() {
-    much_of_anything(10_000);
+fn handles_repeated_patterns() {
+    check_repeated_patterns(10_000);
 }
 
-/// Enough of it that a time by the square of the length would show.
+/// Uses enough input to expose quadratic behaviour.
 #[test]
-fn long_much_of_anything_is_read_in_time() {
-    much_of_anything(100_000);
+fn long_repeated_patterns_take_linear_time() {
+    check_repeated_patterns(100_000);
 }
 
-fn much_of_anything(length: usize) {
+fn check_repeated_patterns(length: usize) {
     let unit = |unit: &str| format!("# N\n\n{}", unit.repeat(length / unit.len()));
     let cases = [
         "`",
@@ -78,12 +79,12 @@ fn much_of_anything(length: usize) {
         "![](images/a)\n\n```elixir\n```\n",
     ];
     for case in cases {
-        quick(case, &unit(case));
+        assert_fast(case, &unit(case));
     }
 }
 
 #[test]
-fn megabytes_are_read_in_time() {
+fn parses_large_files_quickly() {
     for unit in ["`", "<!--\n", "> "] {
         let text = unit.repeat(3_000_000 / unit.len());
         let start = Instant::now();
@@ -93,9 +94,9 @@ fn megabytes_are_read_in_time() {
 }
 
 #[test]
-fn deep_data_is_read_in_time() {
-    quick("objects", &format!("# N\n\n<!-- livebook:{}", "{\"a\":".repeat(200_000)));
-    quick("quotes", &format!("# N\n\n{}a", ">".repeat(1_000_000)));
+fn handles_deep_nesting_quickly() {
+    assert_fast("objects", &format!("# N\n\n<!-- livebook:{}", "{\"a\":".repeat(200_000)));
+    assert_fast("quotes", &format!("# N\n\n{}a", ">".repeat(1_000_000)));
     let nested: Vec<String> = (0..1_000).map(|depth| format!("{}* a\n", " ".repeat(depth))).collect();
-    quick("items", &format!("# N\n\n{}", nested.concat()));
+    assert_fast("items", &format!("# N\n\n{}", nested.concat()));
 }

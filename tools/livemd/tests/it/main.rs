@@ -1,3 +1,3 @@
-//! The tests of notebook files that need no access to internals: one program, a module for each subject.
+//! Integration tests for `beamline-livemd`, built as one binary with a module per topic.
 
 mod limits;
