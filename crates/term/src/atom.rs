@@ -60,15 +60,15 @@ impl Atom {
     #[inline]
     pub const fn from_static(text: &'static str) -> Atom {
         assert!(text.len() <= MAX_CHARACTERS, "a static atom must not be longer than 255 bytes");
-        if text.len() <= Inline::ROOM {
-            return Atom(Repr::Inline(Inline::of_text(text)));
+        if text.len() <= Inline::CAPACITY {
+            return Atom(Repr::Inline(Inline::from_text(text)));
         }
         Atom(Repr::Static(text))
     }
 
     /// Creates an inline atom. The bytes must be valid UTF-8.
     #[inline(always)]
-    pub(crate) fn of_inline(inline: Inline) -> Atom {
+    pub(crate) fn from_inline(inline: Inline) -> Atom {
         Atom(Repr::Inline(inline))
     }
 

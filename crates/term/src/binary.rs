@@ -32,12 +32,12 @@ const _: () = assert!(size_of::<Binary>() <= 24, "a Binary must not be larger th
 impl Binary {
     /// Copies `from` into an inline binary, or returns `None` if it does not fit.
     #[inline]
-    pub(crate) fn short(from: &[u8]) -> Option<Binary> {
+    pub(crate) fn try_inline(from: &[u8]) -> Option<Binary> {
         Inline::new(from).map(|inline| Binary(Repr::Inline(inline)))
     }
 
     #[inline(always)]
-    pub(crate) fn of_inline(inline: Inline) -> Binary {
+    pub(crate) fn from_inline(inline: Inline) -> Binary {
         Binary(Repr::Inline(inline))
     }
 
@@ -50,7 +50,7 @@ impl Binary {
     }
 
     /// Returns the slice `start..end` of a shared buffer, or `None` if the range is out of bounds.
-    pub(crate) fn slice_of(buffer: &Arc<Bytes>, start: usize, end: usize) -> Option<Binary> {
+    pub(crate) fn from_shared(buffer: &Arc<Bytes>, start: usize, end: usize) -> Option<Binary> {
         if start > end || end > buffer.len() {
             return None;
         }
@@ -80,7 +80,7 @@ impl Deref for Binary {
 impl From<Bytes> for Binary {
     /// Converts `Bytes` to a binary, truncating at 4 GiB, the largest size that the format supports.
     fn from(bytes: Bytes) -> Binary {
-        Binary::short(&bytes).unwrap_or_else(|| {
+        Binary::try_inline(&bytes).unwrap_or_else(|| {
             let end = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
             Binary(Repr::Shared { buffer: Arc::new(bytes), start: 0, end })
         })
@@ -95,7 +95,7 @@ impl From<Vec<u8>> for Binary {
 
 impl From<&[u8]> for Binary {
     fn from(bytes: &[u8]) -> Binary {
-        Binary::short(bytes).unwrap_or_else(|| Binary::from(Bytes::copy_from_slice(bytes)))
+        Binary::try_inline(bytes).unwrap_or_else(|| Binary::from(Bytes::copy_from_slice(bytes)))
     }
 }
 

@@ -6,7 +6,7 @@ use crate::order::sorted;
 use crate::{List, Map, Term};
 
 /// The pairs of slices that still need comparing.
-type Waiting<'a> = Vec<(&'a [Term], &'a [Term])>;
+type PendingSlices<'a> = Vec<(&'a [Term], &'a [Term])>;
 
 /// Returns `true` if the terms are strictly equal.
 pub(crate) fn terms(left: &Term, right: &Term) -> bool {
@@ -15,10 +15,12 @@ pub(crate) fn terms(left: &Term, right: &Term) -> bool {
 
 /// Returns `true` if the slices are strictly equal.
 pub(crate) fn slices(left: &[Term], right: &[Term]) -> bool {
-    let mut pending = Waiting::new();
+    let mut pending = PendingSlices::new();
     let (mut left, mut right) = (left, right);
     loop {
-        if left.len() != right.len() || !left.iter().zip(right).all(|(left, right)| step(left, right, &mut pending)) {
+        if left.len() != right.len()
+            || !left.iter().zip(right).all(|(left, right)| shallow_eq(left, right, &mut pending))
+        {
             return false;
         }
         match pending.pop() {
@@ -29,7 +31,7 @@ pub(crate) fn slices(left: &[Term], right: &[Term]) -> bool {
 }
 
 /// Compares the top level of two terms and pushes their children onto `pending`.
-fn step<'a>(left: &'a Term, right: &'a Term, pending: &mut Waiting<'a>) -> bool {
+fn shallow_eq<'a>(left: &'a Term, right: &'a Term, pending: &mut PendingSlices<'a>) -> bool {
     match (left, right) {
         (Term::Integer(left), Term::Integer(right)) => left == right,
         (Term::BigInteger(left), Term::BigInteger(right)) => left == right,
@@ -60,7 +62,7 @@ fn step<'a>(left: &'a Term, right: &'a Term, pending: &mut Waiting<'a>) -> bool 
             pending.push((std::slice::from_ref(left.tail()), std::slice::from_ref(right.tail())));
             true
         }
-        (Term::Map(left), Term::Map(right)) => maps(left, right, pending),
+        (Term::Map(left), Term::Map(right)) => shallow_maps_eq(left, right, pending),
         (Term::Record(left), Term::Record(right)) => {
             let same_header = (left.exported, &left.module, &left.name) == (right.exported, &right.module, &right.name);
             same_header
@@ -75,44 +77,44 @@ fn step<'a>(left: &'a Term, right: &'a Term, pending: &mut Waiting<'a>) -> bool 
 }
 
 /// Returns `true` if the maps have strictly equal entries.
-pub(crate) fn maps_alone(left: &Map, right: &Map) -> bool {
-    let mut pending = Waiting::new();
-    maps(left, right, &mut pending) && pending.into_iter().all(|(left, right)| slices(left, right))
+pub(crate) fn maps(left: &Map, right: &Map) -> bool {
+    let mut pending = PendingSlices::new();
+    shallow_maps_eq(left, right, &mut pending) && pending.into_iter().all(|(left, right)| slices(left, right))
 }
 
 /// Pairs up the entries of two maps. The keys are usually in the same order, and are only sorted if they are not. Maps
 /// with compound keys are always stored sorted.
-fn maps<'a>(left: &'a Map, right: &'a Map, pending: &mut Waiting<'a>) -> bool {
+fn shallow_maps_eq<'a>(left: &'a Map, right: &'a Map, pending: &mut PendingSlices<'a>) -> bool {
     if left.len() != right.len() {
         return false;
     }
-    let is_same = |(left, right): (&[Term; 2], &[Term; 2])| leaves(&left[0], &right[0]);
-    if left.keys_nest() || left.pairs().iter().zip(right.pairs()).all(is_same) {
+    let is_same = |(left, right): (&[Term; 2], &[Term; 2])| leaves_eq(&left[0], &right[0]);
+    if left.has_compound_keys() || left.pairs().iter().zip(right.pairs()).all(is_same) {
         pending.push((&left.flat, &right.flat));
         return true;
     }
     sorted(left).into_iter().zip(sorted(right)).all(|(left, right)| {
         pending.push((&left[1..], &right[1..]));
-        leaves(&left[0], &right[0])
+        leaves_eq(&left[0], &right[0])
     })
 }
 
 /// Returns `true` if the terms are equal and have no children.
-fn leaves(left: &Term, right: &Term) -> bool {
-    let mut pending = Waiting::new();
-    step(left, right, &mut pending) && pending.iter().all(|(left, right)| left.is_empty() && right.is_empty())
+fn leaves_eq(left: &Term, right: &Term) -> bool {
+    let mut pending = PendingSlices::new();
+    shallow_eq(left, right, &mut pending) && pending.iter().all(|(left, right)| left.is_empty() && right.is_empty())
 }
 
 /// Feeds a term to a hasher.
 pub(crate) fn hash<H: Hasher>(term: &Term, state: &mut H) {
     let mut pending = Vec::new();
-    shallow(term, state, &mut pending);
+    shallow_hash(term, state, &mut pending);
     while let Some(next) = pending.pop() {
-        shallow(next, state, &mut pending);
+        shallow_hash(next, state, &mut pending);
     }
 }
 
-fn shallow<'a, H: Hasher>(term: &'a Term, state: &mut H, pending: &mut Vec<&'a Term>) {
+fn shallow_hash<'a, H: Hasher>(term: &'a Term, state: &mut H, pending: &mut Vec<&'a Term>) {
     std::mem::discriminant(term).hash(state);
     match term {
         Term::Integer(number) => number.hash(state),

@@ -3,7 +3,7 @@
 use std::fmt::{self, Write};
 
 /// Every float of this magnitude or more is an integer. Erlang never pads these with zeros before the decimal point.
-const WHOLE: f64 = (1_u64 << 53) as f64;
+const MAX_EXACT_INTEGER: f64 = (1_u64 << 53) as f64;
 
 /// Writes a float like Erlang, which uses an exponent when that is shorter.
 pub(crate) fn write(out: &mut dyn Write, number: f64) -> fmt::Result {
@@ -37,7 +37,7 @@ fn write_with(out: &mut dyn Write, number: f64, plain: bool) -> fmt::Result {
     } else if point > 0 && point < count {
         let (whole, rest) = digits.split_at(point as usize);
         write!(out, "{whole}.{rest}")
-    } else if point >= count && (plain || point - count + 2 <= exponent_length && number.abs() < WHOLE) {
+    } else if point >= count && (plain || point - count + 2 <= exponent_length && number.abs() < MAX_EXACT_INTEGER) {
         write!(out, "{digits}{}.0", "0".repeat((point - count) as usize))
     } else {
         let (first, rest) = digits.split_at(1);

@@ -7,8 +7,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::Atom;
+pub(crate) use text::EscapedNodeName;
 pub use text::IdentifierError;
-pub(crate) use text::NodeText;
 
 /// A number that identifies one incarnation of a node. Pids from an earlier creation are permanently dead.
 ///
@@ -97,10 +97,10 @@ impl Pid {
 
     /// Creates a pid that shares an existing origin.
     pub fn at(origin: &Origin, id: u32, serial: u32) -> Pid {
-        Pid::of(origin.clone(), id, serial)
+        Pid::with_origin(origin.clone(), id, serial)
     }
 
-    pub(crate) fn of(origin: Origin, id: u32, serial: u32) -> Pid {
+    pub(crate) fn with_origin(origin: Origin, id: u32, serial: u32) -> Pid {
         Pid { id, serial, origin }
     }
 
@@ -175,12 +175,12 @@ pub struct Reference(Words);
 /// The storage of a reference. Almost all references have at most three words, which are stored inline.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Words {
-    Few { words: [u32; 3], length: u8, origin: Origin },
-    Many(Arc<ManyWords>),
+    Inline { words: [u32; 3], length: u8, origin: Origin },
+    Heap(Arc<HeapWords>),
 }
 
 #[derive(PartialEq, Eq, Hash)]
-struct ManyWords {
+struct HeapWords {
     words: [u32; Reference::MAX_WORDS],
     length: u8,
     origin: Origin,
@@ -206,24 +206,24 @@ impl Reference {
     pub fn at(origin: &Origin, words: &[u32]) -> Result<Reference, ReferenceError> {
         let (length, origin) = (words.len() as u8, origin.clone());
         if let Some(words) = padded(words) {
-            return Ok(Reference(Words::Few { words, length, origin }));
+            return Ok(Reference(Words::Inline { words, length, origin }));
         }
         match padded(words) {
-            Some(words) => Ok(Reference(Words::Many(Arc::new(ManyWords { words, length, origin })))),
+            Some(words) => Ok(Reference(Words::Heap(Arc::new(HeapWords { words, length, origin })))),
             None => Err(ReferenceError(words.len())),
         }
     }
 
     #[inline]
-    pub(crate) fn of_three(origin: Origin, words: [u32; 3]) -> Reference {
-        Reference(Words::Few { words, length: 3, origin })
+    pub(crate) fn from_three_words(origin: Origin, words: [u32; 3]) -> Reference {
+        Reference(Words::Inline { words, length: 3, origin })
     }
 
     /// Returns the words in wire order.
     pub fn words(&self) -> &[u32] {
         let (words, length): (&[u32], u8) = match &self.0 {
-            Words::Few { words, length, .. } => (words, *length),
-            Words::Many(many) => (&many.words, many.length),
+            Words::Inline { words, length, .. } => (words, *length),
+            Words::Heap(heap) => (&heap.words, heap.length),
         };
         words.get(..usize::from(length)).unwrap_or_default()
     }
@@ -241,8 +241,8 @@ impl Reference {
     /// Returns the node name and creation.
     pub fn origin(&self) -> &Origin {
         match &self.0 {
-            Words::Few { origin, .. } => origin,
-            Words::Many(many) => &many.origin,
+            Words::Inline { origin, .. } => origin,
+            Words::Heap(heap) => &heap.origin,
         }
     }
 }

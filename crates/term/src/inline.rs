@@ -5,30 +5,30 @@
 pub(crate) struct Inline {
     length: u8,
     /// The bytes after `length` are arbitrary.
-    bytes: [u8; Inline::ROOM],
+    bytes: [u8; Inline::CAPACITY],
 }
 
 impl Inline {
-    pub(crate) const ROOM: usize = 22;
+    pub(crate) const CAPACITY: usize = 22;
 
     /// Copies `from`, or returns `None` if it does not fit.
     #[inline]
     pub(crate) fn new(from: &[u8]) -> Option<Inline> {
-        let mut bytes = [0; Inline::ROOM];
+        let mut bytes = [0; Inline::CAPACITY];
         bytes.get_mut(..from.len())?.copy_from_slice(from);
         Some(Inline { length: from.len() as u8, bytes })
     }
 
     /// Takes the first `length` bytes of `from`, at most 22. A fixed-size copy is faster than a variable-size one.
     #[inline(always)]
-    pub(crate) fn front(from: &[u8; Inline::ROOM], length: u8) -> Inline {
+    pub(crate) fn from_prefix(from: &[u8; Inline::CAPACITY], length: u8) -> Inline {
         Inline { length, bytes: *from }
     }
 
     /// Takes the first `length` bytes of a little-endian number.
     #[inline(always)]
-    pub(crate) fn of_number(number: u128, length: u8) -> Inline {
-        let mut bytes = [0; Inline::ROOM];
+    pub(crate) fn from_u128(number: u128, length: u8) -> Inline {
+        let mut bytes = [0; Inline::CAPACITY];
         bytes[..16].copy_from_slice(&number.to_le_bytes());
         Inline { length, bytes }
     }
@@ -39,23 +39,23 @@ impl Inline {
     }
 
     /// Copies a string of at most 22 bytes in a `const` context.
-    pub(crate) const fn of_text(text: &str) -> Inline {
-        let mut bytes = [0; Inline::ROOM];
+    pub(crate) const fn from_text(text: &str) -> Inline {
+        let mut bytes = [0; Inline::CAPACITY];
         bytes.split_at_mut(text.len()).0.copy_from_slice(text.as_bytes());
         Inline { length: text.len() as u8, bytes }
     }
 
-    /// Appends `head`, with its last byte set to the length, followed by the bytes. Uses one fixed-size copy of `ALL`
+    /// Appends `head`, with its last byte set to the length, followed by the bytes. Uses one fixed-size copy of `TOTAL`
     /// bytes.
     #[inline(always)]
-    pub(crate) fn append_to<const HEAD: usize, const ALL: usize>(&self, out: &mut Vec<u8>, head: [u8; HEAD]) {
-        const { assert!(HEAD + Inline::ROOM == ALL, "the copy must cover the header and the bytes") };
+    pub(crate) fn append_to<const HEAD: usize, const TOTAL: usize>(&self, out: &mut Vec<u8>, head: [u8; HEAD]) {
+        const { assert!(HEAD + Inline::CAPACITY == TOTAL, "the copy must cover the header and the bytes") };
         let end = out.len() + HEAD + usize::from(self.length);
-        let mut all = [0; ALL];
-        all[..HEAD].copy_from_slice(&head);
-        all[HEAD - 1] = self.length;
-        all[HEAD..].copy_from_slice(&self.bytes);
-        out.extend_from_slice(&all);
+        let mut buffer = [0; TOTAL];
+        buffer[..HEAD].copy_from_slice(&head);
+        buffer[HEAD - 1] = self.length;
+        buffer[HEAD..].copy_from_slice(&self.bytes);
+        out.extend_from_slice(&buffer);
         out.truncate(end);
     }
 }
@@ -64,7 +64,7 @@ impl Inline {
 ///
 /// This works in registers, because reading back an odd-sized copy from memory would stall.
 #[inline(always)]
-pub(crate) fn number(from: &[u8], length: usize) -> Option<u128> {
+pub(crate) fn load_u128(from: &[u8], length: usize) -> Option<u128> {
     match from.first_chunk() {
         Some(front) if length <= 8 => {
             let unwanted = (8 * (8 - length)) as u32;
@@ -74,13 +74,13 @@ pub(crate) fn number(from: &[u8], length: usize) -> Option<u128> {
             let back = u64::from_le_bytes(*from.get(..length)?.last_chunk()?) >> (8 * (16 - length));
             Some(u128::from(u64::from_le_bytes(*front)) | u128::from(back) << 64)
         }
-        None => few(from.get(..length)?).map(u128::from),
+        None => load_u64(from.get(..length)?).map(u128::from),
     }
 }
 
 /// Loads fewer than eight bytes as a little-endian number.
 #[inline(always)]
-fn few(from: &[u8]) -> Option<u64> {
+fn load_u64(from: &[u8]) -> Option<u64> {
     let length = from.len();
     // Use two overlapping four-byte loads or, below four bytes, three single bytes that can overlap.
     if let (Some(first), Some(last)) = (from.first_chunk(), from.last_chunk()) {
@@ -94,7 +94,7 @@ fn few(from: &[u8]) -> Option<u64> {
 
 /// Returns `true` if every byte of `number` is ASCII.
 #[inline(always)]
-pub(crate) fn is_ascii_number(number: u128) -> bool {
+pub(crate) fn is_ascii_u128(number: u128) -> bool {
     number & HIGH_BITS == 0
 }
 
@@ -102,7 +102,7 @@ const HIGH_BITS: u128 = u128::from_le_bytes([0x80; 16]);
 
 /// Returns `true` if the first `length` bytes, at most 22, are ASCII.
 #[inline(always)]
-pub(crate) fn is_ascii(from: &[u8; Inline::ROOM], length: u8) -> bool {
+pub(crate) fn is_ascii(from: &[u8; Inline::CAPACITY], length: u8) -> bool {
     let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v] = *from;
     let low = u128::from_le_bytes([a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p]);
     let high = u64::from_le_bytes([q, r, s, t, u, v, 0, 0]);
@@ -125,14 +125,14 @@ mod tests {
 
     #[test]
     fn constructors_agree() {
-        let from: [u8; Inline::ROOM] = std::array::from_fn(|index| index as u8 + 1);
-        for length in 0..=Inline::ROOM {
-            let (long, short) = (Inline::front(&from, length as u8), Inline::new(&from[..length]).expect("fits"));
+        let from: [u8; Inline::CAPACITY] = std::array::from_fn(|index| index as u8 + 1);
+        for length in 0..=Inline::CAPACITY {
+            let (long, short) = (Inline::from_prefix(&from, length as u8), Inline::new(&from[..length]).expect("fits"));
             assert!(long == short, "{length}");
             if length <= 16 {
                 for end in [length, 8, 16, 20].into_iter().filter(|end| *end >= length) {
-                    let number = number(&from[..end], length).expect("enough bytes");
-                    assert!(Inline::of_number(number, length as u8) == short, "{length}");
+                    let number = load_u128(&from[..end], length).expect("enough bytes");
+                    assert!(Inline::from_u128(number, length as u8) == short, "{length}");
                 }
             }
             assert_eq!(long.as_slice(), &from[..length]);
@@ -141,15 +141,15 @@ mod tests {
             assert_eq!(out[..3], [0, 7, length as u8]);
             assert_eq!(out[3..], from[..length]);
         }
-        assert!(Inline::new(&[0; Inline::ROOM + 1]).is_none());
+        assert!(Inline::new(&[0; Inline::CAPACITY + 1]).is_none());
     }
 
     #[test]
     fn ascii_check_ignores_bytes_past_the_length() {
-        for index in 0..Inline::ROOM {
-            let mut from = [b'a'; Inline::ROOM];
+        for index in 0..Inline::CAPACITY {
+            let mut from = [b'a'; Inline::CAPACITY];
             from[index] = 0xc3;
-            for length in 0..=Inline::ROOM {
+            for length in 0..=Inline::CAPACITY {
                 assert_eq!(is_ascii(&from, length as u8), length <= index, "{index}, {length}");
             }
         }

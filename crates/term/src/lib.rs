@@ -113,12 +113,12 @@
 mod atom;
 mod binary;
 mod chardata;
+mod clone;
 pub mod codec;
-mod copy;
-mod dismantle;
-mod distinct;
+mod deprecated;
 mod equal;
 mod float;
+mod free;
 mod identifier;
 mod inline;
 pub mod inspect;
@@ -132,6 +132,7 @@ pub mod print;
 pub mod serde;
 mod term;
 mod tuple;
+mod unique_keys;
 
 pub use atom::{Atom, AtomError, atom};
 pub use binary::{Binary, BitString};

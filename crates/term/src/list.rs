@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use crate::dismantle::free;
-use crate::{Binary, Term, copy, equal};
+use crate::free::free_children;
+use crate::{Binary, Term, clone, equal};
 
 /// A proper list.
 ///
@@ -109,7 +109,7 @@ impl From<Box<[Term]>> for List {
 impl Clone for List {
     fn clone(&self) -> List {
         match &self.0 {
-            Elements::Terms(terms) => List(Elements::Terms(copy::slice(terms))),
+            Elements::Terms(terms) => List(Elements::Terms(clone::slice(terms))),
             Elements::Bytes(bytes) => List(Elements::Bytes(bytes.clone())),
         }
     }
@@ -120,7 +120,7 @@ impl Drop for List {
         if let Elements::Terms(terms) = &mut self.0
             && !terms.is_empty()
         {
-            free(std::mem::take(terms));
+            free_children(std::mem::take(terms));
         }
     }
 }
@@ -160,12 +160,12 @@ impl ImproperList {
 
 impl Clone for ImproperList {
     fn clone(&self) -> ImproperList {
-        ImproperList { cells: copy::slice(&self.cells) }
+        ImproperList { cells: clone::slice(&self.cells) }
     }
 }
 
 impl Drop for ImproperList {
     fn drop(&mut self) {
-        free(std::mem::take(&mut self.cells));
+        free_children(std::mem::take(&mut self.cells));
     }
 }

@@ -1,9 +1,9 @@
 //! Maps.
 
-use crate::dismantle::{free, nests};
-use crate::distinct::are_distinct;
-use crate::order::of_keys;
-use crate::{Atom, Term, copy, equal};
+use crate::free::{free_children, has_children};
+use crate::order::compare_keys;
+use crate::unique_keys::are_distinct;
+use crate::{Atom, Term, clone, equal};
 
 /// An Erlang map.
 ///
@@ -20,20 +20,20 @@ impl Map {
     /// Creates a map from key-value pairs. If a key is repeated, the last value wins.
     pub fn new(pairs: impl IntoIterator<Item = (Term, Term)>) -> Map {
         let flat: Vec<Term> = pairs.into_iter().flat_map(<[Term; 2]>::from).collect();
-        Map::of_distinct(flat.into()).unwrap_or_else(Map::of_last)
+        Map::from_distinct(flat.into()).unwrap_or_else(Map::deduplicate)
     }
 
     /// Creates a map from alternating keys and values. Returns them as the error if a key is repeated.
     #[inline]
-    pub(crate) fn of_distinct(mut flat: Box<[Term]>) -> Result<Map, Box<[Term]>> {
-        let is_distinct = are_distinct(flat.as_chunks().0).unwrap_or_else(|| by_order(&mut flat));
+    pub(crate) fn from_distinct(mut flat: Box<[Term]>) -> Result<Map, Box<[Term]>> {
+        let is_distinct = are_distinct(flat.as_chunks().0).unwrap_or_else(|| are_distinct_by_sorting(&mut flat));
         if is_distinct { Ok(Map { flat }) } else { Err(flat) }
     }
 
     /// Creates a map in which a repeated key keeps its first position and its last value.
-    fn of_last(mut flat: Box<[Term]>) -> Map {
+    fn deduplicate(mut flat: Box<[Term]>) -> Map {
         let mut order: Vec<usize> = (0..flat.len()).step_by(2).collect();
-        order.sort_by(|one, two| of_keys(&flat[*one], &flat[*two]));
+        order.sort_by(|one, two| compare_keys(&flat[*one], &flat[*two]));
         let mut is_kept = vec![true; flat.len()];
         let groups: Vec<Vec<usize>> =
             order.chunk_by(|one, two| flat[*one] == flat[*two]).map(<[usize]>::to_vec).collect();
@@ -48,8 +48,8 @@ impl Map {
     }
 
     /// Returns `true` if any key contains other terms.
-    pub(crate) fn keys_nest(&self) -> bool {
-        keys_nest(&self.flat)
+    pub(crate) fn has_compound_keys(&self) -> bool {
+        has_compound_keys(&self.flat)
     }
 
     pub(crate) fn pairs(&self) -> &[[Term; 2]] {
@@ -89,40 +89,40 @@ impl Map {
 
 /// Checks by sorting that all keys are distinct. If any key is compound, the entries are left sorted.
 #[cold]
-fn by_order(flat: &mut [Term]) -> bool {
+fn are_distinct_by_sorting(flat: &mut [Term]) -> bool {
     let pairs = flat.as_chunks_mut().0;
-    if keys_nest(pairs.as_flattened()) {
-        pairs.sort_by(|[one, _], [two, _]: &[Term; 2]| of_keys(one, two));
+    if has_compound_keys(pairs.as_flattened()) {
+        pairs.sort_by(|[one, _], [two, _]: &[Term; 2]| compare_keys(one, two));
         return pairs.is_sorted_by(|[one, _], [two, _]| one != two);
     }
     let mut keys: Vec<&Term> = pairs.iter().map(|[key, _]| key).collect();
-    keys.sort_by(|one, two| of_keys(one, two));
+    keys.sort_by(|one, two| compare_keys(one, two));
     keys.is_sorted_by(|one, two| one != two)
 }
 
-fn keys_nest(flat: &[Term]) -> bool {
+fn has_compound_keys(flat: &[Term]) -> bool {
     flat.iter().step_by(2).any(|key| match key {
         // This includes lists that are stored as bytes.
         Term::List(list) => !list.is_empty(),
-        key => nests(key),
+        key => has_children(key),
     })
 }
 
 impl Clone for Map {
     fn clone(&self) -> Map {
-        Map { flat: copy::slice(&self.flat) }
+        Map { flat: clone::slice(&self.flat) }
     }
 }
 
 impl Drop for Map {
     fn drop(&mut self) {
-        free(std::mem::take(&mut self.flat));
+        free_children(std::mem::take(&mut self.flat));
     }
 }
 
 impl PartialEq for Map {
     fn eq(&self, other: &Map) -> bool {
-        equal::maps_alone(self, other)
+        equal::maps(self, other)
     }
 }
 

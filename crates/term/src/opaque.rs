@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
 use crate::codec::Decoder;
-use crate::dismantle::{free, nests};
-use crate::{Atom, Binary, Term, copy};
+use crate::free::{free_children, has_children};
+use crate::{Atom, Binary, Term, clone};
 
 /// A BEAM closure (tag 112), stored in its encoded form.
 ///
@@ -25,7 +25,7 @@ impl Fun {
     /// Returns a decoder at the module name, which follows the arity, a 16-byte digest, the index and the number of
     /// free variables.
     fn at_module(&self) -> Option<Decoder<'_>> {
-        let mut decoder = Decoder::of_slice(&self.body);
+        let mut decoder = Decoder::from_slice(&self.body);
         decoder.take(25).ok()?;
         Some(decoder)
     }
@@ -34,9 +34,9 @@ impl Fun {
     fn parts(&self) -> (&[u8], &[u8]) {
         let offsets = || {
             let mut decoder = self.at_module()?;
-            (0..3).try_for_each(|_| decoder.pass()).ok()?;
+            (0..3).try_for_each(|_| decoder.discard()).ok()?;
             let pid = decoder.position();
-            decoder.pass().ok()?;
+            decoder.discard().ok()?;
             Some((pid, decoder.position()))
         };
         let (pid, free) = offsets().unwrap_or((self.body.len(), self.body.len()));
@@ -102,14 +102,14 @@ pub struct Record {
 
 impl Clone for Record {
     fn clone(&self) -> Record {
-        copy::record(self)
+        clone::record(self)
     }
 }
 
 impl Drop for Record {
     fn drop(&mut self) {
-        if self.fields.iter().any(|(_, value)| nests(value)) {
-            free(std::mem::take(&mut self.fields).into_iter().map(|(_, value)| value).collect());
+        if self.fields.iter().any(|(_, value)| has_children(value)) {
+            free_children(std::mem::take(&mut self.fields).into_iter().map(|(_, value)| value).collect());
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::{BitString, ImproperList, List, Map, Term};
 
 impl Ord for Term {
     fn cmp(&self, other: &Term) -> Ordering {
-        compare(self, other, Numbers::ByKind)
+        compare(self, other, NumberOrder::ByValueThenType)
     }
 }
 
@@ -40,21 +40,21 @@ impl Term {
     ///
     /// [`Ord`] differs by putting an integer before an equal float.
     pub fn loosely_compare(&self, other: &Term) -> Ordering {
-        compare(self, other, Numbers::ByValue)
+        compare(self, other, NumberOrder::ByValue)
     }
 }
 
 /// Compares terms in map key order, where all integers come before all floats.
-pub(crate) fn of_keys(left: &Term, right: &Term) -> Ordering {
-    compare(left, right, Numbers::IntegersFirst)
+pub(crate) fn compare_keys(left: &Term, right: &Term) -> Ordering {
+    compare(left, right, NumberOrder::IntegersFirst)
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Numbers {
+enum NumberOrder {
     /// `1 == 1.0`.
     ByValue,
     /// By value, with `1` before `1.0`.
-    ByKind,
+    ByValueThenType,
     /// `2` before `1.0`.
     IntegersFirst,
 }
@@ -78,20 +78,20 @@ fn rank(term: &Term) -> u8 {
 }
 
 /// Compares two terms using an explicit stack, so that deep nesting cannot overflow the call stack.
-fn compare(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
+fn compare(left: &Term, right: &Term, numbers: NumberOrder) -> Ordering {
     let mut pending = Vec::new();
-    let mut order = step(left, right, numbers, &mut pending);
+    let mut order = compare_shallow(left, right, numbers, &mut pending);
     while order.is_eq() {
         let Some(next) = pending.pop() else { break };
         order = match next {
-            Next::Terms(left, right, numbers) => step(left, right, numbers, &mut pending),
-            Next::Verdict(order) => order,
-            Next::Slices(left, right, numbers) => match (left.split_first(), right.split_first()) {
+            Comparison::Terms(left, right, numbers) => compare_shallow(left, right, numbers, &mut pending),
+            Comparison::Tiebreak(order) => order,
+            Comparison::Slices(left, right, numbers) => match (left.split_first(), right.split_first()) {
                 (Some((first, left)), Some((second, right))) => {
                     if !left.is_empty() {
-                        pending.push(Next::Slices(left, right, numbers));
+                        pending.push(Comparison::Slices(left, right, numbers));
                     }
-                    step(first, second, numbers, &mut pending)
+                    compare_shallow(first, second, numbers, &mut pending)
                 }
                 _ => Ordering::Equal,
             },
@@ -100,22 +100,27 @@ fn compare(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
     order
 }
 
-enum Next<'a> {
-    Terms(&'a Term, &'a Term, Numbers),
+enum Comparison<'a> {
+    Terms(&'a Term, &'a Term, NumberOrder),
     /// Two slices of the same length.
-    Slices(&'a [Term], &'a [Term], Numbers),
+    Slices(&'a [Term], &'a [Term], NumberOrder),
     /// The result if everything before it is equal.
-    Verdict(Ordering),
+    Tiebreak(Ordering),
 }
 
 /// Compares the top level of two terms and pushes their children onto `pending`.
-fn step<'a>(left: &'a Term, right: &'a Term, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+fn compare_shallow<'a>(
+    left: &'a Term,
+    right: &'a Term,
+    numbers: NumberOrder,
+    pending: &mut Vec<Comparison<'a>>,
+) -> Ordering {
     match (left, right) {
         (Term::Integer(left), Term::Integer(right)) => left.cmp(right),
         (Term::Atom(left), Term::Atom(right)) => left.cmp(right),
         (Term::Binary(left), Term::Binary(right)) => left.as_ref().cmp(right.as_ref()),
         (Term::Tuple(left), Term::Tuple(right)) => left.len().cmp(&right.len()).then_with(|| {
-            pending.push(Next::Slices(left, right, numbers));
+            pending.push(Comparison::Slices(left, right, numbers));
             Ordering::Equal
         }),
         (Term::Pid(left), Term::Pid(right)) => left.cmp(right),
@@ -131,28 +136,30 @@ fn step<'a>(left: &'a Term, right: &'a Term, numbers: Numbers, pending: &mut Vec
                 (&left.module, &left.name, left.fields.len()).cmp(&(&right.module, &right.name, right.fields.len()));
             heads.then_with(|| names(left).cmp(names(right))).then_with(|| {
                 let values = left.fields.iter().zip(&right.fields).rev();
-                pending.extend(values.map(|((_, left), (_, right))| Next::Terms(left, right, numbers)));
+                pending.extend(values.map(|((_, left), (_, right))| Comparison::Terms(left, right, numbers)));
                 left.exported.cmp(&right.exported)
             })
         }
-        (Term::Map(left), Term::Map(right)) => maps(left, right, numbers, pending),
+        (Term::Map(left), Term::Map(right)) => compare_maps(left, right, numbers, pending),
         (Term::List(left), Term::List(right)) => match (left.terms(), right.terms()) {
-            (Some(left), Some(right)) => lists((left, None), (right, None), numbers, pending),
-            _ => bytes_and_terms(left, right, numbers),
+            (Some(left), Some(right)) => compare_lists((left, None), (right, None), numbers, pending),
+            _ => compare_byte_lists(left, right, numbers),
         },
-        (Term::ImproperList(left), Term::ImproperList(right)) => lists(parts(left), parts(right), numbers, pending),
+        (Term::ImproperList(left), Term::ImproperList(right)) => {
+            compare_lists(parts(left), parts(right), numbers, pending)
+        }
         (Term::List(left), Term::ImproperList(right)) => match left.terms() {
             // `[]` sorts before every non-empty list.
             Some([]) => Ordering::Less,
-            Some(left) => lists((left, None), parts(right), numbers, pending),
-            None => bytes_and_improper(left, right, numbers),
+            Some(left) => compare_lists((left, None), parts(right), numbers, pending),
+            None => compare_bytes_with_improper(left, right, numbers),
         },
         (Term::ImproperList(left), Term::List(right)) => match right.terms() {
             Some([]) => Ordering::Greater,
-            Some(right) => lists(parts(left), (right, None), numbers, pending),
-            None => bytes_and_improper(right, left, numbers).reverse(),
+            Some(right) => compare_lists(parts(left), (right, None), numbers, pending),
+            None => compare_bytes_with_improper(right, left, numbers).reverse(),
         },
-        (Term::BitString(_) | Term::Binary(_), Term::BitString(_) | Term::Binary(_)) => bits(left, right),
+        (Term::BitString(_) | Term::Binary(_), Term::BitString(_) | Term::Binary(_)) => compare_bits(left, right),
         _ => rank(left).cmp(&rank(right)).then_with(|| compare_numbers(left, right, numbers)),
     }
 }
@@ -161,14 +168,19 @@ fn parts(list: &ImproperList) -> (&[Term], Option<&Term>) {
     (list.elements(), Some(list.tail()))
 }
 
-type Parts<'a> = (&'a [Term], Option<&'a Term>);
+type ListParts<'a> = (&'a [Term], Option<&'a Term>);
 
 /// Compares lists cell by cell. The tail of the shorter list is compared with the rest of the longer one.
-fn lists<'a>(left: Parts<'a>, right: Parts<'a>, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+fn compare_lists<'a>(
+    left: ListParts<'a>,
+    right: ListParts<'a>,
+    numbers: NumberOrder,
+    pending: &mut Vec<Comparison<'a>>,
+) -> Ordering {
     let common = left.0.len().min(right.0.len());
     let after = match (left.0.len().cmp(&right.0.len()), left.1, right.1) {
         (Ordering::Equal, Some(left), Some(right)) => {
-            pending.push(Next::Terms(left, right, numbers));
+            pending.push(Comparison::Terms(left, right, numbers));
             None
         }
         (Ordering::Equal, None, None) => None,
@@ -178,20 +190,20 @@ fn lists<'a>(left: Parts<'a>, right: Parts<'a>, numbers: Numbers, pending: &mut 
         (Ordering::Less, tail, _) => Some(tail.map_or(10, rank).cmp(&11)),
         (Ordering::Greater, _, tail) => Some(11.cmp(&tail.map_or(10, rank))),
     };
-    pending.extend(after.map(Next::Verdict));
-    pending.push(Next::Slices(&left.0[..common], &right.0[..common], numbers));
+    pending.extend(after.map(Comparison::Tiebreak));
+    pending.push(Comparison::Slices(&left.0[..common], &right.0[..common], numbers));
     Ordering::Equal
 }
 
 /// Compares two lists when at least one is stored as bytes. Its elements are leaves, so recursion is bounded.
-fn bytes_and_terms(left: &List, right: &List, numbers: Numbers) -> Ordering {
+fn compare_byte_lists(left: &List, right: &List, numbers: NumberOrder) -> Ordering {
     let pairs = left.iter().zip(right.iter());
     let different = pairs.map(|(left, right)| compare(&left, &right, numbers)).find(|order| order.is_ne());
     different.unwrap_or_else(|| left.len().cmp(&right.len()))
 }
 
 /// Compares a list that is stored as bytes with an improper list. Bytes are leaves, so recursion is bounded.
-fn bytes_and_improper(left: &List, right: &ImproperList, numbers: Numbers) -> Ordering {
+fn compare_bytes_with_improper(left: &List, right: &ImproperList, numbers: NumberOrder) -> Ordering {
     if left.is_empty() {
         return Ordering::Less;
     }
@@ -205,12 +217,18 @@ fn bytes_and_improper(left: &List, right: &ImproperList, numbers: Numbers) -> Or
 }
 
 /// Compares maps by size, then by keys, then by values in key order.
-fn maps<'a>(left: &'a Map, right: &'a Map, numbers: Numbers, pending: &mut Vec<Next<'a>>) -> Ordering {
+fn compare_maps<'a>(
+    left: &'a Map,
+    right: &'a Map,
+    numbers: NumberOrder,
+    pending: &mut Vec<Comparison<'a>>,
+) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| {
         let (left, right) = (sorted(left), sorted(right));
         let pairs = || left.iter().zip(&right).rev();
-        pending.extend(pairs().map(|([_, left], [_, right])| Next::Terms(left, right, numbers)));
-        pending.extend(pairs().map(|([left, _], [right, _])| Next::Terms(left, right, Numbers::IntegersFirst)));
+        pending.extend(pairs().map(|([_, left], [_, right])| Comparison::Terms(left, right, numbers)));
+        pending
+            .extend(pairs().map(|([left, _], [right, _])| Comparison::Terms(left, right, NumberOrder::IntegersFirst)));
         Ordering::Equal
     })
 }
@@ -220,13 +238,13 @@ fn maps<'a>(left: &'a Map, right: &'a Map, numbers: Numbers, pending: &mut Vec<N
 /// A map with compound keys is already sorted (see [`Map`]), so nested keys need no recursion and are only sorted once.
 pub(crate) fn sorted(map: &Map) -> Vec<&[Term; 2]> {
     let mut pairs: Vec<_> = map.pairs().iter().collect();
-    if !map.keys_nest() {
-        pairs.sort_by(|[left, _], [right, _]| of_keys(left, right));
+    if !map.has_compound_keys() {
+        pairs.sort_by(|[left, _], [right, _]| compare_keys(left, right));
     }
     pairs
 }
 
-fn bits(left: &Term, right: &Term) -> Ordering {
+fn compare_bits(left: &Term, right: &Term) -> Ordering {
     fn parts(term: &Term) -> (&[u8], usize) {
         match term {
             Term::Binary(bytes) => (bytes, bytes.len() * 8),
@@ -246,7 +264,7 @@ fn bit_length(bits: &BitString) -> usize {
     (bits.bytes().len() - 1) * 8 + usize::from(bits.last_bits())
 }
 
-fn compare_numbers(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
+fn compare_numbers(left: &Term, right: &Term, numbers: NumberOrder) -> Ordering {
     let by_value = match (left, right) {
         (Term::BigInteger(left), Term::BigInteger(right)) => return left.cmp(right),
         (Term::BigInteger(left), Term::Integer(_)) => return sign(left),
@@ -254,14 +272,14 @@ fn compare_numbers(left: &Term, right: &Term, numbers: Numbers) -> Ordering {
         (Term::Float(left), Term::Float(right)) => {
             let order = left.partial_cmp(right).unwrap_or(Ordering::Equal);
             // `-0.0 == 0.0`, but since OTP 27 they are not strictly equal.
-            return if numbers == Numbers::ByValue { order } else { order.then_with(|| left.total_cmp(right)) };
+            return if numbers == NumberOrder::ByValue { order } else { order.then_with(|| left.total_cmp(right)) };
         }
-        (_, Term::Float(_)) | (Term::Float(_), _) if numbers == Numbers::IntegersFirst => Ordering::Equal,
-        (left, Term::Float(right)) => exactly(left, *right),
-        (Term::Float(left), right) => exactly(right, *left).reverse(),
+        (_, Term::Float(_)) | (Term::Float(_), _) if numbers == NumberOrder::IntegersFirst => Ordering::Equal,
+        (left, Term::Float(right)) => compare_with_float(left, *right),
+        (Term::Float(left), right) => compare_with_float(right, *left).reverse(),
         _ => Ordering::Equal,
     };
-    if numbers == Numbers::ByValue {
+    if numbers == NumberOrder::ByValue {
         return by_value;
     }
     by_value.then_with(|| matches!(left, Term::Float(_)).cmp(&matches!(right, Term::Float(_))))
@@ -272,7 +290,7 @@ fn sign(number: &BigInt) -> Ordering {
 }
 
 /// Compares an integer with a float without rounding either.
-fn exactly(integer: &Term, float: f64) -> Ordering {
+fn compare_with_float(integer: &Term, float: f64) -> Ordering {
     let integer = match integer {
         Term::Integer(number) => BigInt::from(*number),
         Term::BigInteger(number) => number.as_ref().clone(),
@@ -280,11 +298,11 @@ fn exactly(integer: &Term, float: f64) -> Ordering {
     };
     let whole = float.trunc();
     let rest = 0.0_f64.partial_cmp(&(float - whole)).unwrap_or(Ordering::Equal);
-    integer.cmp(&whole_number(whole)).then(rest)
+    integer.cmp(&float_to_integer(whole)).then(rest)
 }
 
 /// Converts a float that has no fractional part to an integer.
-fn whole_number(float: f64) -> BigInt {
+fn float_to_integer(float: f64) -> BigInt {
     let bits = float.to_bits();
     let exponent = ((bits >> 52) & 0x7ff) as i32 - 1075;
     let mantissa = BigInt::from((bits & ((1 << 52) - 1)) | (1 << 52));

@@ -5,7 +5,7 @@ use num_bigint::BigInt;
 use std::hash::{Hash, Hasher};
 
 use crate::{
-    Atom, Binary, BitString, ExportFun, Fun, ImproperList, List, Map, Pid, Port, Record, Reference, Tuple, copy, equal,
+    Atom, Binary, BitString, ExportFun, Fun, ImproperList, List, Map, Pid, Port, Record, Reference, Tuple, clone, equal,
 };
 
 /// An Erlang value of any type.
@@ -207,7 +207,7 @@ impl Term {
 
 impl Clone for Term {
     fn clone(&self) -> Term {
-        copy::term(self)
+        clone::term(self)
     }
 }
 

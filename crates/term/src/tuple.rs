@@ -2,8 +2,8 @@
 
 use std::ops::Deref;
 
-use crate::dismantle::free;
-use crate::{Term, copy};
+use crate::free::free_children;
+use crate::{Term, clone};
 
 /// An Erlang tuple. It dereferences to a slice of its elements.
 #[derive(PartialEq, Eq, Default)]
@@ -64,12 +64,12 @@ impl std::fmt::Debug for Tuple {
 
 impl Clone for Tuple {
     fn clone(&self) -> Tuple {
-        Tuple(copy::slice(&self.0))
+        Tuple(clone::slice(&self.0))
     }
 }
 
 impl Drop for Tuple {
     fn drop(&mut self) {
-        free(std::mem::take(&mut self.0));
+        free_children(std::mem::take(&mut self.0));
     }
 }

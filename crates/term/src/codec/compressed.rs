@@ -18,17 +18,17 @@ impl Decoder<'_> {
         self.u8()?;
         let size = self.u32()? as usize;
         if size > self.limits.inflated_bytes {
-            return Err(self.limit("inflated size"));
+            return Err(self.limit_exceeded("inflated size"));
         }
         self.charge::<u8>(size)?;
-        let mut inflater = ZlibDecoder::new(self.left);
+        let mut inflater = ZlibDecoder::new(self.remaining);
         let mut inflated = Vec::new();
         let read = inflater.by_ref().take(size as u64 + 1).read_to_end(&mut inflated);
         if read.is_err() || inflated.len() != size {
             return Err(self.invalid("compressed term"));
         }
         let consumed = usize::try_from(inflater.total_in()).unwrap_or(usize::MAX);
-        self.left = self.left.get(consumed..).unwrap_or_default();
+        self.remaining = self.remaining.get(consumed..).unwrap_or_default();
         let inflated = Bytes::from(inflated);
         let mut inner = Decoder::with_limits(&inflated, self.limits.with_memory_bytes(self.memory()));
         // This call does not accept the compressed tag, so nested compression is rejected.

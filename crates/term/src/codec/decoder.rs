@@ -12,7 +12,7 @@ use super::tag;
 use crate::{Atom, Binary};
 
 /// The maximum nesting depth for types that are deserialized recursively.
-const STACKED: u32 = 512;
+const MAX_RECURSIVE_DEPTH: u32 = 512;
 
 /// A cursor that reads terms, or parts of terms, from a buffer. Decoded binaries are slices of that buffer.
 #[derive(Debug)]
@@ -23,11 +23,11 @@ pub struct Decoder<'a> {
     /// The end of the input or the input limit, whichever comes first.
     end: usize,
     /// The unread input, up to `end`.
-    pub(super) left: &'a [u8],
+    pub(super) remaining: &'a [u8],
     pub(super) depth: u32,
     /// The number of elements that the open containers still expect. Each reserves one byte of the remaining input,
     /// which nested containers cannot claim.
-    pub(super) owed: usize,
+    pub(super) pending_elements: usize,
     /// The remaining memory budget, in bytes.
     memory: usize,
     pub(super) limits: Limits,
@@ -35,20 +35,20 @@ pub struct Decoder<'a> {
     pub(super) atoms: &'a [Atom],
     shared: Option<Arc<Bytes>>,
     /// Used by serde, whose data model has no improper lists.
-    pub(crate) improper: Improper,
+    pub(crate) tail_check: TailCheck,
     /// Whether serde expects an atom here. Only then do atoms such as `nil` and `true` deserialize as strings.
-    pub(crate) wants_atoms: bool,
+    pub(crate) expects_atom: bool,
 }
 
 /// The strategy that `deserialize_any` uses to detect improper lists.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Improper {
+pub(crate) enum TailCheck {
     /// Only check the tails of short lists.
-    Glanced,
+    ShortLists,
     /// An improper list went undetected, so deserialization must be retried.
     Missed,
     /// Scan every list to its end.
-    Sought,
+    AllLists,
 }
 
 impl<'a> Decoder<'a> {
@@ -59,29 +59,29 @@ impl<'a> Decoder<'a> {
 
     /// Creates a decoder for `input` with the given limits.
     pub fn with_limits(input: &'a Bytes, limits: Limits) -> Decoder<'a> {
-        Decoder::over(input, Some(input), limits)
+        Decoder::from_parts(input, Some(input), limits)
     }
 
     /// Creates a decoder for a borrowed slice, with the default limits. Decoded binaries are copied.
-    pub fn of_slice(input: &'a [u8]) -> Decoder<'a> {
-        Decoder::over(input, None, Limits::default())
+    pub fn from_slice(input: &'a [u8]) -> Decoder<'a> {
+        Decoder::from_parts(input, None, Limits::default())
     }
 
-    fn over(input: &'a [u8], buffer: Option<&'a Bytes>, limits: Limits) -> Decoder<'a> {
+    fn from_parts(input: &'a [u8], buffer: Option<&'a Bytes>, limits: Limits) -> Decoder<'a> {
         let end = input.len().min(limits.input_bytes);
         Decoder {
             input,
             buffer,
             end,
-            left: &input[..end],
+            remaining: &input[..end],
             depth: 0,
-            owed: 0,
+            pending_elements: 0,
             memory: limits.memory_bytes,
             limits,
             atoms: &[],
             shared: None,
-            improper: Improper::Glanced,
-            wants_atoms: false,
+            tail_check: TailCheck::ShortLists,
+            expects_atom: false,
         }
     }
 
@@ -110,33 +110,33 @@ impl<'a> Decoder<'a> {
 
     /// Returns the number of bytes read so far.
     pub fn position(&self) -> usize {
-        self.end - self.left.len()
+        self.end - self.remaining.len()
     }
 
     /// Returns the unread input. It is only copied if the decoder was created from a slice.
     pub fn rest(&self) -> Bytes {
-        self.part(self.position(), self.input.len())
+        self.bytes_in(self.position(), self.input.len())
     }
 
     /// Returns the bytes read since `start`. They are only copied if the decoder was created from a slice.
-    pub(super) fn since(&self, start: usize) -> Bytes {
-        self.part(start, self.position())
+    pub(super) fn bytes_since(&self, start: usize) -> Bytes {
+        self.bytes_in(start, self.position())
     }
 
-    fn part(&self, start: usize, end: usize) -> Bytes {
+    fn bytes_in(&self, start: usize, end: usize) -> Bytes {
         match self.buffer {
             Some(buffer) => buffer.slice(start..end),
-            None => Bytes::copy_from_slice(self.between(start, end)),
+            None => Bytes::copy_from_slice(self.input_range(start, end)),
         }
     }
 
-    pub(super) fn between(&self, start: usize, end: usize) -> &'a [u8] {
+    pub(super) fn input_range(&self, start: usize, end: usize) -> &'a [u8] {
         self.input.get(start..end).unwrap_or_default()
     }
 
     /// Returns the input from `position` up to the input limit.
-    pub(super) fn onward_of(&self, position: usize) -> &'a [u8] {
-        self.between(position, self.end)
+    pub(super) fn input_from(&self, position: usize) -> &'a [u8] {
+        self.input_range(position, self.end)
     }
 
     /// Checks that all input has been consumed.
@@ -156,7 +156,7 @@ impl<'a> Decoder<'a> {
     /// Fails at the end of the input.
     #[inline]
     pub fn peek_tag(&self) -> Result<u8> {
-        self.left.first().copied().ok_or_else(|| self.truncated(1))
+        self.remaining.first().copied().ok_or_else(|| self.truncated(1))
     }
 
     /// Reads the version byte.
@@ -172,10 +172,10 @@ impl<'a> Decoder<'a> {
 
     /// Skips `bytes` and returns `true` if the remaining input starts with them. Otherwise consumes nothing.
     #[inline]
-    pub fn pass_bytes(&mut self, bytes: &[u8]) -> bool {
-        match self.left.strip_prefix(bytes) {
-            Some(left) => {
-                self.left = left;
+    pub fn skip_prefix(&mut self, bytes: &[u8]) -> bool {
+        match self.remaining.strip_prefix(bytes) {
+            Some(remaining) => {
+                self.remaining = remaining;
                 true
             }
             None => false,
@@ -184,19 +184,19 @@ impl<'a> Decoder<'a> {
 
     #[inline]
     pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8]> {
-        let Some((bytes, left)) = self.left.split_at_checked(count) else {
-            return Err(self.truncated(count - self.left.len()));
+        let Some((bytes, remaining)) = self.remaining.split_at_checked(count) else {
+            return Err(self.truncated(count - self.remaining.len()));
         };
-        self.left = left;
+        self.remaining = remaining;
         Ok(bytes)
     }
 
     #[inline]
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let Some((array, left)) = self.left.split_first_chunk() else {
-            return Err(self.truncated(N - self.left.len()));
+        let Some((array, remaining)) = self.remaining.split_first_chunk() else {
+            return Err(self.truncated(N - self.remaining.len()));
         };
-        self.left = left;
+        self.remaining = remaining;
         Ok(*array)
     }
 
@@ -218,11 +218,11 @@ impl<'a> Decoder<'a> {
     /// Checks that the input can hold `count` elements of at least `min_size` bytes each. This bounds the allocation
     /// for a container.
     #[inline]
-    fn fits(&self, count: usize, min_size: usize) -> Result<usize> {
-        let left = self.left.len().saturating_sub(self.owed);
+    fn check_count(&self, count: usize, min_size: usize) -> Result<usize> {
+        let remaining = self.remaining.len().saturating_sub(self.pending_elements);
         match count.checked_mul(min_size) {
-            Some(needed) if needed <= left => Ok(count),
-            _ => Err(self.truncated(count.saturating_mul(min_size).saturating_sub(left))),
+            Some(needed) if needed <= remaining => Ok(count),
+            _ => Err(self.truncated(count.saturating_mul(min_size).saturating_sub(remaining))),
         }
     }
 
@@ -230,23 +230,23 @@ impl<'a> Decoder<'a> {
     #[inline]
     pub(super) fn count(&mut self, min_size: usize) -> Result<usize> {
         let count = self.u32()? as usize;
-        self.fits(count, min_size)
+        self.check_count(count, min_size)
     }
 
     /// Charges `count` values of type `T` to the memory budget.
     #[inline]
     pub(crate) fn charge<T>(&mut self, count: usize) -> Result<()> {
         match count.checked_mul(size_of::<T>()).and_then(|bytes| self.memory.checked_sub(bytes)) {
-            Some(left) => {
-                self.memory = left;
+            Some(remaining) => {
+                self.memory = remaining;
                 Ok(())
             }
-            None => Err(self.limit("memory")),
+            None => Err(self.limit_exceeded("memory")),
         }
     }
 
     /// Refunds `count` values of type `T` to the memory budget.
-    pub(super) fn give_back<T>(&mut self, count: usize) {
+    pub(super) fn refund<T>(&mut self, count: usize) {
         self.memory += count * size_of::<T>();
     }
 
@@ -258,13 +258,13 @@ impl<'a> Decoder<'a> {
     #[cold]
     pub(super) fn truncated(&self, missing: usize) -> DecodeError {
         match self.end < self.input.len() {
-            true => self.limit("input"),
+            true => self.limit_exceeded("input"),
             false => DecodeError::Truncated { at: self.position(), missing },
         }
     }
 
     #[cold]
-    pub(super) fn limit(&self, what: &'static str) -> DecodeError {
+    pub(super) fn limit_exceeded(&self, what: &'static str) -> DecodeError {
         DecodeError::Limit { what, at: self.position() }
     }
 
@@ -285,14 +285,14 @@ impl<'a> Decoder<'a> {
     /// Calls `read` one nesting level deeper, enforcing the recursion limit.
     #[inline]
     pub(crate) fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        if self.depth >= self.limits.depth.min(STACKED) {
-            return Err(self.limit("depth"));
+        if self.depth >= self.limits.depth.min(MAX_RECURSIVE_DEPTH) {
+            return Err(self.limit_exceeded("depth"));
         }
-        let owed = self.owed;
+        let pending_elements = self.pending_elements;
         self.depth += 1;
         let result = read(self);
         self.depth -= 1;
-        self.owed = owed;
+        self.pending_elements = pending_elements;
         result
     }
 
@@ -305,7 +305,7 @@ impl<'a> Decoder<'a> {
         match self.u8()? {
             tag::SMALL_TUPLE => {
                 let arity = usize::from(self.u8()?);
-                self.fits(arity, 1)
+                self.check_count(arity, 1)
             }
             tag::LARGE_TUPLE => self.count(1),
             tag => Err(self.unexpected(tag, "a tuple")),
@@ -349,7 +349,7 @@ impl<'a> Decoder<'a> {
     /// Reads `count` bytes as a binary.
     #[inline]
     pub(super) fn slice(&mut self, count: usize) -> Result<Binary> {
-        match Binary::short(self.take(count)?) {
+        match Binary::try_inline(self.take(count)?) {
             Some(inline) => Ok(inline),
             None => self.share(count),
         }
@@ -361,9 +361,9 @@ impl<'a> Decoder<'a> {
         let input = self.input;
         let whole = || self.buffer.cloned().unwrap_or_else(|| Bytes::copy_from_slice(input));
         let shared = self.shared.get_or_insert_with(|| Arc::new(whole()));
-        match Binary::slice_of(shared, end - count, end) {
+        match Binary::from_shared(shared, end - count, end) {
             Some(binary) => Ok(binary),
-            None => Err(self.limit("size")),
+            None => Err(self.limit_exceeded("size")),
         }
     }
 

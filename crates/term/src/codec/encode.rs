@@ -10,11 +10,11 @@ pub fn term(out: &mut Vec<u8>, value: &Term) {
     write::term(out, value);
 }
 
-pub(super) fn u16_of(out: &mut Vec<u8>, number: usize) {
+pub(super) fn put_u16(out: &mut Vec<u8>, number: usize) {
     out.extend_from_slice(&(number as u16).to_be_bytes());
 }
 
-pub(super) fn u32_of(out: &mut Vec<u8>, number: usize) {
+pub(super) fn put_u32(out: &mut Vec<u8>, number: usize) {
     out.extend_from_slice(&(number as u32).to_be_bytes());
 }
 
@@ -36,7 +36,7 @@ pub fn tuple_header(out: &mut Vec<u8>, arity: usize) {
         out.extend_from_slice(&[tag::SMALL_TUPLE, arity]);
     } else {
         out.push(tag::LARGE_TUPLE);
-        u32_of(out, arity);
+        put_u32(out, arity);
     }
 }
 
@@ -94,7 +94,7 @@ fn magnitude(out: &mut Vec<u8>, negative: bool, little_endian: &[u8]) {
         out.extend_from_slice(&[tag::SMALL_BIG, short, u8::from(negative)]);
     } else {
         out.push(tag::LARGE_BIG);
-        u32_of(out, length);
+        put_u32(out, length);
         out.push(u8::from(negative));
     }
     out.extend_from_slice(&little_endian[..length]);
@@ -131,7 +131,7 @@ fn atom_bytes(out: &mut Vec<u8>, text: &[u8]) {
         out.extend_from_slice(&[tag::SMALL_ATOM_UTF8, length]);
     } else {
         out.push(tag::ATOM_UTF8);
-        u16_of(out, text.len());
+        put_u16(out, text.len());
     }
     out.extend_from_slice(text);
 }

@@ -66,7 +66,7 @@ impl Decoder<'_> {
         let mut decoder = Decoder::with_limits(&expanded, self.limits);
         // Skip the tag and the size.
         decoder.take(5)?;
-        let length = decoder.left.len();
+        let length = decoder.remaining.len();
         let body = decoder.slice(length)?;
         Ok(Term::Fun(Box::new(Fun { body })))
     }

@@ -3,17 +3,17 @@
 //! Use [`Decoder`] to read it and the functions in [`encode`] to write it. [`Rope`] writes it without copying large
 //! binaries.
 
-mod ahead;
+mod cache;
 mod compressed;
 mod decoder;
-mod deep;
 pub mod encode;
 mod error;
+mod identifier;
+mod iterative;
 mod leaf;
 mod limits;
-mod name;
+mod lookahead;
 mod number;
-mod recent;
 mod rope;
 mod skip;
 pub mod tag;
@@ -21,7 +21,7 @@ mod value;
 mod write;
 
 pub use decoder::Decoder;
-pub(crate) use decoder::Improper;
+pub(crate) use decoder::TailCheck;
 pub use error::DecodeError;
 pub use limits::Limits;
 pub use rope::Rope;
@@ -39,7 +39,7 @@ impl Term {
         value::in_place(|slot| {
             let mut decoder = Decoder::new(bytes);
             decoder.version()?;
-            decoder.first(slot)?;
+            decoder.top_level_into(slot)?;
             decoder.finish()
         })
     }

@@ -13,8 +13,8 @@ impl Decoder<'_> {
     /// # Errors
     /// Fails if the next term is not an integer or is out of range.
     pub fn integer(&mut self) -> Result<i64> {
-        if let [tag::SMALL_INTEGER, small, left @ ..] = self.left {
-            self.left = left;
+        if let [tag::SMALL_INTEGER, small, remaining @ ..] = self.remaining {
+            self.remaining = remaining;
             return Ok(i64::from(*small));
         }
         match self.any_integer()? {
@@ -43,7 +43,7 @@ impl Decoder<'_> {
         // Erlang treats any non-zero sign byte as negative.
         let negative = self.u8()? != 0;
         if length > self.limits.integer_bytes {
-            return Err(self.limit("integer"));
+            return Err(self.limit_exceeded("integer"));
         }
         let magnitude = self.take(length)?;
         if let Some(number) = to_i64(negative, magnitude) {

@@ -34,14 +34,14 @@ pub struct Rope {
 
 impl Default for Rope {
     fn default() -> Rope {
-        Rope::sharing(Rope::SHARED)
+        Rope::with_threshold(Rope::DEFAULT_THRESHOLD)
     }
 }
 
 impl Rope {
     /// The default minimum size of a shared binary, in bytes. Below this size, a copy is cheaper than an extra piece in
     /// a vectored write.
-    pub const SHARED: usize = 4 << 10;
+    pub const DEFAULT_THRESHOLD: usize = 4 << 10;
 
     /// Creates an empty rope with the default threshold.
     pub fn new() -> Rope {
@@ -49,7 +49,7 @@ impl Rope {
     }
 
     /// Creates an empty rope that shares binaries of at least `threshold` bytes.
-    pub fn sharing(threshold: usize) -> Rope {
+    pub fn with_threshold(threshold: usize) -> Rope {
         Rope { buffer: Vec::new(), shared: Vec::new(), threshold }
     }
 

@@ -19,18 +19,18 @@ impl Decoder<'_> {
     /// Fails if the input does not contain a complete term.
     pub fn skip(&mut self) -> Result<Bytes> {
         let start = self.position();
-        self.pass()?;
-        Ok(self.since(start))
+        self.discard()?;
+        Ok(self.bytes_since(start))
     }
 
     /// Skips one term like [`Decoder::skip`], without returning its bytes.
     ///
     /// # Errors
     /// Fails if the input does not contain a complete term.
-    pub fn pass(&mut self) -> Result<()> {
+    pub fn discard(&mut self) -> Result<()> {
         // Fast path for the most common case, the tail of a list.
-        if let [tag::NIL, left @ ..] = self.left {
-            self.left = left;
+        if let [tag::NIL, remaining @ ..] = self.remaining {
+            self.remaining = remaining;
             return Ok(());
         }
         let start = self.position();
@@ -38,21 +38,21 @@ impl Decoder<'_> {
             return self.compressed().map(drop);
         }
         // Nothing is allocated here, so ignore the bytes reserved for enclosing containers.
-        let owed = std::mem::take(&mut self.owed);
+        let pending_elements = std::mem::take(&mut self.pending_elements);
         // Each count is bounded by the input length, so the sum cannot overflow.
         let mut terms: usize = 1;
         while terms > 0 {
             terms -= 1;
-            if self.left.first() == Some(&tag::NEW_FUN) {
+            if self.remaining.first() == Some(&tag::NEW_FUN) {
                 self.u8()?;
                 let size = self.fun_size()?;
                 self.take(size)?;
             } else {
-                terms += self.pass_one(&mut None)?;
+                terms += self.skip_shallow(&mut None)?;
             }
-            self.can_follow(terms)?;
+            self.check_remaining(terms)?;
         }
-        self.owed = owed;
+        self.pending_elements = pending_elements;
         Ok(())
     }
 
@@ -67,28 +67,28 @@ impl Decoder<'_> {
         let start = self.position();
         let mut copy = (!self.atoms.is_empty()).then(|| Expanded { out: Vec::new(), copied: start });
         let mut funs: Vec<OpenFun> = Vec::new();
-        let owed = std::mem::take(&mut self.owed);
+        let pending_elements = std::mem::take(&mut self.pending_elements);
         let mut terms: usize = 1;
         while terms > 0 {
             terms -= 1;
-            if self.left.first() == Some(&tag::NEW_FUN) {
+            if self.remaining.first() == Some(&tag::NEW_FUN) {
                 self.u8()?;
                 let size_at = copy.as_mut().map_or(0, |copy| copy.copy_to(self, self.position()));
                 let size = self.fun_size()?;
-                let Some(left) = self.left.len().checked_sub(size) else {
-                    return Err(self.truncated(size - self.left.len()));
+                let Some(remaining) = self.remaining.len().checked_sub(size) else {
+                    return Err(self.truncated(size - self.remaining.len()));
                 };
-                funs.push(OpenFun { left, size_at, terms });
+                funs.push(OpenFun { remaining, size_at, terms });
                 // Skip the arity, digest and index. The free variables follow four other terms: the module, index,
                 // unique number and pid.
                 self.take(1 + 16 + 4)?;
                 terms += self.u32()? as usize + 4;
             } else {
-                terms += self.pass_one(&mut copy)?;
+                terms += self.skip_shallow(&mut copy)?;
             }
-            self.can_follow(terms)?;
+            self.check_remaining(terms)?;
             while let Some(fun) = funs.pop_if(|fun| fun.terms == terms) {
-                if self.left.len() != fun.left {
+                if self.remaining.len() != fun.remaining {
                     return Err(self.invalid("fun size"));
                 }
                 if let Some(copy) = &mut copy {
@@ -96,17 +96,17 @@ impl Decoder<'_> {
                 }
             }
         }
-        self.owed = owed;
+        self.pending_elements = pending_elements;
         let Some(mut copy) = copy.filter(|copy| !copy.out.is_empty()) else {
-            return Ok(self.since(start));
+            return Ok(self.bytes_since(start));
         };
         copy.copy_to(self, self.position());
         Ok(copy.out.into())
     }
 
     /// Checks that the remaining input is long enough for this number of terms.
-    fn can_follow(&self, terms: usize) -> Result<()> {
-        match terms.checked_sub(self.left.len()) {
+    fn check_remaining(&self, terms: usize) -> Result<()> {
+        match terms.checked_sub(self.remaining.len()) {
             None | Some(0) => Ok(()),
             Some(missing) => Err(self.truncated(missing)),
         }
@@ -119,13 +119,13 @@ impl Decoder<'_> {
     }
 
     /// Skips a leaf term or a container header, and returns the number of child terms that follow.
-    fn pass_one(&mut self, copy: &mut Option<Expanded>) -> Result<usize> {
+    fn skip_shallow(&mut self, copy: &mut Option<Expanded>) -> Result<usize> {
         let tag = self.peek_tag()?;
         match tag {
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => return self.tuple_header(),
             tag::MAP => return Ok(2 * self.map_header()?),
             _ if is_atom(tag) => {
-                self.pass_atom(copy)?;
+                self.skip_atom(copy)?;
                 return Ok(0);
             }
             _ => self.u8()?,
@@ -153,15 +153,15 @@ impl Decoder<'_> {
             }
             tag::STRING => self.u16()?,
             tag::SMALL_BIG => usize::from(self.u8()?) + 1,
-            tag::NEW_PID => self.after_node(copy, 12)?,
-            tag::PID => self.after_node(copy, 9)?,
-            tag::V4_PORT => self.after_node(copy, 12)?,
-            tag::NEW_PORT => self.after_node(copy, 8)?,
-            tag::PORT | tag::REFERENCE => self.after_node(copy, 5)?,
+            tag::NEW_PID => self.skip_node_name(copy, 12)?,
+            tag::PID => self.skip_node_name(copy, 9)?,
+            tag::V4_PORT => self.skip_node_name(copy, 12)?,
+            tag::NEW_PORT => self.skip_node_name(copy, 8)?,
+            tag::PORT | tag::REFERENCE => self.skip_node_name(copy, 5)?,
             tag::NEWER_REFERENCE | tag::NEW_REFERENCE => {
                 let words = self.u16()?;
                 let creation = if tag == tag::NEWER_REFERENCE { 4 } else { 1 };
-                self.after_node(copy, 4 * words + creation)?
+                self.skip_node_name(copy, 4 * words + creation)?
             }
             tag => return Err(self.unexpected(tag, "a term")),
         };
@@ -170,12 +170,12 @@ impl Decoder<'_> {
     }
 
     /// Skips a node name and returns `length`, the size of the fields after it.
-    fn after_node(&mut self, copy: &mut Option<Expanded>, length: usize) -> Result<usize> {
-        self.pass_atom(copy)?;
+    fn skip_node_name(&mut self, copy: &mut Option<Expanded>, length: usize) -> Result<usize> {
+        self.skip_atom(copy)?;
         Ok(length)
     }
 
-    fn pass_atom(&mut self, copy: &mut Option<Expanded>) -> Result<()> {
+    fn skip_atom(&mut self, copy: &mut Option<Expanded>) -> Result<()> {
         let start = self.position();
         let length = match self.u8()? {
             tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => usize::from(self.u8()?),
@@ -203,7 +203,7 @@ fn is_atom(tag: u8) -> bool {
 /// A fun that is being expanded. Its size field marks its end, and must be updated when atoms are expanded.
 struct OpenFun {
     /// The number of input bytes after the fun.
-    left: usize,
+    remaining: usize,
     /// The offset of the size field in the output.
     size_at: usize,
     /// The number of terms expected after the fun.
@@ -220,7 +220,7 @@ struct Expanded {
 impl Expanded {
     /// Copies the input up to `position` and returns the new length of the output.
     fn copy_to(&mut self, decoder: &Decoder<'_>, position: usize) -> usize {
-        self.out.extend_from_slice(decoder.between(self.copied, position));
+        self.out.extend_from_slice(decoder.input_range(self.copied, position));
         self.copied = position;
         self.out.len()
     }
@@ -244,11 +244,11 @@ mod tests {
         // The input is two lists, and the enclosing container has reserved every byte of it.
         let bytes = Bytes::from_static(&[tag::LIST, 0, 0, 0, 1, tag::NIL, tag::NIL, tag::NIL]);
         let mut decoder = Decoder::new(&bytes);
-        decoder.owed = 8;
+        decoder.pending_elements = 8;
         assert_eq!(decoder.skip().map(|bytes| bytes.len()), Ok(7));
-        assert_eq!(decoder.owed, 8);
-        decoder.return_to(0);
+        assert_eq!(decoder.pending_elements, 8);
+        decoder.seek(0);
         assert_eq!(decoder.expand().map(|bytes| bytes.len()), Ok(7));
-        assert_eq!(decoder.owed, 8);
+        assert_eq!(decoder.pending_elements, 8);
     }
 }

@@ -32,80 +32,82 @@ pub(super) fn copy_binary(out: &mut Vec<u8>, binary: &Binary) {
 }
 
 /// The depth at which encoding switches from recursion, which does not allocate, to an explicit stack.
-const RECURSION: u32 = 16;
+const MAX_RECURSION: u32 = 16;
 
 pub(super) fn term<S: Sink>(sink: &mut S, value: &Term) {
-    one(sink, value, RECURSION);
+    write_term(sink, value, MAX_RECURSION);
 }
 
 /// Writes a term. Common leaves are handled inline, without a function call.
 #[inline(always)]
-fn one<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
+fn write_term<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
     match value {
         Term::Integer(number) => encode::integer(sink.buffer(), *number),
         Term::Atom(text) => encode::atom(sink.buffer(), text),
         Term::Binary(bytes) => sink.binary(bytes),
         Term::Float(number) => encode::float(sink.buffer(), *number),
-        _ => nested(sink, value, depth),
+        _ => write_nested(sink, value, depth),
     }
 }
 
 #[inline(never)]
-fn nested<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
+fn write_nested<S: Sink>(sink: &mut S, value: &Term, depth: u32) {
     match value {
         Term::Tuple(tuple) if depth > 0 => {
             encode::tuple_header(sink.buffer(), tuple.len());
-            all(sink, tuple, depth - 1);
+            write_elements(sink, tuple, depth - 1);
         }
         Term::List(list) if depth > 0 => match list.terms() {
             Some(terms) if !terms.is_empty() && !fits_string(terms) => {
                 encode::list_header(sink.buffer(), terms.len());
-                all(sink, terms, depth - 1);
+                write_elements(sink, terms, depth - 1);
                 encode::nil(sink.buffer());
             }
-            _ => drop(head(sink, value)),
+            _ => drop(write_shallow(sink, value)),
         },
         Term::ImproperList(list) if depth > 0 => {
             encode::list_header(sink.buffer(), list.elements().len());
-            all(sink, &list.cells, depth - 1);
+            write_elements(sink, &list.cells, depth - 1);
         }
         Term::Map(map) if depth > 0 => {
             encode::map_header(sink.buffer(), map.len());
-            all(sink, &map.flat, depth - 1);
+            write_elements(sink, &map.flat, depth - 1);
         }
-        _ => match head(sink, value) {
+        _ => match write_shallow(sink, value) {
             None => {}
-            Some(open) if depth == 0 => deep(sink, open),
-            Some(open) => open.for_each(|element| one(sink, element, depth - 1)),
+            Some(children) if depth == 0 => write_iteratively(sink, children),
+            Some(children) => children.for_each(|element| write_term(sink, element, depth - 1)),
         },
     }
 }
 
 /// The minimum number of elements for which bulk encoding is attempted.
-const ROW: usize = 8;
+const MIN_RUN_LENGTH: usize = 8;
 
-fn all<S: Sink>(sink: &mut S, terms: &[Term], depth: u32) {
-    let mut left = terms;
-    while let Some((first, after)) = left.split_first() {
+fn write_elements<S: Sink>(sink: &mut S, terms: &[Term], depth: u32) {
+    let mut remaining = terms;
+    while let Some((first, after)) = remaining.split_first() {
         let written = match (first, after.first()) {
             // Numbers often come in long runs.
-            (Term::Integer(_), Some(Term::Integer(_))) if left.len() >= ROW => {
-                row(sink.buffer(), left, is_middle, middle)
+            (Term::Integer(_), Some(Term::Integer(_))) if remaining.len() >= MIN_RUN_LENGTH => {
+                write_run(sink.buffer(), remaining, needs_four_bytes, four_byte_integer)
             }
-            (Term::Float(_), Some(Term::Float(_))) if left.len() >= ROW => row(sink.buffer(), left, is_finite, float),
+            (Term::Float(_), Some(Term::Float(_))) if remaining.len() >= MIN_RUN_LENGTH => {
+                write_run(sink.buffer(), remaining, is_finite, float)
+            }
             _ => 0,
         };
         if written > 0 {
-            left = left.get(written..).unwrap_or_default();
+            remaining = remaining.get(written..).unwrap_or_default();
         } else {
-            one(sink, first, depth);
-            left = after;
+            write_term(sink, first, depth);
+            remaining = after;
         }
     }
 }
 
 /// Writes the leading run of terms that each encode to `SIZE` bytes, and returns the length of the run.
-fn row<const SIZE: usize>(
+fn write_run<const SIZE: usize>(
     out: &mut Vec<u8>,
     terms: &[Term],
     is_match: impl Fn(&Term) -> bool,
@@ -123,12 +125,12 @@ fn row<const SIZE: usize>(
 
 /// Returns `true` for an integer that fits in an `i32` but not in a `u8`.
 #[inline]
-fn is_middle(term: &Term) -> bool {
+fn needs_four_bytes(term: &Term) -> bool {
     matches!(term, Term::Integer(number) if u8::try_from(*number).is_err() && i32::try_from(*number).is_ok())
 }
 
 #[inline]
-fn middle(slot: &mut [u8; 5], term: &Term) {
+fn four_byte_integer(slot: &mut [u8; 5], term: &Term) {
     if let Term::Integer(number) = term {
         slot[0] = tag::INTEGER;
         slot[1..].copy_from_slice(&(*number as i32).to_be_bytes());
@@ -149,13 +151,13 @@ fn float(slot: &mut [u8; 9], term: &Term) {
 }
 
 /// Writes the children of a container using an explicit stack.
-fn deep<'a, S: Sink>(sink: &mut S, first: Open<'a>) {
+fn write_iteratively<'a, S: Sink>(sink: &mut S, first: Children<'a>) {
     let mut stack = vec![first];
-    while let Some(open) = stack.last_mut() {
-        match open.next() {
-            Some(element) => stack.extend(head(sink, element)),
+    while let Some(children) = stack.last_mut() {
+        match children.next() {
+            Some(element) => stack.extend(write_shallow(sink, element)),
             None => {
-                if open.ends_in_nil() {
+                if children.ends_in_nil() {
                     encode::nil(sink.buffer());
                 }
                 stack.pop();
@@ -165,32 +167,32 @@ fn deep<'a, S: Sink>(sink: &mut S, first: Open<'a>) {
 }
 
 /// An iterator over the children of a container whose header has been written, in wire order.
-enum Open<'a> {
+enum Children<'a> {
     /// Also used for maps and improper lists.
     Tuple(std::slice::Iter<'a, Term>),
     List(std::slice::Iter<'a, Term>),
     Record(std::slice::Iter<'a, (Atom, Term)>),
 }
 
-impl Open<'_> {
+impl Children<'_> {
     fn ends_in_nil(&self) -> bool {
-        matches!(self, Open::List(_))
+        matches!(self, Children::List(_))
     }
 }
 
-impl<'a> Iterator for Open<'a> {
+impl<'a> Iterator for Children<'a> {
     type Item = &'a Term;
 
     fn next(&mut self) -> Option<&'a Term> {
         match self {
-            Open::Tuple(elements) | Open::List(elements) => elements.next(),
-            Open::Record(fields) => fields.next().map(|(_, value)| value),
+            Children::Tuple(elements) | Children::List(elements) => elements.next(),
+            Children::Record(fields) => fields.next().map(|(_, value)| value),
         }
     }
 }
 
 /// Writes a leaf term, or writes a container's header and returns its children.
-fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
+fn write_shallow<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Children<'a>> {
     if let Term::Binary(bytes) = value {
         sink.binary(bytes);
         return None;
@@ -209,27 +211,27 @@ fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
         }
         Term::Tuple(elements) => {
             encode::tuple_header(out, elements.len());
-            return Some(Open::Tuple(elements.iter()));
+            return Some(Children::Tuple(elements.iter()));
         }
         Term::List(list) => match list.terms() {
             None | Some([]) => byte_list(out, &list.as_bytes().unwrap_or_default()),
             Some(terms) if fits_string(terms) => {
                 out.push(tag::STRING);
-                encode::u16_of(out, terms.len());
+                encode::put_u16(out, terms.len());
                 out.extend(terms.iter().filter_map(byte));
             }
             Some(terms) => {
                 encode::list_header(out, terms.len());
-                return Some(Open::List(terms.iter()));
+                return Some(Children::List(terms.iter()));
             }
         },
         Term::ImproperList(list) => {
             encode::list_header(out, list.elements().len());
-            return Some(Open::Tuple(list.cells.iter()));
+            return Some(Children::Tuple(list.cells.iter()));
         }
         Term::Map(map) => {
             encode::map_header(out, map.len());
-            return Some(Open::Tuple(map.flat.iter()));
+            return Some(Children::Tuple(map.flat.iter()));
         }
         Term::Pid(pid) => encode::pid(out, pid),
         Term::Port(port) => encode::port(out, port),
@@ -250,7 +252,7 @@ fn head<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Open<'a>> {
             encode::atom(out, &record.module);
             encode::atom(out, &record.name);
             record.fields.iter().for_each(|(name, _)| encode::atom(out, name));
-            return Some(Open::Record(record.fields.iter()));
+            return Some(Children::Record(record.fields.iter()));
         }
     }
     None
@@ -262,7 +264,7 @@ fn byte_list(out: &mut Vec<u8>, bytes: &[u8]) {
         0 => encode::nil(out),
         length @ 1..=65_535 => {
             out.push(tag::STRING);
-            encode::u16_of(out, length);
+            encode::put_u16(out, length);
             out.extend_from_slice(bytes);
         }
         length => {

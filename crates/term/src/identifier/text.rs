@@ -56,9 +56,9 @@ pub enum IdentifierError {
 /// A node name with control characters and backslashes escaped as `\u{..}`.
 ///
 /// A peer can use any atom as a node name, and must not be able to inject log lines or terminal escape sequences.
-pub(crate) struct NodeText<'a>(pub(crate) &'a Atom);
+pub(crate) struct EscapedNodeName<'a>(pub(crate) &'a Atom);
 
-impl fmt::Display for NodeText<'_> {
+impl fmt::Display for EscapedNodeName<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.0.as_str().chars().try_for_each(|character| {
             if character.is_control() || character == '\\' {
@@ -70,9 +70,9 @@ impl fmt::Display for NodeText<'_> {
     }
 }
 
-impl NodeText<'_> {
+impl EscapedNodeName<'_> {
     /// Parses an escaped node name.
-    fn read(mut text: &str) -> Option<Atom> {
+    fn parse(mut text: &str) -> Option<Atom> {
         let mut name = String::with_capacity(text.len());
         while let Some((plain, rest)) = text.split_once('\\') {
             let (code, rest) = rest.strip_prefix("u{")?.split_once('}')?;
@@ -86,28 +86,29 @@ impl NodeText<'_> {
 }
 
 /// The syntax of one kind of identifier.
-struct Kind {
-    what: &'static str,
+struct Syntax {
+    description: &'static str,
     /// The accepted prefixes before `<`, starting with Elixir's. An empty string makes the prefix optional.
     prefixes: &'static [&'static str],
     form: &'static str,
 }
 
-const PID: Kind = Kind { what: "a pid", prefixes: &["#PID", ""], form: "#PID<node@host/creation.id.serial>" };
-const PORT: Kind = Kind { what: "a port", prefixes: &["#Port"], form: "#Port<node@host/creation.id>" };
-const REFERENCE: Kind = Kind {
-    what: "a reference",
+const PID: Syntax =
+    Syntax { description: "a pid", prefixes: &["#PID", ""], form: "#PID<node@host/creation.id.serial>" };
+const PORT: Syntax = Syntax { description: "a port", prefixes: &["#Port"], form: "#Port<node@host/creation.id>" };
+const REFERENCE: Syntax = Syntax {
+    description: "a reference",
     prefixes: &["#Reference", "#Ref"],
     form: "#Reference<node@host/creation.c.b.a> with at most 5 numbers",
 };
 
-impl Kind {
+impl Syntax {
     fn error(&self, text: &str) -> IdentifierError {
-        IdentifierError::Form { text: text.to_owned(), what: self.what, form: self.form }
+        IdentifierError::Form { text: text.to_owned(), what: self.description, form: self.form }
     }
 
     /// Parses the origin and the numbers after it. If the text has no creation, the origin is `local`.
-    fn read(&self, text: &str, local: Option<&Origin>) -> Result<(Origin, Vec<u64>), IdentifierError> {
+    fn parse(&self, text: &str, local: Option<&Origin>) -> Result<(Origin, Vec<u64>), IdentifierError> {
         let inner = self
             .prefixes
             .iter()
@@ -115,7 +116,7 @@ impl Kind {
             .ok_or_else(|| self.error(text))?;
         // A node name can contain dots, digits and slashes, but only numbers follow the last slash.
         if let Some((node, numbers)) = inner.rsplit_once('/') {
-            let node = NodeText::read(node).ok_or_else(|| self.error(text))?;
+            let node = EscapedNodeName::parse(node).ok_or_else(|| self.error(text))?;
             let mut numbers = self.numbers(text, numbers)?;
             let creation = u32::try_from(numbers.remove(0)).map_err(|_| self.error(text))?;
             return Ok((Origin::new(node, Creation::new(creation)), numbers));
@@ -123,7 +124,7 @@ impl Kind {
         let Some(local) = local else {
             return Err(IdentifierError::NoCreation { text: text.to_owned(), form: self.form });
         };
-        let node = NodeText(local.node()).to_string();
+        let node = EscapedNodeName(local.node()).to_string();
         // Try the name first, because it can also start with 0.
         let numbers = inner.strip_prefix(&node).or_else(|| inner.strip_prefix("0"));
         if numbers == Some("") {
@@ -154,7 +155,7 @@ impl Kind {
     }
 
     fn too_large(&self, text: &str, number: &str) -> IdentifierError {
-        IdentifierError::Number { text: text.to_owned(), what: self.what, number: number.to_owned() }
+        IdentifierError::Number { text: text.to_owned(), what: self.description, number: number.to_owned() }
     }
 }
 
@@ -173,11 +174,11 @@ impl Pid {
     /// # Errors
     /// Fails if the text is not a pid, or the pid belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Pid, IdentifierError> {
-        Pid::read(text, Some(origin))
+        Pid::parse(text, Some(origin))
     }
 
-    fn read(text: &str, local: Option<&Origin>) -> Result<Pid, IdentifierError> {
-        match PID.read(text, local)? {
+    fn parse(text: &str, local: Option<&Origin>) -> Result<Pid, IdentifierError> {
+        match PID.parse(text, local)? {
             (origin, numbers) if numbers.len() == 2 => {
                 Ok(Pid::at(&origin, PID.word(text, numbers[0])?, PID.word(text, numbers[1])?))
             }
@@ -194,11 +195,11 @@ impl Port {
     /// # Errors
     /// Fails if the text is not a port, or the port belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Port, IdentifierError> {
-        Port::read(text, Some(origin))
+        Port::parse(text, Some(origin))
     }
 
-    fn read(text: &str, local: Option<&Origin>) -> Result<Port, IdentifierError> {
-        match PORT.read(text, local)? {
+    fn parse(text: &str, local: Option<&Origin>) -> Result<Port, IdentifierError> {
+        match PORT.parse(text, local)? {
             (origin, numbers) if numbers.len() == 1 => Ok(Port::at(&origin, numbers[0])),
             _ => Err(PORT.error(text)),
         }
@@ -213,11 +214,11 @@ impl Reference {
     /// # Errors
     /// Fails if the text is not a reference, or the reference belongs to another node.
     pub fn parse_local(text: &str, origin: &Origin) -> Result<Reference, IdentifierError> {
-        Reference::read(text, Some(origin))
+        Reference::parse(text, Some(origin))
     }
 
-    fn read(text: &str, local: Option<&Origin>) -> Result<Reference, IdentifierError> {
-        let (origin, numbers) = REFERENCE.read(text, local)?;
+    fn parse(text: &str, local: Option<&Origin>) -> Result<Reference, IdentifierError> {
+        let (origin, numbers) = REFERENCE.parse(text, local)?;
         // The words are printed in reverse order.
         let words: Vec<u32> =
             numbers.iter().rev().map(|number| REFERENCE.word(text, *number)).collect::<Result<_, _>>()?;
@@ -235,7 +236,7 @@ impl FromStr for Pid {
     type Err = IdentifierError;
 
     fn from_str(text: &str) -> Result<Pid, IdentifierError> {
-        Pid::read(text, None)
+        Pid::parse(text, None)
     }
 }
 
@@ -243,7 +244,7 @@ impl FromStr for Port {
     type Err = IdentifierError;
 
     fn from_str(text: &str) -> Result<Port, IdentifierError> {
-        Port::read(text, None)
+        Port::parse(text, None)
     }
 }
 
@@ -251,14 +252,14 @@ impl FromStr for Reference {
     type Err = IdentifierError;
 
     fn from_str(text: &str) -> Result<Reference, IdentifierError> {
-        Reference::read(text, None)
+        Reference::parse(text, None)
     }
 }
 
 impl fmt::Display for Origin {
     /// Writes `node/creation`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", NodeText(self.node()), self.creation())
+        write!(f, "{}/{}", EscapedNodeName(self.node()), self.creation())
     }
 }
 
@@ -277,7 +278,7 @@ impl fmt::Display for Pid {
 
 impl fmt::Debug for Pid {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "#PID<{}.{}.{}>", NodeText(self.node()), self.id(), self.serial())
+        write!(f, "#PID<{}.{}.{}>", EscapedNodeName(self.node()), self.id(), self.serial())
     }
 }
 
@@ -290,7 +291,7 @@ impl fmt::Display for Port {
 
 impl fmt::Debug for Port {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "#Port<{}.{}>", NodeText(self.origin().node()), self.id())
+        write!(f, "#Port<{}.{}>", EscapedNodeName(self.origin().node()), self.id())
     }
 }
 
@@ -303,7 +304,7 @@ impl fmt::Display for Reference {
 
 impl fmt::Debug for Reference {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        self.write(f, NodeText(self.node()))
+        self.write(f, EscapedNodeName(self.node()))
     }
 }
 

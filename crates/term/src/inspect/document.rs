@@ -28,7 +28,7 @@ pub(super) enum Style {
     /// As many elements per line as fit, indented by the given number of spaces.
     Flexible(usize),
     /// Flexible if every element is plain text, otherwise strict.
-    Either,
+    Auto,
 }
 
 /// A collection that is being written.
@@ -79,7 +79,7 @@ impl Document {
         self.write_str(bracket)?;
         match style {
             Style::Flexible(indent) => self.indent += indent,
-            Style::Strict | Style::Either => {
+            Style::Strict | Style::Auto => {
                 self.indent += 2;
                 self.line_break("", false);
             }
@@ -98,12 +98,12 @@ impl Document {
     pub(super) fn end(&mut self, collection: &Collection, bracket: &str) -> fmt::Result {
         match collection.style {
             Style::Flexible(indent) => self.indent -= indent,
-            Style::Strict | Style::Either => {
+            Style::Strict | Style::Auto => {
                 self.indent -= 2;
                 self.line_break("", false);
             }
         }
-        if collection.style == Style::Either && collection.groups == self.groups {
+        if collection.style == Style::Auto && collection.groups == self.groups {
             // There are no nested groups, so every break since the opening bracket belongs to this collection.
             for piece in self.pieces.iter_mut().skip(collection.open) {
                 match piece {

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use crate::{Atom, Map, Term, atom, order};
 
 /// The output format of a struct.
-pub(super) enum Form<'a> {
+pub(super) enum StructFormat<'a> {
     /// Preformatted text.
     Text(String),
     /// `MapSet.new([..])` with these elements.
@@ -33,24 +33,24 @@ const FIELDS: &[(&str, &str)] = &[
 ];
 
 /// Chooses the format of a struct. Returns `None` if it must be printed as a map, as when its name is not an alias.
-pub(super) fn form<'a>(name: &Atom, map: &'a Map) -> Option<Form<'a>> {
+pub(super) fn choose_format<'a>(name: &Atom, map: &'a Map) -> Option<StructFormat<'a>> {
     let alias = name.as_str().strip_prefix("Elixir.")?;
-    if let Some(text) = text_of(alias, map) {
-        return Some(Form::Text(text));
+    if let Some(text) = special_syntax(alias, map) {
+        return Some(StructFormat::Text(text));
     }
     if alias == "MapSet"
         && let Some(Term::Map(set)) = map.get_atom("map")
     {
         let mut elements: Vec<&Term> = set.iter().map(|(element, _)| element).collect();
-        elements.sort_by(|one, two| order::of_keys(one, two));
-        return Some(Form::Set(elements));
+        elements.sort_by(|one, two| order::compare_keys(one, two));
+        return Some(StructFormat::Set(elements));
     }
-    let known = FIELDS.iter().find(|(known, _)| *known == alias).and_then(|(_, order)| fields_of(order, map));
-    Some(Form::Fields(known.or_else(|| all_fields(map))?))
+    let known = FIELDS.iter().find(|(known, _)| *known == alias).and_then(|(_, order)| ordered_fields(order, map));
+    Some(StructFormat::Fields(known.or_else(|| sorted_fields(map))?))
 }
 
 /// Returns the fields in definition order, or `None` unless the map has exactly these fields.
-fn fields_of<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a Term)>> {
+fn ordered_fields<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a Term)>> {
     let hidden = 1 + usize::from(is_exception(map));
     let mut fields = Vec::new();
     let mut count = 0;
@@ -61,7 +61,7 @@ fn fields_of<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a 
         };
         let value = map.get_atom(name)?;
         count += 1;
-        if !(optional && is_usual(value)) {
+        if !(optional && is_default(value)) {
             fields.push((name, value));
         }
     }
@@ -69,7 +69,7 @@ fn fields_of<'a>(order: &'static str, map: &'a Map) -> Option<Vec<(&'a str, &'a 
 }
 
 /// Returns `true` for `nil`, `[]`, 0 and `{0, 0}`.
-fn is_usual(value: &Term) -> bool {
+fn is_default(value: &Term) -> bool {
     match value {
         Term::Atom(atom) => *atom == "nil",
         Term::List(list) => list.is_empty(),
@@ -84,7 +84,7 @@ fn is_exception(map: &Map) -> bool {
 }
 
 /// Returns the fields sorted by name, or `None` if a key is not an atom.
-fn all_fields(map: &Map) -> Option<Vec<(&str, &Term)>> {
+fn sorted_fields(map: &Map) -> Option<Vec<(&str, &Term)>> {
     let exception = is_exception(map);
     let mut fields = Vec::with_capacity(map.len());
     for (key, value) in map.iter() {
@@ -98,7 +98,7 @@ fn all_fields(map: &Map) -> Option<Vec<(&str, &Term)>> {
 }
 
 /// Formats a struct that has special syntax in Elixir, provided that its fields are valid.
-fn text_of(alias: &str, map: &Map) -> Option<String> {
+fn special_syntax(alias: &str, map: &Map) -> Option<String> {
     match alias {
         "Range" => range(map),
         "Date" => Some(format!("~D[{}]", date(map)?)),

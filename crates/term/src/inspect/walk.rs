@@ -5,48 +5,48 @@ use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 use super::document::{Document, Style};
-use super::structs::{self, Form};
+use super::structs::{self, StructFormat};
 use super::text::{self, is_ascii_printable, is_key, is_printable, write_atom};
 use super::{Binaries, Charlists, Elixir, Inspect};
 use crate::print::Erlang;
 use crate::{Atom, ExportFun, Fun, List, Map, Term, float, order};
 
 /// Deeper terms are shown as `...`, which keeps the output readable and bounds stack use.
-const DEPTH: u32 = 128;
+const MAX_DEPTH: u32 = 128;
 
 /// Writes `options.term` to the document.
 pub(super) fn write(options: &Inspect<'_>, document: &mut Document) -> fmt::Result {
-    Walk::new(options, document).term(options.term)
+    Printer::new(options, document).term(options.term)
 }
 
 /// Writes a binary.
 pub(super) fn write_bytes(options: &Inspect<'_>, document: &mut Document, bytes: &[u8]) -> fmt::Result {
-    Walk::new(options, document).binary(bytes)
+    Printer::new(options, document).binary(bytes)
 }
 
-struct Walk<'a> {
+struct Printer<'a> {
     options: &'a Inspect<'a>,
     document: &'a mut Document,
     charlists: Charlists,
     /// The number of elements that can still be shown: in the current collection, or in total from Elixir 1.20 on.
-    left: usize,
+    remaining: usize,
     depth: u32,
 }
 
-impl<'a> Walk<'a> {
-    fn new(options: &'a Inspect<'a>, document: &'a mut Document) -> Walk<'a> {
+impl<'a> Printer<'a> {
+    fn new(options: &'a Inspect<'a>, document: &'a mut Document) -> Printer<'a> {
         let default_limit = if options.elixir >= Elixir::V1_20 { 200 } else { 50 };
-        let left = options.limit.unwrap_or(default_limit);
-        Walk { options, document, charlists: options.charlists, left, depth: 0 }
+        let remaining = options.limit.unwrap_or(default_limit);
+        Printer { options, document, charlists: options.charlists, remaining, depth: 0 }
     }
 
     /// Returns `true` if nested elements count towards one overall limit.
-    fn counts_all(&self) -> bool {
+    fn has_global_limit(&self) -> bool {
         self.options.elixir >= Elixir::V1_20
     }
 
     fn term(&mut self, term: &Term) -> fmt::Result {
-        if self.depth > DEPTH {
+        if self.depth > MAX_DEPTH {
             return self.document.write_str("...");
         }
         self.depth += 1;
@@ -63,11 +63,11 @@ impl<'a> Walk<'a> {
             Term::Atom(atom) => write_atom(self.document, atom.as_str(), self.options.elixir),
             Term::Binary(bytes) => self.binary(bytes),
             Term::BitString(bits) => self.bits(bits.bytes(), bits.last_bits()),
-            Term::Tuple(elements) => self.elements(["{", "}"], Style::Flexible(1), elements.iter(), Walk::term),
+            Term::Tuple(elements) => self.elements(["{", "}"], Style::Flexible(1), elements.iter(), Printer::term),
             Term::List(list) => self.list(list),
             Term::ImproperList(list) => {
                 let cells = list.elements().iter().map(Cell::Element).chain([Cell::Tail(list.tail())]);
-                self.elements(["[", "]"], Style::Either, cells, |this, cell| match cell {
+                self.elements(["[", "]"], Style::Auto, cells, |this, cell| match cell {
                     Cell::Element(element) | Cell::Tail(element) => this.term(element),
                 })
             }
@@ -96,7 +96,7 @@ impl<'a> Walk<'a> {
             return self.document.write_str(close);
         }
         let collection = self.document.begin(open, style)?;
-        let outer_limit = self.left;
+        let outer_limit = self.remaining;
         let mut first = true;
         for element in elements {
             let tail = element.is_tail();
@@ -105,21 +105,21 @@ impl<'a> Walk<'a> {
             }
             first = false;
             // The tail is always shown together with the last element.
-            if self.left == 0 && !tail {
+            if self.remaining == 0 && !tail {
                 self.document.write_str("...")?;
                 break;
             }
-            if self.counts_all() || !tail {
-                self.left = self.left.saturating_sub(usize::from(self.left != usize::MAX));
+            if self.has_global_limit() || !tail {
+                self.remaining = self.remaining.saturating_sub(usize::from(self.remaining != usize::MAX));
             }
-            let rest = self.left;
+            let rest = self.remaining;
             write(self, element)?;
-            if !self.counts_all() {
-                self.left = rest;
+            if !self.has_global_limit() {
+                self.remaining = rest;
             }
         }
-        if !self.counts_all() {
-            self.left = outer_limit;
+        if !self.has_global_limit() {
+            self.remaining = outer_limit;
         }
         self.document.end(&collection, close)
     }
@@ -153,7 +153,7 @@ impl<'a> Walk<'a> {
             if index > 0 {
                 self.document.separate(&collection, ",")?;
             }
-            if index == self.left {
+            if index == self.remaining {
                 self.document.write_str("...")?;
                 break;
             }
@@ -163,14 +163,14 @@ impl<'a> Walk<'a> {
                 write!(self.document, "{byte}")?;
             }
         }
-        if self.counts_all() && self.left != usize::MAX {
-            self.left = self.left.saturating_sub(bytes.len());
+        if self.has_global_limit() && self.remaining != usize::MAX {
+            self.remaining = self.remaining.saturating_sub(bytes.len());
         }
         self.document.end(&collection, ">>")
     }
 
     fn list(&mut self, list: &List) -> fmt::Result {
-        if self.charlists == Charlists::Infer && !list.is_empty() && self.is_text(list) {
+        if self.charlists == Charlists::Infer && !list.is_empty() && self.is_charlist(list) {
             let limit = self.options.printable_limit;
             let characters = list.iter().map(|element| Ok(character(&element).unwrap_or(char::REPLACEMENT_CHARACTER)));
             let quote = if self.options.elixir >= Elixir::V1_18 {
@@ -181,40 +181,42 @@ impl<'a> Walk<'a> {
             };
             return text::write_text(self.document, characters, limit, (quote, "++"), self.options.elixir);
         }
-        self.brackets(|| list.iter())
+        self.plain_list(|| list.iter())
     }
 
     /// Returns `true` if the list is printable ASCII up to the printable limit.
-    fn is_text(&self, list: &List) -> bool {
+    fn is_charlist(&self, list: &List) -> bool {
         let mut elements = list.iter().take(self.options.printable_limit);
         elements.all(|element| character(&element).is_some_and(is_ascii_printable))
     }
 
     /// Writes a list that is not a charlist.
-    fn brackets<'t, I: Iterator<Item = Cow<'t, Term>>>(&mut self, elements: impl Fn() -> I) -> fmt::Result {
-        if elements().all(|element| pair_of(&element).is_some()) {
-            return self.elements(["[", "]"], Style::Strict, elements(), |this, element| match pair_of(&element) {
-                Some((key, value)) => this.pair(key.as_str(), value),
-                None => Ok(()),
+    fn plain_list<'t, I: Iterator<Item = Cow<'t, Term>>>(&mut self, elements: impl Fn() -> I) -> fmt::Result {
+        if elements().all(|element| as_keyword_pair(&element).is_some()) {
+            return self.elements(["[", "]"], Style::Strict, elements(), |this, element| {
+                match as_keyword_pair(&element) {
+                    Some((key, value)) => this.pair(key.as_str(), value),
+                    None => Ok(()),
+                }
             });
         }
-        self.elements(["[", "]"], Style::Either, elements(), |this, element| this.term(&element))
+        self.elements(["[", "]"], Style::Auto, elements(), |this, element| this.term(&element))
     }
 
     fn map(&mut self, map: &Map) -> fmt::Result {
         if self.options.structs
             && let Some(name) = map.struct_name()
         {
-            match structs::form(name, map) {
-                Some(Form::Text(text)) => return self.document.write_str(&text),
-                Some(Form::Set(elements)) => {
+            match structs::choose_format(name, map) {
+                Some(StructFormat::Text(text)) => return self.document.write_str(&text),
+                Some(StructFormat::Set(elements)) => {
                     self.document.write_str("MapSet.new(")?;
                     let charlists = std::mem::replace(&mut self.charlists, Charlists::Lists);
-                    self.brackets(|| elements.iter().map(|element| Cow::Borrowed(*element)))?;
+                    self.plain_list(|| elements.iter().map(|element| Cow::Borrowed(*element)))?;
                     self.charlists = charlists;
                     return self.document.write_str(")");
                 }
-                Some(Form::Fields(fields)) => {
+                Some(StructFormat::Fields(fields)) => {
                     let mut open = String::from("%");
                     write_atom(&mut open, name.as_str(), self.options.elixir)?;
                     open.push('{');
@@ -227,7 +229,7 @@ impl<'a> Walk<'a> {
         }
         let mut pairs: Vec<(&Term, &Term)> = map.iter().collect();
         pairs.sort_by(|one, two| match self.options.elixir {
-            Elixir::V1_14 => order::of_keys(one.0, two.0),
+            Elixir::V1_14 => order::compare_keys(one.0, two.0),
             _ => one.0.loosely_compare(two.0).then_with(|| one.1.loosely_compare(two.1)),
         });
         let keys = pairs.iter().all(|(key, _)| key.as_atom().is_some_and(is_key));
@@ -287,7 +289,7 @@ fn character(term: &Term) -> Option<char> {
 }
 
 /// Returns the key and value of a keyword list entry.
-fn pair_of(term: &Term) -> Option<(&Atom, &Term)> {
+fn as_keyword_pair(term: &Term) -> Option<(&Atom, &Term)> {
     match term.as_tuple() {
         Some([Term::Atom(key), value]) if is_key(key) => Some((key, value)),
         _ => None,

@@ -3,22 +3,22 @@
 use std::fmt::{self, Write};
 
 use super::text::{is_printable, write_atom, write_quoted};
-use crate::identifier::NodeText;
+use crate::identifier::EscapedNodeName;
 use crate::{List, Map, Record, Term, float, order};
 
 /// Deeper terms are shown as `...`, which keeps the output readable and bounds stack use.
-const DEPTH: u32 = 128;
+const MAX_DEPTH: u32 = 128;
 
 /// A formatted term that is ready for layout.
 #[derive(Debug)]
 pub(super) struct Tree {
-    pub(super) kind: Kind,
+    pub(super) kind: TreeKind,
     /// The width on a single line, in characters.
     pub(super) width: usize,
 }
 
 #[derive(Debug)]
-pub(super) enum Kind {
+pub(super) enum TreeKind {
     Text(String),
     /// The comma-separated segments between `<<` and `>>`.
     Bytes(Vec<String>),
@@ -36,45 +36,45 @@ pub(super) enum Kind {
 impl Tree {
     /// Builds the tree for a term. If `raw` is set, lists and binaries are never shown as strings, like `~w`.
     pub(super) fn new(term: &Term, raw: bool) -> Result<Tree, fmt::Error> {
-        Walk { raw, depth: 0 }.term(term)
+        TreeBuilder { raw, depth: 0 }.term(term)
     }
 
     /// Returns `true` for plain text, which is never split across lines.
     pub(super) fn is_text(&self) -> bool {
-        matches!(self.kind, Kind::Text(_))
+        matches!(self.kind, TreeKind::Text(_))
     }
 
     /// Writes the tree on one line.
     pub(super) fn write(&self, out: &mut dyn Write) -> fmt::Result {
         match &self.kind {
-            Kind::Text(text) => out.write_str(text),
-            Kind::Bytes(bytes) => {
+            TreeKind::Text(text) => out.write_str(text),
+            TreeKind::Bytes(bytes) => {
                 out.write_str("<<")?;
-                joined(out, bytes, |out, byte| out.write_str(byte))?;
+                write_joined(out, bytes, |out, byte| out.write_str(byte))?;
                 out.write_str(">>")
             }
-            Kind::List(elements, tail) => {
+            TreeKind::List(elements, tail) => {
                 out.write_str("[")?;
-                joined(out, elements, |out, element| element.write(out))?;
+                write_joined(out, elements, |out, element| element.write(out))?;
                 if let Some(tail) = tail {
                     out.write_str("|")?;
                     tail.write(out)?;
                 }
                 out.write_str("]")
             }
-            Kind::Tuple { elements, .. } => {
+            TreeKind::Tuple { elements, .. } => {
                 out.write_str("{")?;
-                joined(out, elements, |out, element| element.write(out))?;
+                write_joined(out, elements, |out, element| element.write(out))?;
                 out.write_str("}")
             }
-            Kind::Map(pairs) => {
+            TreeKind::Map(pairs) => {
                 out.write_str("#{")?;
-                joined(out, pairs, write_pair)?;
+                write_joined(out, pairs, write_pair)?;
                 out.write_str("}")
             }
-            Kind::Record(name, fields) => {
+            TreeKind::Record(name, fields) => {
                 write!(out, "{name}{{")?;
-                joined(out, fields, write_field)?;
+                write_joined(out, fields, write_field)?;
                 out.write_str("}")
             }
         }
@@ -94,7 +94,11 @@ pub(super) fn write_field(out: &mut dyn Write, (name, value): &(String, Tree)) -
     value.write(out)
 }
 
-fn joined<T>(out: &mut dyn Write, elements: &[T], write: impl Fn(&mut dyn Write, &T) -> fmt::Result) -> fmt::Result {
+fn write_joined<T>(
+    out: &mut dyn Write,
+    elements: &[T],
+    write: impl Fn(&mut dyn Write, &T) -> fmt::Result,
+) -> fmt::Result {
     for (index, element) in elements.iter().enumerate() {
         if index > 0 {
             out.write_str(",")?;
@@ -113,7 +117,7 @@ fn count(text: &str) -> usize {
     text.chars().count()
 }
 
-struct Walk {
+struct TreeBuilder {
     raw: bool,
     depth: u32,
 }
@@ -122,12 +126,12 @@ type Result<T, E = fmt::Error> = std::result::Result<T, E>;
 
 fn text(text: impl Into<String>) -> Tree {
     let text = text.into();
-    Tree { width: count(&text), kind: Kind::Text(text) }
+    Tree { width: count(&text), kind: TreeKind::Text(text) }
 }
 
-impl Walk {
+impl TreeBuilder {
     fn term(&mut self, term: &Term) -> Result<Tree> {
-        if self.depth > DEPTH {
+        if self.depth > MAX_DEPTH {
             return Ok(text("..."));
         }
         self.depth += 1;
@@ -142,14 +146,14 @@ impl Walk {
                 let tagged = elements.len() > 1 && matches!(elements.first(), Some(Term::Atom(_)));
                 let elements = self.terms(elements)?;
                 let width = width(2, elements.iter().map(|element| element.width));
-                Tree { kind: Kind::Tuple { tagged, elements }, width }
+                Tree { kind: TreeKind::Tuple { tagged, elements }, width }
             }
             Term::List(list) if !list.is_empty() => return self.list(list),
             Term::ImproperList(list) => {
                 let elements = self.terms(list.elements())?;
                 let tail = self.term(list.tail())?;
                 let width = width(3 + tail.width, elements.iter().map(|element| element.width));
-                Tree { kind: Kind::List(elements, Some(Box::new(tail))), width }
+                Tree { kind: TreeKind::List(elements, Some(Box::new(tail))), width }
             }
             Term::Map(map) if !map.is_empty() => return self.map(map),
             Term::Record(record) => return self.record(record),
@@ -188,7 +192,7 @@ impl Walk {
         {
             *part = format!("{}:{last_bits}", last >> (8 - last_bits));
         }
-        Tree { width: width(4, parts.iter().map(String::len)), kind: Kind::Bytes(parts) }
+        Tree { width: width(4, parts.iter().map(String::len)), kind: TreeKind::Bytes(parts) }
     }
 
     fn list(&mut self, list: &List) -> Result<Tree> {
@@ -204,7 +208,7 @@ impl Walk {
             elements.push(self.term(&element)?);
         }
         let width = width(2, elements.iter().map(|element| element.width));
-        Ok(Tree { kind: Kind::List(elements, None), width })
+        Ok(Tree { kind: TreeKind::List(elements, None), width })
     }
 
     fn map(&mut self, map: &Map) -> Result<Tree> {
@@ -213,7 +217,7 @@ impl Walk {
             pairs.push((self.term(key)?, self.term(value)?));
         }
         let width = width(3, pairs.iter().map(|(key, value)| key.width + 4 + value.width));
-        Ok(Tree { kind: Kind::Map(pairs), width })
+        Ok(Tree { kind: TreeKind::Map(pairs), width })
     }
 
     fn record(&mut self, record: &Record) -> Result<Tree> {
@@ -231,7 +235,7 @@ impl Walk {
             fields.push((out, self.term(value)?));
         }
         let width = width(count(&name) + 2, fields.iter().map(|(name, value)| count(name) + 3 + value.width));
-        Ok(Tree { kind: Kind::Record(name, fields), width })
+        Ok(Tree { kind: TreeKind::Record(name, fields), width })
     }
 }
 
@@ -259,10 +263,10 @@ fn write_leaf(out: &mut String, term: &Term) -> fmt::Result {
         Term::BigInteger(number) => write!(out, "{number}"),
         Term::Float(number) => float::write(out, *number),
         Term::Atom(atom) => write_atom(out, atom.as_str()),
-        Term::Pid(pid) => write!(out, "<{}.{}.{}>", NodeText(pid.node()), pid.id(), pid.serial()),
+        Term::Pid(pid) => write!(out, "<{}.{}.{}>", EscapedNodeName(pid.node()), pid.id(), pid.serial()),
         Term::Port(port) => write!(out, "{port:?}"),
         Term::Reference(reference) => {
-            write!(out, "#Ref<{}", NodeText(reference.node()))?;
+            write!(out, "#Ref<{}", EscapedNodeName(reference.node()))?;
             reference.words().iter().rev().try_for_each(|word| write!(out, ".{word}"))?;
             out.write_str(">")
         }

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::de::{self, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
-use super::passing::is_ours;
+use super::passthrough::is_native_format;
 use crate::codec::Decoder;
 use crate::{Atom, Term};
 
@@ -45,7 +45,7 @@ impl<'de> Visitor<'de> for AnyVisitor {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Term, E> {
         // When serde buffers our format, atoms become owned strings and binaries become borrowed strings.
-        if is_ours::<E>() { Atom::new(text).map(Term::Atom).map_err(E::custom) } else { Ok(text.into()) }
+        if is_native_format::<E>() { Atom::new(text).map(Term::Atom).map_err(E::custom) } else { Ok(text.into()) }
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<Term, E> {
@@ -63,11 +63,11 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 
     fn visit_borrowed_bytes<E: de::Error>(self, bytes: &'de [u8]) -> Result<Term, E> {
-        if is_ours::<E>() { Ok(bytes.into()) } else { self.visit_bytes(bytes) }
+        if is_native_format::<E>() { Ok(bytes.into()) } else { self.visit_bytes(bytes) }
     }
 
     fn visit_none<E: de::Error>(self) -> Result<Term, E> {
-        Ok(Term::atom(if is_ours::<E>() { "undefined" } else { "nil" }))
+        Ok(Term::atom(if is_native_format::<E>() { "undefined" } else { "nil" }))
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<Term, E> {

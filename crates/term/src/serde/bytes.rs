@@ -13,7 +13,7 @@ use ::bytes::Bytes;
 use serde::de::{self, Deserializer, SeqAccess, Unexpected, Visitor};
 use serde::ser::Serializer;
 
-use super::{passing, special};
+use super::{marker, passthrough};
 use crate::Binary;
 
 /// A type that this module can serialize as a binary.
@@ -47,7 +47,7 @@ pub fn deserialize<'de, T: ByteString<'de>, D: Deserializer<'de>>(deserializer: 
     T::read(deserializer)
 }
 
-macro_rules! copied {
+macro_rules! impl_copying {
     ($($type:ty),*) => {
         $(impl<'de> ByteString<'de> for $type {
             fn as_bytes(&self) -> Option<&[u8]> {
@@ -55,13 +55,13 @@ macro_rules! copied {
             }
 
             fn read<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                Ok(deserializer.deserialize_byte_buf(Copied)?.into())
+                Ok(deserializer.deserialize_byte_buf(CopyingVisitor)?.into())
             }
         })*
     };
 }
 
-copied!(Vec<u8>, Box<[u8]>);
+impl_copying!(Vec<u8>, Box<[u8]>);
 
 impl<'de, const N: usize> ByteString<'de> for [u8; N] {
     fn as_bytes(&self) -> Option<&[u8]> {
@@ -69,13 +69,13 @@ impl<'de, const N: usize> ByteString<'de> for [u8; N] {
     }
 
     fn read<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = deserializer.deserialize_byte_buf(Copied)?;
+        let bytes = deserializer.deserialize_byte_buf(CopyingVisitor)?;
         let length = bytes.len();
         bytes.try_into().map_err(|_| de::Error::custom(format_args!("expected {N} bytes, found {length}")))
     }
 }
 
-macro_rules! shared {
+macro_rules! impl_sharing {
     ($($type:ty),*) => {
         $(impl<'de> ByteString<'de> for $type {
             fn as_bytes(&self) -> Option<&[u8]> {
@@ -83,13 +83,13 @@ macro_rules! shared {
             }
 
             fn read<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_newtype_struct(special::BYTES, Shared).map(Into::into)
+                deserializer.deserialize_newtype_struct(marker::BYTES, SharingVisitor).map(Into::into)
             }
         })*
     };
 }
 
-shared!(Bytes, Binary);
+impl_sharing!(Bytes, Binary);
 
 impl From<Binary> for Bytes {
     fn from(binary: Binary) -> Bytes {
@@ -113,13 +113,13 @@ impl<'de, T: ByteString<'de>> ByteString<'de> for Option<T> {
     }
 
     fn read<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_option(Optional(PhantomData))
+        deserializer.deserialize_option(OptionVisitor(PhantomData))
     }
 }
 
-struct Optional<T>(PhantomData<T>);
+struct OptionVisitor<T>(PhantomData<T>);
 
-impl<'de, T: ByteString<'de>> Visitor<'de> for Optional<T> {
+impl<'de, T: ByteString<'de>> Visitor<'de> for OptionVisitor<T> {
     type Value = Option<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -139,9 +139,9 @@ impl<'de, T: ByteString<'de>> Visitor<'de> for Optional<T> {
     }
 }
 
-struct Copied;
+struct CopyingVisitor;
 
-impl<'de> Visitor<'de> for Copied {
+impl<'de> Visitor<'de> for CopyingVisitor {
     type Value = Vec<u8>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -170,9 +170,9 @@ impl<'de> Visitor<'de> for Copied {
 }
 
 /// A visitor that shares the input buffer in our format, and copies the bytes in other formats.
-struct Shared;
+struct SharingVisitor;
 
-impl<'de> Visitor<'de> for Shared {
+impl<'de> Visitor<'de> for SharingVisitor {
     type Value = Binary;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -180,7 +180,7 @@ impl<'de> Visitor<'de> for Shared {
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<Binary, E> {
-        passing::taken_binary().ok_or_else(|| E::invalid_type(Unexpected::Unit, &self))
+        passthrough::take_binary().ok_or_else(|| E::invalid_type(Unexpected::Unit, &self))
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Binary, E> {
@@ -192,6 +192,6 @@ impl<'de> Visitor<'de> for Shared {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Binary, D::Error> {
-        deserializer.deserialize_byte_buf(Copied).map(Binary::from)
+        deserializer.deserialize_byte_buf(CopyingVisitor).map(Binary::from)
     }
 }

@@ -15,10 +15,10 @@ use crate::{Atom, DecodeError, Term, inspect};
 /// The message is always complete. For invalid input, it includes the message of the [`DecodeError`] that `source`
 /// returns, so there is no need to print the source too. Beamline's `ErrorChain` prints it only once.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Error(Box<Parts>);
+pub struct Error(Box<ErrorImpl>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Parts {
+struct ErrorImpl {
     kind: ErrorKind,
     /// Stored innermost first, because segments are added as the error propagates.
     path: Vec<Segment>,
@@ -67,7 +67,7 @@ pub enum Segment {
 
 impl Error {
     pub(super) fn new(kind: ErrorKind) -> Error {
-        Error(Box::new(Parts { kind, path: Vec::new(), at: None }))
+        Error(Box::new(ErrorImpl { kind, path: Vec::new(), at: None }))
     }
 
     /// Creates an error with a custom message, for example about the data that surrounds a value.
@@ -81,14 +81,14 @@ impl Error {
 
     /// Prepends a segment to the path.
     #[cold]
-    pub(super) fn within(mut self, segment: Segment) -> Error {
+    pub(super) fn with_segment(mut self, segment: Segment) -> Error {
         self.0.path.push(segment);
         self
     }
 
     /// Sets the byte offset, unless a more precise one is already set.
     #[cold]
-    pub(super) fn located(mut self, at: usize) -> Error {
+    pub(super) fn at_offset(mut self, at: usize) -> Error {
         self.0.at.get_or_insert(at);
         self
     }
@@ -143,19 +143,19 @@ impl Display for Segment {
     /// Formats the segment in Rust-like syntax: `.name`, `["any key"]`, `[3]` or `.0`. A variant is `:name`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Segment::Key(Term::Atom(name)) if is_plain(name.as_str()) => write!(f, ".{name}"),
+            Segment::Key(Term::Atom(name)) if is_identifier(name.as_str()) => write!(f, ".{name}"),
             Segment::Key(key) => write!(f, "[{key}]"),
             Segment::Index(index) => write!(f, "[{index}]"),
             Segment::Element(index) => write!(f, ".{index}"),
             Segment::Variant(name) => {
                 f.write_char(':')?;
-                if is_plain(name) { f.write_str(name) } else { inspect::write_binary(f, name.as_bytes()) }
+                if is_identifier(name) { f.write_str(name) } else { inspect::write_binary(f, name.as_bytes()) }
             }
         }
     }
 }
 
-fn is_plain(name: &str) -> bool {
+fn is_identifier(name: &str) -> bool {
     name.starts_with(|first: char| first.is_alphabetic() || first == '_')
         && name.chars().all(|character| character.is_alphanumeric() || character == '_')
 }
@@ -184,12 +184,12 @@ impl de::Error for Error {
 
     #[cold]
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Error {
-        Error::mismatch(expected, Found(found))
+        Error::mismatch(expected, DisplayUnexpected(found))
     }
 
     #[cold]
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Error {
-        Error::mismatch(expected, Found(found))
+        Error::mismatch(expected, DisplayUnexpected(found))
     }
 
     #[cold]
@@ -206,9 +206,9 @@ impl ser::Error for Error {
 }
 
 /// An adapter that describes serde's `Unexpected` in Erlang terminology.
-struct Found<'a>(Unexpected<'a>);
+struct DisplayUnexpected<'a>(Unexpected<'a>);
 
-impl Display for Found<'_> {
+impl Display for DisplayUnexpected<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Unexpected::Bool(value) => write!(f, "the atom :{value}"),

@@ -8,9 +8,9 @@ use serde::de::{Deserialize, Deserializer, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
 /// A visitor that unwraps a helper's marker newtype, whichever way the deserializer presents it.
-struct Inner<T>(PhantomData<T>);
+struct NewtypeVisitor<T>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de>> Visitor<'de> for Inner<T> {
+impl<'de, T: Deserialize<'de>> Visitor<'de> for NewtypeVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -34,7 +34,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Inner<T> {
 macro_rules! helper {
     (
         $(#[$head:meta])*
-        $name:ident: $special:ident,
+        $name:ident: $marker:ident,
         $(#[$write:meta])*
         |$value:ident: $type:ty| $inner:expr,
         $(#[$read:meta])*
@@ -43,7 +43,7 @@ macro_rules! helper {
         $(#[$head])*
         pub mod $name {
             use super::*;
-            use crate::serde::special;
+            use crate::serde::marker;
 
             $(#[$write])*
             ///
@@ -53,7 +53,7 @@ macro_rules! helper {
                 $value: &T,
                 serializer: S,
             ) -> Result<S::Ok, S::Error> {
-                serializer.serialize_newtype_struct(special::$special, $inner)
+                serializer.serialize_newtype_struct(marker::$marker, $inner)
             }
 
             $(#[$read])*
@@ -81,7 +81,7 @@ helper! {
     /// Serializes a value as a keyword list.
     |value: T| value,
     /// Deserializes a value from a keyword list.
-    |deserializer| deserializer.deserialize_newtype_struct(special::KEYWORD, Inner(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::KEYWORD, NewtypeVisitor(PhantomData))
 }
 
 helper! {
@@ -93,7 +93,7 @@ helper! {
     /// Serializes a value as a property list. Bare atoms are never written.
     |value: T| value,
     /// Deserializes a value from a property list.
-    |deserializer| deserializer.deserialize_newtype_struct(special::PROPLIST, Inner(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::PROPLIST, NewtypeVisitor(PhantomData))
 }
 
 helper! {
@@ -114,7 +114,7 @@ helper! {
     /// Serializes a string as an atom.
     |value: T| value,
     /// Deserializes a string from an atom.
-    |deserializer| deserializer.deserialize_newtype_struct(special::TEXTS, Inner(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::ANY_ATOM, NewtypeVisitor(PhantomData))
 }
 
 helper! {

@@ -261,23 +261,23 @@ mod de;
 pub mod elixir;
 mod error;
 mod helpers;
+mod marker;
 mod module;
-mod passing;
+mod passthrough;
 mod readable;
 mod result;
 mod ser;
-mod special;
 
 pub use error::{Error, ErrorKind, Segment};
 pub use helpers::{atom, charlist, keyword, proplist, undefined};
-pub use passing::bigint;
+pub use passthrough::bigint;
 
 use ::bytes::Bytes;
 use serde::de::{Deserialize, DeserializeOwned};
 use serde::ser::Serialize;
 
 use crate::Term;
-use crate::codec::{Decoder, Improper, Rope, tag};
+use crate::codec::{Decoder, Rope, TailCheck, tag};
 
 /// Serializes a value, starting with the version byte.
 ///
@@ -304,7 +304,7 @@ pub fn write<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), 
 /// # Errors
 /// Fails in the same cases as [`to_bytes`].
 pub fn to_rope<T: Serialize + ?Sized>(value: &T, threshold: usize) -> Result<Rope, Error> {
-    passing::share(threshold, |out| write(value, out))
+    passthrough::share(threshold, |out| write(value, out))
 }
 
 /// Converts a value to a [`Term`].
@@ -348,7 +348,7 @@ impl Options {
     /// # Errors
     /// Fails in the same cases as [`write`](write()).
     pub fn write<T: Serialize + ?Sized>(self, value: &T, out: &mut Vec<u8>) -> Result<(), Error> {
-        value.serialize(ser::Serializer::new(out, ser::Form::new(self.undefined)))
+        value.serialize(ser::Serializer::new(out, ser::Style::new(self.undefined)))
     }
 
     /// Works like [`to_term`](to_term()), using these options.
@@ -378,18 +378,22 @@ pub fn from_bytes<'de, T: Deserialize<'de>>(bytes: &'de Bytes) -> Result<T, Erro
 /// Fails in the same cases as [`from_bytes`], except that trailing bytes are allowed.
 pub fn read<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
     let start = decoder.position();
-    T::deserialize(de::Deserializer::new(decoder)).or_else(|error| read_again(decoder, start, error))
+    T::deserialize(de::Deserializer::new(decoder)).or_else(|error| retry_with_full_scan(decoder, start, error))
 }
 
 /// Retries with a full scan if the first attempt mistook an improper list for a proper one.
 #[cold]
-fn read_again<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, start: usize, error: Error) -> Result<T, Error> {
-    if decoder.improper != Improper::Missed {
-        return Err(error.located(start));
+fn retry_with_full_scan<'de, T: Deserialize<'de>>(
+    decoder: &mut Decoder<'de>,
+    start: usize,
+    error: Error,
+) -> Result<T, Error> {
+    if decoder.tail_check != TailCheck::Missed {
+        return Err(error.at_offset(start));
     }
-    decoder.improper = Improper::Sought;
-    decoder.return_to(start);
-    T::deserialize(de::Deserializer::new(decoder)).map_err(|error| error.located(start))
+    decoder.tail_check = TailCheck::AllLists;
+    decoder.seek(start);
+    T::deserialize(de::Deserializer::new(decoder)).map_err(|error| error.at_offset(start))
 }
 
 /// Converts a [`Term`] to a value.

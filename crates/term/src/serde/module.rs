@@ -9,29 +9,29 @@ pub(super) const STRUCT: &str = "__struct__";
 pub(super) const EXCEPTION: &str = "__exception__";
 
 /// The name suffix that marks a type as an exception.
-const EXCEPTION_MARK: &str = "{__exception__: true}";
+const EXCEPTION_SUFFIX: &str = "{__exception__: true}";
 
 /// The struct module specified by the name of a type or variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Module {
+pub(super) struct StructModule {
     /// Whether the module atom starts with `Elixir.`.
     prefixed: bool,
     name: &'static str,
     pub(super) exception: bool,
 }
 
-impl Module {
+impl StructModule {
     /// Parses a type name. Returns `None` for a type that is not an Elixir struct.
     ///
     /// `%MyApp.User` and `Elixir.MyApp.User` specify the module `MyApp.User`, and `%:queue` specifies `:queue`.
     /// `%MyApp.Gone{__exception__: true}` is an exception.
     #[inline]
-    pub(super) fn of(name: &'static str) -> Option<Module> {
+    pub(super) fn from_type_name(name: &'static str) -> Option<StructModule> {
         match name.as_bytes().first() {
-            Some(b'%') => Some(Module::percent(&name[1..])),
+            Some(b'%') => Some(StructModule::parse(&name[1..])),
             Some(b'E') => {
                 let (module, exception) = exception(name.strip_prefix("Elixir.")?);
-                Some(Module { prefixed: true, name: module, exception })
+                Some(StructModule { prefixed: true, name: module, exception })
             }
             _ => None,
         }
@@ -40,15 +40,15 @@ impl Module {
     /// Parses a variant name. Only `%MyApp.Circle` is a struct: `Elixir.MyApp.Circle` stays a plain atom, so that an
     /// enum can list module names.
     #[inline]
-    pub(super) fn of_variant(name: &'static str) -> Option<Module> {
-        name.strip_prefix('%').map(Module::percent)
+    pub(super) fn from_variant_name(name: &'static str) -> Option<StructModule> {
+        name.strip_prefix('%').map(StructModule::parse)
     }
 
-    fn percent(name: &'static str) -> Module {
+    fn parse(name: &'static str) -> StructModule {
         let (name, exception) = exception(name);
         match name.strip_prefix(':') {
-            Some(name) => Module { prefixed: false, name, exception },
-            None => Module { prefixed: true, name: name.strip_prefix("Elixir.").unwrap_or(name), exception },
+            Some(name) => StructModule { prefixed: false, name, exception },
+            None => StructModule { prefixed: true, name: name.strip_prefix("Elixir.").unwrap_or(name), exception },
         }
     }
 
@@ -59,7 +59,7 @@ impl Module {
 
     /// Returns `true` if `atom` names this module.
     #[inline]
-    pub(super) fn is(&self, atom: &str) -> bool {
+    pub(super) fn matches(&self, atom: &str) -> bool {
         match self.prefixed {
             true => atom.strip_prefix("Elixir.") == Some(self.name),
             false => atom == self.name,
@@ -72,7 +72,7 @@ impl Module {
 }
 
 fn exception(name: &'static str) -> (&'static str, bool) {
-    match name.strip_suffix(EXCEPTION_MARK) {
+    match name.strip_suffix(EXCEPTION_SUFFIX) {
         Some(module) => (module, true),
         None => (name, false),
     }
@@ -91,13 +91,13 @@ mod tests {
             ("%:queue", "queue", false),
             ("%MyApp.Gone{__exception__: true}", "Elixir.MyApp.Gone", true),
         ] {
-            let module = Module::of(name).unwrap();
+            let module = StructModule::from_type_name(name).unwrap();
             assert_eq!((module.atom().as_str(), module.exception), (atom, exception));
-            assert_eq!(Module::of_variant(name), name.starts_with('%').then_some(module));
-            assert!(module.is(atom) && !module.is("MyApp.User") && !module.is("Elixir.Other"));
+            assert_eq!(StructModule::from_variant_name(name), name.starts_with('%').then_some(module));
+            assert!(module.matches(atom) && !module.matches("MyApp.User") && !module.matches("Elixir.Other"));
         }
         for name in ["User", "Error", "Elixir", "", "é"] {
-            assert_eq!(Module::of(name), None);
+            assert_eq!(StructModule::from_type_name(name), None);
         }
     }
 }

@@ -5,7 +5,7 @@ use serde::ser::{Serialize, SerializeSeq, Serializer};
 use crate::Term;
 
 /// The maximum nesting depth. Like serde itself, this serializer recurses at each level.
-const LEVELS: u32 = 128;
+const MAX_DEPTH: u32 = 128;
 
 /// A term and its remaining depth limit, serialized as the closest equivalent in serde's data model. A term with no
 /// equivalent becomes a string in Elixir syntax.
@@ -13,7 +13,7 @@ pub(super) struct Readable<'a>(&'a Term, u32);
 
 impl<'a> Readable<'a> {
     pub(super) fn new(term: &'a Term) -> Readable<'a> {
-        Readable(term, LEVELS)
+        Readable(term, MAX_DEPTH)
     }
 }
 

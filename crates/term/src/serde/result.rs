@@ -21,6 +21,6 @@ pub(super) fn variant(name: &str, variants: &[&'static str], text: &str) -> Opti
 }
 
 /// Returns `true` if the name and variants match the standard library's `Result`.
-pub(super) fn is_own(name: &str, variants: &[&str]) -> bool {
+pub(super) fn is_std_result(name: &str, variants: &[&str]) -> bool {
     name == "Result" && variants == ["Ok", "Err"]
 }

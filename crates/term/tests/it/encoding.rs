@@ -7,7 +7,11 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 fn large() -> impl Strategy<Value = Term> {
-    let size = prop_oneof![Just(Rope::SHARED - 1), Just(Rope::SHARED), Just(3 * Rope::SHARED)];
+    let size = prop_oneof![
+        Just(Rope::DEFAULT_THRESHOLD - 1),
+        Just(Rope::DEFAULT_THRESHOLD),
+        Just(3 * Rope::DEFAULT_THRESHOLD)
+    ];
     (size, any::<u8>()).prop_map(|(size, byte)| vec![byte; size].into())
 }
 
@@ -42,7 +46,7 @@ proptest! {
 
 #[test]
 fn large_binaries_are_shared_at_any_position() {
-    let picture = Bytes::from(vec![7; Rope::SHARED]);
+    let picture = Bytes::from(vec![7; Rope::DEFAULT_THRESHOLD]);
     let part = || Term::from(picture.clone());
     let deep = (0..300).fold(part(), |inner, _| Term::tuple([inner]));
     let mut rope = Rope::new();

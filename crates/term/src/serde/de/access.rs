@@ -7,13 +7,13 @@ use std::borrow::Cow;
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 
 use super::Deserializer;
-use super::mismatch::wrong;
-use super::rest::Rest;
+use super::mismatch::type_mismatch;
+use super::rest::RestDeserializer;
 use super::text::{atom_text, is_text, with_atoms};
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, ErrorKind, Segment};
-use crate::serde::module::{EXCEPTION, Module, STRUCT};
-use crate::serde::special::REST;
+use crate::serde::marker::REST;
+use crate::serde::module::{EXCEPTION, STRUCT, StructModule};
 use crate::{DecodeError, Term};
 
 /// Calls `read` one nesting level deeper. The depth limit keeps recursive types from overflowing the stack.
@@ -34,10 +34,10 @@ pub(super) fn charge<T>(decoder: &mut Decoder<'_>) -> Result<(), Error> {
     decoder.charge::<T>(1).map_err(Error::from)
 }
 
-pub(super) fn finish(left: usize) -> Result<(), Error> {
-    match left {
+pub(super) fn check_exhausted(remaining: usize) -> Result<(), Error> {
+    match remaining {
         0 => Ok(()),
-        left => Err(de::Error::custom(format_args!("too many elements ({left} more than expected)"))),
+        remaining => Err(de::Error::custom(format_args!("too many elements ({remaining} more than expected)"))),
     }
 }
 
@@ -49,69 +49,69 @@ pub(super) fn visit_sequence<'de, V: Visitor<'de>>(
     visitor: V,
 ) -> Result<V::Value, Error> {
     nested(decoder, |decoder| {
-        let outer = decoder.owed();
-        let mut elements = Elements { decoder, count, left: count, outer, is_list };
+        let outer = decoder.pending_elements();
+        let mut elements = ElementAccess { decoder, count, remaining: count, outer, is_list };
         let value = visitor.visit_seq(&mut elements)?;
-        finish(elements.left)?;
+        check_exhausted(elements.remaining)?;
         Ok(value)
     })
 }
 
-struct Elements<'d, 'de> {
+struct ElementAccess<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     count: usize,
-    left: usize,
+    remaining: usize,
     /// The number of elements that the enclosing containers still expect.
     outer: usize,
     is_list: bool,
 }
 
-impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
+impl<'de> de::SeqAccess<'de> for ElementAccess<'_, 'de> {
     type Error = Error;
 
     #[inline]
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return Ok(None);
         }
-        self.left -= 1;
+        self.remaining -= 1;
         charge::<T::Value>(self.decoder)?;
-        self.decoder.owe(self.outer, self.left);
+        self.decoder.set_pending_elements(self.outer, self.remaining);
         let start = self.decoder.position();
         match seed.deserialize(Deserializer::new(self.decoder)) {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
-                let index = self.count - self.left - 1;
+                let index = self.count - self.remaining - 1;
                 let segment = if self.is_list { Segment::Index(index) } else { Segment::Element(index) };
-                Err(error.located(start).within(segment))
+                Err(error.at_offset(start).with_segment(segment))
             }
         }
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.min(self.decoder.room()))
+        Some(self.remaining.min(self.decoder.max_elements()))
     }
 }
 
 /// The entries of a map whose header has been read.
-pub(super) struct Pairs<'d, 'de> {
+pub(super) struct EntryAccess<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
-    left: usize,
+    remaining: usize,
     outer: usize,
     key: usize,
 }
 
-impl<'d, 'de> Pairs<'d, 'de> {
+impl<'d, 'de> EntryAccess<'d, 'de> {
     pub(super) fn visit<V: Visitor<'de>>(
         decoder: &'d mut Decoder<'de>,
         count: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
         nested(decoder, |decoder| {
-            let outer = decoder.owed();
-            let mut pairs = Pairs { decoder, left: count, outer, key: 0 };
+            let outer = decoder.pending_elements();
+            let mut pairs = EntryAccess { decoder, remaining: count, outer, key: 0 };
             let value = visitor.visit_map(&mut pairs)?;
-            finish(pairs.left)?;
+            check_exhausted(pairs.remaining)?;
             Ok(value)
         })
     }
@@ -120,75 +120,76 @@ impl<'d, 'de> Pairs<'d, 'de> {
 /// Decodes the key at `offset` for an error path.
 #[cold]
 pub(super) fn key_at(decoder: &Decoder<'_>, offset: usize) -> Segment {
-    let mut ahead = decoder.revisit(offset);
+    let mut ahead = decoder.fork_at(offset);
     Segment::Key(ahead.term().unwrap_or_else(|_| Term::atom("?")))
 }
 
-impl<'de> de::MapAccess<'de> for Pairs<'_, 'de> {
+impl<'de> de::MapAccess<'de> for EntryAccess<'_, 'de> {
     type Error = Error;
 
     #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return Ok(None);
         }
-        self.left -= 1;
+        self.remaining -= 1;
         charge::<K::Value>(self.decoder)?;
-        self.decoder.owe(self.outer, 2 * self.left + 1);
+        self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
         self.key = self.decoder.position();
-        with_atoms(self.decoder, |key| seed.deserialize(key)).map(Some).map_err(|error| error.located(self.key))
+        with_atoms(self.decoder, |key| seed.deserialize(key)).map(Some).map_err(|error| error.at_offset(self.key))
     }
 
     #[inline]
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         charge::<V::Value>(self.decoder)?;
-        self.decoder.owe(self.outer, 2 * self.left);
+        self.decoder.set_pending_elements(self.outer, 2 * self.remaining);
         let start = self.decoder.position();
         seed.deserialize(Deserializer::new(self.decoder))
-            .map_err(|error| error.located(start).within(key_at(self.decoder, self.key)))
+            .map_err(|error| error.at_offset(start).with_segment(key_at(self.decoder, self.key)))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.min(self.decoder.room()))
+        Some(self.remaining.min(self.decoder.max_elements()))
     }
 }
 
 /// The entries of a map that is deserialized into a struct.
-pub(super) struct Fields<'d, 'de> {
+pub(super) struct FieldAccess<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
-    left: usize,
+    remaining: usize,
     outer: usize,
     key: usize,
-    module: Option<Module>,
+    module: Option<StructModule>,
     fields: &'static [&'static str],
     rest: Option<Vec<usize>>,
     in_rest: bool,
 }
 
-impl<'d, 'de> Fields<'d, 'de> {
+impl<'d, 'de> FieldAccess<'d, 'de> {
     pub(super) fn visit<V: Visitor<'de>>(
         decoder: &'d mut Decoder<'de>,
         count: usize,
-        module: Option<Module>,
+        module: Option<StructModule>,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
         nested(decoder, |decoder| {
-            let outer = decoder.owed();
+            let outer = decoder.pending_elements();
             let rest = fields.contains(&REST).then(Vec::new);
-            let mut pairs = Fields { decoder, left: count, outer, key: 0, module, fields, rest, in_rest: false };
+            let mut pairs =
+                FieldAccess { decoder, remaining: count, outer, key: 0, module, fields, rest, in_rest: false };
             let value = visitor.visit_map(&mut pairs)?;
-            finish(pairs.left)?;
+            check_exhausted(pairs.remaining)?;
             Ok(value)
         })
     }
 
     /// Consumes the value and returns `true` if `key` is a struct marker or belongs to the `$rest` field.
-    fn is_passed_over(&mut self, key: Option<&str>) -> Result<bool, Error> {
+    fn try_skip_entry(&mut self, key: Option<&str>) -> Result<bool, Error> {
         if key.is_some_and(|key| self.fields.contains(&key)) {
             return Ok(false);
         }
-        self.decoder.owe(self.outer, 2 * self.left);
+        self.decoder.set_pending_elements(self.outer, 2 * self.remaining);
         if let (Some(module), Some(key)) = (self.module, key) {
             if key == STRUCT {
                 check_module(self.decoder, module)?;
@@ -211,13 +212,13 @@ impl<'d, 'de> Fields<'d, 'de> {
 }
 
 /// Reads the value of `__struct__` and checks that it is `module`.
-fn check_module(decoder: &mut Decoder<'_>, module: Module) -> Result<(), Error> {
+fn check_module(decoder: &mut Decoder<'_>, module: StructModule) -> Result<(), Error> {
     let start = decoder.position();
-    if is_text(decoder.peek_tag()?) && matches!(read_text(decoder)?, Some(text) if module.is(&text)) {
+    if is_text(decoder.peek_tag()?) && matches!(read_text(decoder)?, Some(text) if module.matches(&text)) {
         return Ok(());
     }
-    let found = decoder.revisit(start).term()?;
-    Err(Error::new(ErrorKind::WrongStruct { expected: module.atom(), found }).located(start))
+    let found = decoder.fork_at(start).term()?;
+    Err(Error::new(ErrorKind::WrongStruct { expected: module.atom(), found }).at_offset(start))
 }
 
 /// Reads an atom or binary as a string. Returns `None` if the binary is not UTF-8.
@@ -228,14 +229,14 @@ pub(super) fn read_text<'de>(decoder: &mut Decoder<'de>) -> Result<Option<Cow<'d
     }
 }
 
-impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
+impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
     type Error = Error;
 
     #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        while self.left > 0 {
-            self.left -= 1;
-            self.decoder.owe(self.outer, 2 * self.left + 1);
+        while self.remaining > 0 {
+            self.remaining -= 1;
+            self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
             self.key = self.decoder.position();
             let text = match self.decoder.peek_tag()? {
                 tag if is_text(tag) => read_text(self.decoder)?,
@@ -244,7 +245,7 @@ impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
             if text.is_none() && self.decoder.position() == self.key {
                 self.decoder.skip()?;
             }
-            if (self.module.is_some() || self.rest.is_some()) && self.is_passed_over(text.as_deref())? {
+            if (self.module.is_some() || self.rest.is_some()) && self.try_skip_entry(text.as_deref())? {
                 continue;
             }
             let key = match &text {
@@ -252,10 +253,10 @@ impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
                 // Pass a placeholder name for a key that cannot be a field.
                 None => seed.deserialize(de::value::BytesDeserializer::new(&[tag::NIL])),
             };
-            return key.map(Some).map_err(|error| error.located(self.key));
+            return key.map(Some).map_err(|error| error.at_offset(self.key));
         }
         self.in_rest = self.rest.is_some();
-        self.decoder.owe(self.outer, 0);
+        self.decoder.set_pending_elements(self.outer, 0);
         match self.in_rest {
             true => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(REST)).map(Some),
             false => Ok(None),
@@ -265,21 +266,21 @@ impl<'de> de::MapAccess<'de> for Fields<'_, 'de> {
     #[inline]
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         if self.in_rest {
-            let places = self.rest.take().unwrap_or_default().into_iter();
-            return seed.deserialize(Rest { decoder: self.decoder, places, is_list: false });
+            let offsets = self.rest.take().unwrap_or_default().into_iter();
+            return seed.deserialize(RestDeserializer { decoder: self.decoder, offsets, is_list: false });
         }
-        self.decoder.owe(self.outer, 2 * self.left);
+        self.decoder.set_pending_elements(self.outer, 2 * self.remaining);
         let start = self.decoder.position();
         seed.deserialize(Deserializer::new(self.decoder))
-            .map_err(|error| error.located(start).within(key_at(self.decoder, self.key)))
+            .map_err(|error| error.at_offset(start).with_segment(key_at(self.decoder, self.key)))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.min(self.decoder.room()))
+        Some(self.remaining.min(self.decoder.max_elements()))
     }
 }
 
 #[cold]
-pub(super) fn no_pair(decoder: &Decoder<'_>) -> Error {
-    wrong(decoder, "a key-value pair")
+pub(super) fn not_a_pair(decoder: &Decoder<'_>) -> Error {
+    type_mismatch(decoder, "a key-value pair")
 }

@@ -3,7 +3,7 @@
 use serde::de::Visitor;
 
 use super::Deserializer;
-use super::mismatch::{Wanted, wrong};
+use super::mismatch::{Expecting, type_mismatch};
 use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
 use crate::{DecodeError, Term};
@@ -22,7 +22,7 @@ impl<'de> Deserializer<'_, 'de> {
         let start = self.decoder.position();
         match self.decoder.peek_tag()? {
             tag::SMALL_INTEGER | tag::INTEGER | tag::SMALL_BIG | tag::LARGE_BIG => {}
-            _ => return Err(self.wrong(Wanted(&visitor))),
+            _ => return Err(self.type_mismatch(Expecting(&visitor))),
         }
         match self.decoder.any_integer()? {
             Term::Integer(number) => visitor.visit_i64(number),
@@ -34,10 +34,10 @@ impl<'de> Deserializer<'_, 'de> {
                 } else if let Ok(number) = u128::try_from(number.as_ref()) {
                     visitor.visit_u128(number)
                 } else {
-                    Err(wrong(&self.decoder.revisit(start), Wanted(&visitor)))
+                    Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor)))
                 }
             }
-            _ => Err(wrong(&self.decoder.revisit(start), Wanted(&visitor))),
+            _ => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
         }
     }
 
@@ -53,7 +53,7 @@ impl<'de> Deserializer<'_, 'de> {
         };
         match number.filter(|number| number.abs() <= max) {
             Some(number) => visitor.visit_f64(number),
-            None => Err(wrong(&self.decoder.revisit(start), "an integer within the range of a float")),
+            None => Err(type_mismatch(&self.decoder.fork_at(start), "an integer within the range of a float")),
         }
     }
 }

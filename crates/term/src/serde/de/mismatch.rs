@@ -4,34 +4,34 @@ use serde::de::Visitor;
 
 use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
-use crate::serde::passing;
+use crate::serde::passthrough;
 
 /// An adapter that displays a visitor's `expecting` message.
-pub(super) struct Wanted<'a, V>(pub(super) &'a V);
+pub(super) struct Expecting<'a, V>(pub(super) &'a V);
 
-impl<'de, V: Visitor<'de>> std::fmt::Display for Wanted<'_, V> {
+impl<'de, V: Visitor<'de>> std::fmt::Display for Expecting<'_, V> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.expecting(f)
     }
 }
 
 /// The encoded size of the largest term that is decoded for an error message.
-const SHOWN: usize = 4096;
+const MAX_DESCRIBED_BYTES: usize = 4096;
 
 #[cold]
-pub(super) fn wrong(decoder: &Decoder<'_>, expected: impl std::fmt::Display) -> Error {
-    let place = decoder.position();
-    Error::mismatch(expected, found(&mut decoder.revisit(place))).located(place)
+pub(super) fn type_mismatch(decoder: &Decoder<'_>, expected: impl std::fmt::Display) -> Error {
+    let offset = decoder.position();
+    Error::mismatch(expected, found(&mut decoder.fork_at(offset))).at_offset(offset)
 }
 
 /// Describes the next term for an error message.
 fn found(ahead: &mut Decoder<'_>) -> String {
-    let place = ahead.position();
-    let is_short = ahead.skip().is_ok_and(|bytes| bytes.len() <= SHOWN);
-    if is_short && let Ok(term) = ahead.revisit(place).term() {
-        return passing::describe(&term);
+    let offset = ahead.position();
+    let is_short = ahead.skip().is_ok_and(|bytes| bytes.len() <= MAX_DESCRIBED_BYTES);
+    if is_short && let Ok(term) = ahead.fork_at(offset).term() {
+        return passthrough::describe(&term);
     }
-    match ahead.revisit(place).peek_tag() {
+    match ahead.fork_at(offset).peek_tag() {
         Ok(tag::BINARY) => "a long binary".to_owned(),
         Ok(tag::LIST | tag::STRING) => "a long list".to_owned(),
         Ok(tag::SMALL_TUPLE | tag::LARGE_TUPLE) => "a large tuple".to_owned(),

@@ -1,31 +1,31 @@
 //! The serde deserializer.
 
 mod access;
+mod byte_list;
+mod container;
 mod integer;
-mod listed;
+mod keyword;
 mod mismatch;
 mod opaque;
 mod rest;
-mod shape;
-mod string;
 mod text;
 mod variant;
 
 use serde::de::{self, Visitor};
 
 use super::error::Error;
-use super::module::Module;
-use super::{passing, special};
+use super::module::StructModule;
+use super::{marker, passthrough};
 use crate::Term;
 use crate::codec::{Decoder, tag};
 
-use access::Fields;
+use access::FieldAccess;
+use container::{UnitVisitor, is_improper};
 use integer::small_integer;
-use listed::Listed;
-use mismatch::{Wanted, wrong};
+use keyword::KeywordDeserializer;
+use mismatch::{Expecting, type_mismatch};
 use opaque::opaque;
-use shape::{UnitOf, is_improper};
-use text::{atom_text, is_nothing, is_text, read_if, with_atoms};
+use text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms};
 use variant::{StructVariant, Variant};
 
 /// A deserializer for the next term in a decoder.
@@ -41,28 +41,28 @@ impl<'d, 'de> Deserializer<'d, 'de> {
 
     /// Handles the non-recursive marker newtypes. A separate function keeps its locals out of recursive stack frames.
     #[inline]
-    fn special<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
+    fn marker_newtype<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
-            special::TERM => passing::read(self.decoder.term()?, visitor),
-            special::ATOM => match self.decoder.peek_tag()? {
+            marker::TERM => passthrough::read(self.decoder.term()?, visitor),
+            marker::ATOM => match self.decoder.peek_tag()? {
                 tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                     visitor.visit_str(&atom_text(self.decoder)?)
                 }
-                _ => Err(self.wrong("an atom")),
+                _ => Err(self.type_mismatch("an atom")),
             },
-            special::BYTES if self.decoder.peek_tag()? == tag::BINARY => {
-                passing::read(Term::Binary(self.decoder.binary()?), visitor)
+            marker::BYTES if self.decoder.peek_tag()? == tag::BINARY => {
+                passthrough::read(Term::Binary(self.decoder.binary()?), visitor)
             }
-            special::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
-            special::TEXTS => with_atoms(self.decoder, |inner| visitor.visit_newtype_struct(inner)),
+            marker::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
+            marker::ANY_ATOM => with_atoms(self.decoder, |inner| visitor.visit_newtype_struct(inner)),
             _ => visitor.visit_newtype_struct(self),
         }
     }
 
     /// Builds a type mismatch error for the next term.
     #[cold]
-    fn wrong(&self, expected: impl std::fmt::Display) -> Error {
-        wrong(self.decoder, expected)
+    fn type_mismatch(&self, expected: impl std::fmt::Display) -> Error {
+        type_mismatch(self.decoder, expected)
     }
 }
 
@@ -113,7 +113,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                     number => match number.as_u64() {
                         Some(number) => visitor.visit_u64(number),
                         None => {
-                            self.decoder.return_to(start);
+                            self.decoder.seek(start);
                             opaque(self.decoder, visitor)
                         }
                     },
@@ -129,10 +129,10 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             match &*atom_text(self.decoder)? {
                 "true" => return visitor.visit_bool(true),
                 "false" => return visitor.visit_bool(false),
-                _ => self.decoder.return_to(start),
+                _ => self.decoder.seek(start),
             }
         }
-        Err(self.wrong("a boolean"))
+        Err(self.type_mismatch("a boolean"))
     }
 
     integers! {
@@ -146,7 +146,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::NEW_FLOAT | tag::FLOAT => match self.decoder.float()? {
                 // serde would silently convert this to infinity.
-                number if (number as f32).is_infinite() => Err(wrong(&self.decoder.revisit(start), "a 32-bit float")),
+                number if (number as f32).is_infinite() => {
+                    Err(type_mismatch(&self.decoder.fork_at(start), "a 32-bit float"))
+                }
                 number => visitor.visit_f64(number),
             },
             tag::SMALL_BIG | tag::LARGE_BIG => self.large_float(f64::from(f32::MAX), visitor),
@@ -160,7 +162,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             tag::NEW_FLOAT | tag::FLOAT => visitor.visit_f64(self.decoder.float()?),
             tag::SMALL_INTEGER | tag::INTEGER => self.integer(visitor),
             tag::SMALL_BIG | tag::LARGE_BIG => self.large_float(f64::MAX, visitor),
-            _ => Err(self.wrong("a float")),
+            _ => Err(self.type_mismatch("a float")),
         }
     }
 
@@ -171,7 +173,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         }
         match small_integer(self.decoder)?.and_then(|code| char::from_u32(u32::try_from(code).ok()?)) {
             Some(character) => visitor.visit_char(character),
-            None => Err(wrong(&self.decoder.revisit(start), Wanted(&visitor))),
+            None => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
         }
     }
 
@@ -197,8 +199,8 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                 self.decoder.u8()?;
                 visitor.visit_borrowed_bytes(&[])
             }
-            tag::LIST => self.sequence(string::BytesOf(visitor)),
-            _ => Err(self.wrong("a binary")),
+            tag::LIST => self.sequence(byte_list::ByteListVisitor(visitor)),
+            _ => Err(self.type_mismatch("a binary")),
         }
     }
 
@@ -210,7 +212,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                if read_if(self.decoder, is_nothing)? { visitor.visit_none() } else { visitor.visit_some(self) }
+                if consume_atom_if(self.decoder, is_nil)? { visitor.visit_none() } else { visitor.visit_some(self) }
             }
             _ => visitor.visit_some(self),
         }
@@ -220,27 +222,27 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         let is_unit = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                 // Functions with no meaningful result return one of these atoms.
-                read_if(self.decoder, |atom| is_nothing(atom) || atom == "ok")?
+                consume_atom_if(self.decoder, |atom| is_nil(atom) || atom == "ok")?
             }
             tag::NIL => self.decoder.u8().is_ok(),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let start = self.decoder.position();
                 let is_empty = self.decoder.tuple_header()? == 0;
                 if !is_empty {
-                    self.decoder.return_to(start);
+                    self.decoder.seek(start);
                 }
                 is_empty
             }
             _ => false,
         };
-        if is_unit { visitor.visit_unit() } else { Err(self.wrong("nil")) }
+        if is_unit { visitor.visit_unit() } else { Err(self.type_mismatch("nil")) }
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        match (Module::of(name), self.decoder.peek_tag()?) {
+        match (StructModule::from_type_name(name), self.decoder.peek_tag()?) {
             (Some(module), tag::MAP) => {
                 let count = self.decoder.map_header()?;
-                Fields::visit(self.decoder, count, Some(module), &[], UnitOf(visitor))
+                FieldAccess::visit(self.decoder, count, Some(module), &[], UnitVisitor(visitor))
             }
             _ => self.deserialize_unit(visitor),
         }
@@ -248,13 +250,13 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
 
     #[inline]
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        if !name.starts_with(special::PREFIX) {
+        if !name.starts_with(marker::PREFIX) {
             return visitor.visit_newtype_struct(self);
         }
         match name {
-            special::KEYWORD => visitor.visit_newtype_struct(Listed::new(self.decoder, false)),
-            special::PROPLIST => visitor.visit_newtype_struct(Listed::new(self.decoder, true)),
-            _ => self.special(name, visitor),
+            marker::KEYWORD => visitor.visit_newtype_struct(KeywordDeserializer::new(self.decoder, false)),
+            marker::PROPLIST => visitor.visit_newtype_struct(KeywordDeserializer::new(self.decoder, true)),
+            _ => self.marker_newtype(name, visitor),
         }
     }
 
@@ -298,22 +300,22 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let start = self.decoder.position();
-                let left = match self.decoder.tuple_header()?.checked_sub(1) {
-                    Some(left) if is_text(self.decoder.peek_tag()?) => left,
-                    _ => return Err(wrong(&self.decoder.revisit(start), "an atom or a tagged tuple")),
+                let remaining = match self.decoder.tuple_header()?.checked_sub(1) {
+                    Some(remaining) if is_text(self.decoder.peek_tag()?) => remaining,
+                    _ => return Err(type_mismatch(&self.decoder.fork_at(start), "an atom or a tagged tuple")),
                 };
-                let named = variant::read_name(self.decoder, name, variants)?;
-                access::nested(self.decoder, |decoder| visitor.visit_enum(Variant { decoder, named, left }))
+                let variant_name = variant::read_name(self.decoder, name, variants)?;
+                access::nested(self.decoder, |decoder| visitor.visit_enum(Variant { decoder, variant_name, remaining }))
             }
             tag::MAP => {
-                let variant = variant::of_struct(self.decoder, variants)?;
+                let variant = variant::find_struct_variant(self.decoder, variants)?;
                 visitor.visit_enum(StructVariant { decoder: self.decoder, variant })
             }
             tag if is_text(tag) => {
-                let named = variant::read_name(self.decoder, name, variants)?;
-                visitor.visit_enum(Variant { decoder: self.decoder, named, left: 0 })
+                let variant_name = variant::read_name(self.decoder, name, variants)?;
+                visitor.visit_enum(Variant { decoder: self.decoder, variant_name, remaining: 0 })
             }
-            _ => Err(self.wrong("an atom or a tagged tuple")),
+            _ => Err(self.type_mismatch("an atom or a tagged tuple")),
         }
     }
 

@@ -7,39 +7,40 @@ use serde::forward_to_deserialize_any;
 
 use super::Deserializer;
 use super::access::{charge, key_at, nested, read_text};
-use super::listed::{Name, True};
+use super::keyword::{FieldNameDeserializer, TrueDeserializer};
 use super::text::{is_text, with_atoms};
 use crate::Term;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
-use crate::serde::special::REST;
-use crate::serde::{passing, special};
+use crate::serde::marker::REST;
+use crate::serde::{marker, passthrough};
 
-pub(super) struct Rest<'d, 'de> {
+pub(super) struct RestDeserializer<'d, 'de> {
     pub(super) decoder: &'d mut Decoder<'de>,
     /// The offsets of the map keys or list elements.
-    pub(super) places: std::vec::IntoIter<usize>,
+    pub(super) offsets: std::vec::IntoIter<usize>,
     pub(super) is_list: bool,
 }
 
-impl<'de> Rest<'_, 'de> {
+impl<'de> RestDeserializer<'_, 'de> {
     fn visit<V: Visitor<'de>>(self, fields: Option<&'static [&'static str]>, visitor: V) -> Result<V::Value, Error> {
-        let Rest { decoder, places, is_list } = self;
+        let RestDeserializer { decoder, offsets, is_list } = self;
         let rest = fields.filter(|fields| fields.contains(&REST)).map(|_| Vec::new());
         // Count a nesting level even though no input is consumed, because a `$rest` type can be recursive.
         nested(decoder, |decoder| {
             let end = decoder.position();
-            let mut pairs = Pairs { decoder, places, is_list, key: 0, is_bare: false, fields, rest, in_rest: false };
+            let mut pairs =
+                RestAccess { decoder, offsets, is_list, key: 0, is_bare: false, fields, rest, in_rest: false };
             let value = visitor.visit_map(&mut pairs);
-            decoder.return_to(end);
+            decoder.seek(end);
             value
         })
     }
 }
 
-/// Moves to the key of the entry at `place`. Returns `true` if it is a bare atom in a property list.
-fn open(decoder: &mut Decoder<'_>, place: usize, is_list: bool) -> Result<bool, Error> {
-    decoder.return_to(place);
+/// Moves to the key of the entry at `offset`. Returns `true` if it is a bare atom in a property list.
+fn seek_to_key(decoder: &mut Decoder<'_>, offset: usize, is_list: bool) -> Result<bool, Error> {
+    decoder.seek(offset);
     let is_pair = !is_list || matches!(decoder.peek_tag()?, tag::SMALL_TUPLE | tag::LARGE_TUPLE);
     if is_list && is_pair {
         decoder.tuple_header()?;
@@ -47,7 +48,7 @@ fn open(decoder: &mut Decoder<'_>, place: usize, is_list: bool) -> Result<bool, 
     Ok(!is_pair)
 }
 
-impl<'de> de::Deserializer<'de> for Rest<'_, 'de> {
+impl<'de> de::Deserializer<'de> for RestDeserializer<'_, 'de> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -68,25 +69,25 @@ impl<'de> de::Deserializer<'de> for Rest<'_, 'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.places.len() {
+        match self.offsets.len() {
             0 => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        if name != special::TERM {
+        if name != marker::TERM {
             return visitor.visit_newtype_struct(self);
         }
         let end = self.decoder.position();
-        let mut pairs = Vec::with_capacity(self.places.len());
-        for place in self.places {
-            let is_bare = open(self.decoder, place, self.is_list)?;
+        let mut pairs = Vec::with_capacity(self.offsets.len());
+        for offset in self.offsets {
+            let is_bare = seek_to_key(self.decoder, offset, self.is_list)?;
             let key = self.decoder.term()?;
             pairs.push((key, if is_bare { true.into() } else { self.decoder.term()? }));
         }
-        self.decoder.return_to(end);
-        passing::read(Term::map(pairs), visitor)
+        self.decoder.seek(end);
+        passthrough::read(Term::map(pairs), visitor)
     }
 
     forward_to_deserialize_any! {
@@ -95,9 +96,9 @@ impl<'de> de::Deserializer<'de> for Rest<'_, 'de> {
     }
 }
 
-struct Pairs<'d, 'de> {
+struct RestAccess<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
-    places: std::vec::IntoIter<usize>,
+    offsets: std::vec::IntoIter<usize>,
     is_list: bool,
     key: usize,
     /// Whether the current key is a bare atom.
@@ -109,32 +110,32 @@ struct Pairs<'d, 'de> {
     in_rest: bool,
 }
 
-impl Pairs<'_, '_> {
+impl RestAccess<'_, '_> {
     /// Returns `true` if the next key names a field. Consumes nothing.
     fn is_field(&self) -> Result<bool, Error> {
-        let mut ahead = self.decoder.revisit(self.key);
+        let mut ahead = self.decoder.fork_at(self.key);
         let text = if is_text(ahead.peek_tag()?) { read_text(&mut ahead)? } else { None };
         Ok(text.is_some_and(|text| self.fields.is_some_and(|fields| fields.contains(&text.as_ref()))))
     }
 }
 
-impl<'de> de::MapAccess<'de> for Pairs<'_, 'de> {
+impl<'de> de::MapAccess<'de> for RestAccess<'_, 'de> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        while let Some(place) = self.places.next() {
-            self.is_bare = open(self.decoder, place, self.is_list)?;
+        while let Some(offset) = self.offsets.next() {
+            self.is_bare = seek_to_key(self.decoder, offset, self.is_list)?;
             self.key = self.decoder.position();
             if self.rest.is_some() && !self.is_field()? {
-                self.rest.get_or_insert_default().push(place);
+                self.rest.get_or_insert_default().push(offset);
                 continue;
             }
             charge::<K::Value>(self.decoder)?;
             let key = match self.fields {
-                Some(_) => seed.deserialize(Name(Deserializer::new(self.decoder))),
+                Some(_) => seed.deserialize(FieldNameDeserializer(Deserializer::new(self.decoder))),
                 None => with_atoms(self.decoder, |key| seed.deserialize(key)),
             };
-            return key.map(Some).map_err(|error| error.located(self.key));
+            return key.map(Some).map_err(|error| error.at_offset(self.key));
         }
         self.in_rest = self.rest.is_some();
         match self.in_rest {
@@ -145,19 +146,19 @@ impl<'de> de::MapAccess<'de> for Pairs<'_, 'de> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         if self.in_rest {
-            let places = self.rest.take().unwrap_or_default().into_iter();
-            return seed.deserialize(Rest { decoder: self.decoder, places, is_list: self.is_list });
+            let offsets = self.rest.take().unwrap_or_default().into_iter();
+            return seed.deserialize(RestDeserializer { decoder: self.decoder, offsets, is_list: self.is_list });
         }
         charge::<V::Value>(self.decoder)?;
         if self.is_bare {
-            return seed.deserialize(True);
+            return seed.deserialize(TrueDeserializer);
         }
         let start = self.decoder.position();
         seed.deserialize(Deserializer::new(self.decoder))
-            .map_err(|error| error.located(start).within(key_at(self.decoder, self.key)))
+            .map_err(|error| error.at_offset(start).with_segment(key_at(self.decoder, self.key)))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.places.len())
+        Some(self.offsets.len())
     }
 }

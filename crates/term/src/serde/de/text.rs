@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::de::Visitor;
 
 use super::Deserializer;
-use super::mismatch::{Wanted, wrong};
+use super::mismatch::{Expecting, type_mismatch};
 use crate::DecodeError;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
@@ -20,14 +20,14 @@ impl<'de> Deserializer<'_, 'de> {
                 let bytes = self.decoder.binary_bytes()?;
                 match std::str::from_utf8(bytes) {
                     Ok(text) => visitor.visit_borrowed_str(text),
-                    Err(_) => Err(wrong(&self.decoder.revisit(start), Wanted(&visitor))),
+                    Err(_) => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
                 }
             }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                 let start = self.decoder.position();
                 match atom_text(self.decoder)? {
-                    text if is_value(&text) && !self.decoder.wants_atoms => {
-                        Err(wrong(&self.decoder.revisit(start), Wanted(&visitor)))
+                    text if is_nil_or_boolean(&text) && !self.decoder.expects_atom => {
+                        Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor)))
                     }
                     // Never visit an atom as borrowed, so that it can be distinguished from a binary after buffering.
                     Cow::Borrowed(text) => visitor.visit_str(text),
@@ -36,9 +36,9 @@ impl<'de> Deserializer<'_, 'de> {
             }
             tag::STRING | tag::LIST | tag::NIL => match charlist(self.decoder)? {
                 Some(text) => visitor.visit_string(text),
-                None => Err(self.wrong(Wanted(&visitor))),
+                None => Err(self.type_mismatch(Expecting(&visitor))),
             },
-            _ => Err(self.wrong(Wanted(&visitor))),
+            _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
 
@@ -83,13 +83,13 @@ fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
         match u32::try_from(code).ok().and_then(char::from_u32) {
             Some(character) => text.push(character),
             None => {
-                decoder.return_to(start);
+                decoder.seek(start);
                 return Ok(None);
             }
         }
     }
     if count > 0 && decoder.peek_tag()? != tag::NIL {
-        decoder.return_to(start);
+        decoder.seek(start);
         return Ok(None);
     }
     if count > 0 {
@@ -99,20 +99,20 @@ fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
 }
 
 /// Returns `true` for atoms that represent a value instead of a name. A missing string must not become `"nil"`.
-fn is_value(atom: &str) -> bool {
-    is_nothing(atom) || matches!(atom, "true" | "false")
+fn is_nil_or_boolean(atom: &str) -> bool {
+    is_nil(atom) || matches!(atom, "true" | "false")
 }
 
 /// Calls `read` where an atom is expected, such as for a key. There, every atom can be deserialized as a string.
 #[inline]
 pub(super) fn with_atoms<'de, T>(decoder: &mut Decoder<'de>, read: impl FnOnce(Deserializer<'_, 'de>) -> T) -> T {
-    let outer = std::mem::replace(&mut decoder.wants_atoms, true);
+    let outer = std::mem::replace(&mut decoder.expects_atom, true);
     let value = read(Deserializer::new(decoder));
-    decoder.wants_atoms = outer;
+    decoder.expects_atom = outer;
     value
 }
 
-pub(super) fn is_nothing(atom: &str) -> bool {
+pub(super) fn is_nil(atom: &str) -> bool {
     matches!(atom, "nil" | "undefined")
 }
 
@@ -123,11 +123,11 @@ pub(super) fn is_text(tag: u8) -> bool {
 
 /// Consumes the next atom if its text satisfies `test`.
 #[inline]
-pub(super) fn read_if(decoder: &mut Decoder<'_>, test: impl FnOnce(&str) -> bool) -> Result<bool, DecodeError> {
+pub(super) fn consume_atom_if(decoder: &mut Decoder<'_>, test: impl FnOnce(&str) -> bool) -> Result<bool, DecodeError> {
     let start = decoder.position();
     let passes = test(&atom_text(decoder)?);
     if !passes {
-        decoder.return_to(start);
+        decoder.seek(start);
     }
     Ok(passes)
 }

@@ -6,18 +6,18 @@ use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::Deserializer;
-use super::access::{charge, finish, nested, read_text, visit_sequence};
-use super::mismatch::wrong;
-use super::shape::UnitOf;
+use super::access::{charge, check_exhausted, nested, read_text, visit_sequence};
+use super::container::UnitVisitor;
+use super::mismatch::type_mismatch;
 use super::text::atom_text;
 use crate::Term;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
-use crate::serde::module::{Module, STRUCT};
-use crate::serde::{passing, result, special};
+use crate::serde::module::{STRUCT, StructModule};
+use crate::serde::{marker, passthrough, result};
 
 /// The name of a variant.
-pub(super) struct Named<'de> {
+pub(super) struct VariantName<'de> {
     /// The name in the input.
     text: Cow<'de, str>,
     /// The corresponding variant of `Result`, if the enum is a `Result`.
@@ -29,26 +29,32 @@ pub(super) fn read_name<'de>(
     decoder: &mut Decoder<'de>,
     name: &'static str,
     variants: &'static [&'static str],
-) -> Result<Named<'de>, Error> {
+) -> Result<VariantName<'de>, Error> {
     let start = decoder.position();
     let Some(text) = read_text(decoder)? else {
-        return Err(wrong(&decoder.revisit(start), "a variant name"));
+        return Err(type_mismatch(&decoder.fork_at(start), "a variant name"));
     };
     let result = result::variant(name, variants, &text);
     // serde's default error would ask for `Ok` or `Err`, which Erlang and Elixir do not use.
-    if result.is_none() && result::is_own(name, variants) && !variants.contains(&text.as_ref()) {
-        return Err(wrong(&decoder.revisit(start), ":ok or :error"));
+    if result.is_none() && result::is_std_result(name, variants) && !variants.contains(&text.as_ref()) {
+        return Err(type_mismatch(&decoder.fork_at(start), ":ok or :error"));
     }
-    Ok(Named { text, result })
+    Ok(VariantName { text, result })
 }
 
-fn of_module(module: &str, variants: &'static [&'static str]) -> Option<&'static str> {
-    variants.iter().copied().find(|variant| Module::of_variant(variant).is_some_and(|candidate| candidate.is(module)))
+fn variant_for_module(module: &str, variants: &'static [&'static str]) -> Option<&'static str> {
+    variants
+        .iter()
+        .copied()
+        .find(|variant| StructModule::from_variant_name(variant).is_some_and(|candidate| candidate.matches(module)))
 }
 
 /// Finds the variant that matches the `__struct__` of the next map. Consumes nothing.
-pub(super) fn of_struct(decoder: &Decoder<'_>, variants: &'static [&'static str]) -> Result<&'static str, Error> {
-    let mut ahead = decoder.revisit(decoder.position());
+pub(super) fn find_struct_variant(
+    decoder: &Decoder<'_>,
+    variants: &'static [&'static str],
+) -> Result<&'static str, Error> {
+    let mut ahead = decoder.fork_at(decoder.position());
     for _ in 0..ahead.map_header()? {
         let is_struct = match ahead.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => atom_text(&mut ahead)? == STRUCT,
@@ -60,33 +66,33 @@ pub(super) fn of_struct(decoder: &Decoder<'_>, variants: &'static [&'static str]
         let is_module =
             matches!(ahead.peek_tag()?, tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM);
         if is_struct && is_module {
-            if let Some(variant) = of_module(&atom_text(&mut ahead)?, variants) {
+            if let Some(variant) = variant_for_module(&atom_text(&mut ahead)?, variants) {
                 return Ok(variant);
             }
             break;
         }
         ahead.skip()?;
     }
-    let expected = match variants.iter().any(|variant| Module::of_variant(variant).is_some()) {
+    let expected = match variants.iter().any(|variant| StructModule::from_variant_name(variant).is_some()) {
         true => "a struct that matches one of the enum's variants",
         false => "an atom or a tagged tuple",
     };
-    Err(wrong(decoder, expected))
+    Err(type_mismatch(decoder, expected))
 }
 
 /// A variant encoded as an atom or a tagged tuple. The decoder is positioned at its values.
 pub(super) struct Variant<'d, 'de> {
     pub(super) decoder: &'d mut Decoder<'de>,
-    pub(super) named: Named<'de>,
-    pub(super) left: usize,
+    pub(super) variant_name: VariantName<'de>,
+    pub(super) remaining: usize,
 }
 
 impl<'de> Variant<'_, 'de> {
     /// Calls `read` and adds the variant name to the path of any error.
     fn read<T>(self, read: impl FnOnce(&mut Decoder<'de>, usize) -> Result<T, Error>) -> Result<T, Error> {
         let start = self.decoder.position();
-        read(self.decoder, self.left)
-            .map_err(|error| error.located(start).within(Segment::Variant(self.named.text.into_owned())))
+        read(self.decoder, self.remaining)
+            .map_err(|error| error.at_offset(start).with_segment(Segment::Variant(self.variant_name.text.into_owned())))
     }
 }
 
@@ -95,7 +101,7 @@ impl<'d, 'de> de::EnumAccess<'de> for Variant<'d, 'de> {
     type Variant = Variant<'d, 'de>;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self::Variant), Error> {
-        let name = self.named.result.unwrap_or(&self.named.text);
+        let name = self.variant_name.result.unwrap_or(&self.variant_name.text);
         let value = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(name))?;
         Ok((value, self))
     }
@@ -105,44 +111,44 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
-        self.read(|_, left| finish(left))
+        self.read(|_, remaining| check_exhausted(remaining))
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
-        let is_result = self.named.result.is_some();
-        self.read(|decoder, left| {
-            let count = || de::Error::custom(format_args!("expected 1 value, found {left}"));
-            match left {
+        let is_result = self.variant_name.result.is_some();
+        self.read(|decoder, remaining| {
+            let count = || de::Error::custom(format_args!("expected 1 value, found {remaining}"));
+            match remaining {
                 1 => seed.deserialize(Deserializer::new(decoder)),
                 0 if is_result => {
                     seed.deserialize(IntoDeserializer::<Error>::into_deserializer(())).map_err(|_| count())
                 }
-                left if is_result => seed.deserialize(Values { decoder, left }),
+                remaining if is_result => seed.deserialize(ResultValues { decoder, remaining }),
                 _ => Err(count()),
             }
         })
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.read(|decoder, left| visit_sequence(decoder, left, false, visitor))
+        self.read(|decoder, remaining| visit_sequence(decoder, remaining, false, visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
-        self.read(|decoder, left| match left {
+        self.read(|decoder, remaining| match remaining {
             1 => Deserializer::new(decoder).fields("", fields, visitor),
-            left => Err(de::Error::custom(format_args!("expected 1 value (a map), found {left}"))),
+            remaining => Err(de::Error::custom(format_args!("expected 1 value (a map), found {remaining}"))),
         })
     }
 }
 
 /// A deserializer that presents several values after `:ok` or `:error` as one tuple, since `Result` holds a single
 /// value.
-struct Values<'d, 'de> {
+struct ResultValues<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
-    left: usize,
+    remaining: usize,
 }
 
-impl<'de> de::Deserializer<'de> for Values<'_, 'de> {
+impl<'de> de::Deserializer<'de> for ResultValues<'_, 'de> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -150,19 +156,19 @@ impl<'de> de::Deserializer<'de> for Values<'_, 'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visit_sequence(self.decoder, self.left, false, visitor)
+        visit_sequence(self.decoder, self.remaining, false, visitor)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        if name != special::TERM {
+        if name != marker::TERM {
             return visitor.visit_newtype_struct(self);
         }
         let mut terms = Vec::new();
-        for _ in 0..self.left {
+        for _ in 0..self.remaining {
             charge::<Term>(self.decoder)?;
             terms.push(self.decoder.term()?);
         }
-        passing::read(Term::tuple(terms), visitor)
+        passthrough::read(Term::tuple(terms), visitor)
     }
 
     forward_to_deserialize_any! {
@@ -197,7 +203,7 @@ impl<'de> de::VariantAccess<'de> for StructVariant<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
-        self.fields(&[], UnitOf(de::IgnoredAny)).map(drop)
+        self.fields(&[], UnitVisitor(de::IgnoredAny)).map(drop)
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
@@ -206,7 +212,7 @@ impl<'de> de::VariantAccess<'de> for StructVariant<'_, 'de> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, Error> {
-        Err(wrong(self.decoder, "a tuple (tuple variants cannot be Elixir structs)"))
+        Err(type_mismatch(self.decoder, "a tuple (tuple variants cannot be Elixir structs)"))
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ISO, Invalid, check_calendar};
+use super::{ISO, InvalidValue, check_calendar};
 use crate::Atom;
 
 /// An Elixir `Date` in the default calendar, with a year from -9999 to 9999.
@@ -30,9 +30,9 @@ impl Date {
     ///
     /// # Errors
     /// Fails if the year is outside -9999 to 9999, or the date does not exist.
-    pub fn new(year: i32, month: u8, day: u8) -> Result<Date, Invalid> {
+    pub fn new(year: i32, month: u8, day: u8) -> Result<Date, InvalidValue> {
         if !(-9999..=9999).contains(&year) || day < 1 || day > days_in_month(year, month) {
-            return Err(Invalid::Date { year: year.into(), month, day });
+            return Err(InvalidValue::Date { year: year.into(), month, day });
         }
         Ok(Date { year, month, day })
     }
@@ -66,7 +66,7 @@ impl Date {
     ///
     /// # Errors
     /// Fails if the year is outside -9999 to 9999.
-    pub fn from_days_since_1970(days: i64) -> Result<Date, Invalid> {
+    pub fn from_days_since_1970(days: i64) -> Result<Date, InvalidValue> {
         let days = days.saturating_add(719_468);
         let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
         let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
@@ -77,7 +77,7 @@ impl Date {
         let year = (era * 400).saturating_add(year + i64::from(month <= 2));
         match i32::try_from(year) {
             Ok(year) => Date::new(year, month, day),
-            Err(_) => Err(Invalid::Date { year, month, day }),
+            Err(_) => Err(InvalidValue::Date { year, month, day }),
         }
     }
 }
@@ -107,14 +107,14 @@ impl From<Date> for Fields {
 }
 
 impl TryFrom<Fields> for Date {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from(fields: Fields) -> Result<Date, Invalid> {
+    fn try_from(fields: Fields) -> Result<Date, InvalidValue> {
         check_calendar(fields.calendar)?;
         let Fields { year, month, day, .. } = fields;
         match i32::try_from(year) {
             Ok(year) => Date::new(year, month, day),
-            Err(_) => Err(Invalid::Date { year, month, day }),
+            Err(_) => Err(InvalidValue::Date { year, month, day }),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, ISO, Invalid, Microsecond, Time, check_calendar};
+use super::{Date, ISO, InvalidValue, Microsecond, Time, check_calendar};
 use crate::Atom;
 
 /// An Elixir `NaiveDateTime`: a date and time without a time zone.
@@ -70,17 +70,17 @@ impl NaiveDateTime {
     /// Returns the microseconds since 1970-01-01 00:00:00 in the same time zone.
     fn microseconds_since_1970(self) -> i64 {
         let day = self.time.since_midnight().as_micros() as i64;
-        i64::from(self.date.days_since_1970()) * MICROSECONDS_A_DAY + day
+        i64::from(self.date.days_since_1970()) * MICROSECONDS_PER_DAY + day
     }
 
-    fn from_microseconds_since_1970(microseconds: i64) -> Result<NaiveDateTime, Invalid> {
-        let date = Date::from_days_since_1970(microseconds.div_euclid(MICROSECONDS_A_DAY))?;
-        let day = microseconds.rem_euclid(MICROSECONDS_A_DAY).unsigned_abs();
+    fn from_microseconds_since_1970(microseconds: i64) -> Result<NaiveDateTime, InvalidValue> {
+        let date = Date::from_days_since_1970(microseconds.div_euclid(MICROSECONDS_PER_DAY))?;
+        let day = microseconds.rem_euclid(MICROSECONDS_PER_DAY).unsigned_abs();
         Ok(NaiveDateTime { date, time: Time::from_microseconds_since_midnight(day) })
     }
 }
 
-const MICROSECONDS_A_DAY: i64 = 86_400_000_000;
+const MICROSECONDS_PER_DAY: i64 = 86_400_000_000;
 
 impl DateTime {
     /// Interprets a naive date and time as UTC.
@@ -93,7 +93,7 @@ impl DateTime {
     ///
     /// # Errors
     /// Fails if the year is outside -9999 to 9999.
-    pub fn from_unix_microseconds(microseconds: i64) -> Result<DateTime, Invalid> {
+    pub fn from_unix_microseconds(microseconds: i64) -> Result<DateTime, InvalidValue> {
         NaiveDateTime::from_microseconds_since_1970(microseconds).map(DateTime::utc)
     }
 
@@ -119,13 +119,13 @@ impl From<&DateTime> for SystemTime {
 }
 
 impl TryFrom<SystemTime> for DateTime {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
     /// Converts a system time to UTC, with microsecond precision.
     ///
     /// # Errors
     /// Fails if the year is outside -9999 to 9999.
-    fn try_from(time: SystemTime) -> Result<DateTime, Invalid> {
+    fn try_from(time: SystemTime) -> Result<DateTime, InvalidValue> {
         let bounded = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         DateTime::from_unix_microseconds(match time.duration_since(SystemTime::UNIX_EPOCH) {
             Ok(after) => bounded(after),
@@ -157,9 +157,9 @@ impl From<NaiveDateTime> for NaiveFields {
 }
 
 impl TryFrom<NaiveFields> for NaiveDateTime {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from(fields: NaiveFields) -> Result<NaiveDateTime, Invalid> {
+    fn try_from(fields: NaiveFields) -> Result<NaiveDateTime, InvalidValue> {
         check_calendar(fields.calendar)?;
         let time = Time::new(fields.hour, fields.minute, fields.second)?;
         let date = Date::new(fields.year, fields.month, fields.day)?;
@@ -189,9 +189,9 @@ impl From<DateTime> for Fields {
 }
 
 impl TryFrom<Fields> for DateTime {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from(fields: Fields) -> Result<DateTime, Invalid> {
+    fn try_from(fields: Fields) -> Result<DateTime, InvalidValue> {
         let Fields { calendar, year, month, day, hour, minute, second, microsecond, .. } = fields;
         let local = NaiveFields { calendar, year, month, day, hour, minute, second, microsecond }.try_into()?;
         let Fields { time_zone, zone_abbr, utc_offset, std_offset, .. } = fields;

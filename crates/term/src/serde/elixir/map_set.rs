@@ -135,7 +135,7 @@ where
             let mut elements = None;
             while let Some(field) = fields.next_key::<Field>()? {
                 match field {
-                    Field::Map => elements = Some(fields.next_value::<KeysOf<T>>()?.0),
+                    Field::Map => elements = Some(fields.next_value::<CollectedKeys<T>>()?.0),
                     Field::Other => drop(fields.next_value::<IgnoredAny>()?),
                 }
             }
@@ -172,25 +172,25 @@ where
     }
 }
 
-struct KeysOf<T>(Vec<T>);
+struct CollectedKeys<T>(Vec<T>);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for KeysOf<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<KeysOf<T>, D::Error> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for CollectedKeys<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<CollectedKeys<T>, D::Error> {
         struct KeysVisitor<T>(PhantomData<T>);
 
         impl<'de, T: Deserialize<'de>> Visitor<'de> for KeysVisitor<T> {
-            type Value = KeysOf<T>;
+            type Value = CollectedKeys<T>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a map whose keys are the elements of a set")
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<KeysOf<T>, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<CollectedKeys<T>, A::Error> {
                 let mut all = Vec::new();
                 while let Some((element, IgnoredAny)) = pairs.next_entry()? {
                     all.push(element);
                 }
-                Ok(KeysOf(all))
+                Ok(CollectedKeys(all))
             }
         }
 

@@ -25,6 +25,10 @@ pub use map_set::MapSet;
 pub use range::Range;
 pub use time::{Microsecond, Time};
 
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `InvalidValue`")]
+pub use InvalidValue as Invalid;
+
 use crate::Atom;
 
 /// Elixir's default calendar, and the only one supported.
@@ -33,7 +37,7 @@ pub(crate) const ISO: Atom = Atom::from_static("Elixir.Calendar.ISO");
 /// The error returned for an invalid date, time or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Invalid {
+pub enum InvalidValue {
     /// The year is outside -9999 to 9999, or the date does not exist.
     #[error("{year}-{month}-{day} is not a valid date in the years -9999 to 9999")]
     Date {
@@ -73,6 +77,6 @@ pub enum Invalid {
     NotByOne(i64),
 }
 
-fn check_calendar(calendar: Atom) -> Result<(), Invalid> {
-    if calendar == ISO { Ok(()) } else { Err(Invalid::Calendar(calendar)) }
+fn check_calendar(calendar: Atom) -> Result<(), InvalidValue> {
+    if calendar == ISO { Ok(()) } else { Err(InvalidValue::Calendar(calendar)) }
 }

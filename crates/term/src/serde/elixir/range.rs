@@ -5,7 +5,7 @@ use std::ops::{self, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
-use super::Invalid;
+use super::InvalidValue;
 
 /// An Elixir range, `first..last//step`. Both bounds are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -30,8 +30,8 @@ impl Range {
     ///
     /// # Errors
     /// Fails if `step` is 0.
-    pub fn new(first: i64, last: i64, step: i64) -> Result<Range, Invalid> {
-        if step == 0 { Err(Invalid::Step) } else { Ok(Range { first, last, step }) }
+    pub fn new(first: i64, last: i64, step: i64) -> Result<Range, InvalidValue> {
+        if step == 0 { Err(InvalidValue::Step) } else { Ok(Range { first, last, step }) }
     }
 
     /// Returns the start of the range.
@@ -82,14 +82,14 @@ impl From<ops::Range<i64>> for Range {
 }
 
 impl TryFrom<Range> for RangeInclusive<i64> {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
     /// Converts an Elixir range to a Rust range with the same elements.
     ///
     /// # Errors
     /// Fails if the step is not 1.
-    fn try_from(range: Range) -> Result<RangeInclusive<i64>, Invalid> {
-        if range.step == 1 { Ok(range.first..=range.last) } else { Err(Invalid::NotByOne(range.step)) }
+    fn try_from(range: Range) -> Result<RangeInclusive<i64>, InvalidValue> {
+        if range.step == 1 { Ok(range.first..=range.last) } else { Err(InvalidValue::NotByOne(range.step)) }
     }
 }
 
@@ -100,9 +100,9 @@ impl From<Range> for Fields {
 }
 
 impl TryFrom<Fields> for Range {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from(Fields { first, last, step }: Fields) -> Result<Range, Invalid> {
+    fn try_from(Fields { first, last, step }: Fields) -> Result<Range, InvalidValue> {
         // Before Elixir 1.12, the bounds determined the direction.
         let step = step.unwrap_or(if first <= last { 1 } else { -1 });
         Range::new(first, last, step)
@@ -123,13 +123,13 @@ mod tests {
         ] {
             assert_eq!(Range::new(first, last, step).unwrap().iter().collect::<Vec<_>>(), numbers);
         }
-        assert_eq!(Range::new(1, 2, 0), Err(Invalid::Step));
+        assert_eq!(Range::new(1, 2, 0), Err(InvalidValue::Step));
         for (start, end) in [(0, 5), (3, 3), (3, 0), (0, i64::MIN)] {
             let range = start..end;
             assert!(Range::from(range.clone()).iter().eq(range));
         }
         assert_eq!(RangeInclusive::try_from(Range::from(1..=3)), Ok(1..=3));
-        assert_eq!(RangeInclusive::try_from(Range::new(3, 1, -1).unwrap()), Err(Invalid::NotByOne(-1)));
+        assert_eq!(RangeInclusive::try_from(Range::new(3, 1, -1).unwrap()), Err(InvalidValue::NotByOne(-1)));
         assert_eq!(Range::new(3, 1, -1).unwrap().to_string(), "3..1//-1");
     }
 }

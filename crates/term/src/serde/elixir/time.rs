@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ISO, Invalid, check_calendar};
+use super::{ISO, InvalidValue, check_calendar};
 use crate::Atom;
 
 /// A fraction of a second and its precision. For example, `.120` is `{120000, 3}`.
@@ -21,10 +21,10 @@ impl Microsecond {
     ///
     /// # Errors
     /// Fails if `value` is more than 999999 or `precision` is more than 6.
-    pub fn new(value: u32, precision: u8) -> Result<Microsecond, Invalid> {
+    pub fn new(value: u32, precision: u8) -> Result<Microsecond, InvalidValue> {
         match (value, precision) {
             (0..1_000_000, 0..=6) => Ok(Microsecond { value, precision }),
-            _ => Err(Invalid::Microsecond { value, precision }),
+            _ => Err(InvalidValue::Microsecond { value, precision }),
         }
     }
 
@@ -46,9 +46,9 @@ impl From<Microsecond> for (u32, u8) {
 }
 
 impl TryFrom<(u32, u8)> for Microsecond {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from((value, precision): (u32, u8)) -> Result<Microsecond, Invalid> {
+    fn try_from((value, precision): (u32, u8)) -> Result<Microsecond, InvalidValue> {
         Microsecond::new(value, precision)
     }
 }
@@ -78,10 +78,10 @@ impl Time {
     ///
     /// # Errors
     /// Fails if `hour` is more than 23, or `minute` or `second` is more than 59.
-    pub fn new(hour: u8, minute: u8, second: u8) -> Result<Time, Invalid> {
+    pub fn new(hour: u8, minute: u8, second: u8) -> Result<Time, InvalidValue> {
         match (hour, minute, second) {
             (0..24, 0..60, 0..60) => Ok(Time { hour, minute, second, microsecond: Microsecond::default() }),
-            _ => Err(Invalid::Time { hour, minute, second }),
+            _ => Err(InvalidValue::Time { hour, minute, second }),
         }
     }
 
@@ -146,9 +146,9 @@ impl From<Time> for Fields {
 }
 
 impl TryFrom<Fields> for Time {
-    type Error = Invalid;
+    type Error = InvalidValue;
 
-    fn try_from(fields: Fields) -> Result<Time, Invalid> {
+    fn try_from(fields: Fields) -> Result<Time, InvalidValue> {
         check_calendar(fields.calendar)?;
         Ok(Time::new(fields.hour, fields.minute, fields.second)?.with_microsecond(fields.microsecond))
     }

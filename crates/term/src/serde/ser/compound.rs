@@ -3,23 +3,23 @@
 
 use serde::ser::{self, Serialize};
 
-use super::{Form, Serializer, Text, atom, check_size};
+use super::{Serializer, StringStyle, Style, atom, check_size};
 use crate::codec::{Decoder, encode, tag};
 use crate::serde::error::{Error, Segment};
-use crate::serde::module::{EXCEPTION, Module, STRUCT};
-use crate::serde::passing;
-use crate::serde::special::REST;
-use crate::{Term, serde::ser::rest::Inline};
+use crate::serde::marker::REST;
+use crate::serde::module::{EXCEPTION, STRUCT, StructModule};
+use crate::serde::passthrough;
+use crate::{Term, serde::ser::rest::RestSerializer};
 
 /// A collection whose header has been written.
 pub(in crate::serde) struct Compound<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
-    kind: Kind,
+    style: Style,
+    kind: CompoundKind,
     /// The offset of the header.
     start: usize,
     /// The number of elements or entries declared in the header.
-    promised: usize,
+    declared: usize,
     written: usize,
     /// The offset of the current key.
     key: usize,
@@ -29,7 +29,7 @@ pub(in crate::serde) struct Compound<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum CompoundKind {
     List,
     Tuple,
     Map,
@@ -38,37 +38,37 @@ enum Kind {
 }
 
 impl<'a> Compound<'a> {
-    fn new(out: &'a mut Vec<u8>, form: Form, kind: Kind, start: usize, promised: usize) -> Compound<'a> {
-        Compound { out, form, kind, start, promised, written: 0, key: 0, variant: None, has_rest: false }
+    fn new(out: &'a mut Vec<u8>, style: Style, kind: CompoundKind, start: usize, declared: usize) -> Compound<'a> {
+        Compound { out, style, kind, start, declared, written: 0, key: 0, variant: None, has_rest: false }
     }
 
     #[inline]
-    pub(super) fn list(out: &'a mut Vec<u8>, form: Form, length: usize) -> Compound<'a> {
+    pub(super) fn list(out: &'a mut Vec<u8>, style: Style, length: usize) -> Compound<'a> {
         let start = out.len();
         encode::list_header(out, length);
-        Compound::new(out, form, Kind::List, start, length)
+        Compound::new(out, style, CompoundKind::List, start, length)
     }
 
     /// Continues a tuple whose header and variant tag have already been written.
     #[inline]
     pub(super) fn tuple(
         out: &'a mut Vec<u8>,
-        form: Form,
+        style: Style,
         length: usize,
         variant: Option<&'static str>,
     ) -> Compound<'a> {
-        Compound { variant, ..Compound::new(out, form, Kind::Tuple, 0, length) }
+        Compound { variant, ..Compound::new(out, style, CompoundKind::Tuple, 0, length) }
     }
 
     #[inline]
-    pub(super) fn map(out: &'a mut Vec<u8>, form: Form, length: usize) -> Compound<'a> {
+    pub(super) fn map(out: &'a mut Vec<u8>, style: Style, length: usize) -> Compound<'a> {
         let start = out.len();
         encode::map_header(out, length);
-        Compound::new(out, form.of_text(Text::Binary), Kind::Map, start, length)
+        Compound::new(out, style.with_strings(StringStyle::Binary), CompoundKind::Map, start, length)
     }
 
-    pub(super) fn inline(out: &'a mut Vec<u8>, form: Form) -> Compound<'a> {
-        Compound::new(out, form.of_text(Text::Binary), Kind::Inline, 0, 0)
+    pub(super) fn inline(out: &'a mut Vec<u8>, style: Style) -> Compound<'a> {
+        Compound::new(out, style.with_strings(StringStyle::Binary), CompoundKind::Inline, 0, 0)
     }
 
     pub(super) fn in_variant(self, variant: &'static str) -> Compound<'a> {
@@ -76,7 +76,7 @@ impl<'a> Compound<'a> {
     }
 
     /// Writes the entries that make a map an Elixir struct.
-    pub(super) fn module(&mut self, module: Module) -> Result<(), Error> {
+    pub(super) fn module(&mut self, module: StructModule) -> Result<(), Error> {
         encode::atom_str(self.out, STRUCT);
         atom(self.out, &module.parts().concat())?;
         self.written += 1;
@@ -93,7 +93,7 @@ impl<'a> Compound<'a> {
     }
 
     /// Records that a key starts at the current offset.
-    pub(super) fn at_key(&mut self) {
+    pub(super) fn mark_key(&mut self) {
         self.key = self.out.len();
     }
 
@@ -108,13 +108,13 @@ impl<'a> Compound<'a> {
     }
 
     #[inline]
-    pub(super) fn put<T: Serialize + ?Sized>(&mut self, value: &T, form: Form) -> Result<(), Error> {
-        self.put_with(|out| value.serialize(Serializer::new(out, form)))
+    pub(super) fn put<T: Serialize + ?Sized>(&mut self, value: &T, style: Style) -> Result<(), Error> {
+        self.put_with(|out| value.serialize(Serializer::new(out, style)))
     }
 
     #[inline]
     pub(super) fn put_with(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<(), Error> {
-        write(self.out).map_err(|error| self.placed(error))?;
+        write(self.out).map_err(|error| self.add_path(error))?;
         self.written += 1;
         Ok(())
     }
@@ -122,25 +122,25 @@ impl<'a> Compound<'a> {
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Error> {
         if key == REST {
-            self.written += value.serialize(Inline::new(self.out, self.form))?;
+            self.written += value.serialize(RestSerializer::new(self.out, self.style))?;
             self.has_rest = true;
             return Ok(());
         }
         self.key = self.out.len();
         atom(self.out, key)?;
-        let text = if key == STRUCT { Text::Atom } else { Text::Binary };
-        self.put(value, self.form.of_text(text))
+        let text = if key == STRUCT { StringStyle::Atom } else { StringStyle::Binary };
+        self.put(value, self.style.with_strings(text))
     }
 
     #[cold]
-    fn placed(&self, error: Error) -> Error {
-        let error = error.within(match self.kind {
-            Kind::List => Segment::Index(self.written),
-            Kind::Tuple => Segment::Element(self.written),
-            Kind::Map | Kind::Inline => Segment::Key(self.read_key()),
+    fn add_path(&self, error: Error) -> Error {
+        let error = error.with_segment(match self.kind {
+            CompoundKind::List => Segment::Index(self.written),
+            CompoundKind::Tuple => Segment::Element(self.written),
+            CompoundKind::Map | CompoundKind::Inline => Segment::Key(self.read_key()),
         });
         match self.variant {
-            Some(variant) => error.within(Segment::Variant(variant.to_owned())),
+            Some(variant) => error.with_segment(Segment::Variant(variant.to_owned())),
             None => error,
         }
     }
@@ -156,11 +156,11 @@ impl<'a> Compound<'a> {
 
     /// Finishes the collection and returns the number of elements written.
     pub(super) fn finish_counted(self) -> Result<usize, Error> {
-        if self.written != self.promised && self.kind != Kind::Inline {
-            if self.kind == Kind::Tuple {
-                let (promised, written) = (self.promised, self.written);
+        if self.written != self.declared && self.kind != CompoundKind::Inline {
+            if self.kind == CompoundKind::Tuple {
+                let (declared, written) = (self.declared, self.written);
                 return Err(ser::Error::custom(format_args!(
-                    "expected {promised} tuple elements, but {written} were serialized"
+                    "expected {declared} tuple elements, but {written} were serialized"
                 )));
             }
             check_size(self.written)?;
@@ -168,13 +168,13 @@ impl<'a> Compound<'a> {
                 count.copy_from_slice(&(self.written as u32).to_be_bytes());
             }
         }
-        if self.kind == Kind::List {
+        if self.kind == CompoundKind::List {
             if self.written == 0 {
                 self.out.truncate(self.start);
             }
             encode::nil(self.out);
         }
-        if self.has_rest && self.kind == Kind::Map {
+        if self.has_rest && self.kind == CompoundKind::Map {
             check_keys(self.out, self.start)?;
         }
         Ok(self.written)
@@ -183,12 +183,12 @@ impl<'a> Compound<'a> {
 
 /// Decodes the keys of the map at offset `start`.
 fn keys(out: &Vec<u8>, start: usize) -> Result<Vec<Term>, Error> {
-    let written = passing::written(out, start);
+    let written = passthrough::copy_output(out, start);
     let mut decoder = Decoder::new(&written);
     let mut keys = Vec::new();
     for _ in 0..decoder.map_header()? {
         keys.push(decoder.term()?);
-        decoder.pass()?;
+        decoder.discard()?;
     }
     Ok(keys)
 }
@@ -205,17 +205,17 @@ fn check_keys(out: &Vec<u8>, start: usize) -> Result<(), Error> {
 
 /// Turns the map at offset `start` into the struct that `variant` names, unless it is already a struct.
 #[inline]
-pub(super) fn into_struct(out: &mut Vec<u8>, form: Form, start: usize, variant: &'static str) -> Result<(), Error> {
+pub(super) fn into_struct(out: &mut Vec<u8>, style: Style, start: usize, variant: &'static str) -> Result<(), Error> {
     // A type that names its module writes `__struct__` as the first key.
     let head = out.get(start..).and_then(<[u8]>::first_chunk::<17>);
     if head.is_some_and(|head| head[0] == tag::MAP && head[5..] == *b"w\x0a__struct__") {
         return Ok(());
     }
-    Module::of_variant(variant).map_or(Ok(()), |module| add_module(out, form, start, module))
+    StructModule::from_variant_name(variant).map_or(Ok(()), |module| add_module(out, style, start, module))
 }
 
 #[cold]
-fn add_module(out: &mut Vec<u8>, form: Form, start: usize, mut module: Module) -> Result<(), Error> {
+fn add_module(out: &mut Vec<u8>, style: Style, start: usize, mut module: StructModule) -> Result<(), Error> {
     if out.get(start) != Some(&tag::MAP) {
         let name = Term::Atom(module.atom());
         return Err(ser::Error::custom(format_args!(
@@ -229,7 +229,7 @@ fn add_module(out: &mut Vec<u8>, form: Form, start: usize, mut module: Module) -
     }
     module.exception &= !has(EXCEPTION);
     // Append the entries, because inserting them would invalidate the offsets of shared binaries.
-    let mut fields = Compound::new(out, form, Kind::Map, start, keys.len());
+    let mut fields = Compound::new(out, style, CompoundKind::Map, start, keys.len());
     fields.add(keys.len());
     fields.module(module)?;
     fields.finish()
@@ -243,7 +243,7 @@ macro_rules! sequences {
 
             #[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-                self.put(value, self.form)
+                self.put(value, self.style)
             }
 
             #[inline]
@@ -291,11 +291,11 @@ impl ser::SerializeMap for Compound<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         self.key = self.out.len();
-        key.serialize(Serializer::new(self.out, self.form))
+        key.serialize(Serializer::new(self.out, self.style))
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.put(value, self.form)
+        self.put(value, self.style)
     }
 
     fn end(self) -> Result<(), Error> {

@@ -1,41 +1,41 @@
 //! The serde serializer.
 
 mod compound;
-mod listed;
-mod pairs;
-mod refuse;
+mod keyword;
+mod map;
+mod reject;
 mod rest;
 
 use serde::ser::{self, Serialize};
 
 use super::error::{Error, Segment};
-use super::module::Module;
-use super::passing;
+use super::marker;
+use super::module::StructModule;
+use super::passthrough;
 use super::result;
-use super::special;
 use crate::codec::{encode, tag};
 
 use compound::Compound;
-use listed::ListedSerializer;
-use pairs::Pairs;
+use keyword::KeywordSerializer;
+use map::MapSerializer;
 
 /// A serializer that appends one value to a buffer.
 pub(super) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
+    style: Style,
 }
 
 /// The settings for values that have more than one representation.
 #[derive(Clone, Copy)]
-pub(super) struct Form {
+pub(super) struct Style {
     /// Whether `None` is written as `undefined` instead of `nil`.
     pub(super) undefined: bool,
     /// The representation of strings.
-    pub(super) text: Text,
+    pub(super) text: StringStyle,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Text {
+pub(super) enum StringStyle {
     Binary,
     Atom,
     Charlist,
@@ -43,19 +43,19 @@ pub(super) enum Text {
     Raw,
 }
 
-impl Form {
-    pub(super) fn new(undefined: bool) -> Form {
-        Form { undefined, text: Text::Binary }
+impl Style {
+    pub(super) fn new(undefined: bool) -> Style {
+        Style { undefined, text: StringStyle::Binary }
     }
 
-    fn of_text(self, text: Text) -> Form {
-        Form { text, ..self }
+    fn with_strings(self, text: StringStyle) -> Style {
+        Style { text, ..self }
     }
 }
 
 impl<'a> Serializer<'a> {
-    pub(super) fn new(out: &'a mut Vec<u8>, form: Form) -> Serializer<'a> {
-        Serializer { out, form }
+    pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> Serializer<'a> {
+        Serializer { out, style }
     }
 
     fn charlist(self, text: &str) -> Result<(), Error> {
@@ -78,8 +78,8 @@ impl<'a> Serializer<'a> {
         Ok(())
     }
 
-    fn fields(self, module: Option<Module>, length: usize) -> Result<Compound<'a>, Error> {
-        let mut fields = Compound::map(self.out, self.form, length);
+    fn fields(self, module: Option<StructModule>, length: usize) -> Result<Compound<'a>, Error> {
+        let mut fields = Compound::map(self.out, self.style, length);
         if let Some(module) = module {
             fields.module(module)?;
         }
@@ -123,7 +123,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     type SerializeTuple = Compound<'a>;
     type SerializeTupleStruct = Compound<'a>;
     type SerializeTupleVariant = Compound<'a>;
-    type SerializeMap = Pairs<'a>;
+    type SerializeMap = MapSerializer<'a>;
     type SerializeStruct = Compound<'a>;
     type SerializeStructVariant = Compound<'a>;
 
@@ -181,16 +181,16 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     #[inline]
     fn serialize_str(self, text: &str) -> Result<(), Error> {
-        match self.form.text {
-            Text::Atom => atom(self.out, text),
-            Text::Charlist => self.charlist(text),
-            Text::Binary | Text::Raw => self.serialize_bytes(text.as_bytes()),
+        match self.style.text {
+            StringStyle::Atom => atom(self.out, text),
+            StringStyle::Charlist => self.charlist(text),
+            StringStyle::Binary | StringStyle::Raw => self.serialize_bytes(text.as_bytes()),
         }
     }
 
     #[inline]
     fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Error> {
-        if self.form.text == Text::Raw {
+        if self.style.text == StringStyle::Raw {
             self.out.extend_from_slice(bytes);
             return Ok(());
         }
@@ -200,7 +200,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_none(self) -> Result<(), Error> {
-        encode::atom_str(self.out, if self.form.undefined { "undefined" } else { "nil" });
+        encode::atom_str(self.out, if self.style.undefined { "undefined" } else { "nil" });
         Ok(())
     }
 
@@ -214,14 +214,14 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result<(), Error> {
-        match Module::of(name) {
+        match StructModule::from_type_name(name) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
             None => self.serialize_unit(),
         }
     }
 
     fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<(), Error> {
-        match Module::of_variant(variant) {
+        match StructModule::from_variant_name(variant) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
             None => atom(self.out, variant),
         }
@@ -229,17 +229,19 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Error> {
-        if !name.starts_with(special::PREFIX) {
+        if !name.starts_with(marker::PREFIX) {
             return value.serialize(self);
         }
         match name {
-            special::TERM => {
-                passing::write(self.out, |out| value.serialize(Serializer { out, form: self.form.of_text(Text::Raw) }))
+            marker::TERM => passthrough::write(self.out, |out| {
+                value.serialize(Serializer { out, style: self.style.with_strings(StringStyle::Raw) })
+            }),
+            marker::ATOM => value.serialize(Serializer { style: self.style.with_strings(StringStyle::Atom), ..self }),
+            marker::CHARLIST => {
+                value.serialize(Serializer { style: self.style.with_strings(StringStyle::Charlist), ..self })
             }
-            special::ATOM => value.serialize(Serializer { form: self.form.of_text(Text::Atom), ..self }),
-            special::CHARLIST => value.serialize(Serializer { form: self.form.of_text(Text::Charlist), ..self }),
-            special::UNDEFINED => value.serialize(Serializer { form: Form { undefined: true, ..self.form }, ..self }),
-            special::KEYWORD | special::PROPLIST => value.serialize(ListedSerializer::new(self.out, self.form)),
+            marker::UNDEFINED => value.serialize(Serializer { style: Style { undefined: true, ..self.style }, ..self }),
+            marker::KEYWORD | marker::PROPLIST => value.serialize(KeywordSerializer::new(self.out, self.style)),
             _ => value.serialize(self),
         }
     }
@@ -251,33 +253,33 @@ impl<'a> ser::Serializer for Serializer<'a> {
         variant: &'static str,
         value: &T,
     ) -> Result<(), Error> {
-        let Serializer { out, form } = self;
+        let Serializer { out, style } = self;
         let rust_name = variant;
         let variant = result::atom(name, rust_name);
-        let written = if Module::of_variant(variant).is_some() {
+        let written = if StructModule::from_variant_name(variant).is_some() {
             // The inner value becomes the struct.
             let start = out.len();
-            let written = value.serialize(Serializer::new(out, form));
-            written.and_then(|()| compound::into_struct(out, form, start, variant))
+            let written = value.serialize(Serializer::new(out, style));
+            written.and_then(|()| compound::into_struct(out, style, start, variant))
         } else if variant != rust_name && std::any::type_name::<T>() == "()" {
             // Check the type instead of the output, because `Ok(None)` also writes `nil` and must stay `{:ok, nil}`.
             atom(out, variant)
         } else {
             encode::tuple_header(out, 2);
             atom(out, variant)?;
-            value.serialize(Serializer::new(out, form))
+            value.serialize(Serializer::new(out, style))
         };
-        written.map_err(|error| error.within(Segment::Variant(variant.to_owned())))
+        written.map_err(|error| error.with_segment(Segment::Variant(variant.to_owned())))
     }
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Compound<'a>, Error> {
-        Ok(Compound::list(self.out, self.form, length.unwrap_or(0)))
+        Ok(Compound::list(self.out, self.style, length.unwrap_or(0)))
     }
 
     fn serialize_tuple(self, length: usize) -> Result<Compound<'a>, Error> {
         check_size(length)?;
         encode::tuple_header(self.out, length);
-        Ok(Compound::tuple(self.out, self.form, length, None))
+        Ok(Compound::tuple(self.out, self.style, length, None))
     }
 
     fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Compound<'a>, Error> {
@@ -291,7 +293,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
         variant: &'static str,
         length: usize,
     ) -> Result<Compound<'a>, Error> {
-        if Module::of_variant(variant).is_some() {
+        if StructModule::from_variant_name(variant).is_some() {
             return Err(ser::Error::custom(format_args!(
                 "cannot serialize the tuple variant {variant} as a struct: it has no field names"
             )));
@@ -299,16 +301,16 @@ impl<'a> ser::Serializer for Serializer<'a> {
         check_size(length)?;
         encode::tuple_header(self.out, length + 1);
         atom(self.out, variant)?;
-        Ok(Compound::tuple(self.out, self.form, length, Some(variant)))
+        Ok(Compound::tuple(self.out, self.style, length, Some(variant)))
     }
 
-    fn serialize_map(self, length: Option<usize>) -> Result<Pairs<'a>, Error> {
-        Ok(Pairs::new(self.out, self.form, length))
+    fn serialize_map(self, length: Option<usize>) -> Result<MapSerializer<'a>, Error> {
+        Ok(MapSerializer::new(self.out, self.style, length))
     }
 
     #[inline]
     fn serialize_struct(self, name: &'static str, length: usize) -> Result<Compound<'a>, Error> {
-        self.fields(Module::of(name), length)
+        self.fields(StructModule::from_type_name(name), length)
     }
 
     fn serialize_struct_variant(
@@ -318,7 +320,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
         variant: &'static str,
         length: usize,
     ) -> Result<Compound<'a>, Error> {
-        let module = Module::of_variant(variant);
+        let module = StructModule::from_variant_name(variant);
         if module.is_none() {
             encode::tuple_header(self.out, 2);
             atom(self.out, variant)?;

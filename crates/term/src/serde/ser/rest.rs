@@ -2,26 +2,26 @@
 
 use serde::ser::{self, Impossible, Serialize};
 
-use super::Form;
+use super::Style;
 use super::compound::Compound;
-use super::refuse::refuse;
+use super::reject::reject;
 use crate::serde::error::Error;
 
 /// A serializer that appends entries to an enclosing map and returns their number.
-pub(super) struct Inline<'a> {
+pub(super) struct RestSerializer<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
+    style: Style,
 }
 
-impl<'a> Inline<'a> {
-    pub(super) fn new(out: &'a mut Vec<u8>, form: Form) -> Inline<'a> {
-        Inline { out, form }
+impl<'a> RestSerializer<'a> {
+    pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> RestSerializer<'a> {
+        RestSerializer { out, style }
     }
 }
 
-pub(super) struct Inlined<'a>(Compound<'a>);
+pub(super) struct RestEntries<'a>(Compound<'a>);
 
-impl ser::SerializeMap for Inlined<'_> {
+impl ser::SerializeMap for RestEntries<'_> {
     type Ok = usize;
     type Error = Error;
 
@@ -38,7 +38,7 @@ impl ser::SerializeMap for Inlined<'_> {
     }
 }
 
-impl ser::SerializeStruct for Inlined<'_> {
+impl ser::SerializeStruct for RestEntries<'_> {
     type Ok = usize;
     type Error = Error;
 
@@ -51,18 +51,18 @@ impl ser::SerializeStruct for Inlined<'_> {
     }
 }
 
-impl<'a> ser::Serializer for Inline<'a> {
+impl<'a> ser::Serializer for RestSerializer<'a> {
     type Ok = usize;
     type Error = Error;
     type SerializeSeq = Impossible<usize, Error>;
     type SerializeTuple = Impossible<usize, Error>;
     type SerializeTupleStruct = Impossible<usize, Error>;
     type SerializeTupleVariant = Impossible<usize, Error>;
-    type SerializeMap = Inlined<'a>;
-    type SerializeStruct = Inlined<'a>;
+    type SerializeMap = RestEntries<'a>;
+    type SerializeStruct = RestEntries<'a>;
     type SerializeStructVariant = Impossible<usize, Error>;
 
-    refuse!(usize, no_map);
+    reject!(usize, not_a_map);
 
     fn serialize_none(self) -> Result<usize, Error> {
         Ok(0)
@@ -81,26 +81,26 @@ impl<'a> ser::Serializer for Inline<'a> {
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Self::SerializeSeq, Error> {
-        Err(no_map())
+        Err(not_a_map())
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Self::SerializeTuple, Error> {
-        Err(no_map())
+        Err(not_a_map())
     }
 
     fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, Error> {
-        Err(no_map())
+        Err(not_a_map())
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Inlined<'a>, Error> {
-        Ok(Inlined(Compound::inline(self.out, self.form)))
+    fn serialize_map(self, _: Option<usize>) -> Result<RestEntries<'a>, Error> {
+        Ok(RestEntries(Compound::inline(self.out, self.style)))
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Inlined<'a>, Error> {
-        Ok(Inlined(Compound::inline(self.out, self.form)))
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<RestEntries<'a>, Error> {
+        Ok(RestEntries(Compound::inline(self.out, self.style)))
     }
 }
 
-fn no_map() -> Error {
+fn not_a_map() -> Error {
     ser::Error::custom("a $rest field must be a struct or a map")
 }

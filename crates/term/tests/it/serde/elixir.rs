@@ -6,28 +6,28 @@ use beamline_term::elixir::{Date, DateTime, MapSet, Microsecond, NaiveDateTime, 
 use beamline_term::term;
 use serde::{Deserialize, Serialize};
 
-use super::common::{is, read, round_trip};
+use super::common::{assert_term, read, round_trip};
 
 #[test]
 fn types_serialize_as_elixir_structs() {
     let date = Date::new(2024, 2, 29).unwrap();
     let time = Time::new(12, 30, 0).unwrap().with_microsecond(Microsecond::new(123_000, 3).unwrap());
     let naive = NaiveDateTime { date, time };
-    is(&date, "~D[2024-02-29]");
-    is(&time, "~T[12:30:00.123]");
-    is(&naive, "~N[2024-02-29 12:30:00.123]");
-    is(&DateTime::utc(naive), "~U[2024-02-29 12:30:00.123Z]");
+    assert_term(&date, "~D[2024-02-29]");
+    assert_term(&time, "~T[12:30:00.123]");
+    assert_term(&naive, "~N[2024-02-29 12:30:00.123]");
+    assert_term(&DateTime::utc(naive), "~U[2024-02-29 12:30:00.123Z]");
     let berlin = DateTime {
         utc_offset: 3600,
         zone_abbr: "CET".into(),
         time_zone: "Europe/Berlin".into(),
         ..DateTime::utc(naive)
     };
-    is(&berlin, "#DateTime<2024-02-29 12:30:00.123+01:00 CET Europe/Berlin>");
-    is(&Range::from(1..=10), "1..10");
-    is(&Range::new(10, 1, -3).unwrap(), "10..1//-3");
-    is(&MapSet::from_iter([1, 2]), "MapSet.new([1, 2])");
-    is(&MapSet::<String>::default(), "MapSet.new([])");
+    assert_term(&berlin, "#DateTime<2024-02-29 12:30:00.123+01:00 CET Europe/Berlin>");
+    assert_term(&Range::from(1..=10), "1..10");
+    assert_term(&Range::new(10, 1, -3).unwrap(), "10..1//-3");
+    assert_term(&MapSet::from_iter([1, 2]), "MapSet.new([1, 2])");
+    assert_term(&MapSet::<String>::default(), "MapSet.new([])");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn map_set_helper_supports_any_collection() {
         list: Vec<(i64, bool)>,
     }
     let sets = Sets { ordered: ["a".to_owned()].into(), hashed: [5].into(), list: vec![(1, true)] };
-    is(&sets, "%{hashed: MapSet.new([5]), list: MapSet.new([{1, true}]), ordered: MapSet.new([\"a\"])}");
+    assert_term(&sets, "%{hashed: MapSet.new([5]), list: MapSet.new([{1, true}]), ordered: MapSet.new([\"a\"])}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ mod common {
     }
 
     /// Asserts that a value round-trips and that its term displays as `printed`.
-    pub(crate) fn is<T>(value: &T, printed: &str)
+    pub(crate) fn assert_term<T>(value: &T, printed: &str)
     where
         T: ::serde::Serialize + ::serde::de::DeserializeOwned + PartialEq + Debug,
     {
@@ -31,13 +31,13 @@ mod common {
     }
 }
 
+mod buffered;
 mod elixir;
 mod errors;
 mod hostile;
-mod kept;
+mod interop;
 mod model;
 mod properties;
-mod real;
 mod rest;
 mod results;
 mod ropes;

@@ -8,7 +8,7 @@ use beamline_term::{Atom, BigInt, Binary, Creation, ExportFun, Pid, Reference, T
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::common::{is, read, round_trip};
+use super::common::{assert_term, read, round_trip};
 
 #[derive(Serialize, Deserialize, PartialEq, Debug, Clone)]
 #[serde(rename_all = "snake_case")]
@@ -30,26 +30,32 @@ struct Point(i64, i64);
 
 #[test]
 fn values_serialize_to_expected_terms() {
-    is(&(1, -300, u64::MAX), "{1, -300, 18446744073709551615}");
-    is(&(i128::MIN, u128::MAX), "{-170141183460469231731687303715884105728, 340282366920938463463374607431768211455}");
-    is(&(i64::MIN, i64::MAX, i32::MIN, u8::MAX), "{-9223372036854775808, 9223372036854775807, -2147483648, 255}");
-    is(&(2.5, 0.5_f32), "{2.5, 0.5}");
-    is(&(true, false), "{true, false}");
-    is(&('é', "é".to_owned()), "{233, \"é\"}");
-    is(&vec!["a".to_owned(), "b".to_owned()], "[\"a\", \"b\"]");
-    is(&Vec::<i64>::new(), "[]");
-    is(&vec![1_u8, 2], "[1, 2]");
-    is(&(Some(true), None::<bool>), "{true, nil}");
-    is(&((), Unit), "{nil, nil}");
-    is(&(Meters(1.5), Point(1, 2)), "{1.5, {1, 2}}");
-    is(&BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 2)]), "%{\"a\" => 1, \"b\" => 2}");
-    is(&BTreeMap::from([(atom("a"), 1)]), "%{a: 1}");
-    is(&HashMap::from([((1, 2), vec![3])]), "%{{1, 2} => [3]}");
-    is(&Shape::Empty, ":empty");
-    is(&Shape::Circle(2.5), "{:circle, 2.5}");
-    is(&Shape::Pair(1, "x".into()), "{:pair, 1, \"x\"}");
-    is(&Shape::Box { width: 1, height: None }, "{:box, %{height: nil, width: 1}}");
-    is(&(atom("ok"), Term::list([1.into(), atom("x").into()])), "{:ok, [1, :x]}");
+    assert_term(&(1, -300, u64::MAX), "{1, -300, 18446744073709551615}");
+    assert_term(
+        &(i128::MIN, u128::MAX),
+        "{-170141183460469231731687303715884105728, 340282366920938463463374607431768211455}",
+    );
+    assert_term(
+        &(i64::MIN, i64::MAX, i32::MIN, u8::MAX),
+        "{-9223372036854775808, 9223372036854775807, -2147483648, 255}",
+    );
+    assert_term(&(2.5, 0.5_f32), "{2.5, 0.5}");
+    assert_term(&(true, false), "{true, false}");
+    assert_term(&('é', "é".to_owned()), "{233, \"é\"}");
+    assert_term(&vec!["a".to_owned(), "b".to_owned()], "[\"a\", \"b\"]");
+    assert_term(&Vec::<i64>::new(), "[]");
+    assert_term(&vec![1_u8, 2], "[1, 2]");
+    assert_term(&(Some(true), None::<bool>), "{true, nil}");
+    assert_term(&((), Unit), "{nil, nil}");
+    assert_term(&(Meters(1.5), Point(1, 2)), "{1.5, {1, 2}}");
+    assert_term(&BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 2)]), "%{\"a\" => 1, \"b\" => 2}");
+    assert_term(&BTreeMap::from([(atom("a"), 1)]), "%{a: 1}");
+    assert_term(&HashMap::from([((1, 2), vec![3])]), "%{{1, 2} => [3]}");
+    assert_term(&Shape::Empty, ":empty");
+    assert_term(&Shape::Circle(2.5), "{:circle, 2.5}");
+    assert_term(&Shape::Pair(1, "x".into()), "{:pair, 1, \"x\"}");
+    assert_term(&Shape::Box { width: 1, height: None }, "{:box, %{height: nil, width: 1}}");
+    assert_term(&(atom("ok"), Term::list([1.into(), atom("x").into()])), "{:ok, [1, :x]}");
 }
 
 #[test]
@@ -225,10 +231,10 @@ impl Texts {
 
 #[test]
 fn helpers_change_field_representation() {
-    is(&Texts::new(), "%{file: [97, 233], name: :ok, none: :undefined}");
+    assert_term(&Texts::new(), "%{file: [97, 233], name: :ok, none: :undefined}");
     let other = Texts { name: "a b".into(), file: "日".into(), none: Some(1) };
-    is(&other, "%{file: [26085], name: :\"a b\", none: 1}");
-    is(&Texts { file: String::new(), ..other }, "%{file: [], name: :\"a b\", none: 1}");
+    assert_term(&other, "%{file: [26085], name: :\"a b\", none: 1}");
+    assert_term(&Texts { file: String::new(), ..other }, "%{file: [], name: :\"a b\", none: 1}");
     let json = serde_json::to_string(&Texts::new()).unwrap();
     assert_eq!(json, r#"{"name":"ok","file":"aé","none":null}"#);
     assert_eq!(serde_json::from_str::<Texts>(&json).unwrap(), Texts::new());
@@ -240,7 +246,10 @@ fn helpers_change_field_representation() {
         #[serde(with = "beamline_term::serde::charlist")]
         file: Option<String>,
     }
-    is(&Many { names: vec!["a".into(), "b".into()], file: Some("x".into()) }, "%{file: ~c\"x\", names: [:a, :b]}");
+    assert_term(
+        &Many { names: vec!["a".into(), "b".into()], file: Some("x".into()) },
+        "%{file: ~c\"x\", names: [:a, :b]}",
+    );
 }
 
 #[test]
@@ -280,7 +289,7 @@ impl Limits {
 
 #[test]
 fn keyword_lists_round_trip() {
-    is(&Limits::new(), "%{list: [port: 1, up: true]}");
+    assert_term(&Limits::new(), "%{list: [port: 1, up: true]}");
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Lists {
@@ -302,8 +311,8 @@ fn keyword_lists_round_trip() {
         maybe: None,
         atoms: HashMap::new(),
     };
-    is(&value, "%{atoms: [], map: [a: 1, \"b c\": 2], maybe: nil, pairs: [x: {1, 2}, x: nil], texts: [k: 1]}");
-    is(
+    assert_term(&value, "%{atoms: [], map: [a: 1, \"b c\": 2], maybe: nil, pairs: [x: {1, 2}, x: nil], texts: [k: 1]}");
+    assert_term(
         &Lists { maybe: Some(Listen::default()), ..value },
         "%{atoms: [], map: [a: 1, \"b c\": 2], maybe: [port: 0, up: false], pairs: [x: {1, 2}, x: nil], texts: [k: 1]}",
     );
@@ -347,7 +356,7 @@ fn property_lists_accept_bare_atoms() {
     assert_eq!(read::<Holder<Vec<Term>>>(list.clone()).unwrap().0, list.as_list().unwrap().to_vec());
     let map: BTreeMap<String, Option<Term>> = read::<Holder<_>>(term!([:a, {:b, 2}])).unwrap().0;
     assert_eq!(map, BTreeMap::from([("a".to_owned(), Some(term!(true))), ("b".to_owned(), Some(term!(2)))]));
-    is(&Holder(listen), "[port: 1, up: true]");
+    assert_term(&Holder(listen), "[port: 1, up: true]");
 }
 
 #[derive(Serialize, Deserialize, PartialEq, Debug, Clone)]
@@ -379,13 +388,13 @@ struct UnitStruct;
 
 #[test]
 fn renamed_types_map_to_elixir_structs() {
-    is(&User::new(), "%MyApp.User{age: 7, name: \"x\"}");
-    is(&vec![Some(User::new()), None], "[%MyApp.User{age: 7, name: \"x\"}, nil]");
-    is(&Gone { message: "m".into() }, "%MyApp.Gone{message: \"m\"}");
+    assert_term(&User::new(), "%MyApp.User{age: 7, name: \"x\"}");
+    assert_term(&vec![Some(User::new()), None], "[%MyApp.User{age: 7, name: \"x\"}, nil]");
+    assert_term(&Gone { message: "m".into() }, "%MyApp.Gone{message: \"m\"}");
     let gone = to_term(&Gone { message: "m".into() }).unwrap();
     assert_eq!(gone, term!(%{__struct__: :"Elixir.MyApp.Gone", __exception__: true, message: "m"}));
-    is(&Empty {}, "%MyApp.Empty{}");
-    is(&UnitStruct, "%MyApp.Unit{}");
+    assert_term(&Empty {}, "%MyApp.Empty{}");
+    assert_term(&UnitStruct, "%MyApp.Unit{}");
 
     let other = term!(%{__struct__: :"Elixir.MyApp.Other", name: "x", age: 7});
     let error = read::<Vec<User>>(Term::list([other])).unwrap_err();
@@ -426,12 +435,12 @@ enum Tagged {
 
 #[test]
 fn renamed_variants_map_to_elixir_structs() {
-    is(&Event::Joined { name: "x".into() }, "%MyApp.Joined{name: \"x\"}");
-    is(&Event::User(User::new()), "%MyApp.User{age: 7, name: \"x\"}");
-    is(&Event::Closed, "%MyApp.Closed{}");
-    is(&Event::Tick, ":tick");
-    is(&Event::Module, "MyApp.Module");
-    is(&Tagged::Joined { name: "x".into(), at: (1, 2) }, "%MyApp.Joined{at: {1, 2}, name: \"x\"}");
+    assert_term(&Event::Joined { name: "x".into() }, "%MyApp.Joined{name: \"x\"}");
+    assert_term(&Event::User(User::new()), "%MyApp.User{age: 7, name: \"x\"}");
+    assert_term(&Event::Closed, "%MyApp.Closed{}");
+    assert_term(&Event::Tick, ":tick");
+    assert_term(&Event::Module, "MyApp.Module");
+    assert_term(&Tagged::Joined { name: "x".into(), at: (1, 2) }, "%MyApp.Joined{at: {1, 2}, name: \"x\"}");
     let error = read::<Event>(term!(%{a: 1, __struct__: :"Elixir.MyApp.Other"})).unwrap_err().to_string();
     assert!(error.contains("expected a struct that matches one of the enum's variants"), "{error}");
 }
@@ -446,8 +455,8 @@ struct WithRest {
 #[test]
 fn rest_field_collects_unknown_keys() {
     let rest = BTreeMap::from([(atom("at"), term!({1, 2})), (atom("who"), pid().into()), (atom("s"), term!(:ok))]);
-    is(&WithRest { name: "x".into(), rest }, "%{at: {1, 2}, name: \"x\", s: :ok, who: #PID<a@b.1.0>}");
-    is(&WithRest { name: "x".into(), rest: BTreeMap::new() }, "%{name: \"x\"}");
+    assert_term(&WithRest { name: "x".into(), rest }, "%{at: {1, 2}, name: \"x\", s: :ok, who: #PID<a@b.1.0>}");
+    assert_term(&WithRest { name: "x".into(), rest: BTreeMap::new() }, "%{name: \"x\"}");
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     #[serde(rename = "%MyApp.Any")]
@@ -457,7 +466,7 @@ fn rest_field_collects_unknown_keys() {
         last: i64,
     }
     let rest = beamline_term::Map::new([(term!({ 1 }), term!([1 | 2])), ("b".into(), 1.into())]);
-    is(&AnyRest { rest, last: 1 }, "%{:__struct__ => MyApp.Any, :last => 1, {1} => [1 | 2], \"b\" => 1}");
+    assert_term(&AnyRest { rest, last: 1 }, "%{:__struct__ => MyApp.Any, :last => 1, {1} => [1 | 2], \"b\" => 1}");
     let error = read::<WithRest>(term!(%{name: "x", "text" => 1})).unwrap_err();
     assert_eq!(error.to_string(), "expected an atom, found the binary \"text\" at byte 18");
 }
@@ -479,8 +488,8 @@ fn term_types_work_as_fields() {
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     struct Big(#[serde(with = "beamline_term::serde::bigint")] BigInt);
-    is(&Big(BigInt::from(5)), "5");
-    is(&Big(BigInt::from(u128::MAX) * 10), "3402823669209384634633746074317682114550");
+    assert_term(&Big(BigInt::from(5)), "5");
+    assert_term(&Big(BigInt::from(u128::MAX) * 10), "3402823669209384634633746074317682114550");
     assert_eq!(read::<Pid>(1).unwrap_err().to_string(), "expected a pid, found the integer 1 at byte 1");
     assert_eq!(
         read::<Reference>(pid()).unwrap_err().to_string(),

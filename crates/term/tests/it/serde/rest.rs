@@ -7,7 +7,7 @@ use beamline_term::{Atom, Binary, Map, Term, atom, term};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::common::{is, read, round_trip};
+use super::common::{assert_term, read, round_trip};
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 struct Job<R> {
@@ -48,9 +48,9 @@ fn rejects_duplicate_keys_in_rest() {
 #[test]
 fn rest_works_in_keyword_lists() {
     let job = Job { id: 1, rest: Rest::from([(atom("b"), term!({2, 3})), (atom("c"), term!([]))]), last: None };
-    is(&Proplist(job), "[id: 1, b: {2, 3}, c: [], last: nil]");
-    is(&Proplist(Job { id: 1, rest: Rest::new(), last: None }), "[id: 1, last: nil]");
-    is(&Proplist(Job { id: 1, rest: None::<Rest>, last: None }), "[id: 1, last: nil]");
+    assert_term(&Proplist(job), "[id: 1, b: {2, 3}, c: [], last: nil]");
+    assert_term(&Proplist(Job { id: 1, rest: Rest::new(), last: None }), "[id: 1, last: nil]");
+    assert_term(&Proplist(Job { id: 1, rest: None::<Rest>, last: None }), "[id: 1, last: nil]");
     let list = term!([:bare, {:id, 1}, {:id, :again}, {:b, 2}, {:last, nil}]);
     let rest = Rest::from([(atom("bare"), true.into()), (atom("b"), 2.into())]);
     assert_eq!(read::<Proplist<Job<Rest>>>(list.clone()).unwrap().0.rest, rest);
@@ -69,7 +69,7 @@ fn rest_can_be_a_struct() {
         rest: Map,
     }
     let more = More { b: 2, rest: Map::new([(0.into(), 7.into()), (atom("c").into(), 3.into())]) };
-    is(&Job { id: 1, rest: more, last: None }, "%{0 => 7, :b => 2, :c => 3, :id => 1, :last => nil}");
+    assert_term(&Job { id: 1, rest: more, last: None }, "%{0 => 7, :b => 2, :c => 3, :id => 1, :last => nil}");
     #[derive(Deserialize, PartialEq, Debug)]
     struct One {
         b: i64,
@@ -102,7 +102,7 @@ fn renamed_variant_turns_a_map_into_a_struct() {
         #[serde(rename = "%MyApp.T")]
         Any(Term),
     }
-    is(&Event::J(Inner { x: 1 }), "%MyApp.J{x: 1}");
+    assert_term(&Event::J(Inner { x: 1 }), "%MyApp.J{x: 1}");
     let gone = to_term(&Event::Gone(Inner { x: 1 })).unwrap();
     assert_eq!(gone, term!(%{__struct__: :"Elixir.MyApp.Gone", __exception__: true, x: 1}));
     let whole = term!(%{__meta__: 1, __struct__: :"Elixir.MyApp.T"});

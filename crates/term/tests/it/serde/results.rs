@@ -6,7 +6,7 @@ use beamline_term::serde::to_bytes;
 use beamline_term::{Atom, Term, atom, term};
 use serde::{Deserialize, Serialize};
 
-use super::common::{is, read};
+use super::common::{assert_term, read};
 
 type Reply<T> = Result<T, Atom>;
 
@@ -15,12 +15,12 @@ fn results_serialize_as_ok_and_error_tuples() {
     assert_eq!(to_bytes(&Reply::Ok(5)).unwrap(), b"\x83h\x02w\x02oka\x05");
     assert_eq!(to_bytes(&Reply::Ok(())).unwrap(), b"\x83w\x02ok");
     assert_eq!(to_bytes(&Err::<i64, _>(())).unwrap(), b"\x83w\x05error");
-    is(&Reply::Ok("x".to_owned()), "{:ok, \"x\"}");
-    is(&Reply::<i64>::Err(atom("enoent")), "{:error, :enoent}");
-    is(&Reply::Ok(None::<i64>), "{:ok, nil}");
-    is(&Reply::Ok((1, 2)), "{:ok, {1, 2}}");
-    is(&Reply::Ok(Reply::Ok(())), "{:ok, :ok}");
-    is(&BTreeMap::from([(1, Reply::Ok(true)), (2, Err(atom("x")))]), "%{1 => {:ok, true}, 2 => {:error, :x}}");
+    assert_term(&Reply::Ok("x".to_owned()), "{:ok, \"x\"}");
+    assert_term(&Reply::<i64>::Err(atom("enoent")), "{:error, :enoent}");
+    assert_term(&Reply::Ok(None::<i64>), "{:ok, nil}");
+    assert_term(&Reply::Ok((1, 2)), "{:ok, {1, 2}}");
+    assert_term(&Reply::Ok(Reply::Ok(())), "{:ok, :ok}");
+    assert_term(&BTreeMap::from([(1, Reply::Ok(true)), (2, Err(atom("x")))]), "%{1 => {:ok, true}, 2 => {:error, :x}}");
     assert_eq!(serde_json::to_string(&Reply::Ok(5)).unwrap(), r#"{"Ok":5}"#);
 }
 
@@ -60,9 +60,9 @@ fn custom_enums_named_result_round_trip() {
             Late(i64),
         }
     }
-    is(&plain::Result::Ok, ":Ok");
-    is(&plain::Result::Err { code: 1 }, "{:Err, %{code: 1}}");
-    is(&plain::Result::Late(1), "{:Late, 1}");
+    assert_term(&plain::Result::Ok, ":Ok");
+    assert_term(&plain::Result::Err { code: 1 }, "{:Err, %{code: 1}}");
+    assert_term(&plain::Result::Late(1), "{:Late, 1}");
     let error = read::<plain::Result>(term!(:x)).unwrap_err().to_string();
     assert!(error.starts_with("unknown variant `x`"), "{error}");
 
@@ -75,6 +75,6 @@ fn custom_enums_named_result_round_trip() {
             Late,
         }
     }
-    is(&values::Result::Ok(1), "{:ok, 1}");
-    is(&values::Result::Late, ":Late");
+    assert_term(&values::Result::Ok(1), "{:ok, 1}");
+    assert_term(&values::Result::Late, ":Late");
 }

@@ -2,20 +2,20 @@
 
 use super::decoder::Decoder;
 use super::error::Result;
-use super::{recent, tag};
+use super::{cache, tag};
 use crate::inline::{self, Inline};
 use crate::{Atom, Creation, Origin, Pid, Port, Reference};
 
 /// An encoded atom that has not been validated yet.
 #[derive(Clone, Copy)]
-enum Written<'a> {
+enum RawAtom<'a> {
     Utf8(&'a [u8]),
     Latin1(&'a [u8]),
     Header(&'a Atom),
 }
 
 /// The header of a three-word reference.
-const THREE_WORDS: &[u8] = &[tag::NEWER_REFERENCE, 0, 3];
+const THREE_WORD_REFERENCE: &[u8] = &[tag::NEWER_REFERENCE, 0, 3];
 
 impl<'a> Decoder<'a> {
     /// Reads an atom.
@@ -26,54 +26,54 @@ impl<'a> Decoder<'a> {
         if let Some(atom) = self.short_atom() {
             return Ok(atom);
         }
-        let written = self.written()?;
-        self.make(written)
+        let raw_atom = self.raw_atom()?;
+        self.build_atom(raw_atom)
     }
 
     /// Reads an ASCII atom of up to 16 bytes, if one is next.
     #[inline]
     fn short_atom(&mut self) -> Option<Atom> {
-        let [tag::SMALL_ATOM_UTF8, length @ ..=16, after @ ..] = self.left else { return None };
-        let left = after.get(usize::from(*length)..)?;
-        let number = inline::number(after, usize::from(*length))?;
-        if !inline::is_ascii_number(number) {
+        let [tag::SMALL_ATOM_UTF8, length @ ..=16, after @ ..] = self.remaining else { return None };
+        let remaining = after.get(usize::from(*length)..)?;
+        let number = inline::load_u128(after, usize::from(*length))?;
+        if !inline::is_ascii_u128(number) {
             return None;
         }
-        self.left = left;
-        Some(Atom::of_inline(Inline::of_number(number, *length)))
+        self.remaining = remaining;
+        Some(Atom::from_inline(Inline::from_u128(number, *length)))
     }
 
     /// Matches `head`, a node name and `N` words, which is how current OTP releases encode an identifier.
     ///
     /// Returns the name, the words and the input after them. Consumes nothing.
     #[inline]
-    fn identifier<const N: usize>(&self, head: &[u8]) -> Option<(&'a [u8], [u32; N], &'a [u8])> {
-        let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.left.strip_prefix(head)? else { return None };
+    fn peek_identifier<const N: usize>(&self, head: &[u8]) -> Option<(&'a [u8], [u32; N], &'a [u8])> {
+        let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.remaining.strip_prefix(head)? else { return None };
         let (node, after) = after.split_at_checked(usize::from(*length))?;
-        let (words, left) = after.split_at_checked(4 * N)?;
+        let (words, remaining) = after.split_at_checked(4 * N)?;
         let words = words.as_chunks().0.first_chunk()?;
-        Some((node, words.map(u32::from_be_bytes), left))
+        Some((node, words.map(u32::from_be_bytes), remaining))
     }
 
-    fn written(&mut self) -> Result<Written<'a>> {
+    fn raw_atom(&mut self) -> Result<RawAtom<'a>> {
         Ok(match self.u8()? {
             tag::SMALL_ATOM_UTF8 => {
                 let length = usize::from(self.u8()?);
-                Written::Utf8(self.take(length)?)
+                RawAtom::Utf8(self.take(length)?)
             }
             tag::ATOM_UTF8 => {
                 let length = self.u16()?;
-                Written::Utf8(self.take(length)?)
+                RawAtom::Utf8(self.take(length)?)
             }
             tag::SMALL_ATOM => {
                 let length = usize::from(self.u8()?);
-                Written::Latin1(self.take(length)?)
+                RawAtom::Latin1(self.take(length)?)
             }
             tag::ATOM => {
                 let length = self.u16()?;
-                Written::Latin1(self.take(length)?)
+                RawAtom::Latin1(self.take(length)?)
             }
-            tag::ATOM_CACHE_REF => Written::Header(self.header_atom()?),
+            tag::ATOM_CACHE_REF => RawAtom::Header(self.header_atom()?),
             tag => return Err(self.unexpected(tag, "an atom")),
         })
     }
@@ -90,21 +90,21 @@ impl<'a> Decoder<'a> {
             .ok_or_else(|| self.invalid("atom cache reference: the index is out of range"))
     }
 
-    fn make(&self, written: Written<'_>) -> Result<Atom> {
-        match written {
-            Written::Header(atom) => Ok(atom.clone()),
-            Written::Utf8(text) => self.utf8(text),
-            Written::Latin1(text) if text.is_ascii() => self.utf8(text),
-            Written::Latin1(text) => {
+    fn build_atom(&self, raw_atom: RawAtom<'_>) -> Result<Atom> {
+        match raw_atom {
+            RawAtom::Header(atom) => Ok(atom.clone()),
+            RawAtom::Utf8(text) => self.utf8_atom(text),
+            RawAtom::Latin1(text) if text.is_ascii() => self.utf8_atom(text),
+            RawAtom::Latin1(text) => {
                 let text: String = text.iter().map(|byte| char::from(*byte)).collect();
-                self.utf8(text.as_bytes())
+                self.utf8_atom(text.as_bytes())
             }
         }
     }
 
-    fn utf8(&self, text: &[u8]) -> Result<Atom> {
-        if text.len() > Inline::ROOM
-            && let Some(atom) = recent::atom(text)
+    fn utf8_atom(&self, text: &[u8]) -> Result<Atom> {
+        if text.len() > Inline::CAPACITY
+            && let Some(atom) = cache::atom(text)
         {
             return Ok(atom);
         }
@@ -116,16 +116,16 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads an identifier's creation and returns its origin. The origin is usually cached, which avoids an allocation.
-    fn origin(&mut self, node: Written<'_>, short_creation: bool) -> Result<Origin> {
+    fn origin(&mut self, node: RawAtom<'_>, short_creation: bool) -> Result<Origin> {
         let creation = if short_creation { u32::from(self.u8()?) } else { self.u32()? };
-        self.origin_of(node, creation)
+        self.cached_origin(node, creation)
     }
 
-    fn origin_of(&self, node: Written<'_>, creation: u32) -> Result<Origin> {
+    fn cached_origin(&self, node: RawAtom<'_>, creation: u32) -> Result<Origin> {
         let creation = Creation::new(creation);
         match node {
-            Written::Utf8(text) => recent::origin(text, creation, || self.make(node)),
-            _ => self.make(node).map(|node| Origin::new(node, creation)),
+            RawAtom::Utf8(text) => cache::origin(text, creation, || self.build_atom(node)),
+            _ => self.build_atom(node).map(|node| Origin::new(node, creation)),
         }
     }
 
@@ -134,45 +134,45 @@ impl<'a> Decoder<'a> {
     /// # Errors
     /// Fails if the next term is not a pid or is truncated.
     pub fn pid(&mut self) -> Result<Pid> {
-        if let Some((node, [id, serial, creation], left)) = self.identifier(&[tag::NEW_PID]) {
-            self.left = left;
-            return Ok(Pid::of(self.origin_of(Written::Utf8(node), creation)?, id, serial));
+        if let Some((node, [id, serial, creation], remaining)) = self.peek_identifier(&[tag::NEW_PID]) {
+            self.remaining = remaining;
+            return Ok(Pid::with_origin(self.cached_origin(RawAtom::Utf8(node), creation)?, id, serial));
         }
         let tag = self.u8()?;
         if !matches!(tag, tag::NEW_PID | tag::PID) {
             return Err(self.unexpected(tag, "a pid"));
         }
-        let node = self.written()?;
+        let node = self.raw_atom()?;
         let (id, serial) = (self.u32()?, self.u32()?);
-        Ok(Pid::of(self.origin(node, tag == tag::PID)?, id, serial))
+        Ok(Pid::with_origin(self.origin(node, tag == tag::PID)?, id, serial))
     }
 
-    /// Skips a pid. Like [`Decoder::pass`], this only checks its structure.
+    /// Skips a pid. Like [`Decoder::discard`], this only checks its structure.
     ///
     /// # Errors
     /// Fails if the next term is not a pid or is truncated.
-    pub fn pass_pid(&mut self) -> Result<()> {
-        if let Some((_, [_, _, _], left)) = self.identifier(&[tag::NEW_PID]) {
-            self.left = left;
+    pub fn skip_pid(&mut self) -> Result<()> {
+        if let Some((_, [_, _, _], remaining)) = self.peek_identifier(&[tag::NEW_PID]) {
+            self.remaining = remaining;
             return Ok(());
         }
         match self.peek_tag()? {
-            tag::NEW_PID | tag::PID => self.pass(),
+            tag::NEW_PID | tag::PID => self.discard(),
             tag => Err(self.unexpected(tag, "a pid")),
         }
     }
 
-    /// Skips a reference. Like [`Decoder::pass`], this only checks its structure.
+    /// Skips a reference. Like [`Decoder::discard`], this only checks its structure.
     ///
     /// # Errors
     /// Fails if the next term is not a reference or is truncated.
-    pub fn pass_reference(&mut self) -> Result<()> {
-        if let Some((_, [_, _, _, _], left)) = self.identifier(THREE_WORDS) {
-            self.left = left;
+    pub fn skip_reference(&mut self) -> Result<()> {
+        if let Some((_, [_, _, _, _], remaining)) = self.peek_identifier(THREE_WORD_REFERENCE) {
+            self.remaining = remaining;
             return Ok(());
         }
         match self.peek_tag()? {
-            tag::NEWER_REFERENCE | tag::NEW_REFERENCE | tag::REFERENCE => self.pass(),
+            tag::NEWER_REFERENCE | tag::NEW_REFERENCE | tag::REFERENCE => self.discard(),
             tag => Err(self.unexpected(tag, "a reference")),
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Decoder<'a> {
         if !matches!(tag, tag::V4_PORT | tag::NEW_PORT | tag::PORT) {
             return Err(self.unexpected(tag, "a port"));
         }
-        let node = self.written()?;
+        let node = self.raw_atom()?;
         let id = if tag == tag::V4_PORT { u64::from_be_bytes(self.array()?) } else { u64::from(self.u32()?) };
         Ok(Port::at(&self.origin(node, tag == tag::PORT)?, id))
     }
@@ -191,11 +191,11 @@ impl<'a> Decoder<'a> {
     ///
     /// Returns `None` and consumes nothing if the next term is anything else.
     pub fn own_reference(&mut self, origin: &Origin) -> Option<[u32; 3]> {
-        let (node, [creation, words @ ..], left) = self.identifier::<4>(THREE_WORDS)?;
+        let (node, [creation, words @ ..], remaining) = self.peek_identifier::<4>(THREE_WORD_REFERENCE)?;
         if creation != origin.creation().get() || node != origin.node().as_bytes() {
             return None;
         }
-        self.left = left;
+        self.remaining = remaining;
         Some(words)
     }
 
@@ -204,9 +204,9 @@ impl<'a> Decoder<'a> {
     /// # Errors
     /// Fails if the next term is not a reference or is truncated.
     pub fn reference(&mut self) -> Result<Reference> {
-        if let Some((node, [creation, words @ ..], left)) = self.identifier::<4>(THREE_WORDS) {
-            self.left = left;
-            return Ok(Reference::of_three(self.origin_of(Written::Utf8(node), creation)?, words));
+        if let Some((node, [creation, words @ ..], remaining)) = self.peek_identifier::<4>(THREE_WORD_REFERENCE) {
+            self.remaining = remaining;
+            return Ok(Reference::from_three_words(self.cached_origin(RawAtom::Utf8(node), creation)?, words));
         }
         let tag = self.u8()?;
         let count = match tag {
@@ -214,7 +214,7 @@ impl<'a> Decoder<'a> {
             tag::REFERENCE => 1,
             tag => return Err(self.unexpected(tag, "a reference")),
         };
-        let node = self.written()?;
+        let node = self.raw_atom()?;
         let mut words = [0; Reference::MAX_WORDS];
         let Some(words) = words.get_mut(..count) else {
             return Err(self.invalid("reference: it has more than 5 words"));
@@ -274,7 +274,7 @@ mod tests {
         for length in 0..=out.len() {
             let bytes = Bytes::copy_from_slice(&out[..length]);
             let (mut decoder, mut other) = (Decoder::new(&bytes), Decoder::new(&bytes));
-            assert_eq!(decoder.pass_pid().is_ok(), other.pid().is_ok_and(|read| read == pid), "{length}");
+            assert_eq!(decoder.skip_pid().is_ok(), other.pid().is_ok_and(|read| read == pid), "{length}");
         }
         for words in [&[1, 2, 3][..], &[1, 2, 3, 4, 5]] {
             let reference = Reference::at(&origin, words).expect("at most 5 words");
@@ -284,10 +284,10 @@ mod tests {
                 let bytes = Bytes::copy_from_slice(&out[..length]);
                 let (mut decoder, mut other) = (Decoder::new(&bytes), Decoder::new(&bytes));
                 let is_read = other.reference().is_ok_and(|read| read == reference);
-                assert_eq!(decoder.pass_reference().is_ok(), is_read, "{length}");
+                assert_eq!(decoder.skip_reference().is_ok(), is_read, "{length}");
             }
         }
         let nil = Bytes::from_static(&[tag::NIL]);
-        assert!(Decoder::new(&nil).pass_pid().is_err() && Decoder::new(&nil).pass_reference().is_err());
+        assert!(Decoder::new(&nil).skip_pid().is_err() && Decoder::new(&nil).skip_reference().is_err());
     }
 }

@@ -6,35 +6,35 @@ use super::tag;
 
 impl<'a> Decoder<'a> {
     /// Returns a second decoder at an earlier position.
-    pub(crate) fn revisit(&self, position: usize) -> Decoder<'a> {
+    pub(crate) fn fork_at(&self, position: usize) -> Decoder<'a> {
         let mut other = self.fork();
-        other.return_to(position);
+        other.seek(position);
         // The count of pending elements only applies to the original position.
-        other.owed = 0;
+        other.pending_elements = 0;
         other
     }
 
     /// Moves to a position that the decoder has already visited.
     #[inline]
-    pub(crate) fn return_to(&mut self, position: usize) {
-        self.left = self.onward_of(position);
+    pub(crate) fn seek(&mut self, position: usize) {
+        self.remaining = self.input_from(position);
     }
 
     /// Returns an upper bound on the number of elements that can follow: the bytes not reserved for pending elements.
-    pub(crate) fn room(&self) -> usize {
-        self.left.len().saturating_sub(self.owed)
+    pub(crate) fn max_elements(&self) -> usize {
+        self.remaining.len().saturating_sub(self.pending_elements)
     }
 
     /// Records how many elements are still expected by the enclosing containers (`outer`) and the current one (`own`).
     #[inline]
-    pub(crate) fn owe(&mut self, outer: usize, own: usize) {
-        self.owed = outer + own;
+    pub(crate) fn set_pending_elements(&mut self, outer: usize, own: usize) {
+        self.pending_elements = outer + own;
     }
 
     /// Returns the number of elements that the open containers still expect.
     #[inline]
-    pub(crate) fn owed(&self) -> usize {
-        self.owed
+    pub(crate) fn pending_elements(&self) -> usize {
+        self.pending_elements
     }
 
     /// Reads an atom and borrows its text from the input.
@@ -45,7 +45,7 @@ impl<'a> Decoder<'a> {
     /// Fails if the next term is not an atom or is truncated.
     #[inline]
     pub(crate) fn atom_text(&mut self) -> Result<Option<&'a str>, DecodeError> {
-        let start = self.left;
+        let start = self.remaining;
         let tag = self.u8()?;
         let length = match tag {
             tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => usize::from(self.u8()?),
@@ -59,7 +59,7 @@ impl<'a> Decoder<'a> {
                 Ok(Some(text))
             }
             _ => {
-                self.left = start;
+                self.remaining = start;
                 Ok(None)
             }
         }

@@ -8,7 +8,7 @@ pub(super) const TERM: &str = "$beamline::Term";
 /// A string that is written as an atom.
 pub(super) const ATOM: &str = "$beamline::Atom";
 /// Strings that can be read from any atom, including `nil` and `true`.
-pub(super) const TEXTS: &str = "$beamline::atoms";
+pub(super) const ANY_ATOM: &str = "$beamline::atoms";
 /// A string that is written as a charlist.
 pub(super) const CHARLIST: &str = "$beamline::charlist";
 /// A value in which `None` is written as `undefined`.

@@ -6,24 +6,24 @@ use serde::de::{self, DeserializeSeed, Deserializer as _, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::Deserializer;
-use super::access::{charge, finish, nested, no_pair};
-use super::mismatch::wrong;
-use super::rest::Rest;
-use super::shape::end_of_list;
-use super::text::{atom_text, is_nothing, is_text, read_if, with_atoms};
+use super::access::{charge, check_exhausted, nested, not_a_pair};
+use super::container::end_of_list;
+use super::mismatch::type_mismatch;
+use super::rest::RestDeserializer;
+use super::text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms};
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
-use crate::serde::{passing, special};
+use crate::serde::{marker, passthrough};
 
 /// A deserializer for `[key: value]`. If `allow_bare` is set, a bare atom is a key with the value `true`.
-pub(super) struct Listed<'d, 'de> {
+pub(super) struct KeywordDeserializer<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     allow_bare: bool,
 }
 
-impl<'d, 'de> Listed<'d, 'de> {
-    pub(super) fn new(decoder: &'d mut Decoder<'de>, allow_bare: bool) -> Listed<'d, 'de> {
-        Listed { decoder, allow_bare }
+impl<'d, 'de> KeywordDeserializer<'d, 'de> {
+    pub(super) fn new(decoder: &'d mut Decoder<'de>, allow_bare: bool) -> KeywordDeserializer<'d, 'de> {
+        KeywordDeserializer { decoder, allow_bare }
     }
 
     /// Reads the list header and passes the elements to `visit`.
@@ -31,19 +31,27 @@ impl<'d, 'de> Listed<'d, 'de> {
         self,
         expected: &str,
         fields: Option<&'static [&'static str]>,
-        visit: impl FnOnce(&mut Items<'_, 'de>) -> Result<T, Error>,
+        visit: impl FnOnce(&mut KeywordAccess<'_, 'de>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let count = match self.decoder.peek_tag()? {
             tag::LIST | tag::NIL => self.decoder.list_header()?,
-            _ => return Err(wrong(self.decoder, expected)),
+            _ => return Err(type_mismatch(self.decoder, expected)),
         };
         let allow_bare = self.allow_bare;
         let value = nested(self.decoder, |decoder| {
-            let outer = decoder.owed();
-            let mut items =
-                Items { decoder, count, left: count, outer, allow_bare, fields, seen: 0, pending: Pending::None };
+            let outer = decoder.pending_elements();
+            let mut items = KeywordAccess {
+                decoder,
+                count,
+                remaining: count,
+                outer,
+                allow_bare,
+                fields,
+                seen: 0,
+                pending: PendingValue::None,
+            };
             let value = visit(&mut items)?;
-            finish(items.left)?;
+            check_exhausted(items.remaining)?;
             Ok(value)
         })?;
         if count > 0 {
@@ -59,66 +67,66 @@ impl<'d, 'de> Listed<'d, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         const EXPECTED: &str = "a struct as a map or a keyword list";
-        if !fields.contains(&special::REST) {
+        if !fields.contains(&marker::REST) {
             return self.open(EXPECTED, Some(fields), |items| visitor.visit_map(items));
         }
         self.open(EXPECTED, Some(fields), |items| {
-            let places = items.places()?.into_iter();
-            Rest { decoder: items.decoder, places, is_list: true }.deserialize_struct("", fields, visitor)
+            let offsets = items.offsets()?.into_iter();
+            RestDeserializer { decoder: items.decoder, offsets, is_list: true }.deserialize_struct("", fields, visitor)
         })
     }
 }
 
 /// The source of the next value.
 #[derive(Clone, Copy, PartialEq)]
-enum Pending {
+enum PendingValue {
     None,
     /// The value is in the input. Contains the offset of its key.
     Value(usize),
     /// The key was a bare atom.
-    True,
+    TrueDeserializer,
 }
 
-struct Items<'d, 'de> {
+struct KeywordAccess<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
     count: usize,
-    left: usize,
+    remaining: usize,
     outer: usize,
     allow_bare: bool,
     fields: Option<&'static [&'static str]>,
     /// A bit set that records which of the first 64 fields have been seen.
     seen: u64,
-    pending: Pending,
+    pending: PendingValue,
 }
 
-impl<'de> Items<'_, 'de> {
+impl<'de> KeywordAccess<'_, 'de> {
     /// Advances to the key of the next element. Returns `false` at the end of the list.
     fn next(&mut self) -> Result<bool, Error> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return Ok(false);
         }
-        self.left -= 1;
-        self.decoder.owe(self.outer, self.left);
+        self.remaining -= 1;
+        self.decoder.set_pending_elements(self.outer, self.remaining);
         match self.decoder.peek_tag()? {
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let start = self.decoder.position();
                 if self.decoder.tuple_header()? != 2 {
-                    return Err(self.placed(no_pair(&self.decoder.revisit(start))));
+                    return Err(self.add_path(not_a_pair(&self.decoder.fork_at(start))));
                 }
-                self.decoder.owe(self.outer, self.left + 1);
-                self.pending = Pending::Value(self.decoder.position());
+                self.decoder.set_pending_elements(self.outer, self.remaining + 1);
+                self.pending = PendingValue::Value(self.decoder.position());
             }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM if self.allow_bare => {
-                self.pending = Pending::True;
+                self.pending = PendingValue::TrueDeserializer;
             }
-            _ => return Err(self.placed(no_pair(self.decoder))),
+            _ => return Err(self.add_path(not_a_pair(self.decoder))),
         }
         Ok(true)
     }
 
     #[cold]
-    fn placed(&self, error: Error) -> Error {
-        error.within(Segment::Index(self.count - self.left - 1))
+    fn add_path(&self, error: Error) -> Error {
+        error.with_segment(Segment::Index(self.count - self.remaining - 1))
     }
 
     /// Marks the next key as seen, and returns `true` if it is a struct field that was seen before.
@@ -126,7 +134,7 @@ impl<'de> Items<'_, 'de> {
         let Some(fields) = self.fields else {
             return Ok(false);
         };
-        let mut ahead = self.decoder.revisit(self.decoder.position());
+        let mut ahead = self.decoder.fork_at(self.decoder.position());
         let key: Cow<'_, str> = match ahead.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => atom_text(&mut ahead)?,
             _ => return Ok(false),
@@ -141,23 +149,23 @@ impl<'de> Items<'_, 'de> {
 
     fn skip(&mut self) -> Result<(), Error> {
         self.decoder.skip()?;
-        if let Pending::Value(_) = self.pending {
-            self.decoder.owe(self.outer, self.left);
+        if let PendingValue::Value(_) = self.pending {
+            self.decoder.set_pending_elements(self.outer, self.remaining);
             self.decoder.skip()?;
         }
         Ok(())
     }
 
     /// Skips all elements and returns their offsets, omitting repeated fields.
-    fn places(&mut self) -> Result<Vec<usize>, Error> {
-        let mut places = Vec::new();
+    fn offsets(&mut self) -> Result<Vec<usize>, Error> {
+        let mut offsets = Vec::new();
         loop {
-            let place = self.decoder.position();
+            let offset = self.decoder.position();
             if !self.next()? {
-                return Ok(places);
+                return Ok(offsets);
             }
             if !self.is_repeated()? {
-                places.push(place);
+                offsets.push(offset);
             }
             self.skip()?;
         }
@@ -166,18 +174,18 @@ impl<'de> Items<'_, 'de> {
     fn value<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
         charge::<T::Value>(self.decoder)?;
         match self.pending {
-            Pending::Value(key) => {
-                self.decoder.owe(self.outer, self.left);
+            PendingValue::Value(key) => {
+                self.decoder.set_pending_elements(self.outer, self.remaining);
                 let start = self.decoder.position();
                 seed.deserialize(Deserializer::new(self.decoder))
-                    .map_err(|error| error.located(start).within(super::access::key_at(self.decoder, key)))
+                    .map_err(|error| error.at_offset(start).with_segment(super::access::key_at(self.decoder, key)))
             }
-            _ => seed.deserialize(True),
+            _ => seed.deserialize(TrueDeserializer),
         }
     }
 }
 
-impl<'de> de::MapAccess<'de> for Items<'_, 'de> {
+impl<'de> de::MapAccess<'de> for KeywordAccess<'_, 'de> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
@@ -189,10 +197,10 @@ impl<'de> de::MapAccess<'de> for Items<'_, 'de> {
             charge::<K::Value>(self.decoder)?;
             let start = self.decoder.position();
             let key = match self.fields {
-                Some(_) => seed.deserialize(Name(Deserializer::new(self.decoder))),
+                Some(_) => seed.deserialize(FieldNameDeserializer(Deserializer::new(self.decoder))),
                 None => with_atoms(self.decoder, |key| seed.deserialize(key)),
             };
-            return key.map(Some).map_err(|error| self.placed(error.located(start)));
+            return key.map(Some).map_err(|error| self.add_path(error.at_offset(start)));
         }
         Ok(None)
     }
@@ -202,11 +210,11 @@ impl<'de> de::MapAccess<'de> for Items<'_, 'de> {
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.min(self.decoder.room()))
+        Some(self.remaining.min(self.decoder.max_elements()))
     }
 }
 
-impl<'de> SeqAccess<'de> for Items<'_, 'de> {
+impl<'de> SeqAccess<'de> for KeywordAccess<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -214,18 +222,18 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
             return Ok(None);
         }
         charge::<T::Value>(self.decoder)?;
-        seed.deserialize(Pair { items: self }).map(Some).map_err(|error| self.placed(error))
+        seed.deserialize(PairDeserializer { items: self }).map(Some).map_err(|error| self.add_path(error))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.min(self.decoder.room()))
+        Some(self.remaining.min(self.decoder.max_elements()))
     }
 }
 
 /// A deserializer for field names. A key that is not an atom or binary is treated as an unknown field.
-pub(super) struct Name<'d, 'de>(pub(super) Deserializer<'d, 'de>);
+pub(super) struct FieldNameDeserializer<'d, 'de>(pub(super) Deserializer<'d, 'de>);
 
-impl<'de> de::Deserializer<'de> for Name<'_, 'de> {
+impl<'de> de::Deserializer<'de> for FieldNameDeserializer<'_, 'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -245,31 +253,31 @@ impl<'de> de::Deserializer<'de> for Name<'_, 'de> {
 }
 
 /// A deserializer that presents one element as a 2-tuple.
-struct Pair<'i, 'd, 'de> {
-    items: &'i mut Items<'d, 'de>,
+struct PairDeserializer<'i, 'd, 'de> {
+    items: &'i mut KeywordAccess<'d, 'de>,
 }
 
-impl<'de> de::Deserializer<'de> for Pair<'_, '_, 'de> {
+impl<'de> de::Deserializer<'de> for PairDeserializer<'_, '_, 'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let mut elements = PairElements { items: self.items, read: 0 };
+        let mut elements = PairAccess { items: self.items, read: 0 };
         let value = visitor.visit_seq(&mut elements)?;
-        finish(2 - elements.read)?;
+        check_exhausted(2 - elements.read)?;
         Ok(value)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        if name != special::TERM {
+        if name != marker::TERM {
             return visitor.visit_newtype_struct(self);
         }
         let key = self.items.decoder.term()?;
         match self.items.pending {
-            Pending::Value(_) => {
+            PendingValue::Value(_) => {
                 let value = self.items.decoder.term()?;
-                passing::read((key, value).into(), visitor)
+                passthrough::read((key, value).into(), visitor)
             }
-            _ => passing::read(key, visitor),
+            _ => passthrough::read(key, visitor),
         }
     }
 
@@ -279,12 +287,12 @@ impl<'de> de::Deserializer<'de> for Pair<'_, '_, 'de> {
     }
 }
 
-struct PairElements<'i, 'd, 'de> {
-    items: &'i mut Items<'d, 'de>,
+struct PairAccess<'i, 'd, 'de> {
+    items: &'i mut KeywordAccess<'d, 'de>,
     read: usize,
 }
 
-impl<'de> SeqAccess<'de> for PairElements<'_, '_, 'de> {
+impl<'de> SeqAccess<'de> for PairAccess<'_, '_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -294,7 +302,7 @@ impl<'de> SeqAccess<'de> for PairElements<'_, '_, 'de> {
                 let start = self.items.decoder.position();
                 with_atoms(self.items.decoder, |key| seed.deserialize(key))
                     .map(Some)
-                    .map_err(|error| error.located(start).within(Segment::Element(0)))
+                    .map_err(|error| error.at_offset(start).with_segment(Segment::Element(0)))
             }
             2 => self.items.value(seed).map(Some),
             _ => Ok(None),
@@ -307,9 +315,9 @@ impl<'de> SeqAccess<'de> for PairElements<'_, '_, 'de> {
 }
 
 /// A deserializer for the implicit `true` of a bare atom.
-pub(super) struct True;
+pub(super) struct TrueDeserializer;
 
-impl<'de> de::Deserializer<'de> for True {
+impl<'de> de::Deserializer<'de> for TrueDeserializer {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -322,7 +330,7 @@ impl<'de> de::Deserializer<'de> for True {
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
-            special::TERM => passing::read(true.into(), visitor),
+            marker::TERM => passthrough::read(true.into(), visitor),
             _ => visitor.visit_newtype_struct(self),
         }
     }
@@ -333,7 +341,7 @@ impl<'de> de::Deserializer<'de> for True {
     }
 }
 
-impl<'de> de::Deserializer<'de> for Listed<'_, 'de> {
+impl<'de> de::Deserializer<'de> for KeywordDeserializer<'_, 'de> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -369,7 +377,9 @@ impl<'de> de::Deserializer<'de> for Listed<'_, 'de> {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_none = match self.decoder.peek_tag()? {
-            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => read_if(self.decoder, is_nothing)?,
+            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
+                consume_atom_if(self.decoder, is_nil)?
+            }
             _ => false,
         };
         if is_none { visitor.visit_none() } else { visitor.visit_some(self) }
@@ -377,7 +387,7 @@ impl<'de> de::Deserializer<'de> for Listed<'_, 'de> {
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
-            special::TERM => Deserializer::new(self.decoder).deserialize_newtype_struct(name, visitor),
+            marker::TERM => Deserializer::new(self.decoder).deserialize_newtype_struct(name, visitor),
             _ => visitor.visit_newtype_struct(self),
         }
     }

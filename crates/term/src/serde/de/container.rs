@@ -2,19 +2,19 @@
 
 use serde::de::{self, Visitor};
 
-use super::access::{Fields, Pairs, visit_sequence};
-use super::listed::Listed;
-use super::mismatch::{Wanted, wrong};
-use super::{Deserializer, string};
-use crate::codec::{Decoder, Improper, tag};
+use super::access::{EntryAccess, FieldAccess, visit_sequence};
+use super::keyword::KeywordDeserializer;
+use super::mismatch::{Expecting, type_mismatch};
+use super::{Deserializer, byte_list};
+use crate::codec::{Decoder, TailCheck, tag};
 use crate::serde::error::Error;
-use crate::serde::module::Module;
+use crate::serde::module::StructModule;
 
 impl<'de> Deserializer<'_, 'de> {
     /// Visits the elements of a list or tuple, in any encoding.
     pub(super) fn sequence<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
-            tag::STRING => string::visit(self.decoder, visitor),
+            tag::STRING => byte_list::visit(self.decoder, visitor),
             tag::NIL | tag::LIST => {
                 let count = self.decoder.list_header()?;
                 let value = visit_sequence(self.decoder, count, true, visitor)?;
@@ -27,16 +27,16 @@ impl<'de> Deserializer<'_, 'de> {
                 let arity = self.decoder.tuple_header()?;
                 visit_sequence(self.decoder, arity, false, visitor)
             }
-            _ => Err(self.wrong(Wanted(&visitor))),
+            _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
 
     pub(super) fn map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let count = match self.decoder.peek_tag()? {
             tag::MAP => self.decoder.map_header()?,
-            _ => return Err(self.wrong(Wanted(&visitor))),
+            _ => return Err(self.type_mismatch(Expecting(&visitor))),
         };
-        Pairs::visit(self.decoder, count, visitor)
+        EntryAccess::visit(self.decoder, count, visitor)
     }
 
     pub(super) fn fields<V: Visitor<'de>>(
@@ -48,11 +48,11 @@ impl<'de> Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::MAP => {
                 let count = self.decoder.map_header()?;
-                Fields::visit(self.decoder, count, Module::of(name), fields, visitor)
+                FieldAccess::visit(self.decoder, count, StructModule::from_type_name(name), fields, visitor)
             }
-            tag::LIST | tag::NIL => Listed::new(self.decoder, false).fields(fields, visitor),
+            tag::LIST | tag::NIL => KeywordDeserializer::new(self.decoder, false).fields(fields, visitor),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => self.sequence(visitor),
-            _ => Err(self.wrong(Wanted(&visitor))),
+            _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
 }
@@ -61,10 +61,10 @@ pub(super) fn end_of_list(decoder: &mut Decoder<'_>) -> Result<(), Error> {
     match decoder.peek_tag()? {
         tag::NIL => decoder.u8().map(drop).map_err(Error::from),
         _ => {
-            if decoder.improper == Improper::Glanced {
-                decoder.improper = Improper::Missed;
+            if decoder.tail_check == TailCheck::ShortLists {
+                decoder.tail_check = TailCheck::Missed;
             }
-            Err(wrong(decoder, "the end of the list"))
+            Err(type_mismatch(decoder, "the end of the list"))
         }
     }
 }
@@ -73,23 +73,23 @@ pub(super) fn end_of_list(decoder: &mut Decoder<'_>) -> Result<(), Error> {
 ///
 /// The first attempt only checks short lists of simple elements, to avoid rescanning nested input at every level.
 pub(super) fn is_improper(decoder: &Decoder<'_>) -> Result<bool, Error> {
-    let mut ahead = decoder.revisit(decoder.position());
+    let mut ahead = decoder.fork_at(decoder.position());
     let count = ahead.list_header()?;
     for _ in 0..count {
         let is_long =
             count > 4 || matches!(ahead.peek_tag()?, tag::LIST | tag::SMALL_TUPLE | tag::LARGE_TUPLE | tag::MAP);
-        if is_long && decoder.improper != Improper::Sought {
+        if is_long && decoder.tail_check != TailCheck::AllLists {
             return Ok(false);
         }
-        ahead.pass()?;
+        ahead.discard()?;
     }
     Ok(!matches!(ahead.peek_tag()?, tag::NIL | tag::LIST))
 }
 
 /// A visitor adapter that reads a struct without fields as a unit.
-pub(super) struct UnitOf<V>(pub(super) V);
+pub(super) struct UnitVisitor<V>(pub(super) V);
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for UnitOf<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for UnitVisitor<V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

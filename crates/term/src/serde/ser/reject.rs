@@ -1,14 +1,14 @@
 //! A helper macro for serializers that only accept a few types.
 
 /// Implements the serializer methods for scalars and enums by returning `$error()`.
-macro_rules! refuse {
+macro_rules! reject {
     ($ok:ty, $error:ident: $($method:ident($($type:ty),*);)*) => {
         $(fn $method(self, $(_: $type),*) -> Result<$ok, Error> {
             Err($error())
         })*
     };
     ($ok:ty, $error:ident) => {
-        refuse! { $ok, $error:
+        reject! { $ok, $error:
             serialize_bool(bool);
             serialize_i8(i8);
             serialize_i16(i16);
@@ -68,4 +68,4 @@ macro_rules! refuse {
     };
 }
 
-pub(super) use refuse;
+pub(super) use reject;

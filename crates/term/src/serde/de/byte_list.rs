@@ -3,30 +3,30 @@
 use serde::de::{self, DeserializeSeed, Visitor};
 use serde::forward_to_deserialize_any;
 
-use super::access::finish;
+use super::access::check_exhausted;
 use crate::codec::Decoder;
 use crate::serde::error::{Error, Segment};
-use crate::serde::{passing, special};
+use crate::serde::{marker, passthrough};
 
 /// Visits the elements of a byte list.
 pub(super) fn visit<'de, V: Visitor<'de>>(decoder: &mut Decoder<'de>, visitor: V) -> Result<V::Value, Error> {
     decoder.u8()?;
     let length = decoder.u16()?;
     let start = decoder.position();
-    let mut elements = Row { bytes: decoder.take(length)?, next: 0, start, decoder };
+    let mut elements = ByteListAccess { bytes: decoder.take(length)?, next: 0, start, decoder };
     let value = visitor.visit_seq(&mut elements)?;
-    finish(elements.bytes.len() - elements.next)?;
+    check_exhausted(elements.bytes.len() - elements.next)?;
     Ok(value)
 }
 
-struct Row<'d, 'de> {
+struct ByteListAccess<'d, 'de> {
     bytes: &'de [u8],
     next: usize,
     start: usize,
     decoder: &'d mut Decoder<'de>,
 }
 
-impl<'de> de::SeqAccess<'de> for Row<'_, 'de> {
+impl<'de> de::SeqAccess<'de> for ByteListAccess<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -38,8 +38,8 @@ impl<'de> de::SeqAccess<'de> for Row<'_, 'de> {
             self.decoder.charge::<T::Value>(self.bytes.len())?;
         }
         self.next += 1;
-        let placed = |error: Error| error.located(self.start + index).within(Segment::Index(index));
-        seed.deserialize(Byte(*byte)).map(Some).map_err(placed)
+        let add_path = |error: Error| error.at_offset(self.start + index).with_segment(Segment::Index(index));
+        seed.deserialize(ByteDeserializer(*byte)).map(Some).map_err(add_path)
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -47,9 +47,9 @@ impl<'de> de::SeqAccess<'de> for Row<'_, 'de> {
     }
 }
 
-struct Byte(u8);
+struct ByteDeserializer(u8);
 
-impl<'de> de::Deserializer<'de> for Byte {
+impl<'de> de::Deserializer<'de> for ByteDeserializer {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -71,7 +71,7 @@ impl<'de> de::Deserializer<'de> for Byte {
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
-            special::TERM => passing::read(i64::from(self.0).into(), visitor),
+            marker::TERM => passthrough::read(i64::from(self.0).into(), visitor),
             _ => visitor.visit_newtype_struct(self),
         }
     }
@@ -83,9 +83,9 @@ impl<'de> de::Deserializer<'de> for Byte {
 }
 
 /// A visitor adapter that collects a list of bytes into a byte string.
-pub(super) struct BytesOf<V>(pub(super) V);
+pub(super) struct ByteListVisitor<V>(pub(super) V);
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for BytesOf<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for ByteListVisitor<V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -7,40 +7,40 @@ use crate::{Term, pool};
 /// Drops the children of a container. Never inlined, because the drop code of `Term` runs for every element and must
 /// stay small.
 #[inline(never)]
-pub(crate) fn free(mut terms: Box<[Term]>) {
-    if terms.len() > pool::LARGEST {
-        if terms.iter().any(nests) {
-            one_level_deeper(terms, drop);
+pub(crate) fn free_children(mut terms: Box<[Term]>) {
+    if terms.len() > pool::MAX_LENGTH {
+        if terms.iter().any(has_children) {
+            descend(terms, drop);
         }
         return;
     }
     for term in &mut terms {
-        if nests(term) {
-            return one_level_deeper(terms, |mut terms| {
-                terms.iter_mut().for_each(empty);
-                pool::give_back(terms);
+        if has_children(term) {
+            return descend(terms, |mut terms| {
+                terms.iter_mut().for_each(clear);
+                pool::recycle(terms);
             });
         }
-        empty(term);
+        clear(term);
     }
-    pool::give_back(terms);
+    pool::recycle(terms);
 }
 
-/// Calls `free` recursively up to the depth limit, and drops iteratively below it.
-fn one_level_deeper(terms: Box<[Term]>, free: impl FnOnce(Box<[Term]>)) {
+/// Calls `release` recursively up to the depth limit, and drops deeper terms iteratively.
+fn descend(terms: Box<[Term]>, release: impl FnOnce(Box<[Term]>)) {
     let depth = DEPTH.get();
-    if depth < RECURSION {
+    if depth < MAX_RECURSION {
         DEPTH.set(depth + 1);
-        free(terms);
+        release(terms);
         DEPTH.set(depth);
     } else {
-        dismantle(terms.into());
+        free_iteratively(terms.into());
     }
 }
 
 /// Replaces a term that owns heap memory with a placeholder.
 #[inline]
-fn empty(term: &mut Term) {
+fn clear(term: &mut Term) {
     if !owns_nothing(term) {
         *term = Term::Integer(0);
     }
@@ -59,7 +59,7 @@ pub(crate) fn owns_nothing(term: &Term) -> bool {
 
 /// Returns `true` if the term contains other terms.
 #[inline]
-pub(crate) fn nests(term: &Term) -> bool {
+pub(crate) fn has_children(term: &Term) -> bool {
     match term {
         Term::Tuple(tuple) => !tuple.is_empty(),
         Term::List(list) => list.terms().is_some_and(|terms| !terms.is_empty()),
@@ -70,7 +70,7 @@ pub(crate) fn nests(term: &Term) -> bool {
 }
 
 /// The depth at which dropping switches from recursion, which does not allocate, to an explicit stack.
-const RECURSION: u32 = 16;
+const MAX_RECURSION: u32 = 16;
 
 thread_local! {
     /// The current recursion depth of drops on this thread.
@@ -78,14 +78,14 @@ thread_local! {
 }
 
 /// Drops terms from the outside in. Each container moves its children to the stack and is then dropped empty.
-fn dismantle(mut stack: Vec<Term>) {
+fn free_iteratively(mut stack: Vec<Term>) {
     while let Some(mut term) = stack.pop() {
         match &mut term {
-            Term::Tuple(tuple) if tuple.iter().any(nests) => stack.extend(std::mem::take(&mut tuple.0)),
-            Term::List(list) if list.terms().is_some_and(|terms| terms.iter().any(nests)) => {
+            Term::Tuple(tuple) if tuple.iter().any(has_children) => stack.extend(std::mem::take(&mut tuple.0)),
+            Term::List(list) if list.terms().is_some_and(|terms| terms.iter().any(has_children)) => {
                 stack.extend(list.take_terms());
             }
-            Term::Map(map) if map.flat.iter().any(nests) => stack.extend(std::mem::take(&mut map.flat)),
+            Term::Map(map) if map.flat.iter().any(has_children) => stack.extend(std::mem::take(&mut map.flat)),
             Term::ImproperList(list) => {
                 stack.extend(std::mem::take(&mut list.cells));
             }

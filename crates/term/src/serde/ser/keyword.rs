@@ -3,58 +3,62 @@
 use serde::ser::{self, Impossible, Serialize};
 
 use super::compound::Compound;
-use super::refuse::refuse;
-use super::{Form, Serializer, Text};
+use super::reject::reject;
+use super::{Serializer, StringStyle, Style};
 use crate::codec::{encode, tag};
 use crate::serde::error::{Error, Segment};
-use crate::serde::special;
+use crate::serde::marker;
 
 /// A serializer that writes `[key: value]`.
-pub(super) struct ListedSerializer<'a> {
+pub(super) struct KeywordSerializer<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
+    style: Style,
     /// The element count of the enclosing list, if the pairs are appended to one.
     outer_count: Option<&'a mut usize>,
 }
 
-impl<'a> ListedSerializer<'a> {
-    pub(super) fn new(out: &'a mut Vec<u8>, form: Form) -> ListedSerializer<'a> {
-        ListedSerializer { out, form: form.of_text(Text::Binary), outer_count: None }
+impl<'a> KeywordSerializer<'a> {
+    pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> KeywordSerializer<'a> {
+        KeywordSerializer { out, style: style.with_strings(StringStyle::Binary), outer_count: None }
     }
 
-    fn pairs(self, length: Option<usize>) -> Result<Listed<'a>, Error> {
+    fn pairs(self, length: Option<usize>) -> Result<KeywordList<'a>, Error> {
         let list = match self.outer_count {
-            None => Compound::list(self.out, self.form, length.unwrap_or(0)),
-            Some(_) => Compound::inline(self.out, self.form),
+            None => Compound::list(self.out, self.style, length.unwrap_or(0)),
+            Some(_) => Compound::inline(self.out, self.style),
         };
-        Ok(Listed { form: self.form, list, outer_count: self.outer_count })
+        Ok(KeywordList { style: self.style, list, outer_count: self.outer_count })
     }
 }
 
 /// A keyword list that is being written.
-pub(super) struct Listed<'a> {
-    form: Form,
+pub(super) struct KeywordList<'a> {
+    style: Style,
     list: Compound<'a>,
     outer_count: Option<&'a mut usize>,
 }
 
-impl Listed<'_> {
+impl KeywordList<'_> {
     fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         encode::tuple_header(self.list.out(), 2);
-        self.list.at_key();
-        let form = self.form.of_text(Text::Atom);
-        write_key(key, self.list.out(), form).map_err(|error| error.within(Segment::Index(self.list.count())))
+        self.list.mark_key();
+        let style = self.style.with_strings(StringStyle::Atom);
+        write_key(key, self.list.out(), style).map_err(|error| error.with_segment(Segment::Index(self.list.count())))
     }
 
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let form = self.form;
-        self.list.put(value, form)
+        let style = self.style;
+        self.list.put(value, style)
     }
 
     /// Appends the pairs of a `$rest` field.
     fn rest<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let mut count = 0;
-        value.serialize(ListedSerializer { out: self.list.out(), form: self.form, outer_count: Some(&mut count) })?;
+        value.serialize(KeywordSerializer {
+            out: self.list.out(),
+            style: self.style,
+            outer_count: Some(&mut count),
+        })?;
         self.list.add(count);
         Ok(())
     }
@@ -68,21 +72,21 @@ impl Listed<'_> {
     }
 }
 
-fn write_key<T: Serialize + ?Sized>(key: &T, out: &mut Vec<u8>, form: Form) -> Result<(), Error> {
+fn write_key<T: Serialize + ?Sized>(key: &T, out: &mut Vec<u8>, style: Style) -> Result<(), Error> {
     let start = out.len();
-    key.serialize(Serializer::new(out, form))?;
+    key.serialize(Serializer::new(out, style))?;
     match out.get(start) {
         Some(&(tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8)) => Ok(()),
         _ => Err(ser::Error::custom("keyword list keys must be atoms")),
     }
 }
 
-impl ser::SerializeStruct for Listed<'_> {
+impl ser::SerializeStruct for KeywordList<'_> {
     type Ok = ();
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Error> {
-        if key == special::REST {
+        if key == marker::REST {
             return self.rest(value);
         }
         self.key(key)?;
@@ -94,7 +98,7 @@ impl ser::SerializeStruct for Listed<'_> {
     }
 }
 
-impl ser::SerializeMap for Listed<'_> {
+impl ser::SerializeMap for KeywordList<'_> {
     type Ok = ();
     type Error = Error;
 
@@ -111,13 +115,13 @@ impl ser::SerializeMap for Listed<'_> {
     }
 }
 
-impl ser::SerializeSeq for Listed<'_> {
+impl ser::SerializeSeq for KeywordList<'_> {
     type Ok = ();
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, pair: &T) -> Result<(), Error> {
-        let form = self.form;
-        self.list.put_with(|out| pair.serialize(PairSerializer { out, form }))
+        let style = self.style;
+        self.list.put_with(|out| pair.serialize(PairSerializer { out, style }))
     }
 
     fn end(self) -> Result<(), Error> {
@@ -128,12 +132,12 @@ impl ser::SerializeSeq for Listed<'_> {
 /// A serializer for one pair, which writes the key as an atom.
 struct PairSerializer<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
+    style: Style,
 }
 
 struct Pair<'a> {
     out: &'a mut Vec<u8>,
-    form: Form,
+    style: Style,
     written: usize,
 }
 
@@ -144,44 +148,44 @@ impl ser::SerializeTuple for Pair<'_> {
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.written += 1;
         match self.written {
-            1 => write_key(value, self.out, self.form.of_text(Text::Atom)),
-            _ => value.serialize(Serializer::new(self.out, self.form)),
+            1 => write_key(value, self.out, self.style.with_strings(StringStyle::Atom)),
+            _ => value.serialize(Serializer::new(self.out, self.style)),
         }
-        .map_err(|error| error.within(Segment::Element(self.written - 1)))
+        .map_err(|error| error.with_segment(Segment::Element(self.written - 1)))
     }
 
     fn end(self) -> Result<(), Error> {
         match self.written {
             2 => Ok(()),
-            _ => Err(no_pair()),
+            _ => Err(not_a_pair()),
         }
     }
 }
 
-fn no_pair() -> Error {
+fn not_a_pair() -> Error {
     ser::Error::custom("keyword list elements must be key-value pairs")
 }
 
-fn no_list() -> Error {
+fn not_a_keyword_list() -> Error {
     ser::Error::custom("cannot serialize the value as a keyword list: expected a struct, a map or a list of pairs")
 }
 
-impl<'a> ser::Serializer for ListedSerializer<'a> {
+impl<'a> ser::Serializer for KeywordSerializer<'a> {
     type Ok = ();
     type Error = Error;
-    type SerializeSeq = Listed<'a>;
-    type SerializeTuple = Listed<'a>;
+    type SerializeSeq = KeywordList<'a>;
+    type SerializeTuple = KeywordList<'a>;
     type SerializeTupleStruct = Impossible<(), Error>;
     type SerializeTupleVariant = Impossible<(), Error>;
-    type SerializeMap = Listed<'a>;
-    type SerializeStruct = Listed<'a>;
+    type SerializeMap = KeywordList<'a>;
+    type SerializeStruct = KeywordList<'a>;
     type SerializeStructVariant = Impossible<(), Error>;
 
-    refuse!((), no_list);
+    reject!((), not_a_keyword_list);
 
     fn serialize_none(self) -> Result<(), Error> {
         match self.outer_count {
-            None => Serializer::new(self.out, self.form).serialize_none(),
+            None => Serializer::new(self.out, self.style).serialize_none(),
             Some(_) => Ok(()),
         }
     }
@@ -201,28 +205,28 @@ impl<'a> ser::Serializer for ListedSerializer<'a> {
         value.serialize(self)
     }
 
-    fn serialize_seq(self, length: Option<usize>) -> Result<Listed<'a>, Error> {
+    fn serialize_seq(self, length: Option<usize>) -> Result<KeywordList<'a>, Error> {
         self.pairs(length)
     }
 
-    fn serialize_tuple(self, length: usize) -> Result<Listed<'a>, Error> {
+    fn serialize_tuple(self, length: usize) -> Result<KeywordList<'a>, Error> {
         self.pairs(Some(length))
     }
 
     fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, Error> {
-        Err(no_list())
+        Err(not_a_keyword_list())
     }
 
-    fn serialize_map(self, length: Option<usize>) -> Result<Listed<'a>, Error> {
+    fn serialize_map(self, length: Option<usize>) -> Result<KeywordList<'a>, Error> {
         self.pairs(length)
     }
 
-    fn serialize_struct(self, _: &'static str, length: usize) -> Result<Listed<'a>, Error> {
+    fn serialize_struct(self, _: &'static str, length: usize) -> Result<KeywordList<'a>, Error> {
         self.pairs(Some(length))
     }
 }
 
-impl ser::SerializeTuple for Listed<'_> {
+impl ser::SerializeTuple for KeywordList<'_> {
     type Ok = ();
     type Error = Error;
 
@@ -246,46 +250,46 @@ impl<'a> ser::Serializer for PairSerializer<'a> {
     type SerializeStruct = Impossible<(), Error>;
     type SerializeStructVariant = Impossible<(), Error>;
 
-    refuse!((), no_pair);
+    reject!((), not_a_pair);
 
     fn serialize_none(self) -> Result<(), Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_unit(self) -> Result<(), Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_unit_struct(self, _: &'static str) -> Result<(), Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Error> {
         match name {
             // A term is written unchanged. The caller must ensure that it is a pair.
-            special::TERM => Serializer::new(self.out, self.form).serialize_newtype_struct(name, value),
+            marker::TERM => Serializer::new(self.out, self.style).serialize_newtype_struct(name, value),
             _ => value.serialize(self),
         }
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Self::SerializeSeq, Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_tuple(self, length: usize) -> Result<Pair<'a>, Error> {
         encode::tuple_header(self.out, length);
-        Ok(Pair { out: self.out, form: self.form, written: 0 })
+        Ok(Pair { out: self.out, style: self.style, written: 0 })
     }
 
     fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Self::SerializeMap, Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeStruct, Error> {
-        Err(no_pair())
+        Err(not_a_pair())
     }
 }

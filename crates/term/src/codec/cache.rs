@@ -8,19 +8,19 @@ use std::cell::RefCell;
 use super::error::Result;
 use crate::{Atom, Creation, Origin};
 
-const ATOMS: usize = 32;
-const ORIGINS: usize = 4;
+const ATOM_SLOTS: usize = 32;
+const ORIGIN_SLOTS: usize = 4;
 
-struct Origins {
-    cached: [Option<Origin>; ORIGINS],
+struct OriginCache {
+    cached: [Option<Origin>; ORIGIN_SLOTS],
     /// The slot to overwrite next.
     next: usize,
 }
 
 thread_local! {
-    static RECENT_ATOMS: RefCell<[Option<Atom>; ATOMS]> = const { RefCell::new([const { None }; ATOMS]) };
-    static RECENT_ORIGINS: RefCell<Origins> =
-        const { RefCell::new(Origins { cached: [const { None }; ORIGINS], next: 0 }) };
+    static RECENT_ATOMS: RefCell<[Option<Atom>; ATOM_SLOTS]> = const { RefCell::new([const { None }; ATOM_SLOTS]) };
+    static RECENT_ORIGINS: RefCell<OriginCache> =
+        const { RefCell::new(OriginCache { cached: [const { None }; ORIGIN_SLOTS], next: 0 }) };
 }
 
 /// Returns the atom for `text`, or `None` if `text` is too long or is not UTF-8.
@@ -41,7 +41,7 @@ pub(super) fn atom(text: &[u8]) -> Option<Atom> {
 fn slot_index(text: &[u8]) -> usize {
     let end = text.last_chunk().map_or(0, |end| u32::from_le_bytes(*end));
     let mixed = (end ^ text.len() as u32).wrapping_mul(0x9e37_79b1);
-    (mixed >> 16) as usize % ATOMS
+    (mixed >> 16) as usize % ATOM_SLOTS
 }
 
 /// Returns the origin for a node name and creation. Calls `node` to build the name on a cache miss.
@@ -56,7 +56,7 @@ pub(super) fn origin(text: &[u8], creation: Creation, node: impl Fn() -> Result<
         if let Ok(origin) = &origin {
             let next = origins.next;
             origins.cached[next] = Some(origin.clone());
-            origins.next = (next + 1) % ORIGINS;
+            origins.next = (next + 1) % ORIGIN_SLOTS;
         }
         Some(origin)
     });

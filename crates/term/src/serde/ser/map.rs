@@ -2,13 +2,13 @@
 
 use serde::ser::{self, Serialize};
 
-use super::Form;
+use super::Style;
 use super::compound::Compound;
 use crate::codec::Decoder;
 use crate::serde::error::Error;
 
 /// A map whose header has been written.
-pub(in crate::serde) struct Pairs<'a> {
+pub(in crate::serde) struct MapSerializer<'a> {
     map: Compound<'a>,
     /// The byte range of the first key.
     first: Option<(usize, usize)>,
@@ -16,18 +16,22 @@ pub(in crate::serde) struct Pairs<'a> {
     keys: Option<Vec<(usize, usize)>>,
 }
 
-impl<'a> Pairs<'a> {
+impl<'a> MapSerializer<'a> {
     /// Starts a map.
     ///
     /// Checking every key takes as long as writing it, so that is only done if the length is unknown, as for a struct
     /// with `flatten` fields. A known length implies a real map with unique keys. Then only the first key can clash,
     /// because serde can prepend an enum tag.
-    pub(super) fn new(out: &'a mut Vec<u8>, form: Form, length: Option<usize>) -> Pairs<'a> {
-        Pairs { map: Compound::map(out, form, length.unwrap_or(0)), first: None, keys: length.is_none().then(Vec::new) }
+    pub(super) fn new(out: &'a mut Vec<u8>, style: Style, length: Option<usize>) -> MapSerializer<'a> {
+        MapSerializer {
+            map: Compound::map(out, style, length.unwrap_or(0)),
+            first: None,
+            keys: length.is_none().then(Vec::new),
+        }
     }
 }
 
-impl ser::SerializeMap for Pairs<'_> {
+impl ser::SerializeMap for MapSerializer<'_> {
     type Ok = ();
     type Error = Error;
 
@@ -66,7 +70,7 @@ fn check_keys(out: &[u8], ranges: &[(usize, usize)]) -> Result<(), Error> {
     let mut repeated = keys.windows(2).filter(|pair| pair[0] == pair[1]);
     // The buffer only holds the header of a shared binary, and different binaries can have equal headers. A bare header
     // does not decode, so it is ignored.
-    match repeated.find_map(|pair| Decoder::of_slice(pair[0]).term().ok()) {
+    match repeated.find_map(|pair| Decoder::from_slice(pair[0]).term().ok()) {
         Some(key) => Err(ser::Error::custom(format_args!("duplicate map key {key}"))),
         None => Ok(()),
     }

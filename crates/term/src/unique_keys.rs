@@ -5,9 +5,9 @@
 use crate::Term;
 
 /// The largest map whose keys are compared pairwise.
-const FEW: usize = 6;
+const MAX_PAIRWISE_KEYS: usize = 6;
 /// The largest map whose hash table is allocated on the stack.
-const SOME: usize = 64;
+const MAX_STACK_KEYS: usize = 64;
 
 /// Returns whether all keys are distinct, or `None` if the caller must sort them to find out.
 #[inline]
@@ -15,20 +15,20 @@ pub(crate) fn are_distinct(pairs: &[[Term; 2]]) -> Option<bool> {
     match pairs.len() {
         0 | 1 => Some(true),
         _ if !pairs.iter().all(|[key, _]| has_fingerprint(key)) => None,
-        length if length <= FEW => Some(pairwise(pairs)),
-        length if length <= SOME => by_table(pairs, &mut [0; 2 * SOME]),
-        length => by_table(pairs, &mut vec![0; (2 * length).next_power_of_two()]),
+        length if length <= MAX_PAIRWISE_KEYS => Some(check_pairwise(pairs)),
+        length if length <= MAX_STACK_KEYS => check_with_table(pairs, &mut [0; 2 * MAX_STACK_KEYS]),
+        length => check_with_table(pairs, &mut vec![0; (2 * length).next_power_of_two()]),
     }
 }
 
-fn pairwise(pairs: &[[Term; 2]]) -> bool {
+fn check_pairwise(pairs: &[[Term; 2]]) -> bool {
     pairs.iter().enumerate().all(|(index, [key, _])| pairs[..index].iter().all(|[other, _]| other != key))
 }
 
 /// Checks the keys with a hash table, whose size must be a power of two and at least twice the number of keys.
 ///
 /// The hash is fast but predictable, so this returns `None` if the keys collide more often than random keys would.
-fn by_table(pairs: &[[Term; 2]], table: &mut [u64]) -> Option<bool> {
+fn check_with_table(pairs: &[[Term; 2]], table: &mut [u64]) -> Option<bool> {
     let mask = table.len() - 1;
     let mut probes_left = 8 * pairs.len();
     for (index, [key, _]) in pairs.iter().enumerate() {
@@ -62,37 +62,37 @@ fn has_fingerprint(key: &Term) -> bool {
 /// Returns a fast hash for the most common key types.
 fn fingerprint(key: &Term) -> Option<u64> {
     match key {
-        Term::Integer(number) => Some(mixed(*number as u64)),
-        Term::Atom(atom) => Some(of_bytes(atom.as_bytes())),
-        Term::Binary(bytes) => Some(of_bytes(bytes)),
-        Term::Float(number) => Some(mixed(number.to_bits())),
+        Term::Integer(number) => Some(mix(*number as u64)),
+        Term::Atom(atom) => Some(hash_bytes(atom.as_bytes())),
+        Term::Binary(bytes) => Some(hash_bytes(bytes)),
+        Term::Float(number) => Some(mix(number.to_bits())),
         _ => None,
     }
 }
 
-fn mixed(word: u64) -> u64 {
+fn mix(word: u64) -> u64 {
     let product = word.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     product ^ (product >> 32)
 }
 
-fn of_bytes(bytes: &[u8]) -> u64 {
+fn hash_bytes(bytes: &[u8]) -> u64 {
     let (words, _) = bytes.as_chunks::<8>();
-    let hash = words.iter().fold(bytes.len() as u64, |hash, word| mixed(hash ^ u64::from_le_bytes(*word)));
+    let hash = words.iter().fold(bytes.len() as u64, |hash, word| mix(hash ^ u64::from_le_bytes(*word)));
     let mut end = [0; 8];
     let rest = &bytes[words.len() * 8..];
     end[..rest.len()].copy_from_slice(rest);
-    mixed(hash ^ u64::from_le_bytes(end))
+    mix(hash ^ u64::from_le_bytes(end))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::by_table;
+    use super::check_with_table;
     use crate::Term;
     use crate::{Atom, Map, atom};
 
     fn are_distinct(pairs: &[[Term; 2]]) -> bool {
         let result = super::are_distinct(pairs);
-        let map = Map::of_distinct(pairs.as_flattened().into());
+        let map = Map::from_distinct(pairs.as_flattened().into());
         assert!(result.is_none_or(|result| result == map.is_ok()));
         map.is_ok()
     }
@@ -148,7 +148,7 @@ mod tests {
         });
         let all = pairs(colliding);
         let mut table = vec![0; 4096];
-        assert_eq!(by_table(&all, &mut table), None);
+        assert_eq!(check_with_table(&all, &mut table), None);
         assert!(are_distinct(&all));
     }
 }

@@ -18,8 +18,8 @@ use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use super::any::AnyVisitor;
 use super::error::Error;
+use super::marker;
 use super::readable::{Readable, ReadableKey};
-use super::special;
 use crate::codec::{Rope, encode};
 use crate::{
     Atom, BigInt, Binary, BitString, ExportFun, Fun, ImproperList, List, Map, Pid, Port, Record, Reference, Term, Tuple,
@@ -34,11 +34,11 @@ thread_local! {
     /// The binaries that `to_rope` has shared so far, in a rope with an empty buffer.
     static SHARED: Cell<Option<ManuallyDrop<Rope>>> = const { Cell::new(None) };
     /// The term that was just decoded.
-    static READ: Cell<Option<ManuallyDrop<Term>>> = const { Cell::new(None) };
+    static DECODED: Cell<Option<ManuallyDrop<Term>>> = const { Cell::new(None) };
 }
 
 /// Returns `true` if `E` is our error type, which means that the format is the external term format.
-pub(super) fn is_ours<E>() -> bool {
+pub(super) fn is_native_format<E>() -> bool {
     std::any::type_name::<E>() == std::any::type_name::<Error>()
 }
 
@@ -47,10 +47,10 @@ pub(super) fn is_ours<E>() -> bool {
 pub(super) fn write(out: &mut Vec<u8>, serialize: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<(), Error> {
     let mut fallback = Vec::new();
     let (buffer, threshold) = SHARING.get();
-    let is_shared = buffer == place(out);
+    let is_shared = buffer == buffer_address(out);
     let mut rope = match is_shared {
-        true => SHARED.take().map_or_else(|| Rope::sharing(threshold), ManuallyDrop::into_inner),
-        false => Rope::sharing(usize::MAX),
+        true => SHARED.take().map_or_else(|| Rope::with_threshold(threshold), ManuallyDrop::into_inner),
+        false => Rope::with_threshold(usize::MAX),
     };
     std::mem::swap(rope.buffer(), out);
     OUT.set(Some(ManuallyDrop::new(rope)));
@@ -69,7 +69,7 @@ pub(super) fn write(out: &mut Vec<u8>, serialize: impl FnOnce(&mut Vec<u8>) -> R
 pub(super) fn share(threshold: usize, write: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>) -> Result<Rope, Error> {
     let mut out = Vec::with_capacity(64);
     // A `Serialize` implementation can start a nested serialization, so the sharing state is scoped to this buffer.
-    let _outer = Outer(SHARING.replace((place(&out), threshold)), SHARED.take());
+    let _guard = SharingGuard(SHARING.replace((buffer_address(&out), threshold)), SHARED.take());
     write(&mut out)?;
     let mut rope = SHARED.take().map_or_else(Rope::new, ManuallyDrop::into_inner);
     std::mem::swap(rope.buffer(), &mut out);
@@ -77,9 +77,9 @@ pub(super) fn share(threshold: usize, write: impl FnOnce(&mut Vec<u8>) -> Result
 }
 
 /// Copies the output from `start` onwards, replacing shared binaries with empty ones.
-pub(super) fn written(out: &Vec<u8>, start: usize) -> Bytes {
+pub(super) fn copy_output(out: &Vec<u8>, start: usize) -> Bytes {
     let mut written = out.get(start..).unwrap_or_default().to_vec();
-    if SHARING.get().0 == place(out)
+    if SHARING.get().0 == buffer_address(out)
         && let Some(rope) = SHARED.take()
     {
         // Zero the length field that precedes each shared binary.
@@ -91,9 +91,9 @@ pub(super) fn written(out: &Vec<u8>, start: usize) -> Bytes {
 }
 
 /// A guard that restores the previous sharing state when it is dropped.
-struct Outer((usize, usize), Option<ManuallyDrop<Rope>>);
+struct SharingGuard((usize, usize), Option<ManuallyDrop<Rope>>);
 
-impl Drop for Outer {
+impl Drop for SharingGuard {
     fn drop(&mut self) {
         SHARING.set(self.0);
         drop(SHARED.replace(self.1.take()).map(ManuallyDrop::into_inner));
@@ -101,36 +101,36 @@ impl Drop for Outer {
 }
 
 /// Returns an address that identifies the buffer.
-fn place(out: &Vec<u8>) -> usize {
+fn buffer_address(out: &Vec<u8>) -> usize {
     std::ptr::from_ref(out).addr()
 }
 
 /// Passes a decoded term to the visitor that requested it.
 pub(super) fn read<'de, V: Visitor<'de>>(term: Term, visitor: V) -> Result<V::Value, Error> {
-    READ.set(Some(ManuallyDrop::new(term)));
+    DECODED.set(Some(ManuallyDrop::new(term)));
     let value = visitor.visit_unit();
-    drop(taken());
+    drop(take_decoded());
     value
 }
 
-fn taken() -> Option<Term> {
-    READ.take().map(ManuallyDrop::into_inner)
+fn take_decoded() -> Option<Term> {
+    DECODED.take().map(ManuallyDrop::into_inner)
 }
 
 /// Takes the term that was just decoded, if it is a binary.
-pub(super) fn taken_binary() -> Option<Binary> {
-    match taken() {
+pub(super) fn take_binary() -> Option<Binary> {
+    match take_decoded() {
         Some(Term::Binary(binary)) => Some(binary),
         _ => None,
     }
 }
 
 /// A borrowed term that is being serialized.
-struct Passing<'a, T>(&'a T);
+struct TermRef<'a, T>(&'a T);
 
 /// A type that represents one or more kinds of term.
-trait Pass: Sized {
-    const WHAT: &'static str;
+trait TermType: Sized {
+    const EXPECTED: &'static str;
 
     fn as_term(&self) -> Cow<'_, Term>;
 
@@ -141,15 +141,15 @@ trait Pass: Sized {
     fn from_term(term: Term, is_native: bool) -> Result<Self, Term>;
 }
 
-impl<T: Pass> Serialize for Passing<'_, T> {
+impl<T: TermType> Serialize for TermRef<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if let Some(mut out) = OUT.take() {
             self.0.encode(&mut out);
             OUT.set(Some(out));
             return serializer.serialize_bytes(&[]);
         }
-        if is_ours::<S::Error>() || !serializer.is_human_readable() {
-            let mut raw = Rope::sharing(usize::MAX);
+        if is_native_format::<S::Error>() || !serializer.is_human_readable() {
+            let mut raw = Rope::with_threshold(usize::MAX);
             self.0.encode(&mut raw);
             return serializer.serialize_bytes(raw.buffer());
         }
@@ -158,31 +158,32 @@ impl<T: Pass> Serialize for Passing<'_, T> {
 }
 
 /// A visitor that takes the decoded term, or builds a term from a value in another format.
-struct PassVisitor<T>(PhantomData<T>);
+struct TermVisitor<T>(PhantomData<T>);
 
-impl<'de, T: Pass> Visitor<'de> for PassVisitor<T> {
+impl<'de, T: TermType> Visitor<'de> for TermVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(T::WHAT)
+        f.write_str(T::EXPECTED)
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<T, E> {
-        fitting(taken().unwrap_or(const { Term::Atom(Atom::from_static("nil")) }))
+        convert(take_decoded().unwrap_or(const { Term::Atom(Atom::from_static("nil")) }))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
-        let term = if is_ours::<D::Error>() || deserializer.is_human_readable() {
+        let term = if is_native_format::<D::Error>() || deserializer.is_human_readable() {
             deserializer.deserialize_any(AnyVisitor)
         } else {
             deserializer.deserialize_bytes(AnyVisitor)
         };
-        term.and_then(fitting)
+        term.and_then(convert)
     }
 }
 
-fn fitting<T: Pass, E: de::Error>(term: Term) -> Result<T, E> {
-    T::from_term(term, is_ours::<E>()).map_err(|other| E::invalid_type(Unexpected::Other(&describe(&other)), &T::WHAT))
+fn convert<T: TermType, E: de::Error>(term: Term) -> Result<T, E> {
+    T::from_term(term, is_native_format::<E>())
+        .map_err(|other| E::invalid_type(Unexpected::Other(&describe(&other)), &T::EXPECTED))
 }
 
 /// Describes a term for an error message, as in `the atom :x`. Long terms are truncated to fit on a line.
@@ -211,10 +212,10 @@ pub(super) fn describe(term: &Term) -> String {
     }
 }
 
-macro_rules! pass {
-    ($($type:ty: $what:literal, |$this:ident| $term:expr, |$out:ident| $encode:expr, |$is_native:pat_param| $($pattern:pat $(if $guard:expr)? => $value:expr),+;)*) => {
-        $(impl Pass for $type {
-            const WHAT: &'static str = $what;
+macro_rules! impl_term_type {
+    ($($type:ty: $expected:literal, |$this:ident| $term:expr, |$out:ident| $encode:expr, |$is_native:pat_param| $($pattern:pat $(if $guard:expr)? => $value:expr),+;)*) => {
+        $(impl TermType for $type {
+            const EXPECTED: &'static str = $expected;
 
             fn as_term(&self) -> Cow<'_, Term> {
                 let $this = self;
@@ -237,7 +238,7 @@ macro_rules! pass {
     };
 }
 
-pass! {
+impl_term_type! {
     Pid: "a pid", |this| this.clone().into(), |out| encode::pid(out.buffer(), this), |_| Term::Pid(pid) => pid;
     Port: "a port", |this| this.clone().into(), |out| out.term(&this.as_term()), |_| Term::Port(port) => port;
     Reference: "a reference", |this| this.clone().into(), |out| encode::reference(out.buffer(), this), |_|
@@ -261,8 +262,8 @@ pass! {
         Term::Integer(number) => number.into(), Term::BigInteger(number) => *number;
 }
 
-impl Pass for Term {
-    const WHAT: &'static str = "a term";
+impl TermType for Term {
+    const EXPECTED: &'static str = "a term";
 
     fn as_term(&self) -> Cow<'_, Term> {
         Cow::Borrowed(self)
@@ -278,34 +279,34 @@ impl Pass for Term {
     }
 }
 
-macro_rules! through_serde {
+macro_rules! impl_serde {
     ($($type:ty)*) => {
         $(impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_newtype_struct(special::TERM, &Passing(self))
+                serializer.serialize_newtype_struct(marker::TERM, &TermRef(self))
             }
         }
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<$type, D::Error> {
-                deserializer.deserialize_newtype_struct(special::TERM, PassVisitor(PhantomData))
+                deserializer.deserialize_newtype_struct(marker::TERM, TermVisitor(PhantomData))
             }
         })*
     };
 }
 
-through_serde!(Term Pid Port Reference Binary BitString Tuple ImproperList Fun ExportFun Record);
+impl_serde!(Term Pid Port Reference Binary BitString Tuple ImproperList Fun ExportFun Record);
 
 /// Serializes a [`BigInt`] as an integer: `#[serde(with = "beamline_term::serde::bigint")]`.
 pub mod bigint {
-    use super::{BigInt, Deserializer, PassVisitor, Passing, PhantomData, Serializer, special};
+    use super::{BigInt, Deserializer, PhantomData, Serializer, TermRef, TermVisitor, marker};
 
     /// Serializes an integer of any size.
     ///
     /// # Errors
     /// Returns any error from the serializer.
     pub fn serialize<S: Serializer>(number: &BigInt, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_newtype_struct(special::TERM, &Passing(number))
+        serializer.serialize_newtype_struct(marker::TERM, &TermRef(number))
     }
 
     /// Deserializes an integer of any size.
@@ -313,7 +314,7 @@ pub mod bigint {
     /// # Errors
     /// Fails if the input is not an integer.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BigInt, D::Error> {
-        deserializer.deserialize_newtype_struct(special::TERM, PassVisitor(PhantomData))
+        deserializer.deserialize_newtype_struct(marker::TERM, TermVisitor(PhantomData))
     }
 }
 
@@ -333,7 +334,7 @@ impl<'de> Deserialize<'de> for List {
 
 impl Serialize for Map {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() && !is_ours::<S::Error>() {
+        if serializer.is_human_readable() && !is_native_format::<S::Error>() {
             return serializer.collect_map(self.iter().map(|(key, value)| (ReadableKey(key), value)));
         }
         serializer.collect_map(self.iter())
@@ -366,13 +367,13 @@ impl<'de> Deserialize<'de> for Map {
 
 impl Serialize for Atom {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_newtype_struct(special::ATOM, self.as_str())
+        serializer.serialize_newtype_struct(marker::ATOM, self.as_str())
     }
 }
 
 impl<'de> Deserialize<'de> for Atom {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Atom, D::Error> {
-        deserializer.deserialize_newtype_struct(special::ATOM, AtomVisitor)
+        deserializer.deserialize_newtype_struct(marker::ATOM, AtomVisitor)
     }
 }
 
@@ -391,7 +392,7 @@ impl<'de> Visitor<'de> for AtomVisitor {
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<Atom, E> {
         // When serde buffers our format, a borrowed string is a binary.
-        if is_ours::<E>() { Err(E::invalid_type(Unexpected::Str(text), &self)) } else { self.visit_str(text) }
+        if is_native_format::<E>() { Err(E::invalid_type(Unexpected::Str(text), &self)) } else { self.visit_str(text) }
     }
 
     fn visit_bool<E: de::Error>(self, value: bool) -> Result<Atom, E> {
@@ -407,7 +408,7 @@ impl<'de> Visitor<'de> for AtomVisitor {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Atom, D::Error> {
-        if is_ours::<D::Error>() || deserializer.is_human_readable() {
+        if is_native_format::<D::Error>() || deserializer.is_human_readable() {
             deserializer.deserialize_any(self)
         } else {
             deserializer.deserialize_str(self)

@@ -8,7 +8,7 @@ use beamline_term::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::common::{is, read, round_trip};
+use super::common::{assert_term, read, round_trip};
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 struct Flat {
@@ -111,15 +111,18 @@ fn buffered_tuples_become_lists() {
 #[test]
 fn supports_every_enum_representation() {
     let text = Message::Text { body: "b".into(), from: pid(), extra: term!(:x) };
-    is(&text, "%{body: \"b\", extra: :x, from: #PID<a@b.1.0>, type: \"text\"}");
+    assert_term(&text, "%{body: \"b\", extra: :x, from: #PID<a@b.1.0>, type: \"text\"}");
     let inner = Some(Box::new(Message::Ping));
     round_trip(&Message::Numbers { list: vec![1, -2], pair: (1, 2.5), maybe: inner });
-    is(&Message::Ping, "%{type: \"ping\"}");
+    assert_term(&Message::Ping, "%{type: \"ping\"}");
     // The tag can be an atom and can be in any position. Keys can be strings.
     assert_eq!(read::<Message>(term!(%{type: :ping})).unwrap(), Message::Ping);
     let texts = term!(%{"list" => [3], "maybe" => :undefined, "pair" => {1, 2}, "type" => :numbers});
     assert_eq!(read::<Message>(texts).unwrap(), Message::Numbers { list: vec![3], pair: (1, 2.0), maybe: None });
-    is(&Adjacent::Two(1, Reference::at(pid().origin(), &[1]).unwrap()), "%{c: {1, #Reference<a@b.1>}, t: :Two}");
+    assert_term(
+        &Adjacent::Two(1, Reference::at(pid().origin(), &[1]).unwrap()),
+        "%{c: {1, #Reference<a@b.1>}, t: :Two}",
+    );
     for (loose, printed) in [
         (Loose::Number(5), "5"),
         (Loose::Text("t".into()), "\"t\""),
@@ -128,7 +131,7 @@ fn supports_every_enum_representation() {
         (Loose::Named { name: "n".into() }, "%{name: \"n\"}"),
         (Loose::Any(term!(1.5)), "1.5"),
     ] {
-        is(&loose, printed);
+        assert_term(&loose, printed);
     }
 }
 

@@ -182,17 +182,17 @@ fn in_chroot(root: &str) -> Command {
 
 #[test]
 fn values_match_system_elixir() {
-    compare("real::values_match_system_elixir", "elixir", Command::new("elixir"));
+    compare("interop::values_match_system_elixir", "elixir", Command::new("elixir"));
 }
 
 #[test]
 fn otp27_values_match_elixir() {
     let needs = "otp27 (the chroot from `cargo xtask tools`, which requires root)";
-    compare("real::otp27_values_match_elixir", needs, in_chroot("/var/cache/beamline/trixie"));
+    compare("interop::otp27_values_match_elixir", needs, in_chroot("/var/cache/beamline/trixie"));
 }
 
 #[test]
 fn otp29_values_match_elixir() {
     let needs = "otp29 (the chroot from `cargo xtask tools`, which requires root)";
-    compare("real::otp29_values_match_elixir", needs, in_chroot("/var/cache/beamline/sid"));
+    compare("interop::otp29_values_match_elixir", needs, in_chroot("/var/cache/beamline/sid"));
 }
