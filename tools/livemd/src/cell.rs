@@ -94,7 +94,7 @@ pub struct Output {
 impl Output {
     /// Creates a text output. Removes terminal colours and one trailing newline, because files store neither.
     pub fn text(text: &str) -> Output {
-        let mut text = plain(&markdown::newlines(text));
+        let mut text = strip_ansi(&markdown::normalise_newlines(text));
         if text.ends_with('\n') {
             text.pop();
         }
@@ -190,7 +190,7 @@ impl Cell {
     /// notebook is written, Markdown is adjusted just enough to remain a single cell: level 1 and 2 headings become
     /// level 3, unclosed blocks are closed, and trailing whitespace is removed.
     pub fn set_source(&mut self, source: &str) {
-        let source = markdown::newlines(source);
+        let source = markdown::normalise_newlines(source);
         if source == self.source {
             return;
         }
@@ -237,7 +237,7 @@ impl PartialEq for Cell {
 }
 
 /// Removes terminal escape sequences, such as colours and cursor movement.
-fn plain(text: &str) -> String {
+fn strip_ansi(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(char) = chars.next() {

@@ -20,9 +20,9 @@ pub enum Direction {
 }
 
 impl Notebook {
-    fn fresh(&mut self) -> Id {
-        let id = Id(self.next);
-        self.next = self.next.saturating_add(1);
+    fn allocate_id(&mut self) -> Id {
+        let id = Id(self.next_id);
+        self.next_id = self.next_id.saturating_add(1);
         id
     }
 
@@ -33,7 +33,7 @@ impl Notebook {
     }
 
     /// Returns a cell's section index and its index in that section. Returns `None` for setup cells.
-    fn place(&self, id: Id) -> Option<(usize, usize)> {
+    fn cell_position(&self, id: Id) -> Option<(usize, usize)> {
         self.sections.iter().enumerate().find_map(|(section, it)| {
             let cell = it.cells.iter().position(|cell| cell.id == id)?;
             Some((section, cell))
@@ -42,17 +42,17 @@ impl Notebook {
 
     /// Renames the notebook. A blank name is ignored.
     pub fn rename(&mut self, name: &str) {
-        let name = markdown::heading(name);
+        let name = markdown::normalise_heading(name);
         if !name.is_empty() && name != self.name {
             self.name = name;
-            self.head.edited = true;
+            self.header.edited = true;
         }
     }
 
     /// Sets whether outputs are saved in the file.
     pub fn set_persists_outputs(&mut self, on: bool) {
         if self.metadata.set("persist_outputs", Value::Bool(on)) {
-            self.head.edited = true;
+            self.header.edited = true;
             let sections = self.sections.iter_mut().flat_map(|section| &mut section.cells);
             sections.for_each(|cell| cell.outputs_edited = true);
         }
@@ -64,8 +64,8 @@ impl Notebook {
             Some(cell) => cell.set_source(source),
             None if source.trim().is_empty() => {}
             None => {
-                let id = self.fresh();
-                let source = markdown::newlines(source);
+                let id = self.allocate_id();
+                let source = markdown::normalise_newlines(source);
                 self.setup.push(Cell::new(id, Kind::Code(super::Language::Elixir), source, Metadata::default()));
             }
         }
@@ -75,7 +75,7 @@ impl Notebook {
     ///
     /// Returns the new cell's identifier, or `None` if the section does not exist.
     pub fn insert_cell(&mut self, section: Id, index: usize, kind: Kind) -> Option<Id> {
-        let id = self.fresh();
+        let id = self.allocate_id();
         let section = self.sections.iter_mut().find(|it| it.id == section)?;
         let kind = if kind == Kind::Smart { Kind::Code(super::Language::Elixir) } else { kind };
         let index = index.min(section.cells.len());
@@ -85,13 +85,13 @@ impl Notebook {
 
     /// Removes a cell and returns it, or returns `None` if no section contains it.
     pub fn remove_cell(&mut self, id: Id) -> Option<Cell> {
-        let (section, index) = self.place(id)?;
+        let (section, index) = self.cell_position(id)?;
         Some(self.sections.get_mut(section)?.cells.remove(index))
     }
 
     /// Moves a cell one position, crossing into the adjacent section if necessary. Returns `true` if the cell moved.
     pub fn move_cell(&mut self, id: Id, direction: Direction) -> bool {
-        let Some((section, index)) = self.place(id) else { return false };
+        let Some((section, index)) = self.cell_position(id) else { return false };
         let last = self.sections[section].cells.len() - 1;
         let (target, at) = match direction {
             Direction::Up if index > 0 => (section, index - 1),
@@ -109,22 +109,22 @@ impl Notebook {
     ///
     /// Returns the new section's identifier, or `None` if `name` cannot be used as a heading.
     pub fn insert_section(&mut self, index: usize, name: &str) -> Option<Id> {
-        let name = markdown::heading(name);
+        let name = markdown::normalise_heading(name);
         if name.is_empty() {
             return None;
         }
-        let id = self.fresh();
+        let id = self.allocate_id();
         let index = index.min(self.sections.len());
         let (metadata, span) = (Metadata::default(), Span::default());
         let section = Section { id, name, parent: None, metadata, cells: Vec::new(), span, implicit: false };
         self.sections.insert(index, section);
-        self.number_parents();
+        self.mark_branches_edited();
         Some(id)
     }
 
     /// Renames a section. A blank name is ignored. Returns `true` if the section exists.
     pub fn rename_section(&mut self, id: Id, name: &str) -> bool {
-        let name = markdown::heading(name);
+        let name = markdown::normalise_heading(name);
         let Some(section) = self.sections.iter_mut().find(|section| section.id == id) else { return false };
         if !name.is_empty() && name != section.name {
             section.name = name;
@@ -145,7 +145,7 @@ impl Notebook {
                 other.span.edited = true;
             }
         }
-        self.number_parents();
+        self.mark_branches_edited();
         Some(section)
     }
 
@@ -172,7 +172,7 @@ impl Notebook {
 
     /// Marks branching sections as edited. The file refers to parents by index, and inserting or removing a section
     /// shifts the indices.
-    fn number_parents(&mut self) {
+    fn mark_branches_edited(&mut self) {
         for section in &mut self.sections {
             section.span.edited |= section.parent.is_some();
         }
@@ -185,7 +185,7 @@ impl Notebook {
     /// Matches are assigned in order, and everything else gets an identifier that `old` never used. Call this after
     /// reloading a file that was changed externally, so that state keyed by identifier, such as outputs and the cursor
     /// position, stays with the right cell.
-    pub fn adopt(&mut self, old: &Notebook) {
+    pub fn reuse_ids(&mut self, old: &Notebook) {
         let mut cell_ids: HashMap<(Kind, &str), VecDeque<Id>> = HashMap::new();
         for cell in old.cells() {
             cell_ids.entry((cell.kind, &cell.source)).or_default().push_back(cell.id);
@@ -194,14 +194,15 @@ impl Notebook {
         for section in &old.sections {
             sections.entry(&section.name).or_default().push_back(section.id);
         }
-        let mut next = old.next.max(self.next);
-        let mut fresh = || {
-            next = next.saturating_add(1);
-            Id(next - 1)
+        let mut next_id = old.next_id.max(self.next_id);
+        let mut allocate_id = || {
+            next_id = next_id.saturating_add(1);
+            Id(next_id - 1)
         };
         let mut new_ids = HashMap::new();
         for section in &mut self.sections {
-            let id = sections.get_mut(section.name.as_str()).and_then(VecDeque::pop_front).unwrap_or_else(&mut fresh);
+            let id =
+                sections.get_mut(section.name.as_str()).and_then(VecDeque::pop_front).unwrap_or_else(&mut allocate_id);
             new_ids.insert(section.id, id);
             section.id = id;
         }
@@ -211,8 +212,8 @@ impl Notebook {
         let cells = self.sections.iter_mut().flat_map(|section| &mut section.cells);
         for cell in self.setup.iter_mut().chain(cells) {
             let id = cell_ids.get_mut(&(cell.kind, cell.source.as_str())).and_then(VecDeque::pop_front);
-            cell.id = id.unwrap_or_else(&mut fresh);
+            cell.id = id.unwrap_or_else(&mut allocate_id);
         }
-        self.next = next;
+        self.next_id = next_id;
     }
 }

@@ -23,6 +23,7 @@
 //! ```
 
 mod cell;
+mod deprecated;
 mod edit;
 mod markdown;
 mod metadata;
@@ -40,4 +41,8 @@ pub use cell::{Cell, Id, Kind, Language, Output};
 pub use edit::Direction;
 pub use metadata::Metadata;
 pub use notebook::{Notebook, Section};
-pub use warning::{Trouble, Warning};
+pub use warning::{Warning, WarningKind};
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `WarningKind`")]
+pub use WarningKind as Trouble;

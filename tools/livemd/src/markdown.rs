@@ -3,17 +3,17 @@
 use super::cell::Language;
 use super::notebook::{Notebook, Section};
 use super::scan::{Block, BlockKind, scan};
-use super::warning::Trouble;
+use super::warning::WarningKind;
 
 /// The marker that keeps the next block as Markdown, even if it looks like a code cell.
-pub(super) const FORCE: &str = "<!-- livebook:{\"force_markdown\":true} -->";
+pub(super) const FORCE_MARKER: &str = "<!-- livebook:{\"force_markdown\":true} -->";
 /// The marker that starts a new Markdown cell.
-pub(super) const BREAK: &str = "<!-- livebook:{\"break_markdown\":true} -->";
+pub(super) const BREAK_MARKER: &str = "<!-- livebook:{\"break_markdown\":true} -->";
 /// The marker that makes the next fenced block an output.
-pub(super) const OUTPUT: &str = "<!-- livebook:{\"output\":true} -->";
+pub(super) const OUTPUT_MARKER: &str = "<!-- livebook:{\"output\":true} -->";
 
 /// Converts all line endings to `\n`.
-pub(super) fn newlines(text: &str) -> String {
+pub(super) fn normalise_newlines(text: &str) -> String {
     if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text.to_owned() }
 }
 
@@ -25,13 +25,13 @@ pub(super) fn trimmed(text: &str) -> &str {
 }
 
 /// Returns the source of a Markdown cell with the minimal changes needed to store it as a single cell.
-pub(super) fn storable(source: &str) -> String {
-    let mut text = trimmed(&newlines(source)).to_owned();
+pub(super) fn normalise_cell(source: &str) -> String {
+    let mut text = trimmed(&normalise_newlines(source)).to_owned();
     for _ in 0..4 {
-        if text.is_empty() || survives(&text) {
+        if text.is_empty() || round_trips(&text) {
             return text;
         }
-        let repaired = trimmed(&mend(&text)).to_owned();
+        let repaired = trimmed(&repair(&text)).to_owned();
         if repaired == text {
             break;
         }
@@ -42,9 +42,9 @@ pub(super) fn storable(source: &str) -> String {
 }
 
 /// Returns `true` if the text round-trips and does not affect a following marker, code cell or heading.
-fn survives(text: &str) -> bool {
-    let cell = written(text);
-    let before_marker = format!("## s\n\n{cell}\n\n{BREAK}\n\nx");
+fn round_trips(text: &str) -> bool {
+    let cell = mark_code_blocks(text);
+    let before_marker = format!("## s\n\n{cell}\n\n{BREAK_MARKER}\n\nx");
     let before_code = format!("## s\n\n{cell}\n\n```elixir\ny\n```");
     let notebook = Notebook::read(&format!("# n\n\n{before_marker}\n\n{before_code}\n\n## s\n\n{cell}\n\n## s\n"));
     let sources = |section: &Section| section.cells().iter().map(|cell| cell.source().to_owned()).collect();
@@ -53,7 +53,7 @@ fn survives(text: &str) -> bool {
 }
 
 /// Demotes headings that would start a section, and closes unclosed blocks.
-fn mend(text: &str) -> String {
+fn repair(text: &str) -> String {
     let (blocks, warnings) = scan(text, 0);
     let mut out = String::with_capacity(text.len() + 64);
     let mut copied = 0;
@@ -74,10 +74,10 @@ fn mend(text: &str) -> String {
     }
     for warning in warnings.iter().rev() {
         match &warning.trouble {
-            Trouble::FenceNotClosed { marker } => out.extend(["\n", marker]),
-            Trouble::BackquotesNotClosed { marker } => out.extend([" ", marker]),
-            Trouble::CommentNotClosed => out.push_str(" -->"),
-            Trouble::ElementNotClosed { tag } => out.extend(["\n</", tag, ">"]),
+            WarningKind::FenceNotClosed { marker } => out.extend(["\n", marker]),
+            WarningKind::BackquotesNotClosed { marker } => out.extend([" ", marker]),
+            WarningKind::CommentNotClosed => out.push_str(" -->"),
+            WarningKind::ElementNotClosed { tag } => out.extend(["\n</", tag, ">"]),
             _ => {}
         }
     }
@@ -95,12 +95,12 @@ pub(super) fn fence(text: &str) -> String {
 }
 
 /// Adds a marker before each code block in a Markdown cell, so that it is not read as a code cell.
-pub(super) fn written(text: &str) -> String {
+pub(super) fn mark_code_blocks(text: &str) -> String {
     let (blocks, _) = scan(text, 0);
     let mut out = String::with_capacity(text.len());
     let mut copied = 0;
     for block in blocks.iter().filter(|block| is_code(block)) {
-        out.extend([&text[copied..block.start], FORCE, "\n\n"]);
+        out.extend([&text[copied..block.start], FORCE_MARKER, "\n\n"]);
         copied = block.start;
     }
     out.push_str(&text[copied..]);
@@ -113,12 +113,12 @@ fn is_code(block: &Block<'_>) -> bool {
 }
 
 /// Returns `true` if the text could be mistaken for the output of a preceding code cell.
-pub(super) fn begins_as_output(text: &str) -> bool {
+pub(super) fn looks_like_output(text: &str) -> bool {
     text.trim_start().starts_with(['`', '~'])
 }
 
 /// Converts a name to one line, with the minimal changes needed to store it as a heading. The result can be empty.
-pub(super) fn heading(name: &str) -> String {
+pub(super) fn normalise_heading(name: &str) -> String {
     let line = name.replace(|char: char| char.is_control(), " ");
     let mut name = line.trim().to_owned();
     while !name.is_empty() && heading_line(2, &name).is_none() {

@@ -17,17 +17,17 @@ pub struct Notebook {
     /// The comments above the title, each split into lines.
     pub(super) comments: Vec<Vec<String>>,
     pub(super) metadata: Metadata,
-    pub(super) head: Span,
+    pub(super) header: Span,
     pub(super) setup: Vec<Cell>,
     pub(super) sections: Vec<Section>,
     pub(super) warnings: Vec<Warning>,
-    pub(super) next: u32,
-    pub(super) origin: Origin,
+    pub(super) next_id: u32,
+    pub(super) file: SourceFile,
 }
 
 /// The text that a notebook was read from.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Origin {
+pub(super) struct SourceFile {
     pub(super) text: std::sync::Arc<str>,
     /// The end offset of the byte order mark and front matter.
     pub(super) preamble: usize,
@@ -39,7 +39,7 @@ pub(super) struct Origin {
     pub(super) stamp: Option<usize>,
     /// Whether any edit must reformat the whole file, because parts were reordered or headings demoted when it was
     /// read.
-    pub(super) whole: bool,
+    pub(super) needs_reformat: bool,
     pub(super) crlf: bool,
 }
 
@@ -82,7 +82,7 @@ impl Notebook {
     /// Creates a notebook with one section that contains an empty Elixir cell.
     pub fn new(name: &str) -> Notebook {
         let mut notebook = Notebook::empty();
-        notebook.name = markdown::heading(name);
+        notebook.name = markdown::normalise_heading(name);
         if let Some(section) = notebook.insert_section(0, "Section") {
             notebook.insert_cell(section, 0, Kind::Code(Language::Elixir));
         }
@@ -94,12 +94,12 @@ impl Notebook {
             name: UNTITLED.to_owned(),
             comments: Vec::new(),
             metadata: Metadata::default(),
-            head: Span::default(),
+            header: Span::default(),
             setup: Vec::new(),
             sections: Vec::new(),
             warnings: Vec::new(),
-            next: 1,
-            origin: Origin::default(),
+            next_id: 1,
+            file: SourceFile::default(),
         }
     }
 
@@ -150,7 +150,7 @@ impl Notebook {
     /// Any edit removes the stamp from the written file. Livebook then asks again for access to the secrets and remote
     /// files that the notebook uses.
     pub fn is_stamped(&self) -> bool {
-        self.origin.stamp.is_some()
+        self.file.stamp.is_some()
     }
 
     /// Returns `true` if outputs are saved in the file.

@@ -9,14 +9,14 @@ use std::ops::Range;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Span {
     /// `None` for a part that was added after parsing.
-    pub(super) place: Option<Place>,
+    pub(super) location: Option<Location>,
     /// Whether the part has changed since parsing.
     pub(super) edited: bool,
 }
 
 /// The location of a part in the original file.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct Location {
     /// The part's original index in the notebook.
     pub(super) number: usize,
     /// The start offset of the gap before this part, which holds blank lines, markers and unusable comments.
@@ -24,7 +24,7 @@ pub(super) struct Place {
     /// The byte range of the part.
     pub(super) text: Range<usize>,
     /// Whether the gap contains a `break_markdown` marker.
-    pub(super) parted: bool,
+    pub(super) has_break_marker: bool,
     /// Whether the part has an unclosed block, which would absorb any text after it.
     pub(super) open: bool,
 }
@@ -32,12 +32,12 @@ pub(super) struct Place {
 impl Span {
     /// Returns the part's original index, if it came from the file.
     pub(super) fn number(&self) -> Option<usize> {
-        self.place.as_ref().map(|place| place.number)
+        self.location.as_ref().map(|location| location.number)
     }
 
     /// Returns the part's location, if it is unedited.
-    pub(super) fn intact(&self) -> Option<&Place> {
-        self.place.as_ref().filter(|_| !self.edited)
+    pub(super) fn intact(&self) -> Option<&Location> {
+        self.location.as_ref().filter(|_| !self.edited)
     }
 }
 

@@ -8,7 +8,7 @@ pub struct Warning {
     /// The 1-based line number.
     pub line: usize,
     /// The kind of problem.
-    pub trouble: Trouble,
+    pub trouble: WarningKind,
 }
 
 impl fmt::Display for Warning {
@@ -20,7 +20,7 @@ impl fmt::Display for Warning {
 /// The kind of problem that a [`Warning`] reports.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Trouble {
+pub enum WarningKind {
     /// A code fence is not closed, so the rest of the file is code.
     #[error("unclosed {marker} code block extends to the end of the file")]
     FenceNotClosed {

@@ -47,7 +47,7 @@ pub(super) enum LineKind<'a> {
         level: usize,
     },
     /// A single-line block: an HTML element, a link reference definition or an attribute list.
-    Single,
+    SingleLineBlock,
     Text,
 }
 
@@ -63,7 +63,7 @@ impl<'a> Line<'a> {
 
 /// Splits `text` into lines, starting at byte `from`. Lines end with `\n`, `\r\n` or `\r`.
 pub(super) fn lines(text: &str, from: usize) -> Vec<Line<'_>> {
-    let skipped = newlines(&text[..from]);
+    let skipped = count_newlines(&text[..from]);
     let mut lines = Vec::new();
     let mut start = from;
     while start < text.len() {
@@ -77,7 +77,7 @@ pub(super) fn lines(text: &str, from: usize) -> Vec<Line<'_>> {
     lines
 }
 
-fn newlines(text: &str) -> usize {
+fn count_newlines(text: &str) -> usize {
     let returns = text.matches('\r').count();
     text.matches('\n').count() + returns - text.matches("\r\n").count()
 }
@@ -118,11 +118,11 @@ fn kind(line: &str, indent: usize) -> LineKind<'_> {
     fence(content)
         .or_else(|| element(line))
         .or_else(|| element_end(content))
-        .or_else(|| is_reference(content).then_some(LineKind::Single))
+        .or_else(|| is_reference(content).then_some(LineKind::SingleLineBlock))
         .or_else(|| item(content, indent))
         .or_else(|| is_table(content, line).then_some(LineKind::Table))
         .or_else(|| underline(line))
-        .or_else(|| is_attributes(content).then_some(LineKind::Single))
+        .or_else(|| is_attributes(content).then_some(LineKind::SingleLineBlock))
         .unwrap_or(LineKind::Text)
 }
 
@@ -188,18 +188,18 @@ fn element(line: &str) -> Option<LineKind<'_>> {
     const VOID: [&str; 5] = ["area", "br", "hr", "img", "wbr"];
     let inner = line.strip_prefix('<')?;
     if VOID.iter().any(|name| inner.starts_with(name)) && inner.contains('>') {
-        return Some(LineKind::Single);
+        return Some(LineKind::SingleLineBlock);
     }
     let tag = tag(inner)?;
     let rest = &inner[tag.len()..];
     if rest.starts_with("/>") {
-        return Some(LineKind::Single);
+        return Some(LineKind::SingleLineBlock);
     }
     let spaced = rest.starts_with(char::is_whitespace);
     let close = rest.find('>').filter(|close| spaced || *close == 0)?;
     let end = format!("</{tag}>");
     let single = rest[close..].contains(&end) || (spaced && rest.contains("/>"));
-    Some(if single { LineKind::Single } else { LineKind::Element { tag } })
+    Some(if single { LineKind::SingleLineBlock } else { LineKind::Element { tag } })
 }
 
 fn element_end(content: &str) -> Option<LineKind<'_>> {
@@ -253,7 +253,7 @@ fn is_attributes(content: &str) -> bool {
 }
 
 /// Returns `true` for a single-line comment. Unlike a multi-line comment, it can also end with `-- >`.
-pub(super) fn is_whole_comment(text: &str) -> bool {
+pub(super) fn is_single_line_comment(text: &str) -> bool {
     let inner = text.trim().strip_prefix("<!--").and_then(|rest| rest.strip_suffix('>'));
     inner.is_some_and(|inner| inner.trim_end().ends_with("--"))
 }
@@ -282,7 +282,7 @@ pub(super) fn comment<'a>(lines: &[Line<'a>]) -> Vec<&'a str> {
 }
 
 /// Returns the length of the unclosed backtick run at the end of `line`, given the run that was `open` at its start.
-pub(super) fn backquotes(line: &str, mut open: Option<usize>) -> Option<usize> {
+pub(super) fn unclosed_backticks(line: &str, mut open: Option<usize>) -> Option<usize> {
     let bytes = line.as_bytes();
     let mut at = 0;
     while let Some(byte) = bytes.get(at) {

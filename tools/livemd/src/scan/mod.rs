@@ -4,13 +4,13 @@
 //! Two EarmarkParser quirks are not reproduced, because they can only lose text: a `<!--` inside a fence stops the
 //! fence from closing, and a fence inside a list item ends at a blank line.
 
-mod item;
 mod line;
+mod list_item;
 
 pub(super) use line::Line;
 use line::LineKind;
 
-use super::warning::{Trouble, Warning};
+use super::warning::{Warning, WarningKind};
 
 /// A top-level Markdown block.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,10 +91,10 @@ impl<'a> Scanner<'a, '_> {
             }
             LineKind::Element { tag } => self.element(line, tag),
             LineKind::Item { width } => {
-                let (end, unclosed) = item::end(self.lines, self.at, *width);
+                let (end, unclosed) = list_item::end(self.lines, self.at, *width);
                 (self.at, self.after_blank) = (end, true);
                 if let Some(fence) = unclosed {
-                    self.warn(fence.number, Trouble::FenceNotClosed { marker: fence.marker().to_owned() });
+                    self.warn(fence.number, WarningKind::FenceNotClosed { marker: fence.marker().to_owned() });
                 }
                 BlockKind::Other
             }
@@ -105,7 +105,7 @@ impl<'a> Scanner<'a, '_> {
             }
             LineKind::Indented => self.take(|kind| matches!(kind, LineKind::Indented | LineKind::Blank)),
             LineKind::Text | LineKind::Underline { .. } | LineKind::ElementEnd { .. } => self.paragraph(line),
-            LineKind::Rule { .. } | LineKind::Single => BlockKind::Other,
+            LineKind::Rule { .. } | LineKind::SingleLineBlock => BlockKind::Other,
         })
     }
 
@@ -114,7 +114,7 @@ impl<'a> Scanner<'a, '_> {
         BlockKind::Other
     }
 
-    fn warn(&mut self, line: usize, trouble: Trouble) {
+    fn warn(&mut self, line: usize, trouble: WarningKind) {
         self.open = true;
         self.warnings.push(Warning { line, trouble });
     }
@@ -140,7 +140,7 @@ impl<'a> Scanner<'a, '_> {
             while let [more @ .., Line { kind: LineKind::Blank, .. }] = code {
                 code = more;
             }
-            self.warn(opener.number, Trouble::FenceNotClosed { marker: marker.to_owned() });
+            self.warn(opener.number, WarningKind::FenceNotClosed { marker: marker.to_owned() });
         }
         let code: Vec<&str> = code.iter().map(|line| line.text).collect();
         code.join("\n")
@@ -149,12 +149,12 @@ impl<'a> Scanner<'a, '_> {
     /// Consumes lines up to the first `-->`. As in Livebook, the rest of that line is ignored.
     fn comment(&mut self, opener: &Line<'a>) -> BlockKind<'a> {
         let first = self.at - 1;
-        if !line::is_whole_comment(opener.text) {
+        if !line::is_single_line_comment(opener.text) {
             match self.lines[first..].iter().position(|line| line.text.contains("-->")) {
                 Some(length) => self.at = first + length + 1,
                 None => {
                     self.at = self.lines.len();
-                    self.warn(opener.number, Trouble::CommentNotClosed);
+                    self.warn(opener.number, WarningKind::CommentNotClosed);
                 }
             }
         }
@@ -173,27 +173,27 @@ impl<'a> Scanner<'a, '_> {
             }
         }
         for (tag, line) in open_tags {
-            self.warn(line, Trouble::ElementNotClosed { tag: tag.to_owned() });
+            self.warn(line, WarningKind::ElementNotClosed { tag: tag.to_owned() });
         }
         BlockKind::Other
     }
 
     /// Consumes a paragraph. An unclosed backtick run extends it over all following lines until the run is closed.
     fn paragraph(&mut self, opener: &Line<'a>) -> BlockKind<'a> {
-        let mut open = line::backquotes(opener.text, None).map(|run| (run, opener.number));
+        let mut open = line::unclosed_backticks(opener.text, None).map(|run| (run, opener.number));
         while let Some(line) = self.lines.get(self.at) {
             if open.is_none() && !matches!(line.kind, LineKind::Text | LineKind::Table) {
                 break;
             }
             let before = open;
-            open = line::backquotes(line.text, open.map(|(run, _)| run)).map(|run| match before {
+            open = line::unclosed_backticks(line.text, open.map(|(run, _)| run)).map(|run| match before {
                 Some((old, since)) if old == run => (run, since),
                 _ => (run, line.number),
             });
             self.at += 1;
         }
         if let Some((run, line)) = open {
-            self.warn(line, Trouble::BackquotesNotClosed { marker: "`".repeat(run) });
+            self.warn(line, WarningKind::BackquotesNotClosed { marker: "`".repeat(run) });
         }
         BlockKind::Other
     }

@@ -66,9 +66,9 @@ fn renaming_preserves_surrounding_content() {
     let mut notebook = Notebook::read(MESSY);
     notebook.rename("Other");
     let (old, rest) = MESSY.split_once("\n\n\n~~~").expect("the fixture has this text");
-    let head = "\u{feff}---\ntitle: x\n---\n\n<!-- tight -->\n\n<!-- livebook:{\"mine\":1} -->\n\n# Other";
+    let header = "\u{feff}---\ntitle: x\n---\n\n<!-- tight -->\n\n<!-- livebook:{\"mine\":1} -->\n\n# Other";
     assert!(old.ends_with("##"));
-    assert_eq!(notebook.write(), format!("{head}\n\n\n~~~{rest}"));
+    assert_eq!(notebook.write(), format!("{header}\n\n\n~~~{rest}"));
 }
 
 #[test]

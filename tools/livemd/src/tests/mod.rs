@@ -1,9 +1,9 @@
 //! Tests for the file format, the quirks of Livebook's parser, and round-tripping.
 
 mod edits;
-mod laws;
+mod properties;
 mod quirks;
-mod shape;
+mod structure;
 mod writing;
 
 use super::{Cell, Kind, Notebook};

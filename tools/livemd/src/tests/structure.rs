@@ -276,7 +276,7 @@ fn skips_legacy_input_cells() {
         );
         let notebook = Notebook::read(&text);
         assert_eq!(notebook.cells().count(), 0);
-        assert_eq!(notebook.warnings[0].trouble, crate::Trouble::Input { reactive });
+        assert_eq!(notebook.warnings[0].trouble, crate::WarningKind::Input { reactive });
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::scan::{Block, BlockKind};
-use crate::warning::{Trouble, Warning};
+use crate::warning::{Warning, WarningKind};
 
 /// Returns the end offset of the byte order mark and front matter.
 ///
@@ -28,7 +28,7 @@ pub(super) fn preamble(text: &str) -> usize {
 
 /// The role of each block, by index.
 #[derive(Debug, Default)]
-pub(super) struct Shape {
+pub(super) struct Outline {
     /// The title heading.
     pub(super) name: Option<usize>,
     /// The comments above the title.
@@ -36,32 +36,32 @@ pub(super) struct Shape {
     /// All other blocks, in notebook order.
     pub(super) body: Vec<usize>,
     /// Whether the title came after other content.
-    pub(super) moved: bool,
+    pub(super) title_moved: bool,
     /// Whether all headings are demoted by one level.
-    pub(super) lowered: bool,
+    pub(super) demoted: bool,
 }
 
-pub(super) fn shape(blocks: &[Block<'_>], warnings: &mut Vec<Warning>) -> Shape {
-    let is_name = |block: &&Block<'_>| matches!(block.kind, BlockKind::Heading { level: 1, .. });
-    let count = blocks.iter().filter(is_name).count();
-    let Some(name) = blocks.iter().position(|block| is_name(&block)) else {
-        return Shape { body: (0..blocks.len()).collect(), ..Shape::default() };
+pub(super) fn outline(blocks: &[Block<'_>], warnings: &mut Vec<Warning>) -> Outline {
+    let is_title = |block: &&Block<'_>| matches!(block.kind, BlockKind::Heading { level: 1, .. });
+    let count = blocks.iter().filter(is_title).count();
+    let Some(name) = blocks.iter().position(|block| is_title(&block)) else {
+        return Outline { body: (0..blocks.len()).collect(), ..Outline::default() };
     };
     if count > 1 {
-        warnings.push(Warning { line: blocks[name].line, trouble: Trouble::ManyNames { count } });
-        return Shape { body: (0..blocks.len()).collect(), lowered: true, ..Shape::default() };
+        warnings.push(Warning { line: blocks[name].line, trouble: WarningKind::ManyNames { count } });
+        return Outline { body: (0..blocks.len()).collect(), demoted: true, ..Outline::default() };
     }
     let is_comment = |block: &&Block<'_>| matches!(block.kind, BlockKind::Comment(_));
     let first = name - blocks[..name].iter().rev().take_while(is_comment).count();
     if first > 0 {
-        warnings.push(Warning { line: blocks[name].line, trouble: Trouble::NameNotFirst });
+        warnings.push(Warning { line: blocks[name].line, trouble: WarningKind::NameNotFirst });
     }
-    Shape {
+    Outline {
         name: Some(name),
         comments: (first..name).collect(),
         body: (0..first).chain(name + 1..blocks.len()).collect(),
-        moved: first > 0,
-        lowered: false,
+        title_moved: first > 0,
+        demoted: false,
     }
 }
 

@@ -2,181 +2,181 @@
 
 use serde_json::{Map, Value};
 
-use super::comment::{self, Said};
-use super::head::Shape;
-use super::{Id, Metadata, notices, parents};
+use super::annotation::{self, Annotation};
+use super::header::Outline;
+use super::{Id, Metadata, check_file_entries, resolve_parents};
 use crate::cell::{Cell, Kind, Language, Output};
 use crate::markdown;
 use crate::notebook::{Notebook, Section};
 use crate::scan::{Block, BlockKind};
-use crate::span::{Place, Span};
-use crate::warning::{Trouble, Warning};
+use crate::span::{Location, Span};
+use crate::warning::{Warning, WarningKind};
 
 pub(super) struct Builder<'a> {
     text: &'a str,
     notebook: Notebook,
     warnings: Vec<Warning>,
-    lowered: bool,
+    demoted: bool,
     /// The number of parts so far.
     parts: usize,
     /// The end offset of the last part.
     end: usize,
     /// The metadata for the next cell or section, with its start offset and line number.
-    data: Option<(Map<String, Value>, usize, usize)>,
+    pending_metadata: Option<(Map<String, Value>, usize, usize)>,
     smart: bool,
     /// The Markdown cell that further blocks are appended to.
-    open: Option<Text>,
+    pending_markdown: Option<PendingMarkdown>,
     /// The `branch_parent_index` and line number of each section.
     parents: Vec<(Option<Value>, usize)>,
     /// Cells before the first section.
-    early: Vec<Cell>,
-    old_images: bool,
+    leading_cells: Vec<Cell>,
+    warned_old_images: bool,
 }
 
 /// A Markdown cell that is being read.
-struct Text {
+struct PendingMarkdown {
     source: String,
     metadata: Metadata,
     start: usize,
     end: usize,
-    parted: bool,
+    has_break_marker: bool,
     is_open: bool,
     line: usize,
 }
 
 impl<'a> Builder<'a> {
-    pub(super) fn new(text: &'a str, notebook: Notebook, warnings: Vec<Warning>, lowered: bool) -> Builder<'a> {
+    pub(super) fn new(text: &'a str, notebook: Notebook, warnings: Vec<Warning>, demoted: bool) -> Builder<'a> {
         Builder {
             text,
             notebook,
             warnings,
-            lowered,
+            demoted,
             parts: 0,
             end: 0,
-            data: None,
+            pending_metadata: None,
             smart: false,
-            open: None,
+            pending_markdown: None,
             parents: Vec::new(),
-            early: Vec::new(),
-            old_images: false,
+            leading_cells: Vec::new(),
+            warned_old_images: false,
         }
     }
 
-    fn warn(&mut self, line: usize, trouble: Trouble) {
+    fn warn(&mut self, line: usize, trouble: WarningKind) {
         self.warnings.push(Warning { line, trouble });
     }
 
-    fn id(&mut self) -> Id {
-        let id = Id(self.notebook.next);
-        self.notebook.next = self.notebook.next.saturating_add(1);
+    fn allocate_id(&mut self) -> Id {
+        let id = Id(self.notebook.next_id);
+        self.notebook.next_id = self.notebook.next_id.saturating_add(1);
         id
     }
 
     /// Records the next part, which covers `start..end`.
-    fn span(&mut self, start: usize, end: usize, parted: bool, open: bool) -> Span {
-        let place = Place { number: self.parts, gap: self.end, text: start..end, parted, open };
+    fn span(&mut self, start: usize, end: usize, has_break_marker: bool, open: bool) -> Span {
+        let location = Location { number: self.parts, gap: self.end, text: start..end, has_break_marker, open };
         self.parts += 1;
         self.end = end;
-        Span { place: Some(place), edited: false }
+        Span { location: Some(location), edited: false }
     }
 
     /// Reads the title, and the comments and metadata above it.
-    pub(super) fn head(&mut self, blocks: &[Block<'a>], shape: &Shape) {
-        let mut data = None;
-        for block in shape.comments.iter().map(|index| &blocks[*index]) {
+    pub(super) fn header(&mut self, blocks: &[Block<'a>], outline: &Outline) {
+        let mut pending_metadata = None;
+        for block in outline.comments.iter().map(|index| &blocks[*index]) {
             let BlockKind::Comment(lines) = &block.kind else { continue };
-            match comment::said(lines) {
-                Said::Data(map) => {
-                    if data.replace(map).is_some() {
-                        self.warn(block.line, Trouble::Orphan);
+            match annotation::parse(lines) {
+                Annotation::Metadata(map) => {
+                    if pending_metadata.replace(map).is_some() {
+                        self.warn(block.line, WarningKind::Orphan);
                     }
                 }
-                Said::Useless(trouble) => self.warn(block.line, trouble),
-                Said::Other | Said::Broken(_) => {
-                    if data.is_some() {
-                        self.warn(block.line, Trouble::CommentAfterMetadata);
+                Annotation::Unusable(trouble) => self.warn(block.line, trouble),
+                Annotation::Other | Annotation::Malformed(_) => {
+                    if pending_metadata.is_some() {
+                        self.warn(block.line, WarningKind::CommentAfterMetadata);
                     }
                     self.notebook.comments.push(lines.iter().map(|line| (*line).to_owned()).collect());
                 }
-                _ => self.warn(block.line, Trouble::Orphan),
+                _ => self.warn(block.line, WarningKind::Orphan),
             }
         }
-        self.notebook.metadata = Metadata::from_map(data.unwrap_or_default());
-        let mut end = self.notebook.origin.preamble;
-        if let Some(block) = shape.name.map(|name| &blocks[name]) {
+        self.notebook.metadata = Metadata::from_map(pending_metadata.unwrap_or_default());
+        let mut end = self.notebook.file.preamble;
+        if let Some(block) = outline.name.map(|name| &blocks[name]) {
             if let BlockKind::Heading { name, .. } = block.kind {
                 self.notebook.name = name.to_owned();
             }
             end = block.end;
         }
-        self.notebook.head = self.span(0, end, false, false);
+        self.notebook.header = self.span(0, end, false, false);
     }
 
     /// Discards pending metadata that has no cell or section, and warns about it.
-    fn drop_data(&mut self) {
+    fn discard_pending_metadata(&mut self) {
         self.smart = false;
-        if let Some((_, _, line)) = self.data.take() {
-            self.warn(line, Trouble::Orphan);
+        if let Some((_, _, line)) = self.pending_metadata.take() {
+            self.warn(line, WarningKind::Orphan);
         }
     }
 
     /// Warns about a Livebook comment that has no effect in this position.
-    pub(super) fn orphan(&mut self, block: &Block<'a>) {
-        self.close();
-        self.warn(block.line, Trouble::Orphan);
+    pub(super) fn warn_orphan(&mut self, block: &Block<'a>) {
+        self.finish_markdown();
+        self.warn(block.line, WarningKind::Orphan);
     }
 
-    pub(super) fn comment(&mut self, block: &Block<'a>, said: Said, last: bool) {
-        match said {
-            Said::Other => self.markdown(block),
-            Said::Broken(trouble) => {
+    pub(super) fn comment(&mut self, block: &Block<'a>, annotation: Annotation, last: bool) {
+        match annotation {
+            Annotation::Other => self.markdown(block),
+            Annotation::Malformed(trouble) => {
                 self.warn(block.line, trouble);
                 self.markdown(block);
             }
-            Said::Useless(trouble) => {
-                self.close();
+            Annotation::Unusable(trouble) => {
+                self.finish_markdown();
                 self.warn(block.line, trouble);
             }
-            Said::Stamp if last => {
-                self.close();
-                self.notebook.origin.stamp = Some(block.start);
+            Annotation::Stamp if last => {
+                self.finish_markdown();
+                self.notebook.file.stamp = Some(block.start);
             }
-            Said::Stamp | Said::Output | Said::Force => self.orphan(block),
-            Said::Break => {
-                self.close();
-                let mut text = self.begin(block);
-                (text.start, text.end, text.parted) = (block.end, block.end, true);
-                self.open = Some(text);
+            Annotation::Stamp | Annotation::Output | Annotation::Force => self.warn_orphan(block),
+            Annotation::Break => {
+                self.finish_markdown();
+                let mut text = self.begin_markdown(block);
+                (text.start, text.end, text.has_break_marker) = (block.end, block.end, true);
+                self.pending_markdown = Some(text);
             }
-            Said::Smart(map) => self.wait(block, map, true),
-            Said::Data(map) => self.wait(block, map, false),
+            Annotation::Smart(map) => self.set_pending_metadata(block, map, true),
+            Annotation::Metadata(map) => self.set_pending_metadata(block, map, false),
         }
     }
 
-    fn wait(&mut self, block: &Block<'a>, map: Map<String, Value>, smart: bool) {
-        self.close();
-        self.drop_data();
-        self.data = Some((map, block.start, block.line));
+    fn set_pending_metadata(&mut self, block: &Block<'a>, map: Map<String, Value>, smart: bool) {
+        self.finish_markdown();
+        self.discard_pending_metadata();
+        self.pending_metadata = Some((map, block.start, block.line));
         self.smart = smart;
     }
 
     /// Takes the pending metadata and returns it with the start offset of its part.
-    fn take_data(&mut self, block: &Block<'a>) -> (Map<String, Value>, usize) {
+    fn take_pending_metadata(&mut self, block: &Block<'a>) -> (Map<String, Value>, usize) {
         self.smart = false;
-        match self.data.take() {
+        match self.pending_metadata.take() {
             Some((map, start, _)) => (map, start),
             None => (Map::new(), block.start),
         }
     }
 
     pub(super) fn section(&mut self, block: &Block<'a>, name: &str) {
-        self.close();
+        self.finish_markdown();
         if self.smart {
-            self.drop_data();
+            self.discard_pending_metadata();
         }
-        let (mut map, start) = self.take_data(block);
+        let (mut map, start) = self.take_pending_metadata(block);
         self.parents.push((map.remove("branch_parent_index"), block.line));
-        let (id, span) = (self.id(), self.span(start, block.end, false, false));
+        let (id, span) = (self.allocate_id(), self.span(start, block.end, false, false));
         let metadata = Metadata::from_map(map);
         let name = name.to_owned();
         let section = Section { id, name, parent: None, metadata, cells: Vec::new(), span, implicit: false };
@@ -186,22 +186,22 @@ impl<'a> Builder<'a> {
     fn push(&mut self, cell: Cell) {
         match self.notebook.sections.last_mut() {
             Some(section) => section.cells.push(cell),
-            None => self.early.push(cell),
+            None => self.leading_cells.push(cell),
         }
     }
 
     pub(super) fn code(&mut self, block: &Block<'a>, language: Language, code: &str) {
-        self.close();
+        self.finish_markdown();
         let kind = match (self.smart, language) {
             (true, Language::Elixir) => Kind::Smart,
             (true, _) => {
-                self.drop_data();
+                self.discard_pending_metadata();
                 Kind::Code(language)
             }
             (false, _) => Kind::Code(language),
         };
-        let (map, start) = self.take_data(block);
-        let mut cell = Cell::new(self.id(), kind, code.to_owned(), Metadata::from_map(map));
+        let (map, start) = self.take_pending_metadata(block);
+        let mut cell = Cell::new(self.allocate_id(), kind, code.to_owned(), Metadata::from_map(map));
         cell.span = self.span(start, block.end, false, block.open);
         (cell.outputs_end, cell.outputs_edited) = (block.end, false);
         self.push(cell);
@@ -215,7 +215,7 @@ impl<'a> Builder<'a> {
         while let Some(block) = rest.next() {
             let (fence, blocks) = match &block.kind {
                 BlockKind::Fence { info: "output", .. } => (Some(block), 1),
-                BlockKind::Comment(lines) if comment::said(lines) == Said::Output => (rest.next(), 2),
+                BlockKind::Comment(lines) if annotation::parse(lines) == Annotation::Output => (rest.next(), 2),
                 _ => break,
             };
             let Some(Block { kind: BlockKind::Fence { info, code }, end: until, open, .. }) = fence else { break };
@@ -225,42 +225,50 @@ impl<'a> Builder<'a> {
         }
         let cells = match self.notebook.sections.last_mut() {
             Some(section) => &mut section.cells,
-            None => &mut self.early,
+            None => &mut self.leading_cells,
         };
         if let (Some(cell), Some((end, open))) = (cells.last_mut(), end) {
             (cell.outputs, cell.outputs_end) = (outputs, end);
-            if let Some(place) = &mut cell.span.place {
-                place.open |= open;
+            if let Some(location) = &mut cell.span.location {
+                location.open |= open;
             }
             self.end = end;
         }
         taken
     }
 
-    fn begin(&mut self, block: &Block<'a>) -> Text {
+    fn begin_markdown(&mut self, block: &Block<'a>) -> PendingMarkdown {
         if self.smart {
-            self.drop_data();
+            self.discard_pending_metadata();
         }
-        let (map, start) = self.take_data(block);
+        let (map, start) = self.take_pending_metadata(block);
         let metadata = Metadata::from_map(map);
-        Text { source: String::new(), metadata, start, end: start, parted: false, is_open: false, line: block.line }
+        PendingMarkdown {
+            source: String::new(),
+            metadata,
+            start,
+            end: start,
+            has_break_marker: false,
+            is_open: false,
+            line: block.line,
+        }
     }
 
     pub(super) fn markdown(&mut self, block: &Block<'a>) {
-        self.add(block, block);
+        self.append_markdown(block, block);
     }
 
     /// Adds a block that a `force_markdown` marker keeps from being a code cell.
-    pub(super) fn forced(&mut self, mark: &Block<'a>, block: &Block<'a>) {
-        self.add(mark, block);
+    pub(super) fn forced_markdown(&mut self, marker: &Block<'a>, block: &Block<'a>) {
+        self.append_markdown(marker, block);
     }
 
     /// Appends a block to the current Markdown cell, or starts a new cell. `first` is the block's marker, or the block
     /// itself.
-    fn add(&mut self, first: &Block<'a>, block: &Block<'a>) {
-        let mut text = match self.open.take() {
+    fn append_markdown(&mut self, first: &Block<'a>, block: &Block<'a>) {
+        let mut text = match self.pending_markdown.take() {
             Some(text) => text,
-            None => self.begin(first),
+            None => self.begin_markdown(first),
         };
         if text.source.is_empty() {
             // A cell without metadata starts at its first block, even if a break marker precedes it.
@@ -272,56 +280,60 @@ impl<'a> Builder<'a> {
             text.source.push_str(between.unwrap_or("\n\n"));
         }
         match block.kind {
-            BlockKind::Heading { level: 6, name } if self.lowered => text.source.extend(["**", name, "**"]),
-            BlockKind::Heading { level, name } if self.lowered => {
+            BlockKind::Heading { level: 6, name } if self.demoted => text.source.extend(["**", name, "**"]),
+            BlockKind::Heading { level, name } if self.demoted => {
                 text.source.extend(["#".repeat(level + 1).as_str(), " ", name]);
             }
             _ => text.source.push_str(&self.text[block.start..block.end]),
         }
         text.end = block.end;
         text.is_open = block.open;
-        self.open = Some(text);
+        self.pending_markdown = Some(text);
     }
 
     /// Finishes the current Markdown cell.
-    fn close(&mut self) {
-        let Some(text) = self.open.take() else { return };
-        let source = markdown::trimmed(&markdown::newlines(&text.source)).to_owned();
-        if !self.old_images && source.contains("](images/") {
-            self.old_images = true;
-            self.warn(text.line, Trouble::OldImages);
+    fn finish_markdown(&mut self) {
+        let Some(text) = self.pending_markdown.take() else { return };
+        let source = markdown::trimmed(&markdown::normalise_newlines(&text.source)).to_owned();
+        if !self.warned_old_images && source.contains("](images/") {
+            self.warned_old_images = true;
+            self.warn(text.line, WarningKind::OldImages);
         }
-        let mut cell = Cell::new(self.id(), Kind::Markdown, source, text.metadata);
-        cell.span = self.span(text.start, text.end, text.parted, text.is_open);
+        let mut cell = Cell::new(self.allocate_id(), Kind::Markdown, source, text.metadata);
+        cell.span = self.span(text.start, text.end, text.has_break_marker, text.is_open);
         (cell.outputs_end, cell.outputs_edited) = (text.end, false);
         self.push(cell);
     }
 
     pub(super) fn finish(mut self) -> Notebook {
-        self.close();
-        self.drop_data();
-        self.early_cells();
+        self.finish_markdown();
+        self.discard_pending_metadata();
+        self.assign_leading_cells();
         let Builder { mut notebook, mut warnings, parents: parent_indices, parts, end, .. } = self;
-        parents(&mut notebook, &parent_indices, &mut warnings);
-        notices(&notebook, &mut warnings);
+        resolve_parents(&mut notebook, &parent_indices, &mut warnings);
+        check_file_entries(&notebook, &mut warnings);
         warnings.sort_by_key(|warning| warning.line);
         notebook.warnings = warnings;
-        (notebook.origin.parts, notebook.origin.tail) = (parts, end);
+        (notebook.file.parts, notebook.file.tail) = (parts, end);
         notebook
     }
 
     /// Turns the cells above the first section into setup cells if they qualify, or else into an implicit section.
-    fn early_cells(&mut self) {
-        let cells = std::mem::take(&mut self.early);
+    fn assign_leading_cells(&mut self) {
+        let cells = std::mem::take(&mut self.leading_cells);
         let kinds: Vec<Kind> = cells.iter().map(Cell::kind).collect();
-        let named =
-            self.notebook.head.place.as_ref().is_some_and(|place| place.text.end > self.notebook.origin.preamble);
+        let named = self
+            .notebook
+            .header
+            .location
+            .as_ref()
+            .is_some_and(|location| location.text.end > self.notebook.file.preamble);
         let setup = [Kind::Code(Language::Elixir), Kind::Code(Language::Pyproject)];
         if cells.is_empty() || (named && (kinds == setup[..1] || kinds == setup)) {
             self.notebook.setup = cells;
             return;
         }
-        let (id, metadata) = (self.id(), Metadata::default());
+        let (id, metadata) = (self.allocate_id(), Metadata::default());
         let section = Section {
             id,
             name: "Section".into(),
