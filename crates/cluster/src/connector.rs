@@ -1,7 +1,7 @@
-//! What the reconciler needs of a node: libcluster's `connect`, `disconnect` and `list_nodes`.
+//! The interface between the reconciler and a node, like libcluster's `connect`, `disconnect` and `list_nodes`.
 //!
-//! [`Node`] is one. To have your own functions in their place, wrap it. Here is one that never disconnects, so that a node
-//! that drains keeps its connections to the end:
+//! [`Node`] implements [`Connector`]. To customise any of these operations, wrap the node. This connector never
+//! disconnects, so a draining peer keeps its connections until it stops:
 //!
 //! ```
 //! use beamline_cluster::Connector;
@@ -49,35 +49,38 @@ use std::{error::Error, net::IpAddr};
 use beamline_node::{Cause, ConnectError, Module, Node, NodeSet};
 use beamline_proto::{Creation, NodeName};
 
-/// A node, as the reconciler sees it. See the example [above](self).
+/// The node operations that the reconciler uses. See the [module documentation](self) for an example.
 pub trait Connector: Clone + Send + Sync + 'static {
-    /// Why a connection failed; its text goes to the log.
+    /// The error for a failed connect or disconnect. It is written to the log.
     type Error: Error + Send + Sync + 'static;
 
-    /// The node's own name.
+    /// Returns the local node's name.
     fn name(&self) -> &NodeName;
 
-    /// Whether there is a connection to this node, visible or hidden.
+    /// Returns whether `node` is connected, as either a visible or a hidden node.
     fn is_connected(&self, node: &NodeName) -> bool;
 
-    /// Whether a node that is connected is hidden, for the status.
+    /// Returns whether a connected node is hidden. Only used for the cluster status.
     fn is_hidden(&self, _node: &NodeName) -> bool {
         false
     }
 
-    /// Ends when a connection came or went since this was called; sooner or more often does no harm.
+    /// Completes once a connection has opened or closed since this call. Spurious wake-ups are harmless.
     fn changes(&self) -> impl Future<Output = ()> + Send + 'static;
 
-    /// Ends when the node starts to leave its cluster. Its topologies stop then, and leave its connections as they are.
+    /// Completes when the node starts to leave its cluster. Its topologies then stop, and its connections stay open.
     fn leaving(&self) -> impl Future<Output = ()> + Send + 'static {
         std::future::pending()
     }
 
-    /// Connects, or finds that it is connected. Must end by itself, within the node's set-up time.
+    /// Connects to `node`, or succeeds if it is already connected. Must complete within the node's connection set-up
+    /// timeout.
     fn connect(&self, node: &NodeName) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// The same, but not to a node that has restarted since it was last connected, unless with this creation: the application
-    /// there may not run yet. Without it, discovery connects to restarted nodes at once.
+    /// Connects like [`connect`](Connector::connect), but fails if `node` has restarted since it was last connected,
+    /// because its application may still be starting. A node that has restarted with the accepted creation is allowed.
+    ///
+    /// The default implementation connects to restarted nodes immediately.
     fn reconnect(
         &self,
         node: &NodeName,
@@ -86,36 +89,36 @@ pub trait Connector: Clone + Send + Sync + 'static {
         self.connect(node)
     }
 
-    /// The new creation, if an error of [`reconnect`](Connector::reconnect) says that the node has restarted.
+    /// Returns the node's new creation if [`reconnect`](Connector::reconnect) failed because the node has restarted.
     fn new_creation(_error: &Self::Error) -> Option<Creation> {
         None
     }
 
-    /// Takes the address at which a node was found, to try it before the name is resolved.
+    /// Records the address where a node was found, so that it can be tried before resolving the node's host name.
     fn add_address_hint(&self, _node: &NodeName, _address: IpAddr) {}
 
-    /// Waits until others can connect to this node by its name, within a limit. Nothing is dialed before.
+    /// Waits, for a limited time, until other nodes can reach this node by name. No dial starts before this completes.
     fn wait_until_resolvable(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
 
-    /// Disconnects; false if there was no connection. After an error it is asked again.
+    /// Disconnects from `node`. Returns `false` if it was not connected. The reconciler retries after an error.
     fn disconnect(&self, node: &NodeName) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 
-    /// Takes the module that tells the cluster's status to other nodes, if it can.
+    /// Exports the module that lets other nodes query the cluster status. The default implementation does nothing.
     fn export(&self, _module: Module) {}
 
-    /// A short code for an error, which does not change with its text: for metrics, and to know a failure that repeats.
+    /// Returns a short, stable code for an error. It is used in metrics and to recognise repeated failures.
     fn code(_error: &Self::Error) -> &'static str {
         "error"
     }
 
-    /// Whether an error says that the node belongs to another cluster.
+    /// Returns whether the error means that the node belongs to another cluster.
     fn is_foreign(_error: &Self::Error) -> bool {
         false
     }
 
-    /// Whether an error says that the dialed name is another spelling of this node's own.
+    /// Returns whether the error means that the dialed name is an alias of the local node.
     fn is_own_name(_error: &Self::Error) -> bool {
         false
     }
@@ -174,7 +177,7 @@ impl Connector for Node {
     }
 
     async fn disconnect(&self, node: &NodeName) -> Result<bool, ConnectError> {
-        // It lives on, and the others must not take this for a lost connection.
+        // The peer keeps running, so other nodes must not treat this as a lost connection.
         Ok(self.disconnect_cleanly(node).await)
     }
 

@@ -1,28 +1,28 @@
-//! Why topologies do not start.
+//! The error from starting a cluster.
 
 use std::{error::Error, sync::Arc};
 
 use crate::config::ConfigError;
 
-/// Topologies that could not be started. None of them runs.
+/// An error from starting a [`Cluster`](crate::Cluster). When it occurs, no topology is left running.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
     /// A strategy could not start.
-    #[error("[libcluster:{topology}] {source}")]
+    #[error("[libcluster:{topology}] cannot start the strategy")]
     Strategy {
-        /// The topology.
+        /// The topology's name.
         topology: String,
-        /// Why: for the built-in ones a [`GossipError`](crate::strategy::gossip::GossipError).
+        /// The strategy's error, such as a [`GossipError`](crate::strategy::gossip::GossipError).
         source: Arc<dyn Error + Send + Sync>,
     },
     /// Two topologies have the same name.
-    #[error("there are two topologies named {topology:?}")]
+    #[error("two topologies are named {topology:?}; rename one of them")]
     SameName {
-        /// The name.
+        /// The duplicate name.
         topology: String,
     },
-    /// The configuration file is wrong.
+    /// The configuration file is unreadable or invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
 }

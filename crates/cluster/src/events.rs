@@ -1,4 +1,4 @@
-//! What topologies report, for programs; the log has the same for people.
+//! Discovery events that programs can subscribe to. The same information is written to the log.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -11,68 +11,70 @@ use tokio::sync::broadcast;
 use tokio_stream::wrappers::BroadcastStream;
 use tokio_stream::wrappers::errors::BroadcastStreamRecvError;
 
-/// How many events a slow reader may be behind before it loses the oldest.
+/// The number of events buffered for a slow subscriber before the oldest are dropped.
 const BACKLOG: usize = 256;
 
-/// Something a topology noticed or did.
+/// An event from one of a cluster's topologies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterEvent {
-    /// The strategy named a node that the topology did not know; one that was only heard of must have been connected.
+    /// The strategy found a new node. A node that has only announced itself is reported once it is connected.
     Discovered {
         /// The topology's name.
         topology: Arc<str>,
-        /// The node.
+        /// The new node.
         node: NodeName,
     },
-    /// A node that the strategy named is connected, by our dial or its own.
+    /// A discovered node is now connected, regardless of which side dialed.
     Connected {
         /// The topology's name.
         topology: Arc<str>,
-        /// The node.
+        /// The connected node.
         node: NodeName,
     },
-    /// A dial failed. It is made again, after a pause, while the node is wanted. Of nodes that were only heard of, whose names
-    /// anybody can make up, one a minute is told.
+    /// A dial failed. It is retried with backoff for as long as the node is wanted. Announcements are easy to forge, so
+    /// failures for nodes that have only announced themselves are limited to one event a minute.
     Unreachable {
         /// The topology's name.
         topology: Arc<str>,
-        /// The node.
+        /// The node that was dialed.
         node: NodeName,
-        /// The code of the cause: see [`Cause::code`](beamline_node::Cause::code).
+        /// The error code. See [`Cause::code`](beamline_node::Cause::code).
         code: &'static str,
-        /// Why, in words.
+        /// The error message.
         reason: Arc<str>,
     },
-    /// The connection to a node that is wanted was lost; it is dialed again.
+    /// The connection to a wanted node was lost. The node will be dialed again.
     Lost {
         /// The topology's name.
         topology: Arc<str>,
-        /// The node.
+        /// The node whose connection was lost.
         node: NodeName,
     },
-    /// A node was disconnected because an answer removed it and its grace period was over.
+    /// A node was disconnected because the strategy no longer lists it and its grace period has expired.
     Disconnected {
         /// The topology's name.
         topology: Arc<str>,
-        /// The node.
+        /// The disconnected node.
         node: NodeName,
     },
-    /// The strategy could not find out who should be here, so its last answer was kept. Once for each reason in a row.
+    /// The strategy failed to list the nodes, so its previous answer stays in effect. Consecutive failures with the
+    /// same reason are reported once.
     AnswerKept {
         /// The topology's name.
         topology: Arc<str>,
-        /// Why, in words.
+        /// The error message.
         reason: Arc<str>,
     },
-    /// Nodes of another cluster, which do not share our secret, are heard here. Once for each kind.
+    /// The strategy received traffic from another cluster, which does not share our secret. Each kind of mismatch is
+    /// reported once.
     Foreign {
         /// The topology's name.
         topology: Arc<str>,
-        /// How it shows, in words.
+        /// A description of the traffic.
         what: Arc<str>,
     },
-    /// The receiver was too slow; so many events are lost to it.
+    /// The subscriber fell behind, and this many events were dropped.
     Missed(u64),
 }
 
@@ -105,7 +107,7 @@ impl Stream for ClusterEvents {
     }
 }
 
-/// The side that reports.
+/// The sending half of the event channel.
 #[derive(Debug, Clone)]
 pub(crate) struct Publisher(broadcast::Sender<ClusterEvent>);
 
@@ -117,7 +119,7 @@ impl Default for Publisher {
 
 impl Publisher {
     pub(crate) fn publish(&self, event: ClusterEvent) {
-        // That nobody listens is no error.
+        // Sending only fails when there are no subscribers.
         let _ = self.0.send(event);
     }
 

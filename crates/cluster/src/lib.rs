@@ -1,25 +1,28 @@
-//! Cluster discovery: who belongs to the cluster, and connecting to them.
+//! Cluster discovery: finds the other nodes of a cluster and keeps this node connected to them.
 //!
-//! A [`Topology`] is a name and a strategy. Strategies (one file each under [`strategy`]) say which nodes should be there;
-//! the [`reconciler`] dials those that are not, one try at a time for each, with pauses that grow, and disconnects those
-//! that have left. The strategies, their keys and their log lines are libcluster's; a node can be dialed through anything
-//! that is a [`Connector`], and a [`Strategy`] of your own is as good as the built-in ones.
+//! A [`Topology`] is a named [`Strategy`]. The strategy reports which nodes belong to the cluster. The [`reconciler`]
+//! connects to the missing ones, with one attempt at a time per node and exponential backoff, and disconnects nodes
+//! that have left.
+//!
+//! The built-in strategies in [`strategy`] use libcluster's names, keys and log lines. You can also write your own
+//! strategy, or change how connections are made by implementing [`Connector`].
 //!
 //! ```no_run
 //! # async fn example(node: beamline_node::Node) -> Result<(), beamline_cluster::ClusterError> {
 //! use beamline_cluster::Cluster;
 //!
-//! let cluster = Cluster::from_env(&node).start().await?; // LIBCLUSTER_STRATEGY=gossip, for one, or beamline.toml
+//! // Reads LIBCLUSTER_STRATEGY (for example `gossip`) or beamline.toml.
+//! let cluster = Cluster::from_env(&node).start().await?;
 //! # drop(cluster);
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Topologies come from code, from the environment, or from a file: see [`config`]. What they do is in the log, in
-//! [`Cluster::events`], in [`metrics`], and, at any moment, in [`Cluster::status`], which other nodes get by calling
-//! `Beamline.Cluster.status()`.
+//! You can define topologies in code, in environment variables or in a file: see [`config`]. To see what they are
+//! doing, use the log, [`Cluster::events`], [`metrics`] or [`Cluster::status`]. Other nodes can fetch the status by
+//! calling `Beamline.Cluster.status()`.
 //!
-//! This crate has no wire code of its own: datagrams and epmd's messages are `beamline_proto`'s.
+//! This crate contains no wire formats. Gossip datagrams and epmd messages are implemented in `beamline_proto`.
 
 pub mod config;
 pub mod connector;
@@ -72,14 +75,16 @@ async fn run_until(
     strategies.spawn(strategy);
     reconcilers.spawn(reconciler);
     leaving.await;
-    // First, as it would report that its strategy has ended.
+    // Stop the reconciler first, or it would log that its strategy has stopped.
     reconcilers.shutdown().await;
     strategies.shutdown().await;
 }
 
-/// Running topologies. Dropping it ends their tasks, and so does a node that [drains](beamline_node::Node::drain); connections stay
-/// as they are.
-#[must_use = "the cluster finds no more nodes when this is dropped"]
+/// A handle to a node's running topologies.
+///
+/// Discovery stops when the handle is dropped or the node starts to [drain](beamline_node::Node::drain). Existing
+/// connections stay open.
+#[must_use = "discovery stops when the cluster is dropped"]
 pub struct Cluster {
     topologies: Topologies,
     shared: Vec<Arc<Shared>>,
@@ -88,12 +93,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The topologies that the environment asks for: see [`Topologies::from_env`].
+    /// Returns a builder with the topologies that the environment selects. See [`Topologies::from_env`].
     pub fn from_env<C: Connector>(node: &C) -> ClusterBuilder<C> {
         Self::builder(node, Topologies::from_env())
     }
 
-    /// Prepares a cluster with these topologies.
+    /// Returns a builder with the given topologies.
     pub fn builder<C: Connector>(node: &C, topologies: Topologies) -> ClusterBuilder<C> {
         ClusterBuilder { node: node.clone(), topologies, publisher: Publisher::default() }
     }
@@ -104,17 +109,17 @@ impl Cluster {
         Self::builder(node, topologies)
     }
 
-    /// What runs.
+    /// Returns the running topologies.
     pub fn topologies(&self) -> &Topologies {
         &self.topologies
     }
 
-    /// What happens from now on.
+    /// Subscribes to future events. To receive events from the very start, use [`ClusterBuilder::events`].
     pub fn events(&self) -> ClusterEvents {
         self.publisher.subscribe()
     }
 
-    /// What each strategy last said and when, and how it is with each node.
+    /// Returns a snapshot of each topology: its strategy's latest result and the state of each peer.
     pub fn status(&self) -> Status {
         Status { topologies: self.shared.iter().map(|shared| shared.status()).collect() }
     }
@@ -126,7 +131,7 @@ impl fmt::Debug for Cluster {
     }
 }
 
-/// Topologies that do not run yet.
+/// A builder for a [`Cluster`].
 #[derive(Debug)]
 #[must_use = "topologies do nothing until they are started"]
 pub struct ClusterBuilder<C> {
@@ -136,21 +141,21 @@ pub struct ClusterBuilder<C> {
 }
 
 impl<C: Connector> ClusterBuilder<C> {
-    /// One topology more.
+    /// Adds a topology.
     pub fn topology(mut self, topology: Topology) -> Self {
         self.topologies.push(topology);
         self
     }
 
-    /// What will happen, from the first event on.
+    /// Subscribes to events before the cluster starts, so that the first ones are not missed.
     pub fn events(&self) -> ClusterEvents {
         self.publisher.subscribe()
     }
 
-    /// Starts them all, or none. Does not wait for connections, nor for any other node.
+    /// Starts all topologies, or none if one of them fails. Returns without waiting for connections or for other nodes.
     ///
     /// # Errors
-    /// A strategy cannot start, two topologies have one name, or the configuration file is wrong.
+    /// Fails if a strategy cannot start, two topologies have the same name, or the configuration file is invalid.
     pub async fn start(self) -> Result<Cluster, ClusterError> {
         let Self { node, topologies, publisher } = self;
         if let Some(error) = topologies.error() {
@@ -160,28 +165,28 @@ impl<C: Connector> ClusterBuilder<C> {
             warn!("{notice}");
         }
         let mut names = HashSet::new();
-        if let Some(twice) = topologies.iter().find(|topology| !names.insert(topology.name())) {
-            return Err(ClusterError::SameName { topology: twice.name().to_owned() });
+        if let Some(duplicate) = topologies.iter().find(|topology| !names.insert(topology.name())) {
+            return Err(ClusterError::SameName { topology: duplicate.name().to_owned() });
         }
         let epmd_port = topologies.epmd_port().or_else(|| epmd::Epmd::from_env().lookup_port());
         let epmd_port = epmd_port.unwrap_or(epmd::DEFAULT_PORT);
         let all = Arc::new(OnceLock::new());
-        // If one cannot start, those before it end with this.
+        // An early return drops this set, which stops the topologies that have already started.
         let mut tasks = JoinSet::new();
         let mut shared = Vec::new();
         for topology in topologies.iter() {
-            let one = Arc::new(Shared::new(topology.clone(), node.name().clone()));
-            let (reports, receiver) = Reports::new(node.name().clone(), epmd_port, one.clone());
+            let state = Arc::new(Shared::new(topology.clone(), node.name().clone()));
+            let (reports, receiver) = Reports::new(node.name().clone(), epmd_port, state.clone());
             let strategy = topology.strategy().start(reports.clone()).map_err(|source| ClusterError::Strategy {
                 topology: topology.name().to_owned(),
                 source: source.into(),
             })?;
-            let reconciler = Reconciler::new(one.clone(), all.clone(), node.clone(), publisher.clone());
+            let reconciler = Reconciler::new(state.clone(), all.clone(), node.clone(), publisher.clone());
             let strategy = again::run(topology.clone(), reports, strategy);
             tasks.spawn(run_until(node.leaving(), reconciler.run(receiver), strategy));
-            shared.push(one);
+            shared.push(state);
         }
-        // Nobody else sets it.
+        // This is the only writer, so it cannot fail.
         let _ = all.set(shared.clone());
         node.export(module::module(shared.iter().map(Arc::downgrade).collect()));
         Ok(Cluster { topologies, shared, publisher, _tasks: tasks })

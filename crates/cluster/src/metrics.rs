@@ -1,20 +1,20 @@
-//! What topologies measure, through the [`metrics`] facade: the program chooses the exporter, or none.
+//! Discovery metrics, recorded through the [`metrics`] facade. Installing an exporter is up to your program.
 //!
 //! | name | kind | unit | labels | meaning |
 //! | --- | --- | --- | --- | --- |
-//! | `beamline_cluster_wanted` | gauge | nodes | `node`, `topology` | nodes that should be connected: listed by the last answer, or met |
-//! | `beamline_cluster_connected` | gauge | nodes | `node`, `topology` | those of them that are |
-//! | `beamline_cluster_answers_total` | counter | answers | `node`, `topology`, `outcome` | full answers (`ok`) and failures to get one (`error`) |
-//! | `beamline_cluster_sightings_total` | counter | names | `node`, `topology` | single names that were heard |
-//! | `beamline_cluster_dials_total` | counter | dials | `node`, `topology`, `outcome` | dials that ended: `ok`, or the code of the cause |
-//! | `beamline_cluster_disconnects_total` | counter | nodes | `node`, `topology` | nodes disconnected because an answer removed them |
+//! | `beamline_cluster_wanted` | gauge | nodes | `node`, `topology` | nodes that should be connected: those in the last answer, and announced nodes that have connected |
+//! | `beamline_cluster_connected` | gauge | nodes | `node`, `topology` | wanted nodes that are connected |
+//! | `beamline_cluster_answers_total` | counter | answers | `node`, `topology`, `outcome` | node lists from the strategy (`ok`) and failed queries (`error`) |
+//! | `beamline_cluster_sightings_total` | counter | names | `node`, `topology` | announcements received, such as gossip heartbeats |
+//! | `beamline_cluster_dials_total` | counter | dials | `node`, `topology`, `outcome` | completed dials; the outcome is `ok` or the error code |
+//! | `beamline_cluster_disconnects_total` | counter | nodes | `node`, `topology` | nodes disconnected because the strategy no longer lists them |
 //!
 //! `node` is this node's name. A recorder must be installed before the cluster starts.
 
 use beamline_proto::NodeName;
 use metrics::{Counter, Gauge, counter, gauge};
 
-/// The figures of a topology.
+/// The metric handles of one topology.
 pub(crate) struct TopologyMetrics {
     node: String,
     topology: String,

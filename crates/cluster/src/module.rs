@@ -1,5 +1,5 @@
-//! The status as the exported function `Beamline.Cluster.status/0`, for other nodes and for `beamline cluster status`. It is
-//! an empty list when the cluster has been dropped.
+//! Exports `Beamline.Cluster.status/0` for other nodes and for `beamline cluster status`. The function returns an empty
+//! list once the cluster has been dropped.
 
 use std::{sync::Weak, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
     status::{PeerState, PeerStatus, TopologyStatus},
 };
 
-/// The module's name.
+/// The name of the exported module whose `status/0` returns the cluster status.
 pub const MODULE: &str = "Elixir.Beamline.Cluster";
 
 pub(crate) fn module(all: Vec<Weak<Shared>>) -> Module {

@@ -1,47 +1,51 @@
-//! The line from a strategy to the reconciler.
+//! The channel from a strategy to its reconciler.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    error::Error,
     fmt,
     net::IpAddr,
     sync::Arc,
     time::Duration,
 };
 
+use beamline_node::ErrorChain;
 use beamline_proto::NodeName;
 use tokio::{sync::mpsc, time::sleep};
 use tracing::trace;
 
 use crate::reconciler::Shared;
 
-/// How many reports may wait.
+/// The maximum number of queued reports.
 const BACKLOG: usize = 256;
 
-/// A full answer.
+/// A complete node list from a strategy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Answer {
-    /// Who should be here; nobody else should.
+    /// All nodes that belong to the cluster.
     pub(crate) here: BTreeSet<NodeName>,
-    /// Who goes by itself, and is neither dialed nor disconnected meanwhile: it may have work to finish.
+    /// Nodes that are shutting down. They may have work to finish, so they are neither dialed nor disconnected.
     pub(crate) going: BTreeSet<NodeName>,
-    /// Another answer follows in any case, and who this one lacks has left only if that one lacks it too.
+    /// Whether another answer is certain to follow. If so, a missing node only counts as removed when that answer omits
+    /// it too.
     pub(crate) repeats: bool,
-    /// Where nodes were found, those that are not in the answer too.
+    /// The addresses where nodes were found, including nodes that are not members.
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
 }
 
-/// What a strategy says.
+/// A message from a strategy to its reconciler.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Report {
     Answer(Answer),
     Sighting(NodeName, Option<IpAddr>),
     Failed(Arc<str>),
     Foreign(Arc<str>),
-    /// The strategy has returned; nothing follows.
+    /// The strategy's future has completed. No more reports follow.
     Ended,
 }
 
-/// Where a strategy says what it knows. It cannot connect or disconnect anybody by itself.
+/// The handle through which a strategy reports the nodes it finds. Connecting and disconnecting are left to the
+/// [`reconciler`](crate::reconciler).
 #[derive(Debug, Clone)]
 pub struct Reports {
     own: NodeName,
@@ -56,106 +60,118 @@ impl Reports {
         (Self { own, epmd_port, shared, sender }, receiver)
     }
 
-    /// The name of the node that is to be connected with the others.
+    /// Returns the local node's name.
     pub fn own_name(&self) -> &NodeName {
         &self.own
     }
 
-    /// The topology's name, for what a strategy logs: `[libcluster:NAME] text`.
+    /// Returns the topology's name, for log lines of the form `[libcluster:NAME] text`.
     pub fn topology(&self) -> &str {
         self.shared.topology.name()
     }
 
-    /// The port on which this program's nodes ask epmd, for strategies that do.
+    /// Returns the epmd port that this program's nodes use.
     pub fn epmd_port(&self) -> u16 {
         self.epmd_port
     }
 
-    /// These nodes should be here, and no others. Our own name among them does no harm. Whoever an earlier answer had and
-    /// this one lacks has left.
+    /// Reports the complete list of nodes in the cluster. The list may include the local node. A node that was in an
+    /// earlier answer but is missing from this one has left.
     pub async fn answer(&self, nodes: impl IntoIterator<Item = NodeName>) {
         self.answer_with(Answer { here: nodes.into_iter().collect(), ..Answer::default() }).await;
     }
 
-    /// As [`answer`](Reports::answer), with the address at which each node was found. It is tried before the node's name is
-    /// resolved, which may give an old address or none yet. Nothing else rests on it: the handshake checks name and cookie.
+    /// Reports the complete list like [`answer`](Reports::answer), with the address where each node was found.
+    ///
+    /// The address is tried before resolving the node's host name, whose DNS record may be stale or missing. It is only
+    /// a hint: the handshake still checks the name and the cookie.
     pub async fn answer_at(&self, nodes: impl IntoIterator<Item = (NodeName, IpAddr)>) {
         let addresses: BTreeMap<_, _> = nodes.into_iter().collect();
         self.answer_with(Answer { here: addresses.keys().cloned().collect(), addresses, ..Answer::default() }).await;
     }
 
-    /// The same by who asks again and again.
+    /// Reports an answer from a polling strategy, whose removals must be confirmed by the next answer.
     pub(crate) async fn polled(&self, nodes: Vec<NodeName>) {
         self.answer_with(Answer { here: nodes.into_iter().collect(), repeats: true, ..Answer::default() }).await;
     }
 
-    /// The same with all that there is to say.
     pub(crate) async fn answer_with(&self, answer: Answer) {
         self.send(Report::Answer(answer)).await;
     }
 
-    /// This node has announced itself; nothing is said about others. Meant for names that are said again and again: while too many
-    /// wait to be looked at, it is let go. A node that has restarted is connected after this, so do not call it for nodes that
-    /// may still be starting.
+    /// Reports that a node has announced itself, without affecting other nodes.
+    ///
+    /// Use this for announcements that repeat, because it drops the report if the queue is full. It also allows
+    /// connecting to a restarted node, so do not call it for nodes that may still be starting.
     pub fn sighting(&self, node: NodeName) {
         self.sighted(node, None);
     }
 
-    /// As [`sighting`](Reports::sighting), with the address from which the node was heard; see [`answer_at`](Reports::answer_at).
+    /// Reports an announcement like [`announce`](Reports::announce), with the address it came from. See
+    /// [`answer_at`](Reports::answer_at) for how the address is used.
     pub fn sighting_at(&self, node: NodeName, address: IpAddr) {
         self.sighted(node, Some(address));
     }
 
     fn sighted(&self, node: NodeName, address: Option<IpAddr>) {
         if self.sender.try_send(Report::Sighting(node, address)).is_err() {
-            trace!("[libcluster:{}] too many names at once", self.topology());
+            trace!("[libcluster:{}] dropped an announcement: the queue is full", self.topology());
         }
     }
 
-    /// The strategy has returned by itself.
+    /// Reports that the strategy's future has completed.
     pub(crate) async fn ended(&self) {
         self.send(Report::Ended).await;
     }
 
-    /// It could not be found out who should be here; the last answer stays in force. The log has a reason once, however
-    /// often it is given in a row.
+    /// Reports that the nodes could not be listed. The last answer stays in effect. Consecutive failures with the same
+    /// reason are logged once.
+    ///
+    /// To include the causes of an error, format it with [`ErrorChain`] and pass the string.
     pub async fn failed(&self, reason: impl fmt::Display) {
         self.send(Report::Failed(reason.to_string().into())).await;
     }
 
-    /// Somebody who does not share our secret is heard. A strategy says this once for each kind.
+    /// Reports a failure, with `error` and its causes as the reason.
+    pub(crate) async fn failed_with(&self, error: &(dyn Error + Sync)) {
+        let reason = ErrorChain(error).to_string();
+        self.failed(reason).await;
+    }
+
+    /// Reports traffic from a node that does not share our secret. Call this once for each kind of mismatch.
     pub async fn foreign(&self, what: impl fmt::Display) {
         self.send(Report::Foreign(what.to_string().into())).await;
     }
 
-    /// Waits until a dial has failed: who cannot be dialed can perhaps dial us, if it hears of us.
+    /// Waits until a dial fails. A strategy can then announce the local node, because the peer may be able to dial us
+    /// instead.
     pub async fn unreachable(&self) {
         self.shared.unreachable.notified().await;
     }
 
-    /// Asks for ever, with this pause after each answer. Who is missing from one answer, and not from the next, has not left.
-    pub async fn poll<E, F>(&self, pause: Duration, mut ask: impl FnMut() -> F)
+    /// Calls `query` in an endless loop, reports each result, and sleeps for `interval` in between. A node only counts
+    /// as removed when two answers in a row omit it.
+    pub async fn poll<E, F>(&self, interval: Duration, mut query: impl FnMut() -> F)
     where
         E: fmt::Display,
         F: Future<Output = Result<Vec<NodeName>, E>>,
     {
         loop {
-            match ask().await {
+            match query().await {
                 Ok(nodes) => self.polled(nodes).await,
                 Err(error) => self.failed(error).await,
             }
-            sleep(lasting(pause)).await;
+            sleep(lasting(interval)).await;
         }
     }
 
     async fn send(&self, report: Report) {
-        // Nobody takes it when the cluster ends, and then nobody needs it.
+        // Sending only fails when the cluster is shutting down.
         let _ = self.sender.send(report).await;
     }
 }
 
-/// A pause between two questions as somebody has set it. One of nothing would leave no time for anything else, and no clock can
-/// tell when the longest are over.
-pub(crate) fn lasting(pause: Duration) -> Duration {
-    pause.clamp(Duration::from_millis(1), Duration::from_secs(365 * 24 * 3600))
+/// Clamps a configured polling interval. Zero would cause a busy loop, and a huge value would overflow the clock.
+pub(crate) fn lasting(interval: Duration) -> Duration {
+    interval.clamp(Duration::from_millis(1), Duration::from_secs(365 * 24 * 3600))
 }

@@ -1,80 +1,80 @@
-//! What the topologies know at this moment.
+//! Snapshots of the state of running topologies.
 
 use std::{sync::Arc, time::Duration};
 
 use beamline_proto::NodeName;
 use tokio::time::Instant;
 
-/// The state of all topologies, from [`Cluster::status`](crate::Cluster::status).
+/// A snapshot of all topologies, returned by [`Cluster::status`](crate::Cluster::status).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
-    /// One after another, as they were given.
+    /// The topologies, in the order they were configured.
     pub topologies: Vec<TopologyStatus>,
 }
 
-/// The state of one topology. Times are ages, or what is left.
+/// A snapshot of one topology. Ages and remaining times are relative to when the snapshot was taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TopologyStatus {
-    /// Its name.
+    /// The topology's name.
     pub name: Arc<str>,
-    /// The name of its strategy.
+    /// The strategy's name.
     pub strategy: Arc<str>,
-    /// Whether nodes that an answer removes are disconnected.
+    /// Whether nodes are disconnected when the strategy no longer lists them.
     pub prune: bool,
-    /// How long after.
+    /// How long such a node stays connected.
     pub grace_period: Duration,
-    /// The last full answer of the strategy, and how old it is. `None` for strategies that only hear of single nodes.
+    /// The strategy's latest node list and its age. `None` for strategies that only report announcements.
     pub last_answer: Option<(Vec<NodeName>, Duration)>,
-    /// Why the strategy could not find out, and how long ago, if no answer came since.
+    /// The strategy's latest error and its age. A successful answer clears it.
     pub last_error: Option<(Arc<str>, Duration)>,
-    /// Messages of nodes that do not share our secret, each kind once, and how long ago it came.
+    /// Reports of traffic from nodes that do not share our secret, one for each kind of mismatch, with their ages.
     pub rejected: Vec<(Arc<str>, Duration)>,
-    /// How long ago a single node was heard of.
+    /// The time since the latest announcement.
     pub last_sighting: Option<Duration>,
-    /// Everybody whom it knows, by name.
+    /// All nodes that the topology tracks, sorted by name.
     pub peers: Vec<PeerStatus>,
 }
 
-/// The state of one node, as a topology sees it.
+/// A snapshot of one node that a topology tracks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerStatus {
-    /// The node.
+    /// The node's name.
     pub node: NodeName,
-    /// How it is with it.
+    /// The connection state.
     pub state: PeerState,
-    /// Why the last dial failed, if no connection came since.
+    /// The error from the latest dial. A successful connection clears it.
     pub last_failure: Option<Arc<str>>,
 }
 
-/// How it is with a node.
+/// The connection state of a node that a topology tracks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PeerState {
-    /// There is a connection.
+    /// The node is connected.
     Connected,
-    /// There is a connection, and the node is hidden.
+    /// The node is connected as a hidden node.
     ConnectedHidden,
-    /// It is being dialed.
+    /// A dial is in progress.
     Connecting,
-    /// It is wanted, and will be dialed.
+    /// The node is wanted, and a dial is scheduled.
     Waiting {
-        /// In so long.
+        /// The time until the next dial.
         retry_in: Duration,
     },
-    /// It was heard of, had its dial, and is dialed again when it is heard of again.
+    /// The node has announced itself but is not connected. Its next announcement triggers another dial.
     Heard,
-    /// An answer removed it.
+    /// The strategy no longer lists the node.
     Leaving {
-        /// It is disconnected in so long.
+        /// The time until the node is disconnected.
         disconnect_in: Duration,
     },
 }
 
 impl PeerState {
-    /// `connected`, `connected_hidden`, `connecting`, `waiting`, `heard` or `leaving`.
+    /// Returns `connected`, `connected_hidden`, `connecting`, `waiting`, `heard` or `leaving`.
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Connected => "connected",

@@ -7,14 +7,15 @@ use crate::{
     strategy::Strategy,
 };
 
-/// How long a node that an answer removed stays connected, unless set: two polling intervals of libcluster's strategies.
+/// The default time that a node stays connected after the strategy stops listing it. It equals two of libcluster's
+/// polling intervals.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 
-/// How long answers must list a node that has restarted before it is connected, unless the topology or its strategy has another
-/// time: most applications have started by then, and have connected by themselves if they discover nodes too.
+/// The default time that a restarted node must be listed before it is connected. By then most applications have
+/// started, and those that run discovery have already connected.
 pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(30);
 
-/// A strategy under a name, which its log lines carry.
+/// A named discovery strategy and its settings. The name appears in log lines.
 ///
 /// ```
 /// use std::time::Duration;
@@ -35,69 +36,75 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// This strategy under this name.
+    /// Creates a topology that runs `strategy`.
     pub fn new(name: impl Into<String>, strategy: impl Strategy) -> Self {
         Self::shared(name, Arc::new(strategy))
     }
 
-    /// The same with a strategy that is chosen when the program runs.
+    /// Creates a topology from a trait object, for a strategy that is chosen at run time.
     pub fn shared(name: impl Into<String>, strategy: Arc<dyn Strategy>) -> Self {
         Self { name: name.into(), strategy, prune: None, grace: DEFAULT_GRACE, restart_delay: None }
     }
 
-    /// Whether nodes that a successful answer removes are disconnected. Unless set, that is as the strategy
-    /// [has it](Strategy::prunes): yes, but for those that ask DNS or epmd, or know a fixed list.
+    /// Sets whether nodes are disconnected when the strategy no longer lists them.
+    ///
+    /// The default comes from [`Strategy::prunes`]. It is `true`, except for strategies that use DNS, epmd or a fixed
+    /// list.
     pub fn prune(self, prune: bool) -> Self {
         Self { prune: Some(prune), ..self }
     }
 
-    /// How long after that answer; [`DEFAULT_GRACE`] unless set. A node that comes back meanwhile stays. Strategies that ask again
-    /// and again must have had another answer without it by then; if that comes later, so does the end.
+    /// Sets how long a node stays connected after the strategy stops listing it. Defaults to [`DEFAULT_GRACE`].
+    ///
+    /// A node that is listed again during this time stays connected. With a polling strategy, the disconnect also waits
+    /// for a second answer without the node.
     pub fn grace(self, grace: Duration) -> Self {
         Self { grace, ..self }
     }
 
-    /// How long a list must have shown a node that has restarted before this node connects to it: a connection makes it a member of
-    /// the cluster, and its application may not run yet. It is connected sooner when it connects to us or announces itself. Unless
-    /// set, the strategy [has a time](Strategy::restart_delay).
+    /// Sets how long a restarted node must be listed before this node connects to it. Defaults to
+    /// [`Strategy::restart_delay`].
+    ///
+    /// A connection makes the node a member of the cluster, even if its application is still starting. The delay ends
+    /// early if the node connects to us or announces itself.
     pub fn restart_delay(self, delay: Duration) -> Self {
         Self { restart_delay: Some(delay), ..self }
     }
 
-    /// The name.
+    /// Returns the topology's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The strategy.
+    /// Returns the strategy.
     pub fn strategy(&self) -> &dyn Strategy {
         &*self.strategy
     }
 
-    /// Whether nodes that an answer removes are disconnected.
+    /// Returns whether nodes are disconnected when the strategy no longer lists them.
     pub fn prunes(&self) -> bool {
         self.prune.unwrap_or_else(|| self.strategy.prunes())
     }
 
-    /// How long after.
+    /// Returns the grace period. See [`grace`](Topology::grace).
     pub fn grace_period(&self) -> Duration {
         self.grace
     }
 
-    /// How long a list must have shown a node that has restarted: see [`restart_delay`](Topology::restart_delay).
+    /// Returns the configured [`restart_delay`](Topology::restart_delay), or the strategy's default.
     pub fn effective_restart_delay(&self) -> Duration {
         self.restart_delay.unwrap_or_else(|| self.strategy.restart_delay())
     }
 }
 
-/// As Elixir prints an entry of libcluster's keyword list.
+/// Formats the topology like an entry of libcluster's keyword list in Elixir.
 impl fmt::Display for Topology {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: [strategy: {}]", self.name, self.strategy.name())
     }
 }
 
-/// The topologies of a node.
+/// The list of topologies for a node to run.
 #[derive(Debug, Clone, Default)]
 pub struct Topologies {
     list: Vec<Topology>,
@@ -107,7 +114,7 @@ pub struct Topologies {
 }
 
 impl Topologies {
-    /// None, to which some may be added.
+    /// Creates an empty list.
     pub fn new() -> Self {
         Self::default()
     }
@@ -120,7 +127,7 @@ impl Topologies {
         Self { error: Some(error), ..Self::default() }
     }
 
-    /// The same, with this port of epmd for strategies that ask it and have no port of their own.
+    /// Sets the epmd port for strategies that query epmd and do not configure a port themselves.
     pub fn with_epmd_port(self, port: u16) -> Self {
         Self { epmd_port: Some(port), ..self }
     }
@@ -129,27 +136,29 @@ impl Topologies {
         self.epmd_port
     }
 
-    /// Adds one.
+    /// Adds a topology.
     pub fn push(&mut self, topology: Topology) {
         self.list.push(topology);
     }
 
-    /// One after another.
+    /// Returns an iterator over the topologies, in the order they were added.
     pub fn iter(&self) -> impl Iterator<Item = &Topology> {
         self.list.iter()
     }
 
-    /// Whether there are none.
+    /// Returns whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    /// Why there are none although one was asked for. Starting them logs it as a warning.
+    /// Returns the reason the list is empty even though discovery was requested. Starting the cluster logs it as a
+    /// warning.
     pub fn notice(&self) -> Option<&StrategyNotice> {
         self.notice.as_ref()
     }
 
-    /// What is wrong with the configuration file that the environment names. Starting them fails with it.
+    /// Returns the error from loading the configuration file that the environment selects. Starting the cluster fails
+    /// with this error.
     pub fn error(&self) -> Option<&ConfigError> {
         self.error.as_ref()
     }
@@ -161,7 +170,7 @@ impl FromIterator<Topology> for Topologies {
     }
 }
 
-/// As Elixir prints libcluster's keyword list: `[gossip: [strategy: Cluster.Strategy.Gossip]]`.
+/// Formats the list like libcluster's keyword list in Elixir: `[gossip: [strategy: Cluster.Strategy.Gossip]]`.
 impl fmt::Display for Topologies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[")?;
@@ -181,7 +190,7 @@ mod tests {
     use crate::{Gossip, LocalEpmd};
 
     #[test]
-    fn prints_as_elixir_does() {
+    fn displays_like_elixir() {
         let gossip = Topology::new("gossip", Gossip::default());
         let epmd = Topology::new("local_epmd", LocalEpmd::default());
         assert_eq!(Topologies::new().to_string(), "[]");

@@ -1,33 +1,35 @@
-//! Topologies from a file, `beamline.toml`, or from the environment.
+//! Loads topologies from `beamline.toml` or from environment variables.
 //!
-//! The names of strategies and keys are libcluster's; a strategy may be called by its module or its short name.
+//! Strategy names and keys are the same as in libcluster. You can refer to a strategy by its Elixir module or by its
+//! short name.
 //!
 //! ```toml
-//! [topologies.lan]                      # any name; it is in the log
+//! [topologies.lan]                      # any name; it appears in log lines
 //! strategy = "Cluster.Strategy.Gossip"  # or "gossip"
 //! config.multicast_if = "192.168.1.1"
 //!
 //! [topologies.fixed]
 //! strategy = "epmd"
 //! config.hosts = ["app_a@10.0.0.1", "app_b@10.0.0.2"]
-//! prune = true                          # disconnect who left the list; unless set, as the strategy has it
-//! grace_period = 30000                  # ms before who left the list is disconnected; 10000 unless set
-//! restart_delay = 30000                 # ms that a restarted node must be listed before it is connected; unless set, as the strategy has it
+//! prune = true                          # disconnect nodes that leave the list; the default depends on the strategy
+//! grace_period = 30000                  # ms before such a node is disconnected; default 10000
+//! restart_delay = 30000                 # ms before connecting to a restarted node; the default depends on the strategy
 //! ```
 //!
-//! The keys of each strategy are at the head of its file under [`strategy`](crate::strategy). `connect`, `disconnect` and
-//! `list_nodes` are functions, and so are given in Rust: see [`connector`](crate::connector). What is wrong in a file is
-//! told with its line, all at once, and nothing starts.
+//! Each module under [`strategy`](crate::strategy) documents its strategy's keys. libcluster's `connect`, `disconnect`
+//! and `list_nodes` are functions, so you provide them in Rust: see [`connector`](crate::connector). If a file is
+//! invalid, all of its problems are reported together, with line numbers, and no topology starts.
 //!
-//! Unless `prune` is set, only `gossip` and `kubernetes` disconnect nodes that have left the list. The strategies that ask DNS or epmd,
-//! and `epmd` with its fixed list, do not: a DNS answer may list only some of the members.
+//! By default, `prune` is only on for `gossip` and `kubernetes`. It is off for the fixed list of `epmd` and for the
+//! strategies that query DNS or epmd, because a DNS answer may list only some of the members.
 //!
 //! [`Topologies::from_env`] uses the first of these that is set and not empty:
 //!
-//! 1. `BEAMLINE_CONFIG`: the name of the configuration file
-//! 2. `LIBCLUSTER_STRATEGY`: the topologies of the article's applications, without any file
+//! 1. `BEAMLINE_CONFIG`: the path of a configuration file
+//! 2. `LIBCLUSTER_STRATEGY`: a strategy name, which selects a preset topology (see `docs/article.md`)
 //! 3. `beamline.toml` in the working directory
-//! 4. `DNS_CLUSTER_QUERY`: the query of a Phoenix application; starts the strategy [`dns_cluster`](crate::strategy)
+//! 4. `DNS_CLUSTER_QUERY`: a Phoenix application's DNS query, which starts the [`dns_cluster`](crate::strategy)
+//!    strategy
 
 mod problem;
 mod section;
@@ -42,76 +44,74 @@ pub(crate) use section::Section;
 use crate::{DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology, strategy::BuiltIn};
 use section::Source;
 
-/// The variable that chooses the strategy.
+/// The environment variable that selects a strategy.
 pub const STRATEGY_VARIABLE: &str = "LIBCLUSTER_STRATEGY";
 
-/// The variable that names the configuration file.
+/// The environment variable that holds the path of the configuration file.
 pub const CONFIG_VARIABLE: &str = "BEAMLINE_CONFIG";
 
-/// The variable that has the DNS query of a Phoenix application, and so of its cluster.
+/// The environment variable that holds the DNS query a Phoenix application uses to find its cluster.
 pub const QUERY_VARIABLE: &str = "DNS_CLUSTER_QUERY";
 
-/// The configuration file that is read if it is there.
+/// The configuration file that is read by default, if it exists.
 const DEFAULT_FILE: &str = "beamline.toml";
 
-/// Why there is no topology, though a value of [`STRATEGY_VARIABLE`] or a file is there.
+/// A warning that discovery was requested, through the environment or a file, but no topology could be set up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StrategyNotice {
-    /// It needs keys that only a file can give.
+    /// The strategy has required keys, which can only be set in a file.
     NeedsKeys {
-        /// The value.
+        /// The requested strategy.
         strategy: String,
     },
-    /// This program was built without it.
+    /// The program was built without this strategy.
     NeedsFeature {
-        /// The value.
+        /// The requested strategy.
         strategy: String,
-        /// The cargo feature that brings it.
+        /// The cargo feature that enables it.
         feature: &'static str,
     },
     /// No strategy has this name.
     Unknown {
-        /// The value.
+        /// The requested strategy.
         strategy: String,
     },
-    /// [`QUERY_VARIABLE`] is set, and this program was built without the strategy that uses it.
+    /// [`QUERY_VARIABLE`] is set, but the program was built without the `dns_cluster` strategy.
     QueryNeedsFeature {
-        /// The cargo feature that brings it.
+        /// The cargo feature that enables the strategy.
         feature: &'static str,
     },
     /// The configuration file has no topologies.
     NoTopologies {
-        /// The file.
+        /// The name of the file.
         file: String,
     },
 }
 
 impl fmt::Display for StrategyNotice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        let problem = match self {
             Self::NeedsKeys { strategy } => {
-                write!(
-                    f,
-                    "{STRATEGY_VARIABLE}={strategy}: this strategy needs a configuration; give it in {DEFAULT_FILE}"
-                )?;
+                format!("{strategy}: this strategy needs a configuration; add it to {DEFAULT_FILE}")
             }
-            Self::NeedsFeature { strategy, feature } => {
-                write!(f, "{STRATEGY_VARIABLE}={strategy}: {}", needs_feature(feature))?;
-            }
-            Self::Unknown { strategy } => write!(f, "{STRATEGY_VARIABLE}={strategy}: unknown strategy")?,
+            Self::NeedsFeature { strategy, feature } => format!("{strategy}: {}", needs_feature(feature)),
+            Self::Unknown { strategy } => format!("{strategy}: unknown strategy"),
             Self::QueryNeedsFeature { feature } => {
-                return write!(f, "{QUERY_VARIABLE}: {}; running without discovery", needs_feature(feature));
+                return write!(f, "{QUERY_VARIABLE}: {} (running without discovery)", needs_feature(feature));
             }
             Self::NoTopologies { file } => {
-                return write!(f, "{file} has no topologies, such as [topologies.lan]; running without discovery");
+                return write!(
+                    f,
+                    "{file} has no topologies, so discovery is off; add a table such as [topologies.lan]"
+                );
             }
-        }
-        write!(f, "; running without discovery (there are: {})", CHOICES.join(", "))
+        };
+        write!(f, "{STRATEGY_VARIABLE}={problem} (running without discovery, valid values: {})", CHOICES.join(", "))
     }
 }
 
-/// The values of [`STRATEGY_VARIABLE`] that this build has a topology for.
+/// The values of [`STRATEGY_VARIABLE`] that have a preset topology in this build.
 const CHOICES: &[&str] = &[
     "gossip",
     "local_epmd",
@@ -123,14 +123,14 @@ const CHOICES: &[&str] = &[
     "dns_cluster",
 ];
 
-/// The values of environment variables. Those that are empty count as not set.
+/// A function that looks up an environment variable. An empty variable counts as unset.
 type Variables<'v> = &'v dyn Fn(&str) -> Option<OsString>;
 
 fn environment(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
-/// The topology that the environment has for a strategy: for most that of the article's applications.
+/// Returns the preset topology for a strategy. Most presets match the applications in `docs/article.md`.
 fn without_file(short: &str, variables: Variables<'_>) -> Option<Topology> {
     match short {
         #[cfg(feature = "dns")]
@@ -145,7 +145,7 @@ fn without_file(short: &str, variables: Variables<'_>) -> Option<Topology> {
     }
 }
 
-/// The topology for [`QUERY_VARIABLE`].
+/// Builds a topology from [`QUERY_VARIABLE`].
 #[cfg(feature = "dns")]
 fn dns_cluster(variables: Variables<'_>) -> Option<Topology> {
     let query = variables(QUERY_VARIABLE)?;
@@ -153,13 +153,15 @@ fn dns_cluster(variables: Variables<'_>) -> Option<Topology> {
 }
 
 fn needs_feature(feature: &str) -> String {
-    format!("this strategy is not in this build; it needs the cargo feature `{feature}`")
+    format!("this strategy is not in this build; enable the cargo feature `{feature}`")
 }
 
 impl Topologies {
-    /// What the environment asks for: see [`config`](self). Never fails by itself; what is wrong with a file is kept as
-    /// [`error`](Topologies::error), and starting the cluster then fails with it. A value of `LIBCLUSTER_STRATEGY` that
-    /// gives none leaves a [`notice`](Topologies::notice).
+    /// Loads the topologies that the environment selects. See [`config`](self) for the order of precedence.
+    ///
+    /// This never fails. If the configuration file is invalid, the failure is stored in [`error`](Topologies::error)
+    /// and returned when the cluster starts. A `LIBCLUSTER_STRATEGY` value that yields no topology sets a
+    /// [`notice`](Topologies::notice).
     pub fn from_env() -> Self {
         Self::from_variables(&environment, Path::new(DEFAULT_FILE))
     }
@@ -185,7 +187,8 @@ impl Topologies {
         Self::new()
     }
 
-    /// By the value of `LIBCLUSTER_STRATEGY`, as a command line may give it. `epmd_port` is for `local_epmd`.
+    /// Returns the preset topology for a `LIBCLUSTER_STRATEGY` value, for example one given on the command line.
+    /// `epmd_port` is used by `local_epmd`.
     pub fn from_choice(strategy: &str, epmd_port: Option<u16>) -> Self {
         let topologies = Self::chosen(strategy, &environment);
         match epmd_port {
@@ -210,10 +213,10 @@ impl Topologies {
         }
     }
 
-    /// Those of a configuration file.
+    /// Loads topologies from a configuration file.
     ///
     /// # Errors
-    /// It cannot be read, or something in it is wrong.
+    /// Fails if the file cannot be read or is invalid.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
         let text = std::fs::read_to_string(path)
@@ -221,10 +224,10 @@ impl Topologies {
         Self::from_toml(&text, &path.display().to_string())
     }
 
-    /// Those of the text of a configuration file. `name` stands for the file in errors.
+    /// Parses topologies from TOML text. `name` is the file name to show in errors.
     ///
     /// # Errors
-    /// Something in it is wrong.
+    /// Fails if the text is not a valid configuration.
     ///
     /// ```
     /// use beamline_cluster::Topologies;
@@ -264,12 +267,12 @@ impl Topologies {
 
 fn topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
     for key in ["connect", "disconnect", "list_nodes"] {
-        section.refuse(key, "is a function and is given in Rust: wrap the node in a `Connector`");
+        section.refuse(key, "is a function and cannot be set in a file; implement `Connector` in Rust instead");
     }
     let prune = section.boolean("prune");
     let grace = section.milliseconds("grace_period").unwrap_or(DEFAULT_GRACE);
     let restart_delay = section.milliseconds("restart_delay");
-    let expected = "the name of a strategy";
+    let expected = "a strategy name";
     let strategy = section.required("strategy", expected, |value| match value {
         DeValue::String(name) => Some(name.to_string()),
         _ => None,
@@ -282,7 +285,7 @@ fn topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
         found
     });
     let Some(built_in) = built_in else {
-        // Nobody knows which keys are right.
+        // The keys cannot be checked without knowing the strategy.
         section.ignore("config");
         return None;
     };

@@ -1,38 +1,39 @@
-//! What is wrong with a configuration file.
+//! Errors in a configuration file.
 
 use std::{fmt, io, path::PathBuf, sync::Arc};
 
-/// Why a configuration file gives no topologies.
+/// An error from loading a configuration file.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// It cannot be read.
-    #[error("cannot read the configuration {path:?}: {source}")]
+    /// The file cannot be read.
+    #[error("cannot read the configuration file {path:?}")]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
-    /// These places in it are wrong, in their order; there is at least one.
+    /// The file is invalid.
     #[error("{}", lines(problems))]
     Wrong {
-        /// The places.
+        /// The problems, in file order. Never empty.
         problems: Vec<Problem>,
     },
 }
 
-/// One place that is wrong. Prints as `file:line:column: text`, which editors can follow.
+/// A problem at one location in a configuration file. It displays as `file:line:column: text`, which editors can jump
+/// to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// The file, as it was named.
+    /// The file name, as the caller gave it.
     pub file: Arc<str>,
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The character in it, from 1.
+    /// The column in characters, starting at 1.
     pub column: usize,
-    /// What is wrong, and what would be right.
+    /// A description of the problem and of what was expected.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! A table of the configuration file, read key by key; what is never asked for is unknown.
+//! Reads a configuration table key by key. Any key that is never read is reported as unknown.
 
 use std::{cell::RefCell, net::Ipv4Addr, ops::RangeInclusive, sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
     strategy::{BUILT_IN, BuiltIn},
 };
 
-/// The text, and what was found wrong in it.
+/// The text of a configuration file and the problems found in it so far.
 pub(super) struct Source<'t> {
     text: &'t str,
     file: Arc<str>,
@@ -23,7 +23,7 @@ impl<'t> Source<'t> {
         Self { text, file: file.into(), problems: RefCell::default() }
     }
 
-    /// Something wrong at this byte.
+    /// Creates a problem located at byte offset `at`.
     pub(super) fn problem(&self, at: usize, text: &str) -> Problem {
         let before = self.text.get(..at).unwrap_or(self.text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -42,11 +42,11 @@ impl<'t> Source<'t> {
     }
 }
 
-/// One table.
+/// A reader for one TOML table.
 pub(crate) struct Section<'s> {
     source: &'s Source<'s>,
     table: Option<&'s DeTable<'s>>,
-    /// Where it begins, for what is missing in it.
+    /// The byte offset of the table, where missing keys are reported.
     at: usize,
     known: Vec<String>,
 }
@@ -56,14 +56,14 @@ impl<'s> Section<'s> {
         Self { source, table: Some(table), at, known: Vec::new() }
     }
 
-    /// The names of its keys, in the order of the file.
+    /// Returns the table's keys in file order.
     pub(super) fn keys(&self) -> Vec<String> {
         let mut keys: Vec<_> = self.table.iter().flat_map(|table| table.keys()).collect();
         keys.sort_by_key(|key| key.span().start);
         keys.into_iter().map(|key| key.get_ref().to_string()).collect()
     }
 
-    /// The table under this key, if there is one.
+    /// Reads an optional nested table.
     pub(super) fn section(&mut self, key: &str) -> Option<Section<'s>> {
         let (at, value) = self.get(key)?;
         match value.get_ref() {
@@ -75,13 +75,13 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// The same; without one, a table of nothing.
+    /// Reads a nested table, treating a missing one as empty.
     pub(super) fn section_or_empty(&mut self, key: &str) -> Section<'s> {
         let empty = Section { source: self.source, table: None, at: self.at, known: Vec::new() };
         self.section(key).unwrap_or(empty)
     }
 
-    /// A value that may be missing. `expected` says in an error what it should be.
+    /// Reads an optional value. `expected` describes a valid value for the error message.
     pub(super) fn optional<T>(
         &mut self,
         key: &str,
@@ -97,7 +97,7 @@ impl<'s> Section<'s> {
         read
     }
 
-    /// A value that must be there.
+    /// Reads a required value.
     pub(super) fn required<T>(
         &mut self,
         key: &str,
@@ -106,32 +106,31 @@ impl<'s> Section<'s> {
     ) -> Option<T> {
         if self.get(key).is_none() {
             let likely = self.nearest_unknown(key);
-            // The misspelt key says it better, at its own place.
+            // If the key is only misspelt, `finish` reports that instead, with a better location.
             if likely.is_none() {
-                self.report(self.at, format!("the key `{key}` is missing: {expected}"));
+                self.report(self.at, format!("missing key `{key}`: expected {expected}"));
             }
         }
         self.optional(key, expected, read)
     }
 
-    /// A text.
     pub(crate) fn string(&mut self, key: &str) -> Option<String> {
         self.optional(key, "a string", |value| value.as_str().map(str::to_owned))
     }
 
-    /// A text that must be there.
+    /// Reads a required, non-empty string.
     #[cfg(any(feature = "dns", feature = "kubernetes"))]
     pub(crate) fn required_string(&mut self, key: &str, expected: &str) -> Option<String> {
         self.required(key, expected, |value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned))
     }
 
-    /// Texts that can be read as something: one of them, or a list.
+    /// Reads a string or a list of strings, and parses each with `read`.
     #[cfg(feature = "dns")]
     pub(crate) fn list<T>(&mut self, key: &str, expected: &str, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
         self.optional(key, expected, |value| texts(value, read))
     }
 
-    /// The same; there must be at least one.
+    /// Reads a required, non-empty [`list`](Self::list).
     #[cfg(feature = "dns")]
     pub(crate) fn required_list<T>(
         &mut self,
@@ -142,7 +141,7 @@ impl<'s> Section<'s> {
         self.required(key, expected, |value| texts(value, read).filter(|list| !list.is_empty()))
     }
 
-    /// One of these words, and what it stands for.
+    /// Reads one of `words` and returns the value paired with it.
     #[cfg(any(feature = "dns", feature = "kubernetes"))]
     pub(crate) fn choice<T: Copy>(&mut self, key: &str, words: &[(&str, T)]) -> Option<T> {
         let all: Vec<_> = words.iter().map(|(word, _)| format!("\"{word}\"")).collect();
@@ -153,36 +152,34 @@ impl<'s> Section<'s> {
         })
     }
 
-    /// `true` or `false`.
     pub(crate) fn boolean(&mut self, key: &str) -> Option<bool> {
         self.optional(key, "true or false", |value| value.as_bool())
     }
 
-    /// A whole number of this range.
     pub(crate) fn integer(&mut self, key: &str, range: RangeInclusive<u64>) -> Option<u64> {
-        let expected = format!("a whole number from {} to {}", range.start(), range.end());
+        let expected = format!("an integer from {} to {}", range.start(), range.end());
         self.optional(key, &expected, |value| integer(value).filter(|number| range.contains(number)))
     }
 
-    /// A port.
     pub(crate) fn port(&mut self, key: &str) -> Option<u16> {
         self.integer(key, 1..=u64::from(u16::MAX)).and_then(|port| port.try_into().ok())
     }
 
-    /// A time in milliseconds, as libcluster has all its times; `"infinity"` is the longest that can be waited for.
+    /// Reads a duration in milliseconds, libcluster's unit for all durations. `"infinity"` means the longest supported
+    /// wait.
     pub(crate) fn milliseconds(&mut self, key: &str) -> Option<Duration> {
-        self.optional(key, "a time in milliseconds", |value| match value {
+        self.optional(key, "a duration in milliseconds", |value| match value {
             DeValue::String(text) if text == "infinity" => Some(lasting(Duration::MAX)),
             other => integer(other).map(Duration::from_millis),
         })
     }
 
-    /// How long a question may take, by the key that all strategies which ask have for it; not one of libcluster's.
+    /// Reads `deadline`, the query timeout of the strategies that send queries. libcluster has no such key.
     pub(crate) fn deadline(&mut self) -> Option<Duration> {
         self.integer("deadline", 1..=24 * 3600 * 1000).map(Duration::from_millis)
     }
 
-    /// An address, as a text or as Erlang's tuple of four numbers.
+    /// Reads an IPv4 address, written as a string or as four numbers like Erlang's tuple.
     pub(crate) fn ipv4(&mut self, key: &str) -> Option<Ipv4Addr> {
         self.optional(key, "an IPv4 address such as \"192.168.1.1\"", |value| match value {
             DeValue::String(text) => text.parse().ok(),
@@ -195,7 +192,7 @@ impl<'s> Section<'s> {
         })
     }
 
-    /// Names of nodes, which must be there. Each that is wrong is told.
+    /// Reads a required list of node names and reports each invalid one.
     pub(crate) fn names(&mut self, key: &str) -> Option<Vec<NodeName>> {
         let expected = "a list of node names such as [\"app_a@127.0.0.1\"]";
         let (_, value) = self.get(key).or_else(|| {
@@ -216,46 +213,46 @@ impl<'s> Section<'s> {
                 }
                 None => {
                     let found = shown(item.get_ref());
-                    self.report(item.span().start, format!("`{key}` must have names of nodes, not {found}"));
+                    self.report(item.span().start, format!("`{key}` must contain node names, not {found}"));
                 }
             }
         }
         (names.len() == list.len()).then_some(names)
     }
 
-    /// A key that has no place here, and why.
-    pub(crate) fn refuse(&mut self, key: &str, why: &str) {
+    /// Reports `key` as unsupported if it is present.
+    pub(crate) fn refuse(&mut self, key: &str, reason: &str) {
         if let Some((at, _)) = self.entry(key) {
-            self.report(at, format!("`{key}` {why}"));
+            self.report(at, format!("`{key}` {reason}"));
             self.ignore(key);
         }
     }
 
-    /// A key that is not looked at.
+    /// Accepts `key` without checking its value.
     pub(super) fn ignore(&mut self, key: &str) {
         self.known.push(key.to_owned());
     }
 
-    /// A value that is wrong for another reason than its type.
+    /// Reports a value that has the right type but is still invalid.
     pub(crate) fn wrong(&self, key: &str, text: &str) {
         let at = self.entry(key).map_or(self.at, |(_, value)| value.span().start);
         self.report(at, text.to_owned());
     }
 
-    /// The value of `strategy` is none.
+    /// Reports an unknown `strategy` value and suggests a similar name.
     pub(super) fn unknown_strategy(&self, name: &str) {
         let all = BUILT_IN.iter().flat_map(|built_in| [built_in.short, built_in.module]);
         let text = match nearest(name, all) {
             Some(near) => format!("unknown strategy {name:?}; did you mean {near:?}?"),
             None => {
                 let all: Vec<_> = BuiltIn::present().collect();
-                format!("unknown strategy {name:?}; there are: {}", all.join(", "))
+                format!("unknown strategy {name:?}; use one of: {}", all.join(", "))
             }
         };
         self.wrong("strategy", &text);
     }
 
-    /// Reports the keys that nobody asked for.
+    /// Reports every key that was never read.
     pub(super) fn finish(self) {
         for (key, _) in self.table.into_iter().flatten() {
             let name: &str = key.get_ref();
@@ -264,8 +261,8 @@ impl<'s> Section<'s> {
             }
             let text = match nearest(name, self.known.iter().map(String::as_str)) {
                 Some(near) => format!("unknown key `{name}`; did you mean `{near}`?"),
-                None if self.known.is_empty() => format!("unknown key `{name}`; there are none here"),
-                None => format!("unknown key `{name}`; there are: {}", self.known.join(", ")),
+                None if self.known.is_empty() => format!("unknown key `{name}`: this table takes no keys"),
+                None => format!("unknown key `{name}`; use one of: {}", self.known.join(", ")),
             };
             self.report(key.span().start, text);
         }
@@ -283,7 +280,7 @@ impl<'s> Section<'s> {
         Some((key.span().start, value))
     }
 
-    /// A key of the table that is likely this one, misspelt.
+    /// Finds an unread key that looks like a misspelling of `key`.
     fn nearest_unknown(&self, key: &str) -> Option<&'s str> {
         let table = self.table?;
         let unknown = table.keys().map(|found| -> &str { found.get_ref() });
@@ -313,25 +310,25 @@ fn integer(value: &DeValue<'_>) -> Option<u64> {
 fn kind(value: &DeValue<'_>) -> &'static str {
     match value {
         DeValue::String(_) => "a string",
-        DeValue::Integer(_) => "a whole number",
-        DeValue::Float(_) => "a number with a fraction",
-        DeValue::Boolean(_) => "true or false",
+        DeValue::Integer(_) => "an integer",
+        DeValue::Float(_) => "a float",
+        DeValue::Boolean(_) => "a boolean",
         DeValue::Datetime(_) => "a date",
         DeValue::Array(_) => "a list",
         DeValue::Table(_) => "a table",
     }
 }
 
-/// What stands there, if it is short; a string is never shown, since it may be a secret at a wrong key.
+/// Describes a value for an error message. Strings are never shown, because one may be a secret under the wrong key.
 fn shown(value: &DeValue<'_>) -> String {
     match value {
         DeValue::Integer(number) => number.as_str().to_owned(),
-        DeValue::Boolean(is) => is.to_string(),
+        DeValue::Boolean(boolean) => boolean.to_string(),
         other => kind(other).to_owned(),
     }
 }
 
-/// The most alike of these, if it is alike enough to be meant.
+/// Returns the name most similar to `name`, if it is close enough to suggest a typo.
 fn nearest<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
     let distance = |other: &str| strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase());
     let (distance, near) = names.map(|other| (distance(other), other)).min_by_key(|(distance, _)| *distance)?;

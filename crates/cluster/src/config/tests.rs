@@ -1,18 +1,18 @@
-//! Files that are right and files that are wrong, with the place of each mistake.
+//! Tests for valid and invalid configurations, including the location of each problem.
 
 use super::*;
 use crate::strategy::BUILT_IN;
 
 fn problems(text: &str) -> Vec<String> {
     match Topologies::from_toml(text, "b.toml") {
-        Ok(topologies) => panic!("nothing is wrong: {topologies}"),
+        Ok(topologies) => panic!("expected an error, got {topologies}"),
         Err(ConfigError::Wrong { problems }) => problems.iter().map(Problem::to_string).collect(),
         Err(other) => panic!("{other}"),
     }
 }
 
 #[test]
-fn values_of_the_variable() {
+fn strategy_variable_selects_a_preset() {
     let gossip = Topologies::from_choice("gossip", None);
     assert_eq!(gossip.to_string(), "[gossip: [strategy: Cluster.Strategy.Gossip]]");
     assert_eq!(Topologies::from_choice(" Cluster.Strategy.Gossip ", None).to_string(), gossip.to_string());
@@ -31,44 +31,44 @@ fn values_of_the_variable() {
 
 #[cfg(feature = "dns")]
 #[test]
-fn a_dns_query_counts_when_no_other_variable_is_set() {
+fn dns_query_has_the_lowest_precedence() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("b.toml");
     std::fs::write(&file, "[topologies.lan]\nstrategy = \"gossip\"").unwrap();
-    let found = |set: &[(&str, &str)], default_file: &Path| {
+    let load = |set: &[(&str, &str)], default_file: &Path| {
         let variables = |name: &str| {
             let value = set.iter().find(|(variable, _)| *variable == name).map(|(_, value)| OsString::from(value));
             value.filter(|value| !value.is_empty())
         };
         Topologies::from_variables(&variables, default_file)
     };
-    let (nowhere, query) = (Path::new("/nowhere/b.toml"), (QUERY_VARIABLE, " shop.internal, billing.internal,"));
+    let (missing_file, query) = (Path::new("/nowhere/b.toml"), (QUERY_VARIABLE, " shop.internal, billing.internal,"));
     let by_query = "[dns_cluster: [strategy: DNSCluster]]";
-    let topologies = found(&[query], nowhere);
+    let topologies = load(&[query], missing_file);
     assert_eq!(topologies.to_string(), by_query);
     let strategy = format!("{:?}", topologies.iter().next().unwrap().strategy());
     assert!(strategy.contains(r#"queries: ["shop.internal", "billing.internal"]"#), "{strategy}");
 
-    assert_eq!(found(&[query, (STRATEGY_VARIABLE, "dns_cluster")], nowhere).to_string(), by_query);
+    assert_eq!(load(&[query, (STRATEGY_VARIABLE, "dns_cluster")], missing_file).to_string(), by_query);
     let gossip = "[gossip: [strategy: Cluster.Strategy.Gossip]]";
-    assert_eq!(found(&[query, (STRATEGY_VARIABLE, "gossip")], &file).to_string(), gossip);
+    assert_eq!(load(&[query, (STRATEGY_VARIABLE, "gossip")], &file).to_string(), gossip);
     let lan = "[lan: [strategy: Cluster.Strategy.Gossip]]";
-    assert_eq!(found(&[query, (CONFIG_VARIABLE, file.to_str().unwrap())], nowhere).to_string(), lan);
-    // A service that shares its environment with Elixir siblings keeps its own file.
-    assert_eq!(found(&[query], &file).to_string(), lan);
+    assert_eq!(load(&[query, (CONFIG_VARIABLE, file.to_str().unwrap())], missing_file).to_string(), lan);
+    // The service's own file wins, because it may share its environment with Elixir services.
+    assert_eq!(load(&[query], &file).to_string(), lan);
 
-    // One without a name is as good as none.
+    // A query without any name counts as unset.
     for empty in ["", " ", ","] {
-        assert!(found(&[(QUERY_VARIABLE, empty)], nowhere).is_empty(), "{empty:?}");
-        assert_eq!(found(&[(QUERY_VARIABLE, empty)], &file).to_string(), lan);
+        assert!(load(&[(QUERY_VARIABLE, empty)], missing_file).is_empty(), "{empty:?}");
+        assert_eq!(load(&[(QUERY_VARIABLE, empty)], &file).to_string(), lan);
     }
-    let missing = found(&[(STRATEGY_VARIABLE, "dns_cluster")], nowhere);
+    let missing = load(&[(STRATEGY_VARIABLE, "dns_cluster")], missing_file);
     assert!(missing.is_empty() && matches!(missing.notice(), Some(StrategyNotice::NeedsKeys { .. })));
 }
 
 #[cfg(feature = "dns")]
 #[test]
-fn the_keys_of_dns_cluster() {
+fn reads_dns_cluster_keys() {
     let text = r#"
         [topologies.fly]
         strategy = "DNSCluster"
@@ -76,7 +76,7 @@ fn the_keys_of_dns_cluster() {
                    node_pattern = "shop-*", connect_timeout = 10_000, epmd_timeout = 9, nameserver = "::1" }
     "#;
     let topologies = Topologies::from_toml(text, "b.toml").unwrap();
-    let shown = format!("{:?}", topologies.iter().next().unwrap().strategy());
+    let debug = format!("{:?}", topologies.iter().next().unwrap().strategy());
     for part in [
         r#"["a.internal", "b.internal"]"#,
         "interval: 7ms",
@@ -87,20 +87,20 @@ fn the_keys_of_dns_cluster() {
         "[::1]:53",
         "ndots: Some(1)",
     ] {
-        assert!(shown.contains(part), "{part} in {shown}");
+        assert!(debug.contains(part), "{part} in {debug}");
     }
-    let wrong = "[topologies.a]\nstrategy = \"dns_cluster\"\nconfig.node_prefix = \"a\"\nconfig.node_basename = \"b@\"\n\
+    let invalid = "[topologies.a]\nstrategy = \"dns_cluster\"\nconfig.node_prefix = \"a\"\nconfig.node_basename = \"b@\"\n\
                  config.resource_types = \"txt\"\nconfig.query = []";
     let expected = [
         "b.toml:4:24: `node_basename` cannot be set together with `node_prefix`",
         "b.toml:5:25: `resource_types` must be a list of \"a\", \"aaaa\" and \"srv\", not a string",
         "b.toml:6:16: `query` must be a name such as \"my-app.internal\", or a list of names, not a list",
     ];
-    assert_eq!(problems(wrong), expected);
+    assert_eq!(problems(invalid), expected);
 }
 
 #[test]
-fn other_values_make_none_and_say_so() {
+fn unusable_strategy_value_sets_a_notice() {
     let unknown = Topologies::from_choice("gosip", None);
     assert!(unknown.notice().is_some_and(|notice| notice.to_string().contains("gosip")));
     let epmd = Topologies::from_choice("epmd", None).notice().unwrap().to_string();
@@ -108,9 +108,9 @@ fn other_values_make_none_and_say_so() {
 }
 
 #[test]
-fn what_is_not_in_this_build_is_told_with_its_feature() {
+fn disabled_strategy_names_its_cargo_feature() {
     for (built_in, feature) in BUILT_IN.iter().filter_map(|built_in| Some((built_in, built_in.read.err()?))) {
-        let text = format!("this strategy is not in this build; it needs the cargo feature `{feature}`");
+        let text = format!("this strategy is not in this build; enable the cargo feature `{feature}`");
         let chosen = Topologies::from_choice(built_in.short, None);
         let notice = chosen.notice().unwrap().to_string();
         assert!(chosen.is_empty() && notice.contains(&text), "{notice}");
@@ -120,7 +120,7 @@ fn what_is_not_in_this_build_is_told_with_its_feature() {
 }
 
 #[test]
-fn a_file_without_topologies_leaves_a_notice() {
+fn file_without_topologies_sets_a_notice() {
     for text in ["", "# [topologies.lan]\n", "[topologies]\n"] {
         let none = Topologies::from_toml(text, "b.toml").unwrap();
         let notice = none.notice().unwrap().to_string();
@@ -129,7 +129,7 @@ fn a_file_without_topologies_leaves_a_notice() {
 }
 
 #[test]
-fn several_topologies_with_all_their_keys() {
+fn reads_several_topologies_with_all_keys() {
     let text = r#"
         [topologies.lan]
         strategy = "Elixir.Cluster.Strategy.Gossip"
@@ -153,8 +153,8 @@ fn several_topologies_with_all_their_keys() {
         hosts = { strategy = "Cluster.Strategy.ErlangHosts", config.timeout = 30_000, config.path = "/etc/hosts.erlang" }
     "#;
     let topologies = Topologies::from_toml(text, "b.toml").unwrap();
-    let of = |name: &str| topologies.iter().find(|topology| topology.name() == name).unwrap();
-    let gossip = format!("{:?}", of("lan").strategy());
+    let named = |name: &str| topologies.iter().find(|topology| topology.name() == name).unwrap();
+    let gossip = format!("{:?}", named("lan").strategy());
     for part in [
         "port: 45892",
         "if_addr: 0.0.0.0",
@@ -166,39 +166,40 @@ fn several_topologies_with_all_their_keys() {
     ] {
         assert!(gossip.contains(part), "{part} in {gossip}");
     }
-    assert!(of("lan").prunes() && of("lan").grace_period() == DEFAULT_GRACE);
-    assert!(of("fixed").prunes() && of("fixed").grace_period().as_millis() == 1500);
-    assert!(format!("{:?}", of("fixed").strategy()).contains("b@h"));
-    assert!(!of("here").prunes());
-    let here = format!("{:?}", of("here").strategy());
+    assert!(named("lan").prunes() && named("lan").grace_period() == DEFAULT_GRACE);
+    assert!(named("fixed").prunes() && named("fixed").grace_period().as_millis() == 1500);
+    assert!(format!("{:?}", named("fixed").strategy()).contains("b@h"));
+    assert!(!named("here").prunes());
+    let here = format!("{:?}", named("here").strategy());
     assert!(here.contains("port: Some(5)") && here.contains("100ms"), "{here}");
-    let hosts = format!("{:?}", of("hosts").strategy());
+    let hosts = format!("{:?}", named("hosts").strategy());
     assert!(hosts.contains("30s") && hosts.contains("/etc/hosts.erlang"), "{hosts}");
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_place() {
+fn reports_problems_with_their_location() {
     let cases: &[(&str, &[&str])] = &[
         ("topologies", &["b.toml:1:11: key with no value, expected `=`"]),
         ("topology = 1", &["b.toml:1:1: unknown key `topology`; did you mean `topologies`?"]),
-        ("other = 1", &["b.toml:1:1: unknown key `other`; there are: topologies"]),
-        ("topologies = 1", &["b.toml:1:14: `topologies` must be a table, not a whole number"]),
-        ("[topologies.a]", &["b.toml:1:13: the key `strategy` is missing: the name of a strategy"]),
+        ("other = 1", &["b.toml:1:1: unknown key `other`; use one of: topologies"]),
+        ("topologies = 1", &["b.toml:1:14: `topologies` must be a table, not an integer"]),
+        ("[topologies.a]", &["b.toml:1:13: missing key `strategy`: expected a strategy name"]),
         ("[topologies.a]\nstrategi = \"gossip\"", &["b.toml:2:1: unknown key `strategi`; did you mean `strategy`?"]),
-        ("[topologies.a]\nstrategy = 5", &["b.toml:2:12: `strategy` must be the name of a strategy, not 5"]),
+        ("[topologies.a]\nstrategy = 5", &["b.toml:2:12: `strategy` must be a strategy name, not 5"]),
         (
             "[topologies.a]\nstrategy = \"gosip\"",
             &["b.toml:2:12: unknown strategy \"gosip\"; did you mean \"gossip\"?"],
         ),
         (
             "[topologies.a]\nstrategy = \"gossip\"\nconnect = \"x\"",
-            &["b.toml:3:1: `connect` is a function and is given in Rust: wrap the node in a `Connector`"],
+            &["b.toml:3:1: `connect` is a function and cannot be set in a file; implement `Connector` in Rust \
+                 instead"],
         ),
         (
             "[topologies.a]\nstrategy = \"gossip\"\nconfig = { port = \"45892\", ttl = 1 }",
             &[
-                "b.toml:3:19: `port` must be a whole number from 1 to 65535, not a string",
-                "b.toml:3:28: unknown key `ttl`; there are: port, if_addr, multicast_addr, multicast_if, multicast_ttl, \
+                "b.toml:3:19: `port` must be an integer from 1 to 65535, not a string",
+                "b.toml:3:28: unknown key `ttl`; use one of: port, if_addr, multicast_addr, multicast_if, multicast_ttl, \
                  broadcast_only, secret",
             ],
         ),
@@ -208,11 +209,11 @@ fn what_is_wrong_is_told_with_its_place() {
         ),
         (
             "[topologies.\"ä\"]\nstrategy = \"epmd\"\nconfig.hosts = [\"ä@b\", 5]",
-            &["b.toml:3:24: `hosts` must have names of nodes, not 5"],
+            &["b.toml:3:24: `hosts` must contain node names, not 5"],
         ),
         (
             "[topologies.a]\nstrategy = \"epmd\"",
-            &["b.toml:1:13: the key `hosts` is missing: a list of node names such as [\"app_a@127.0.0.1\"]"],
+            &["b.toml:1:13: missing key `hosts`: expected a list of node names such as [\"app_a@127.0.0.1\"]"],
         ),
         (
             "[topologies.a]\nstrategy = \"epmd\"\nconfig.host = []",
@@ -220,7 +221,7 @@ fn what_is_wrong_is_told_with_its_place() {
         ),
         (
             "[topologies.a]\nstrategy = \"gossip\"\ngrace_period = -1",
-            &["b.toml:3:16: `grace_period` must be a time in milliseconds, not -1"],
+            &["b.toml:3:16: `grace_period` must be a duration in milliseconds, not -1"],
         ),
     ];
     for (text, expected) in cases {
@@ -233,21 +234,21 @@ fn what_is_wrong_is_told_with_its_place() {
 }
 
 #[test]
-fn the_names_of_strategies_are_told_to_who_asks_for_another() {
+fn unknown_strategy_error_lists_available_strategies() {
     let found = problems("[topologies.a]\nstrategy = \"Cluster.Strategy.Rancher\"");
-    let text =
-        "b.toml:2:12: unknown strategy \"Cluster.Strategy.Rancher\"; there are: epmd, local_epmd, erlang_hosts, gossip";
+    let text = "b.toml:2:12: unknown strategy \"Cluster.Strategy.Rancher\"; use one of: epmd, local_epmd, erlang_hosts, gossip";
     assert!(found.len() == 1 && found[0].starts_with(text), "{found:?}");
 }
 
 #[test]
-fn a_secret_at_a_wrong_place_is_not_shown() {
+fn secret_under_the_wrong_key_is_not_shown() {
     let text = "[topologies.a]\nstrategy = \"gossip\"\nconfig.port = \"hunter2\"\nconfig.multicast_if = \"hunter2\"";
     assert!(problems(text).iter().all(|problem| !problem.contains("hunter2")), "{:?}", problems(text));
 }
 
 #[test]
-fn a_file_that_is_not_there() {
-    let error = Topologies::from_file("/nowhere/b.toml").unwrap_err().to_string();
-    assert!(error.starts_with("cannot read the configuration \"/nowhere/b.toml\": "), "{error}");
+fn missing_file_is_an_error() {
+    let error = Topologies::from_file("/nowhere/b.toml").unwrap_err();
+    let error = beamline_node::ErrorChain(&error).to_string();
+    assert!(error.starts_with("cannot read the configuration file \"/nowhere/b.toml\": "), "{error}");
 }

@@ -1,4 +1,5 @@
-//! What to do about whom: no sockets, no clock, no log. Times are those since the topology's start.
+//! Decides which nodes to dial and to disconnect. There is no I/O, clock or logging here: the caller passes in the time
+//! since the topology started.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -16,55 +17,53 @@ use super::{
 };
 use crate::reports::Answer;
 
-/// How many dials may run at once.
+/// The maximum number of concurrent dials per topology.
 pub const MAX_DIALS: usize = 64;
-/// How many names that somebody said but that never were connected are remembered; beyond that the one said longest ago is
-/// forgotten.
+/// The maximum number of tracked nodes that have announced themselves but never connected. At the limit, the least
+/// recently announced node is forgotten.
 pub const MAX_STRANGERS: usize = 1024;
-/// For so long a node that was connected is dialed again although nobody says its name any more.
+/// How long a previously connected node is redialed after it stops announcing itself.
 pub const KEEP: Duration = Duration::from_secs(60);
-/// A lost connection is made anew after a pause up to this: both sides notice at the same moment, and `global` may still be
-/// telling the others of the loss, so that a node that comes back meanwhile is asked to leave again.
+/// The longest delay before redialing after a stable connection is lost. Both sides notice the loss at the same moment,
+/// and `global` may still be notifying the other nodes. A node that reconnects during that time is disconnected again.
 const LOST_PAUSE: Duration = Duration::from_millis(600);
-/// An announcement that arrives this soon after the connection to its node was lost may still be of the old incarnation.
+/// An announcement that arrives this soon after a connection was lost may come from the node's previous incarnation.
 const LATE_ANNOUNCEMENT: Duration = Duration::from_millis(250);
-/// How many other spellings of our own name are remembered.
+/// The maximum number of remembered aliases of the local node's name.
 const MAX_ALIASES: usize = 256;
 
-/// When nodes that an answer removed are disconnected.
+/// The policy for disconnecting nodes that the strategy no longer lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Pruning {
-    /// Whether at all.
     pub(crate) enabled: bool,
-    /// How long after the answer.
+    /// The delay between the answer that omits a node and the disconnect.
     pub(crate) grace: Duration,
 }
 
-/// Which incarnation of a node a dial may connect to.
+/// The incarnations of a node that a dial accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Incarnation {
-    /// Whichever answers.
     Any,
-    /// The one that was connected before, or the first that ever is; after a restart only the one with this creation.
+    /// The previously connected incarnation, or any if the node has never been connected. A restarted node is only
+    /// accepted if it has this creation.
     Known(Option<Creation>),
 }
 
-/// What the shell is to do.
+/// An action for the reconciler to carry out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     Dial(NodeName, Incarnation),
     Disconnect(NodeName),
-    /// Tell of a connection, whoever made it.
+    /// Report a new connection, regardless of which side dialed.
     Came {
         node: NodeName,
-        /// Nobody was told yet that this node is there.
+        /// Whether the node still has to be reported as discovered.
         is_new: bool,
     },
-    /// Tell of a connection that was lost and will be made anew.
+    /// Report a lost connection that will be redialed.
     Lost(NodeName),
 }
 
-/// Why a dial failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) reason: Arc<str>,
@@ -72,46 +71,45 @@ pub(crate) struct Failure {
     pub(crate) kind: FailureKind,
 }
 
-/// What a failed dial says about the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {
     Unreachable,
-    /// The cookies differ, as it seems.
+    /// The cookies appear to differ.
     Foreign,
-    /// It has restarted with this creation, and the dial did not accept that.
+    /// The node has restarted with this creation, which the dial did not accept.
     Restarted(Creation),
-    /// The name is another spelling of our own.
+    /// The name is an alias of the local node.
     Itself,
 }
 
-/// What a failed dial is worth to those who read the log.
+/// A classification of a failed dial that decides how it is logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum News {
-    /// The first of its kind.
+    /// The first failure of this kind.
     Fresh,
-    /// As the last time.
+    /// A repeated or expected failure.
     Stale,
-    /// Of somebody who was only heard of, and the first such for a while. So many others were not told.
+    /// The first failure in a while for an unverified node. `suppressed` counts those left out since the previous one.
     Rumour { others: u32 },
-    /// Of somebody who was only heard of: names are easily made up, and must not push out what matters.
+    /// A failure that is not reported. Announcements are easy to forge and must not flood the log.
     Quiet,
-    /// The node has restarted, and waits until its application runs.
+    /// The node has restarted, and connecting is delayed until its application is running.
     Restarted,
 }
 
-/// Between two failures that are told of names that were only heard of.
+/// The minimum time between two reported failures for unverified nodes.
 const RUMOURS: Duration = Duration::from_secs(60);
 
-/// The state of one topology.
+/// The state machine that tracks one topology's peers.
 #[derive(Debug)]
 pub(crate) struct Core {
     own: NodeName,
-    /// Other names under which a dial has reached this node itself.
+    /// Other names that a dial has shown to refer to the local node.
     aliases: HashSet<NodeName>,
     pruning: Pruning,
-    /// How long answers must show a restarted node before it is dialed.
+    /// How long a restarted node must be listed before it is dialed.
     restart_delay: Duration,
-    /// The first node that was skipped because only one of us has a long name, and whether that was reported.
+    /// The first node skipped for a long/short name mismatch, and whether it has been reported.
     other_name_kind: Option<(NodeName, bool)>,
     pub(super) peers: HashMap<NodeName, Peer>,
     strangers: usize,
@@ -119,7 +117,7 @@ pub(crate) struct Core {
     budget: Budget,
     random: StdRng,
     told_of_foreigners: bool,
-    /// From when on a failure of a name that was only heard of is told again, and how many were not.
+    /// The earliest time to report another failure for an unverified node.
     next_rumour: Duration,
     untold: u32,
 }
@@ -143,8 +141,8 @@ impl Core {
         }
     }
 
-    /// Whether a node can be connected under this name: it is not ours, and is as long or short as ours. Erlang's nodes with long
-    /// names and those with short names never connect to each other.
+    /// Returns whether `name` can be a peer: it is not the local node, and both names are long or both are short.
+    /// Erlang nodes with long names never connect to nodes with short names.
     fn is_peer(&mut self, name: &NodeName) -> bool {
         if *name == self.own || self.aliases.contains(name) {
             return false;
@@ -156,13 +154,13 @@ impl Core {
         is_same_kind
     }
 
-    /// A node that was skipped because only one of us has a long name; the first one, once.
+    /// Returns the first node that was skipped for a long/short name mismatch. Later calls return `None`.
     pub(crate) fn skipped(&mut self) -> Option<NodeName> {
         let (name, is_reported) = self.other_name_kind.as_mut()?;
         (!mem::replace(is_reported, true)).then(|| name.clone())
     }
 
-    /// The strategy answered in full: these, and nobody else. Gives those that are new.
+    /// Applies a complete node list from the strategy and returns the newly discovered nodes.
     pub(crate) fn answer(&mut self, now: Duration, answer: &Answer) -> Vec<NodeName> {
         let mut discovered = Vec::new();
         for name in &answer.here {
@@ -198,15 +196,16 @@ impl Core {
                 Wanted::Leaving { at, .. } => Wanted::Leaving { at, sure: true },
                 Wanted::Cut { again } => Wanted::Cut { again },
             };
-            // A dial that runs ends before its name is forgotten.
+            // Keep the entry until its dial has finished.
             pruning.enabled || peer.dialing || peer.leaves_at().is_none()
         });
         self.count_strangers();
         discovered
     }
 
-    /// Somebody said this name, perhaps a stranger. True if it is new; see [`Core::act_on`] for what to do about it. A node that
-    /// has restarted announces itself by this, so the next dial takes whichever incarnation answers.
+    /// Records an announcement, which may be forged, and returns whether the node is new. Call [`Core::act_on`] next.
+    ///
+    /// A restarted node announces itself when it is ready, so the next dial accepts any incarnation.
     pub(crate) fn said(&mut self, now: Duration, name: &NodeName, is_connected: bool) -> bool {
         if !self.is_peer(name) {
             return false;
@@ -227,7 +226,7 @@ impl Core {
             }
             return false;
         }
-        // A name that cannot be dialed now is not worth remembering: it will be said again.
+        // Drop a name that cannot be dialed right now. The node will announce itself again.
         if !is_connected && self.running >= MAX_DIALS {
             return false;
         }
@@ -244,14 +243,14 @@ impl Core {
         true
     }
 
-    /// What to do about this one name that was just said for the first time, or again.
+    /// Returns the action to take for a node that has just announced itself.
     pub(crate) fn act_on(&mut self, now: Duration, name: &NodeName, is_new: bool) -> Option<Action> {
         let peer = self.peers.get_mut(name)?;
-        if let Some(came) = peer.came(name) {
-            return Some(came);
+        if let Some(action) = peer.came(name) {
+            return Some(action);
         }
         let is_due = peer.is_owed() && !peer.dialing && peer.due <= now && self.running < MAX_DIALS;
-        // What is new has been paid for.
+        // A new node was already charged to the budget when it was recorded.
         if !is_due || !(is_new || self.budget.spend(now)) {
             return None;
         }
@@ -259,7 +258,8 @@ impl Core {
         Some(Action::Dial(name.clone(), peer.dial(now, self.restart_delay)))
     }
 
-    /// Looks at everybody: who is due, who came, who went, whose grace is over.
+    /// Checks all peers for opened and lost connections, due dials and expired grace periods. Returns the resulting
+    /// actions.
     pub(crate) fn act(
         &mut self,
         now: Duration,
@@ -274,10 +274,11 @@ impl Core {
                 peer.set_up(now);
             } else if peer.up && !up {
                 (peer.up, peer.hidden) = (false, None);
-                // Two nodes of one name may push each other out for ever, but a loss or two are no such thing.
-                let has_lasted = now.saturating_sub(peer.since) >= LONGEST_PAUSE;
+                // Two nodes with the same name can displace each other forever, so back off if connections keep
+                // dropping. The first few losses add no delay.
+                let was_stable = now.saturating_sub(peer.since) >= LONGEST_PAUSE;
                 peer.rest =
-                    if has_lasted { Duration::ZERO } else { (peer.rest * 2).clamp(LOST_PAUSE / 4, LONGEST_PAUSE) };
+                    if was_stable { Duration::ZERO } else { (peer.rest * 2).clamp(LOST_PAUSE / 4, LONGEST_PAUSE) };
                 peer.pause = Duration::ZERO;
                 peer.due = now + jittered(&mut self.random, peer.rest.max(LOST_PAUSE));
                 peer.said = now;
@@ -305,7 +306,7 @@ impl Core {
             }
             true
         });
-        // Who has waited longest comes first: many that do not answer keep nobody else from being dialed.
+        // Dial the longest-waiting peers first, so that unresponsive nodes cannot starve the rest.
         let due = self.peers.iter_mut().filter(|(_, peer)| peer.is_owed() && !peer.dialing && peer.due <= now);
         let mut due: Vec<_> = due.collect();
         due.sort_unstable_by_key(|(name, peer)| (peer.due, *name));
@@ -320,23 +321,24 @@ impl Core {
         actions
     }
 
-    /// When [`Core::act`] has something to do again, unless something happens before.
+    /// Returns when [`Core::act`] must next be called if nothing else happens first.
     pub(crate) fn next(&self, now: Duration) -> Option<Duration> {
-        let of = |peer: &Peer| match peer.wanted {
+        let deadline_of = |peer: &Peer| match peer.wanted {
             _ if peer.dialing => None,
-            // At the limits, what is due waits for a dial to end, after which everybody is looked at, or for the budget.
+            // At the concurrency limit, the next finished dial triggers a poll. At the rate limit, wait for the budget.
             _ if peer.is_owed() && peer.due <= now && self.running >= MAX_DIALS => None,
             _ if peer.is_owed() && peer.due <= now => Some(self.budget.next().max(now)),
             _ if peer.is_owed() => Some(peer.due),
             Wanted::Leaving { at, sure: true } | Wanted::Cut { again: at } => Some(at),
-            // Then it is forgotten.
+            // The entry expires at this time.
             Wanted::Heard if !peer.up => Some(peer.due.max(peer.said + KEEP)),
             _ => None,
         };
-        self.peers.values().filter_map(of).min()
+        self.peers.values().filter_map(deadline_of).min()
     }
 
-    /// A dial has ended. `is_connected`: another connection with it may be there though this dial failed.
+    /// Records the result of a dial. `is_connected` can be true after a failure if another connection to the node is
+    /// open.
     pub(crate) fn dialed(
         &mut self,
         now: Duration,
@@ -367,31 +369,33 @@ impl Core {
                 if peer.is_listed() {
                     peer.due = if peer.announced { now } else { restart.seen.saturating_add(self.restart_delay) };
                 } else {
-                    // Nothing but its own announcement says that it is ready.
+                    // An unlisted node is only known to be ready once it announces itself.
                     (peer.wanted, peer.due) = (Wanted::Heard, now);
                 }
             }
             Err(failure) if !is_connected => {
-                let is_rumour = matches!(peer.wanted, Wanted::Said | Wanted::Heard);
-                // One that ends during a handshake, or has too much to do for it, looks the same once.
-                let foreign = failure.kind == FailureKind::Foreign;
-                let is_foreign = foreign && peer.failure.as_ref().is_some_and(|last| last.kind == FailureKind::Foreign);
-                // A node that was connected has most likely stopped, as nodes do.
-                let has_stopped = !foreign
+                let is_unverified = matches!(peer.wanted, Wanted::Said | Wanted::Heard);
+                // A node that stops or is overloaded during the handshake also looks like a cookie mismatch, so require
+                // two in a row.
+                let cookie_mismatch = failure.kind == FailureKind::Foreign;
+                let is_foreign =
+                    cookie_mismatch && peer.failure.as_ref().is_some_and(|last| last.kind == FailureKind::Foreign);
+                // A previously connected node has most likely just stopped, which is normal.
+                let has_stopped = !cookie_mismatch
                     && (peer.wanted == Wanted::Met || peer.lost.is_some_and(|lost| now < lost.saturating_add(KEEP)));
                 peer.pause = if is_foreign { FOREIGN_PAUSE } else { longer(peer.pause) };
                 peer.due = now + jittered(&mut self.random, peer.pause);
                 if peer.wanted == Wanted::Said {
                     peer.wanted = Wanted::Heard;
                 }
-                let is_told = peer.told == Some(failure.code);
-                news = match is_rumour {
-                    false if is_told || has_stopped => News::Stale,
+                let is_reported = peer.told == Some(failure.code);
+                news = match is_unverified {
+                    false if is_reported || has_stopped => News::Stale,
                     false => News::Fresh,
-                    true if is_told => News::Quiet,
-                    // A cluster of others that is heard here: one of them stands for all.
-                    true if foreign && mem::replace(&mut self.told_of_foreigners, true) => News::Quiet,
-                    true if foreign => News::Fresh,
+                    true if is_reported => News::Quiet,
+                    // Another cluster shares this network. Report only one of its nodes.
+                    true if cookie_mismatch && mem::replace(&mut self.told_of_foreigners, true) => News::Quiet,
+                    true if cookie_mismatch => News::Fresh,
                     true if now < self.next_rumour => {
                         self.untold = self.untold.saturating_add(1);
                         News::Quiet
@@ -412,7 +416,8 @@ impl Core {
         news
     }
 
-    /// Whether this node is to stay connected, as far as this topology goes; if it leaves, until its grace period is over.
+    /// Returns whether this topology wants `name` to stay connected. A removed node counts until its grace period
+    /// expires.
     pub(crate) fn holds(&self, now: Duration, name: &NodeName) -> bool {
         self.peers.get(name).is_some_and(|peer| match peer.wanted {
             Wanted::Leaving { at, sure } => self.pruning.enabled && (at > now || !sure),
@@ -421,12 +426,12 @@ impl Core {
         })
     }
 
-    /// Leaves the node to others.
+    /// Stops tracking a node without disconnecting it.
     pub(crate) fn forget(&mut self, name: &NodeName) {
         self.peers.remove(name);
     }
 
-    /// How many nodes are wanted, and how many of them are connected.
+    /// Returns the number of wanted nodes and how many of them are connected.
     pub(crate) fn figures(&self) -> (usize, usize) {
         let wanted = self.peers.values().filter(|peer| peer.is_listed() || peer.wanted == Wanted::Met);
         wanted.fold((0, 0), |(all, up), peer| (all + 1, up + usize::from(peer.up)))

@@ -1,27 +1,31 @@
-//! Turns "who should be here" into connections.
+//! Turns a strategy's reports into connections.
 //!
-//! A strategy gives answers (these nodes and no others), names single nodes that it heard of, or says that it could not
-//! find out; the reconciler alone connects and disconnects:
+//! A strategy reports *answers* (complete node lists), *announcements* (single nodes) and failures. Only the reconciler
+//! connects and disconnects, by these rules:
 //!
-//! - It dials who is wanted and not connected, many at once, one try at a time for each, with jittered pauses that grow
-//!   from [`FIRST_PAUSE`] to [`LONGEST_PAUSE`]. A connection that is lost is made anew although no answer changed.
-//! - It disconnects a node only when a successful answer left out what an earlier one had, when the topology's grace
-//!   period has passed since, when the next answer has left it out too (of strategies that ask again and again), and when no
-//!   other topology wants the node or still gives it time. A failure to find out changes nothing. Nodes that were connected by
-//!   other means are left alone.
-//! - Names that were only heard of may come from anybody (a datagram is enough), so all that they can cause is bounded:
-//!   [`MAX_DIALS`] at once, [`DIALS_PER_SECOND`] in the long run, [`MAX_STRANGERS`] remembered; saying one again causes no
-//!   dial before the pause is over. One that was connected counts as wanted until [`KEEP`] after its name was last heard.
-//! - It does not connect to a node that has restarted before the application there runs: `global` would connect the whole cluster
-//!   to it, and calls would fail with `undef`. The handshake shows that a node has restarted, and the dial ends there. The node is
-//!   connected when it dials us, when it announces itself (a heartbeat, or any other [`sighting`](crate::Reports::sighting)), or
-//!   when answers have listed it for the topology's [`restart_delay`](crate::Topology::restart_delay) since. A node whose name is
-//!   new is dialed at once, also in a running cluster: nothing shows whether it has just started. Where names change with each
-//!   start, let the strategy list only nodes that are ready.
-//! - It waits with its first dial until others can reach this node by its name
-//!   ([`Node::wait_until_resolvable`](beamline_node::Node::wait_until_resolvable)), and dials no name that leads back to this node.
+//! - It dials every wanted node that is not connected. Dials run concurrently, one at a time per node, with a jittered
+//!   backoff from [`FIRST_PAUSE`] to [`LONGEST_PAUSE`]. A lost connection is redialed even if the answer has not
+//!   changed.
+//! - It disconnects a node only if a successful answer has dropped it, the topology's grace period has expired, and no
+//!   other topology wants the node or still has a grace period running for it. With a polling strategy, the next answer
+//!   must omit the node too. A failed query changes nothing. Nodes that were connected by other means are left alone.
+//! - A single datagram can forge an announcement, so the work that announcements cause is limited to [`MAX_DIALS`]
+//!   concurrent dials, a sustained rate of [`DIALS_PER_SECOND`], and [`MAX_STRANGERS`] tracked names. Repeating an
+//!   announcement does not shorten the backoff. A node that has been connected stays wanted until [`KEEP`] after it was
+//!   last seen.
+//! - It does not connect to a restarted node before that node's application is running. Otherwise `global` would
+//!   connect the whole cluster to it, and calls would fail with `undef`. The handshake reveals the restart, and the
+//!   dial stops there. The node is connected when it dials us, when it [announces](crate::Reports::announce) itself
+//!   (for example with a heartbeat), or when it has been listed for the topology's
+//!   [`restart_delay`](crate::Topology::restart_delay). A node with a new name is dialed immediately, even in a running
+//!   cluster, because nothing shows whether it has just started. If names change on every start, make the strategy list
+//!   only nodes that are ready.
+//! - It delays the first dial until other nodes can reach this node by name
+//!   ([`Node::wait_until_resolvable`](beamline_node::Node::wait_until_resolvable)), and skips names that lead back to
+//!   this node.
 //!
-//! Here is the shell, which has the tasks, the clock and the log; the rules are in `core` and `peer`, the figures in `pace`.
+//! This module owns the tasks, the clock and the logging. The rules are in `core` and `peer`, and the rate limits are
+//! in `pace`.
 
 mod core;
 mod pace;
@@ -35,6 +39,7 @@ use std::{
     time::Duration,
 };
 
+use beamline_node::ErrorChain;
 use beamline_proto::NodeName;
 use tokio::{
     sync::{Notify, mpsc},
@@ -55,17 +60,17 @@ use crate::{
     status::{LastAnswer, LastError},
 };
 
-/// The state of a topology, which its reconciler changes and a status reads.
+/// The state of a topology, written by its reconciler and read by status queries.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) topology: Topology,
     begin: Instant,
     state: Mutex<State>,
-    /// A dial of a node that was only heard of has failed.
+    /// Notified when a dial fails.
     pub(crate) unreachable: Notify,
 }
 
-/// How many reports of messages under another secret the status keeps.
+/// The number of secret mismatch reports kept for the status.
 const MAX_REJECTED: usize = 8;
 
 #[derive(Debug)]
@@ -97,10 +102,10 @@ impl Shared {
 type Dial<E> = (NodeName, Result<(), E>);
 type Cut<E> = (NodeName, Result<bool, E>);
 
-/// The tasks of one topology.
+/// The task that manages one topology's connections.
 pub(crate) struct Reconciler<C: Connector> {
     shared: Arc<Shared>,
-    /// All topologies of the cluster, this one among them.
+    /// All topologies of the cluster, including this one.
     all: Arc<OnceLock<Vec<Arc<Shared>>>>,
     connector: C,
     name: Arc<str>,
@@ -132,27 +137,27 @@ impl<C: Connector> Reconciler<C> {
         }
     }
 
-    /// Works for ever, also when the strategy has ended: its last answer then stays.
+    /// Runs until cancelled. If the strategy stops, its last answer stays in effect.
     pub(crate) async fn run(mut self, mut reports: mpsc::Receiver<Report>) {
         let mut listening = true;
         let mut changes = Box::pin(self.connector.changes());
         let mut next = self.act();
         loop {
-            let everybody = tokio::select! {
+            let needs_poll = tokio::select! {
                 report = reports.recv(), if listening => match report {
                     Some(Report::Sighting(node, address)) => self.sighting(&node, address),
                     Some(report) => self.report(report),
-                    // The cluster is being dropped, or the strategy has reported its end.
+                    // The cluster is being dropped, or the strategy has stopped.
                     None => {
                         listening = false;
                         false
                     }
                 },
-                Some(ended) = self.dials.join_next_with_id() => {
-                    let ended = ended.map_err(|panicked| panicked.id());
-                    self.dialed(ended)
+                Some(joined) = self.dials.join_next_with_id() => {
+                    let joined = joined.map_err(|panicked| panicked.id());
+                    self.dialed(joined)
                 }
-                Some(ended) = self.cuts.join_next() => match ended {
+                Some(joined) = self.cuts.join_next() => match joined {
                     Ok((node, result)) => self.disconnected(node, result),
                     Err(_) => false,
                 },
@@ -162,7 +167,7 @@ impl<C: Connector> Reconciler<C> {
                 }
                 () = until(next) => true,
             };
-            if everybody {
+            if needs_poll {
                 next = self.act();
             }
         }
@@ -172,7 +177,7 @@ impl<C: Connector> Reconciler<C> {
         self.publisher.publish(event(self.name.clone()));
     }
 
-    /// True if this may be about more than the one node.
+    /// Handles an announcement. Like the other handlers, returns whether all peers need to be polled.
     fn sighting(&mut self, node: &NodeName, address: Option<IpAddr>) -> bool {
         if let Some(address) = address {
             self.connector.add_address_hint(node, address);
@@ -193,14 +198,14 @@ impl<C: Connector> Reconciler<C> {
         false
     }
 
-    /// Logs once that nodes with long names and those with short ones are not connected.
+    /// Warns, once, that nodes with long names and nodes with short names cannot connect.
     fn report_skipped(&self, node: Option<NodeName>) {
         if let Some(node) = node {
             let own = self.connector.name();
             let (kind, other) = if own.is_long() { ("long", "short") } else { ("short", "long") };
             warn!(
-                "[libcluster:{}] skipping {node:?}: it has a {other} name and this node, {own}, a {kind} one, and such nodes cannot \
-                 connect; further nodes with {other} names are skipped silently",
+                "[libcluster:{}] skipping {node:?}: it has a {other} name but this node ({own}) has a {kind} name, \
+                 so they cannot connect (other nodes with {other} names are skipped silently)",
                 self.name
             );
         }
@@ -227,14 +232,14 @@ impl<C: Connector> Reconciler<C> {
                 true
             }
             Report::Failed(reason) => {
-                let again = {
+                let is_repeat = {
                     let mut state = self.shared.lock();
-                    let again = state.error.as_ref().is_some_and(|last| last.reason == reason);
+                    let is_repeat = state.error.as_ref().is_some_and(|last| last.reason == reason);
                     state.error = Some(LastError { reason: reason.clone(), at: Instant::now() });
-                    again
+                    is_repeat
                 };
                 self.metrics.answers_error.increment(1);
-                if again {
+                if is_repeat {
                     debug!("[libcluster:{}] {reason}", self.name);
                 } else {
                     warn!("[libcluster:{}] {reason}", self.name);
@@ -245,7 +250,7 @@ impl<C: Connector> Reconciler<C> {
             Report::Foreign(what) => {
                 warn!("[libcluster:{}] {what}", self.name);
                 let mut state = self.shared.lock();
-                // Strategies report each kind once, but a strategy of the user's own may not.
+                // Built-in strategies report each kind once, but a custom strategy might repeat itself.
                 if state.rejected.len() >= MAX_REJECTED {
                     state.rejected.remove(0);
                 }
@@ -255,14 +260,14 @@ impl<C: Connector> Reconciler<C> {
                 false
             }
             Report::Ended => {
-                warn!("[libcluster:{}] the strategy has ended; the nodes that it listed last stay wanted", self.name);
+                warn!("[libcluster:{}] the strategy has stopped, so its last node list stays in effect", self.name);
                 false
             }
             Report::Sighting(node, address) => self.sighting(&node, address),
         }
     }
 
-    /// Does what is due for anybody; when to look again.
+    /// Carries out all due actions and returns when to poll next.
     fn act(&mut self) -> Option<Instant> {
         let now = self.shared.now();
         let (actions, next) = {
@@ -274,7 +279,7 @@ impl<C: Connector> Reconciler<C> {
             (actions, state.core.next(now))
         };
         actions.into_iter().for_each(|action| self.carry_out(action));
-        // What no clock can tell is never.
+        // A deadline that overflows the clock never expires.
         next.and_then(|next| self.shared.begin.checked_add(next))
     }
 
@@ -294,11 +299,15 @@ impl<C: Connector> Reconciler<C> {
             }
             Action::Disconnect(node) => {
                 let all = self.all.get().map_or(&[][..], Vec::as_slice);
-                let elsewhere = |other: &&Arc<Shared>| {
+                let still_wants_node = |other: &&Arc<Shared>| {
                     !Arc::ptr_eq(other, &self.shared) && other.lock().core.holds(other.now(), &node)
                 };
-                if let Some(other) = all.iter().find(elsewhere) {
-                    debug!("[libcluster:{}] {node:?} is left to {}", self.name, other.topology.name());
+                if let Some(other) = all.iter().find(still_wants_node) {
+                    debug!(
+                        "[libcluster:{}] keeping {node:?} connected for topology {}",
+                        self.name,
+                        other.topology.name()
+                    );
                     self.shared.lock().core.forget(&node);
                     return;
                 }
@@ -315,14 +324,14 @@ impl<C: Connector> Reconciler<C> {
                 self.publish(|topology| ClusterEvent::Connected { topology, node });
             }
             Action::Lost(node) => {
-                debug!("[libcluster:{}] lost {node:?}, connecting again", self.name);
+                debug!("[libcluster:{}] lost the connection to {node:?}, reconnecting", self.name);
                 self.publish(|topology| ClusterEvent::Lost { topology, node });
             }
         }
     }
 
-    fn dialed(&mut self, ended: Result<(Id, Dial<C::Error>), Id>) -> bool {
-        let (id, dial) = match ended {
+    fn dialed(&mut self, joined: Result<(Id, Dial<C::Error>), Id>) -> bool {
+        let (id, dial) = match joined {
             Ok((id, dial)) => (id, Some(dial)),
             Err(id) => (id, None),
         };
@@ -336,9 +345,9 @@ impl<C: Connector> Reconciler<C> {
                     None if C::is_foreign(&error) => FailureKind::Foreign,
                     None => FailureKind::Unreachable,
                 };
-                Err(Failure { reason: error.to_string().into(), code: C::code(&error), kind })
+                Err(Failure { reason: ErrorChain(&error).to_string().into(), code: C::code(&error), kind })
             }
-            // It must not count as being dialed for ever.
+            // Treat a panic as a failure, or the peer would stay in the dialing state forever.
             None => {
                 let kind = FailureKind::Unreachable;
                 Err(Failure { reason: "the connector panicked".into(), code: "panic", kind })
@@ -349,14 +358,14 @@ impl<C: Connector> Reconciler<C> {
         self.metrics.dialed(result.as_ref().map_or_else(|failure| failure.code, |()| "ok"));
         match result {
             Ok(()) => info!("[libcluster:{}] connected to {node:?}", self.name),
-            // It dialed us at the same moment, and its connection was the one that stayed.
+            // Both sides dialed at the same moment, and the peer's connection won.
             Err(_) if is_connected => {}
             Err(Failure { kind: FailureKind::Itself, .. }) => {
-                debug!("[libcluster:{}] {node:?} is another name of this node", self.name);
+                debug!("[libcluster:{}] {node:?} is an alias of this node", self.name);
             }
             Err(Failure { kind: FailureKind::Restarted(_), .. }) => {
                 if news == News::Restarted {
-                    info!("[libcluster:{}] {node:?} has restarted; waiting until its application runs", self.name);
+                    info!("[libcluster:{}] {node:?} has restarted, waiting for its application to start", self.name);
                 }
             }
             Err(Failure { reason, code, .. }) => {
@@ -365,8 +374,8 @@ impl<C: Connector> Reconciler<C> {
                         warn!("[libcluster:{}] unable to connect to {node:?}: {reason}", self.name);
                     }
                     News::Rumour { others } => warn!(
-                        "[libcluster:{}] unable to connect to {node:?}: {reason}; {others} more dials of names that were only \
-                         heard of have failed",
+                        "[libcluster:{}] unable to connect to {node:?}: {reason} ({others} more failed dials to \
+                         announced nodes were not logged)",
                         self.name
                     ),
                     News::Stale | News::Quiet | News::Restarted => {
@@ -392,7 +401,9 @@ impl<C: Connector> Reconciler<C> {
             Ok(false) => {
                 debug!("[libcluster:{}] disconnect from {node:?} failed because we're already disconnected", self.name);
             }
-            Err(error) => warn!("[libcluster:{}] disconnect from {node:?} failed with: {error}", self.name),
+            Err(error) => {
+                warn!("[libcluster:{}] disconnect from {node:?} failed with: {}", self.name, ErrorChain(&error))
+            }
         }
         true
     }

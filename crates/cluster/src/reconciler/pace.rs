@@ -1,31 +1,30 @@
-//! How fast a topology may dial: pauses for a name, a budget for all names together.
+//! Limits on dialing: a backoff for each peer, and a rate limit for the whole topology.
 
 use std::time::Duration;
 
 use rand::{RngExt, rngs::StdRng};
 
-/// The pause after the first failed dial of a name; it doubles with each further one.
+/// The backoff after the first failed dial to a node. It doubles with each further failure.
 pub const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause.
+/// The upper limit of the exponential backoff.
 pub const LONGEST_PAUSE: Duration = Duration::from_secs(8);
-/// The pause after a node did not accept our cookie, or we not its, twice running: it belongs to another cluster.
+/// The backoff after two cookie mismatches in a row, which mean that the node belongs to another cluster.
 pub const FOREIGN_PAUSE: Duration = Duration::from_secs(60);
-/// How many dials may be started in quick succession before [`DIALS_PER_SECOND`] holds.
+/// The number of dials that can start in a burst before [`DIALS_PER_SECOND`] applies.
 pub const BURST: u32 = 128;
-/// How many dials may be started a second in the long run.
+/// The sustained rate at which a topology can start dials.
 pub const DIALS_PER_SECOND: u32 = 64;
 
-/// The next pause after one that did not help.
 pub(super) fn longer(pause: Duration) -> Duration {
     (pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE)
 }
 
-/// Somewhere between half of it and all of it, so that nodes that lost each other at once do not dial at once.
+/// Returns 50% to 100% of `pause`, so that nodes that lose a connection at the same moment do not redial together.
 pub(super) fn jittered(random: &mut StdRng, pause: Duration) -> Duration {
     pause.mul_f64(random.random_range(0.5..=1.0))
 }
 
-/// How many dials may still be started. Times are those since the topology's start.
+/// A token bucket that limits the dial rate. Times are measured from the start of the topology.
 #[derive(Debug)]
 pub(super) struct Budget {
     left: f64,
@@ -48,7 +47,7 @@ impl Budget {
         enough
     }
 
-    /// When there is one more.
+    /// Returns when the next token is available.
     pub(super) fn next(&self) -> Duration {
         self.at + Duration::from_secs(1) / DIALS_PER_SECOND
     }

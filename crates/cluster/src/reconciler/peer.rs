@@ -1,4 +1,4 @@
-//! What a topology knows of one node, and what it wants of it.
+//! The state that a topology keeps for each node.
 
 use std::{mem, time::Duration};
 
@@ -6,21 +6,22 @@ use beamline_proto::{Creation, NodeName};
 
 use super::core::{Action, Failure, Incarnation};
 
+/// The reason a topology tracks a node, which decides whether the node is dialed or disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// It is in the last answer.
+    /// The node is in the latest answer.
     Listed,
-    /// Somebody said its name, and a dial is owed.
+    /// The node has announced itself and needs a dial.
     Said,
-    /// Somebody said its name, and it had its dial.
+    /// The node announced itself, but the dial failed. It is not dialed again until its next announcement.
     Heard,
-    /// Somebody said its name, and it was connected: it is one of us.
+    /// The node announced itself and has connected, which proves that it belongs to the cluster.
     Met,
-    /// It goes by itself: it is neither dialed nor disconnected.
+    /// The node is shutting down. It is neither dialed nor disconnected.
     Going,
-    /// An answer removed it: it is disconnected then, if it is sure by then that this was no slip.
+    /// An answer dropped the node. It is disconnected once `at` has passed and the removal is confirmed.
     Leaving { at: Duration, sure: bool },
-    /// It was disconnected, and is again then if it is still there.
+    /// A disconnect was started. It is repeated at `again` if the node is still connected.
     Cut { again: Duration },
 }
 
@@ -28,36 +29,33 @@ pub(super) enum Wanted {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Restart {
     pub(super) creation: Creation,
-    /// When a dial met it first.
+    /// When a dial first reached this incarnation.
     pub(super) seen: Duration,
 }
 
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) wanted: Wanted,
-    /// When it was last said or connected, whichever is later.
+    /// When the node last announced itself or was connected, whichever is later.
     pub(super) said: Duration,
     pub(super) up: bool,
-    /// When it came up last.
     pub(super) since: Duration,
-    /// When its connection was lost last.
     pub(super) lost: Option<Duration>,
-    /// Its new incarnation, which is not connected yet.
+    /// The node's new incarnation, if that is not connected yet.
     pub(super) restart: Option<Restart>,
-    /// Whether it has announced itself since its connection was lost, and was not dialed since.
+    /// Whether the node has announced itself since both its last connection and its last dial.
     pub(super) announced: bool,
-    /// Whether it is hidden, if that was found out since it came up.
+    /// Whether the node is hidden. `None` until that has been checked for the current connection.
     pub(super) hidden: Option<bool>,
     pub(super) dialing: bool,
     pub(super) due: Duration,
-    /// After the last failed dial.
+    /// The backoff after the last failed dial.
     pub(super) pause: Duration,
-    /// After the last connection that did not last.
+    /// The backoff after the last short-lived connection.
     pub(super) rest: Duration,
     pub(super) failure: Option<Failure>,
-    /// The code of the last failure that was told.
+    /// The code of the last failure that was reported.
     pub(super) told: Option<&'static str>,
-    /// Whether anybody was told that it is there, and that it is connected.
     pub(super) told_of: bool,
     pub(super) told_up: bool,
 }
@@ -84,8 +82,8 @@ impl Peer {
         }
     }
 
-    /// Begins a dial, and says which incarnation it may connect to: after a restart any that has announced itself, or the one
-    /// that answers have shown for `restart_delay`.
+    /// Marks the peer as being dialed and returns the incarnations to accept. A restarted node is accepted if it has
+    /// announced itself or has been listed for `restart_delay`.
     pub(super) fn dial(&mut self, now: Duration, restart_delay: Duration) -> Incarnation {
         self.dialing = true;
         if mem::take(&mut self.announced) {
@@ -95,18 +93,18 @@ impl Peer {
         Incarnation::Known(self.restart.filter(is_ready).map(|restart| restart.creation))
     }
 
-    /// Tells once that it is connected.
+    /// Returns the action that reports the current connection, once per connection.
     pub(super) fn came(&mut self, name: &NodeName) -> Option<Action> {
-        let is_news = self.up && !mem::replace(&mut self.told_up, self.up);
-        is_news.then(|| Action::Came { node: name.clone(), is_new: !mem::replace(&mut self.told_of, true) })
+        let is_unreported = self.up && !mem::replace(&mut self.told_up, self.up);
+        is_unreported.then(|| Action::Came { node: name.clone(), is_new: !mem::replace(&mut self.told_of, true) })
     }
 
-    /// Whether somebody said its name, and nobody has met it yet.
+    /// Returns whether the node has announced itself but has not connected yet.
     pub(super) fn is_stranger(&self) -> bool {
         matches!(self.wanted, Wanted::Said | Wanted::Heard) && !self.up
     }
 
-    /// Whether it should be dialed when its time has come.
+    /// Returns whether the node should be dialed once its backoff expires.
     pub(super) fn is_owed(&self) -> bool {
         !self.up && matches!(self.wanted, Wanted::Listed | Wanted::Said | Wanted::Met)
     }
@@ -122,7 +120,7 @@ impl Peer {
         }
     }
 
-    /// When it will be disconnected.
+    /// Returns when the node will be disconnected, if that is scheduled.
     pub(super) fn leaves_at(&self) -> Option<Duration> {
         match self.wanted {
             Wanted::Leaving { at, .. } | Wanted::Cut { again: at } => Some(at),

@@ -1,4 +1,4 @@
-//! The state of a topology for those who ask.
+//! Builds the status snapshot of a topology.
 
 use tokio::time::Instant;
 
@@ -8,7 +8,7 @@ use crate::status::{PeerState, PeerStatus, TopologyStatus};
 impl Shared {
     pub(crate) fn status(&self) -> TopologyStatus {
         let state = self.lock();
-        let since_begin = self.now();
+        let elapsed = self.now();
         let mut peers: Vec<PeerStatus> = state
             .core
             .peers
@@ -16,12 +16,12 @@ impl Shared {
             .map(|(node, peer)| PeerStatus {
                 node: node.clone(),
                 state: match peer.leaves_at() {
-                    Some(at) => PeerState::Leaving { disconnect_in: at.saturating_sub(since_begin) },
+                    Some(at) => PeerState::Leaving { disconnect_in: at.saturating_sub(elapsed) },
                     None if peer.up && peer.hidden == Some(true) => PeerState::ConnectedHidden,
                     None if peer.up => PeerState::Connected,
                     None if peer.is_stranger() => PeerState::Heard,
                     None if peer.dialing => PeerState::Connecting,
-                    None if peer.is_owed() => PeerState::Waiting { retry_in: peer.due.saturating_sub(since_begin) },
+                    None if peer.is_owed() => PeerState::Waiting { retry_in: peer.due.saturating_sub(elapsed) },
                     None => PeerState::Heard,
                 },
                 last_failure: peer.failure.as_ref().map(|failure| failure.reason.clone()),

@@ -1,4 +1,4 @@
-//! The rules: one by one, then all at once in a seeded simulation. No clock but the test's.
+//! Tests each reconciler rule on a simulated clock, then all of them together in a seeded simulation.
 
 use std::collections::BTreeSet;
 
@@ -40,13 +40,13 @@ fn itself() -> Failure {
     Failure { reason: "it is this node".into(), code: "BL101", kind: FailureKind::Itself }
 }
 
-/// A core, the time, and who is connected.
+/// A planner with a simulated clock and simulated connections.
 struct World {
     core: Core,
     now: Duration,
     up: BTreeSet<NodeName>,
     dialing: Vec<NodeName>,
-    /// What the last dial may connect to.
+    /// The incarnations that the latest dial accepts.
     incarnation: Option<Incarnation>,
     disconnected: Vec<NodeName>,
     came: Vec<NodeName>,
@@ -86,7 +86,7 @@ impl World {
         self.take(action);
     }
 
-    /// Looks at everybody; gives who was lost.
+    /// Polls the planner and returns the nodes whose connection was lost.
     fn act(&mut self) -> Vec<NodeName> {
         let actions = self.core.act(self.now, |node| self.up.contains(node), |_| false);
         self.take(actions)
@@ -112,7 +112,7 @@ impl World {
         lost
     }
 
-    /// All dials end so.
+    /// Finishes all running dials with `result`.
     fn end_dials(&mut self, result: Result<(), Failure>) -> Vec<News> {
         let ended: Vec<_> = self.dialing.drain(..).collect();
         let mut news = Vec::new();
@@ -126,12 +126,12 @@ impl World {
         news
     }
 
-    /// Looks at everybody whenever the core wants it, until this time has passed.
+    /// Advances the clock by `time`, polling at each of the planner's deadlines. Stops early if a dial is running.
     fn pass(&mut self, time: Duration) -> Vec<NodeName> {
         let end = self.now + time;
         let mut lost = self.act();
         while let Some(next) = self.core.next(self.now).filter(|next| *next <= end) {
-            // What is due but cannot be done must not make the shell spin.
+            // Work that is due but blocked must not cause a busy loop.
             assert!(next > self.now, "{:?}", self.core);
             self.now = next;
             lost.extend(self.act());
@@ -145,14 +145,14 @@ impl World {
 }
 
 #[test]
-fn an_answer_is_dialed_at_once_all_together_and_never_ourselves() {
+fn dials_all_listed_nodes_at_once_except_itself() {
     let mut world = World::new(true);
     let mut answer = names(&["a", "b", "c"]);
     answer.insert(name("me@here"));
     assert_eq!(world.core.answer(world.now, &Answer { here: answer, ..Answer::default() }).len(), 3);
     world.act();
     assert_eq!(world.dialing.len(), 3);
-    assert_eq!(world.answer(&["a", "b", "c"]), 0, "they are known");
+    assert_eq!(world.answer(&["a", "b", "c"]), 0, "no node is new");
     assert_eq!(world.dialing.len(), 3);
     world.end_dials(Ok(()));
     assert_eq!(world.core.next(world.now), None, "nothing to do");
@@ -160,7 +160,7 @@ fn an_answer_is_dialed_at_once_all_together_and_never_ourselves() {
 }
 
 #[test]
-fn pauses_grow_and_are_jittered() {
+fn backoff_grows_with_jitter() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     let mut pauses = Vec::new();
@@ -174,7 +174,7 @@ fn pauses_grow_and_are_jittered() {
     assert!(pauses.iter().zip(longest).all(|(pause, longest)| (longest / 2..=longest).contains(pause)), "{pauses:?}");
     assert!(pauses[5] != pauses[6], "{pauses:?}");
     world.end_dials(Ok(()));
-    // Whoever answers begins anew.
+    // A successful connection resets the backoff.
     world.up.clear();
     world.pass(MS * 600);
     world.end_dials(Err(refused()));
@@ -184,7 +184,7 @@ fn pauses_grow_and_are_jittered() {
 }
 
 #[test]
-fn pauses_grow_when_again_and_again_a_connection_does_not_last() {
+fn backoff_grows_when_connections_keep_dropping() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     let mut lose_and_dial = |after: Duration| {
@@ -198,11 +198,11 @@ fn pauses_grow_when_again_and_again_a_connection_does_not_last() {
     let pauses = [(); 9].map(|()| lose_and_dial(MS));
     let longest = [600, 600, 600, 1200, 2400, 4800, 8000, 8000, 8000];
     assert!(pauses.iter().zip(longest).all(|(pause, longest)| (longest / 2..=longest).contains(pause)), "{pauses:?}");
-    assert!(lose_and_dial(LONGEST_PAUSE) <= 600, "one that lasts makes up for all");
+    assert!(lose_and_dial(LONGEST_PAUSE) <= 600, "a stable connection resets the backoff");
 }
 
 #[test]
-fn a_lost_connection_is_made_anew_though_the_list_did_not_change() {
+fn redials_lost_connection_without_a_new_answer() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     world.end_dials(Ok(()));
@@ -213,7 +213,7 @@ fn a_lost_connection_is_made_anew_though_the_list_did_not_change() {
 }
 
 #[test]
-fn only_what_an_answer_removed_is_disconnected_and_only_after_the_grace_period() {
+fn disconnects_only_removed_nodes_after_grace_period() {
     let mut world = World::new(true);
     world.up.insert(name("other@there"));
     world.answer(&["a", "b"]);
@@ -227,11 +227,11 @@ fn only_what_an_answer_removed_is_disconnected_and_only_after_the_grace_period()
     assert!(!world.core.holds(world.now, &name("b@there")));
     world.pass(GRACE * 2);
     assert_eq!(world.up, BTreeSet::from([name("a@there"), name("other@there")]));
-    assert!(!world.core.peers.contains_key(&name("b@there")), "it is forgotten");
+    assert!(!world.core.peers.contains_key(&name("b@there")), "the peer is forgotten");
 }
 
 #[test]
-fn one_answer_of_many_disconnects_nobody() {
+fn polled_removal_needs_a_second_answer() {
     let mut world = World::new(true);
     let answer = |alive: &[&str]| Answer { here: names(alive), repeats: true, ..Answer::default() };
     world.take_answer(&answer(&["a", "b"]));
@@ -240,7 +240,7 @@ fn one_answer_of_many_disconnects_nobody() {
     world.pass(GRACE * 3);
     world.take_answer(&answer(&["a", "b"]));
     world.pass(GRACE * 3);
-    assert!(world.disconnected.is_empty(), "it was a slip");
+    assert!(world.disconnected.is_empty(), "one omission must not disconnect a node");
     world.take_answer(&answer(&["a"]));
     world.pass(GRACE / 2);
     world.take_answer(&answer(&["a"]));
@@ -251,7 +251,7 @@ fn one_answer_of_many_disconnects_nobody() {
 }
 
 #[test]
-fn who_goes_by_itself_is_neither_disconnected_nor_dialed() {
+fn draining_node_is_neither_disconnected_nor_dialed() {
     let mut world = World::new(true);
     world.answer(&["a", "b", "c"]);
     world.end_dials(Ok(()));
@@ -260,14 +260,14 @@ fn who_goes_by_itself_is_neither_disconnected_nor_dialed() {
     world.up.remove(&name("c@there"));
     world.pass(GRACE * 2);
     assert!(world.disconnected.is_empty() && world.dialing.is_empty(), "{:?}", world.core);
-    // It should be gone, and is not.
+    // The node should have stopped by now, but it is still connected.
     world.answer(&["a"]);
     world.pass(GRACE);
     assert_eq!(world.disconnected, [name("b@there")]);
 }
 
 #[test]
-fn who_comes_back_within_the_grace_period_stays() {
+fn node_relisted_within_grace_period_stays_connected() {
     let mut world = World::new(true);
     world.answer(&["a", "b"]);
     world.end_dials(Ok(()));
@@ -279,7 +279,7 @@ fn who_comes_back_within_the_grace_period_stays() {
 }
 
 #[test]
-fn who_leaves_is_not_dialed_any_more() {
+fn removed_node_is_not_redialed() {
     let mut world = World::new(true);
     world.answer(&["a", "b"]);
     world.end_dials(Ok(()));
@@ -290,7 +290,7 @@ fn who_leaves_is_not_dialed_any_more() {
 }
 
 #[test]
-fn without_pruning_nobody_is_disconnected_or_dialed() {
+fn without_pruning_removed_node_is_neither_disconnected_nor_redialed() {
     let mut world = World::new(false);
     world.answer(&["a", "b"]);
     world.end_dials(Ok(()));
@@ -303,7 +303,7 @@ fn without_pruning_nobody_is_disconnected_or_dialed() {
 }
 
 #[test]
-fn who_was_removed_while_it_was_dialed_is_disconnected_after_all() {
+fn node_removed_during_dial_is_disconnected() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     world.answer(&[]);
@@ -313,7 +313,7 @@ fn who_was_removed_while_it_was_dialed_is_disconnected_after_all() {
 }
 
 #[test]
-fn a_disconnect_that_did_not_work_is_done_again() {
+fn retries_failed_disconnect() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     world.end_dials(Ok(()));
@@ -325,7 +325,7 @@ fn a_disconnect_that_did_not_work_is_done_again() {
 }
 
 #[test]
-fn one_dial_for_a_name_that_is_said_often() {
+fn repeated_announcements_cause_one_dial() {
     let mut world = World::new(true);
     for _ in 0..100 {
         world.said("a@there");
@@ -333,14 +333,14 @@ fn one_dial_for_a_name_that_is_said_often() {
     }
     assert_eq!(world.dialing, [name("a@there")]);
     world.end_dials(Err(refused()));
-    // Nobody says it: nobody dials it.
+    // Without another announcement, the node is not dialed again.
     world.pass(Duration::from_secs(100));
     assert!(world.dialing.is_empty());
     for _ in 0..100 {
         world.said("a@there");
     }
     assert_eq!(world.dialing.len(), 1);
-    // A replay in the pause causes nothing.
+    // Announcements replayed during the backoff have no effect.
     world.end_dials(Err(refused()));
     for _ in 0..249 {
         world.now += MS;
@@ -350,7 +350,7 @@ fn one_dial_for_a_name_that_is_said_often() {
 }
 
 #[test]
-fn who_was_met_is_dialed_again_for_a_while_though_nobody_says_its_name() {
+fn verified_node_is_redialed_within_reconnect_window() {
     let mut world = World::new(true);
     world.said("a@there");
     world.end_dials(Ok(()));
@@ -369,11 +369,11 @@ fn who_was_met_is_dialed_again_for_a_while_though_nobody_says_its_name() {
     }
     assert!(dials > 8, "{dials}");
     assert!(world.now - begin < KEEP + LONGEST_PAUSE * 2);
-    assert!(!world.core.peers.contains_key(&name("a@there")), "it is forgotten");
+    assert!(!world.core.peers.contains_key(&name("a@there")), "the peer is forgotten");
 }
 
 #[test]
-fn a_foreign_cluster_is_told_of_once_and_a_listed_node_each_once() {
+fn reports_cookie_mismatch_once_per_foreign_cluster_and_listed_node() {
     let mut world = World::new(true);
     world.said("x@there");
     assert_eq!(world.end_dials(Err(foreign())), [News::Fresh]);
@@ -393,37 +393,37 @@ fn a_foreign_cluster_is_told_of_once_and_a_listed_node_each_once() {
     world.now += FIRST_PAUSE;
     world.act();
     assert_eq!(world.end_dials(Err(foreign())), [News::Stale, News::Stale]);
-    // Another reason is news again.
+    // A different error is reported again.
     world.now += FOREIGN_PAUSE;
     world.act();
     assert_eq!(world.end_dials(Err(refused())), [News::Fresh, News::Fresh]);
 }
 
 #[test]
-fn one_refusal_of_our_cookie_is_tried_again_soon() {
+fn retries_soon_after_a_single_cookie_mismatch() {
     let mut world = World::new(true);
     world.answer(&["a"]);
-    // A node that ends during a handshake looks the same.
+    // A node that stops during the handshake also looks like a cookie mismatch.
     world.end_dials(Err(foreign()));
     world.pass(FIRST_PAUSE);
     assert_eq!(world.dialing, [name("a@there")]);
     world.end_dials(Err(foreign()));
     world.pass(FOREIGN_PAUSE / 2 - MS);
-    assert!(world.dialing.is_empty(), "it was no accident");
+    assert!(world.dialing.is_empty(), "a second mismatch starts the long backoff");
 }
 
-/// Connects to a node and loses it, then dials until the first attempt to get it back.
+/// Connects to a node, drops the connection, and advances to the first redial.
 fn lose(world: &mut World) {
     world.end_dials(Ok(()));
     world.now += Duration::from_secs(1000);
     world.up.clear();
     world.pass(MS * 600);
-    assert_eq!(world.dialing, [name("a@there")], "a lost connection is restored at once");
+    assert_eq!(world.dialing, [name("a@there")], "a lost connection is redialed promptly");
     assert_eq!(world.incarnation, Some(Incarnation::Known(None)));
 }
 
 #[test]
-fn restarted_node_on_a_list_is_dialed_when_it_was_listed_long_enough() {
+fn dials_restarted_node_after_restart_delay() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     lose(&mut world);
@@ -436,7 +436,7 @@ fn restarted_node_on_a_list_is_dialed_when_it_was_listed_long_enough() {
     world.pass(MS);
     assert_eq!(world.dialing, [name("a@there")]);
     assert_eq!(world.incarnation, Some(Incarnation::Known(Some(Creation::new(2)))));
-    // It has restarted again meanwhile, so the time starts again.
+    // The node has restarted a second time, so the delay starts over.
     assert_eq!(world.end_dials(Err(restarted(3))), [News::Restarted]);
     world.pass(RESTART_DELAY - MS);
     assert!(world.dialing.is_empty());
@@ -462,7 +462,7 @@ fn restarted_node_is_dialed_when_it_announces_itself() {
         world.said("a@there");
         assert_eq!(world.dialing, [name("a@there")]);
         assert_eq!(world.incarnation, Some(Incarnation::Any));
-        // One announcement is good for one dial: the node may stop again.
+        // An announcement only covers one dial, because the node may stop again.
         world.end_dials(Err(refused()));
         world.pass(FIRST_PAUSE);
         if is_listed {
@@ -488,7 +488,7 @@ fn announcement_from_before_the_loss_does_not_admit_a_restarted_node() {
 }
 
 #[test]
-fn restarted_node_that_connects_by_itself_is_connected() {
+fn accepts_incoming_connection_from_restarted_node() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     lose(&mut world);
@@ -500,7 +500,7 @@ fn restarted_node_that_connects_by_itself_is_connected() {
 }
 
 #[test]
-fn another_name_of_this_node_is_dialed_once() {
+fn alias_of_local_node_is_dialed_only_once() {
     let mut world = World::new(true);
     world.answer(&["a"]);
     assert_eq!(world.end_dials(Err(itself())), [News::Quiet]);
@@ -512,18 +512,18 @@ fn another_name_of_this_node_is_dialed_once() {
 }
 
 #[test]
-fn long_names_are_skipped_by_a_node_with_a_short_one() {
+fn long_names_are_skipped_by_short_named_node() {
     let mut world = World::new(true);
     let here = BTreeSet::from([name("a@there"), name("b@10.0.0.1"), name("c@host.example")]);
     world.take_answer(&Answer { here, ..Answer::default() });
     world.said("d@fd00::1");
     assert_eq!(world.dialing, [name("a@there")]);
     assert_eq!(world.core.skipped(), Some(name("b@10.0.0.1")));
-    assert_eq!(world.core.skipped(), None, "it is reported once");
+    assert_eq!(world.core.skipped(), None, "the mismatch is only reported once");
 }
 
 #[test]
-fn node_that_has_stopped_is_no_news() {
+fn stopped_node_is_only_reported_if_it_stays_listed() {
     let mut world = World::new(true);
     world.answer(&["listed"]);
     world.said("met@there");
@@ -538,7 +538,7 @@ fn node_that_has_stopped_is_no_news() {
             dialed.into_iter().zip(world.end_dials(Err(refused()))).map(|(node, news)| (world.now - begin, node, news)),
         );
     }
-    // What is listed should be there, so that its absence is reported in the end.
+    // A listed node is expected to be running, so its absence is eventually reported.
     let reported: Vec<_> = news.iter().filter(|(_, _, news)| *news != News::Stale).collect();
     assert!(
         matches!(&reported[..], [(after, node, News::Fresh)] if *after >= KEEP && *node == name("listed@there")),
@@ -547,7 +547,7 @@ fn node_that_has_stopped_is_no_news() {
 }
 
 #[test]
-fn every_connection_is_told_of_whoever_made_it() {
+fn reports_incoming_connections() {
     let mut world = World::new(true);
     world.answer(&["a", "b"]);
     world.end_dials(Err(refused()));
@@ -567,29 +567,29 @@ fn every_connection_is_told_of_whoever_made_it() {
 }
 
 #[test]
-fn of_names_that_were_only_heard_of_one_a_minute_is_told() {
+fn reports_one_unverified_node_failure_per_minute() {
     let mut world = World::new(true);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for second in 0..120 {
         for number in 0..2 {
             world.said(&format!("n{second}-{number}@nowhere"));
         }
-        told.extend(world.end_dials(Err(refused())).into_iter().filter(|news| *news != News::Quiet));
+        reported.extend(world.end_dials(Err(refused())).into_iter().filter(|news| *news != News::Quiet));
         world.now += Duration::from_secs(1);
     }
-    assert_eq!(told, [News::Rumour { others: 0 }, News::Rumour { others: 119 }]);
-    // One that is really there gets its turn, once.
-    let mut told = 0;
+    assert_eq!(reported, [News::Rumour { others: 0 }, News::Rumour { others: 119 }]);
+    // A real node that keeps announcing itself is still reported, once.
+    let mut reported = 0;
     for _ in 0..20 {
         world.said("real@there");
-        told += world.end_dials(Err(refused())).iter().filter(|news| **news != News::Quiet).count();
+        reported += world.end_dials(Err(refused())).iter().filter(|news| **news != News::Quiet).count();
         world.now += Duration::from_secs(20);
     }
-    assert_eq!(told, 1);
+    assert_eq!(reported, 1);
 }
 
 #[test]
-fn made_up_names_are_bounded() {
+fn forged_announcements_cause_bounded_work() {
     let mut world = World::new(true);
     for i in 0..10_000 {
         world.said(&format!("n{i}@nowhere"));
@@ -608,7 +608,7 @@ fn made_up_names_are_bounded() {
     }
     assert!(dials <= BURST + seconds * DIALS_PER_SECOND + 1, "{dials}");
     assert!(world.core.peers.len() <= MAX_STRANGERS);
-    // A real one still gets its turn, and is not pushed out.
+    // A real node is still dialed, and is not evicted afterwards.
     world.now += Duration::from_secs(1);
     world.said("a@there");
     assert_eq!(world.dialing, [name("a@there")]);
@@ -622,13 +622,13 @@ fn made_up_names_are_bounded() {
 }
 
 #[test]
-fn a_large_answer_is_dialed_within_the_budget_and_to_its_end() {
+fn large_answer_is_fully_dialed_within_budget() {
     let mut world = World::new(true);
     let all: Vec<String> = (0..1000).map(|i| format!("n{i}")).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
     world.answer(&all);
     assert_eq!(world.dialing.len(), MAX_DIALS);
-    // While they hang, nothing is to be done, and the shell sleeps.
+    // While all dials are pending there is no deadline, so the reconciler sleeps.
     world.now += Duration::from_secs(5);
     world.act();
     assert_eq!((world.dialing.len(), world.core.next(world.now)), (MAX_DIALS, None));
@@ -642,11 +642,13 @@ fn a_large_answer_is_dialed_within_the_budget_and_to_its_end() {
     assert!(took < Duration::from_secs(1000 / u64::from(DIALS_PER_SECOND) + 2), "{took:?}");
 }
 
-/// A seeded world in which nodes come and go, answers change and fail, dials end as they like. Never may more than one dial
-/// run for a name, or a node be cut that the last answer has or had within the grace period; and when it gets quiet, all
-/// who are listed are connected, and none of whom answers removed.
+/// Simulates random connections, answers and dial results, and checks that:
+///
+/// - at most one dial runs per node;
+/// - no node is disconnected while it is listed or within its grace period;
+/// - once the changes stop, all listed nodes are connected and all removed nodes are not.
 #[test]
-fn simulation() {
+fn invariants_hold_in_random_simulation() {
     for seed in 0..300 {
         let mut random = StdRng::seed_from_u64(seed);
         let mut world = World::new(true);
@@ -667,7 +669,7 @@ fn simulation() {
                     world.up.remove(&node);
                 }
                 3 => {
-                    // It dialed us.
+                    // An incoming connection.
                     let node = name(&format!("{}@there", all.choose(&mut random).unwrap()));
                     world.up.insert(node);
                 }
@@ -696,7 +698,7 @@ fn simulation() {
     }
 }
 
-/// In the place of a node: connects to nobody.
+/// A connector whose dials never complete.
 #[derive(Clone)]
 struct Alone(NodeName);
 
@@ -724,7 +726,7 @@ impl Connector for Alone {
     }
 }
 
-/// What a reconciler logs while a strategy does this with its reports, the last of which are dropped then.
+/// Runs `strategy`, drops its `Reports`, and returns the reconciler's log output.
 async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<u8>>>);
@@ -741,7 +743,7 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
     let log = Log::default();
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
-    // Of this thread, on which the test runs whole.
+    // A thread-local subscriber is enough, because the whole test runs on this thread.
     let _subscribed = tracing::subscriber::set_default(subscriber);
     let own = name("me@here");
     let shared = Arc::new(Shared::new(Topology::new("ours", crate::Epmd::default()), own.clone()));
@@ -750,7 +752,7 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
     let running = tokio::spawn(reconciler.run(receiver));
     strategy(&reports).await;
     drop(reports);
-    // On a paused clock this passes once nobody has anything left to do.
+    // With a paused clock, this sleep completes once all tasks are idle.
     tokio::time::sleep(MS).await;
     running.abort();
     let log = log.0.lock().unwrap().clone();
@@ -758,10 +760,10 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_logs_nothing_and_a_strategy_that_returns_is_reported() {
+async fn logs_stopped_strategy_but_not_shutdown() {
     assert_eq!(log_of(async |_| ()).await, "");
     let log = log_of(async |reports| reports.ended().await).await;
-    assert!(log.contains("[libcluster:ours] the strategy has ended"), "{log}");
+    assert!(log.contains("[libcluster:ours] the strategy has stopped"), "{log}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -772,5 +774,5 @@ async fn skipped_names_are_logged_once() {
     });
     let log = log.await;
     assert_eq!(log.matches("skipping").count(), 1, "{log}");
-    assert!(log.contains("a long name and this node, me@here, a short one"), "{log}");
+    assert!(log.contains("a long name but this node (me@here) has a short name"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! Starts a strategy anew that has panicked. One that ends by itself has said all.
+//! Restarts a strategy that panics. A strategy that returns normally is not restarted.
 
 use std::{pin::Pin, time::Duration};
 
@@ -10,14 +10,14 @@ use tokio::{
 use super::{Running, StartFailure};
 use crate::{Reports, Topology};
 
-/// The first pause, which doubles each time.
+/// The delay before the first restart. It doubles with each further restart.
 const FIRST: Duration = Duration::from_secs(1);
-/// The longest; who ran for longer begins anew.
+/// The longest delay. A strategy that ran for longer than this resets the backoff.
 const LONGEST: Duration = Duration::from_secs(60);
 
 type Attempt = Pin<Box<dyn Future<Output = Result<(), StartFailure>> + Send>>;
 
-/// Runs what a strategy does until it ends.
+/// Runs a strategy until it returns normally.
 pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) {
     let mut attempt: Attempt = Box::pin(async {
         running.await;
@@ -26,12 +26,12 @@ pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) 
     let mut pause = FIRST;
     loop {
         let begin = Instant::now();
-        // A task that ends with this one, but does not take it with it.
+        // A separate task contains the panic, and the `JoinSet` aborts that task if this one is cancelled.
         let mut task = JoinSet::new();
         task.spawn(attempt);
         match task.join_next().await {
-            Some(Ok(Err(error))) => reports.failed(error).await,
-            Some(Err(error)) if error.is_panic() => reports.failed("the strategy panicked, and is started again").await,
+            Some(Ok(Err(error))) => reports.failed_with(&*error).await,
+            Some(Err(error)) if error.is_panic() => reports.failed("the strategy panicked and will be restarted").await,
             Some(Ok(Ok(()))) => return reports.ended().await,
             // The program is shutting down.
             _ => return,

@@ -1,29 +1,32 @@
-//! What the strategies that ask DNS share: [`KubernetesDns`], [`KubernetesDnsSrv`], [`DnsPoll`], [`DnsCluster`]. Cargo feature
-//! `dns`.
+//! Behaviour and settings shared by the DNS strategies: [`KubernetesDns`], [`KubernetesDnsSrv`], [`DnsPoll`] and
+//! [`DnsCluster`]. Requires the cargo feature `dns`.
 //!
-//! None of them disconnects a node because its name is missing from an answer, unless the topology has `prune = true`: many
-//! servers list only some of the members (AWS Cloud Map 8, Consul 3), and a node may be busy after its name has gone.
+//! A node that is missing from an answer stays connected unless the topology sets `prune = true`. Many servers return
+//! only some of the members (8 for AWS Cloud Map, 3 for Consul), and a node may still be busy after its record is
+//! removed.
 //!
-//! Each asks again after its `polling_interval`. Those for Kubernetes, whose DNS all pods share, wait until the answer's TTL has
-//! run out if that is later, but no longer than 30 s. Whatever is no answer (no such name, no records, an error of the server, none
-//! in time) leaves the last list in force, and is logged once. If only the query for IPv6 addresses fails, or only that for IPv4
-//! ones, the last known addresses of that family stay in force. That a name does not exist is never cached.
+//! Each strategy repeats its query after `polling_interval`. All pods share one DNS service, so the Kubernetes
+//! strategies also wait for the answer's TTL to expire, up to 30 s.
 //!
-//! With `prune = true`, give the topology a `grace_period` that is longer than pods take to stop: Kubernetes removes pods from DNS
-//! as soon as they are being deleted, though they may have work to finish.
+//! A failed lookup (no such name, no records, a server error or a timeout) keeps the last list and is logged once. If
+//! only the IPv4 query or only the IPv6 query fails, the last known addresses of that family are kept. "No such name"
+//! is never cached.
 //!
-//! These keys are no keys of libcluster:
+//! With `prune = true`, set `grace_period` to more than the time your pods take to stop. Kubernetes removes a pod from
+//! DNS as soon as its deletion starts, even if it still has work to finish.
+//!
+//! Beamline adds these keys to libcluster's:
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `nameserver` | those of `/etc/resolv.conf` | the server to ask, as `"10.96.0.10"` or `"127.0.0.1:5353"` or `"[::1]:53"`; or a list |
-//! | `search` | that of `/etc/resolv.conf` | a list of domains, to ask for a name under each |
-//! | `ndots` | that of `/etc/resolv.conf`, else 1 | a name with so many dots is asked as it stands first, and under the domains after |
-//! | `deadline` | 10000 | ms that a look-up may take, all the search list included |
-//! | `family` | both | `"inet"` asks for IPv4 addresses alone, `"inet6"` for IPv6 |
+//! | `nameserver` | from `/etc/resolv.conf` | a server or list of servers, such as `"10.96.0.10"`, `"127.0.0.1:5353"` or `"[::1]:53"` |
+//! | `search` | from `/etc/resolv.conf` | the list of search domains |
+//! | `ndots` | from `/etc/resolv.conf`, else 1 | a name with at least this many dots is tried unchanged before the search domains |
+//! | `deadline` | 10000 | timeout in ms for a lookup, including all search domains |
+//! | `family` | both | `"inet"` for IPv4 only, `"inet6"` for IPv6 only |
 //!
-//! In a dual-stack cluster a service has addresses of both families, and each node a name with one of them: set `family`
-//! there, so that nobody looks for nodes under names that they do not have.
+//! Set `family` in a dual-stack cluster. A service there has addresses of both families, but each node's name contains
+//! only one of them, so the others would produce names that no node has.
 
 use std::{
     fmt,
@@ -43,35 +46,34 @@ use tokio::time::sleep_until;
 use super::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
 use crate::{Reports, config::Section, reports::lasting};
 
-/// How long after an answer the next one is wanted, unless set.
+/// The default polling interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The port of a server that is given without one.
 const PORT: u16 = 53;
 
-/// Why a strategy has no names.
+/// An error from looking up nodes in DNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LookupError {
-    /// There is no answer.
+    /// The DNS query failed.
     Failed {
-        /// What was looked for, as the configuration has it.
+        /// The name that was looked up, as configured.
         service: String,
-        /// Why.
+        /// The underlying DNS error.
         source: Box<DnsError>,
     },
-    /// The answer has no host that a node's name may have.
+    /// The answer contains no host that is valid in a node name.
     NoNames {
-        /// What was looked for.
+        /// The name that was looked up.
         service: String,
-        /// The hosts.
+        /// The hosts in the answer.
         hosts: Vec<String>,
     },
-    /// There are addresses, and no epmd answers at any of them.
+    /// The lookup returned addresses, but epmd did not respond at any of them.
     NoEpmd {
-        /// The addresses.
+        /// The addresses that were tried.
         hosts: Vec<String>,
-        /// The port of epmd.
+        /// The epmd port.
         port: u16,
     },
 }
@@ -79,19 +81,23 @@ pub enum LookupError {
 impl fmt::Display for LookupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // libcluster's text, and more behind it.
+            // Matches libcluster's log line.
             Self::Failed { service, source } => {
-                write!(f, "lookup against {service} failed: :{} ({source})", source.reason.code())
+                write!(f, "lookup against {service} failed: :{}", source.reason.code())
             }
             Self::NoNames { service, hosts } if hosts.is_empty() => {
-                write!(f, "lookup against {service} failed: there are no addresses")
+                write!(f, "lookup against {service} failed: no addresses found")
             }
             Self::NoNames { service, hosts } => {
-                write!(f, "lookup against {service} failed: no node can have one of these hosts: {}", hosts.join(", "))
+                write!(
+                    f,
+                    "lookup against {service} failed: these hosts are not valid in a node name: {}",
+                    hosts.join(", ")
+                )
             }
             Self::NoEpmd { hosts, port } => write!(
                 f,
-                "no epmd answers on port {port} of {}; if the nodes run without epmd, set `node_basename`",
+                "cannot reach epmd on port {port} of {}; if the nodes run without epmd, set `node_basename`",
                 hosts.join(", ")
             ),
         }
@@ -107,13 +113,13 @@ impl std::error::Error for LookupError {
     }
 }
 
-/// The part before the `@` can be none.
+/// An error for a value that is not valid as the part of a node name before the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{key}` {value:?} is no name of a node: expected what stands before its @, such as \"app\"")]
+#[error("invalid `{key}` {value:?}: expected the part of a node name before the @, such as \"app\"")]
 pub struct BaseError {
-    /// The key that has it.
+    /// The configuration key.
     pub key: &'static str,
-    /// The value.
+    /// The invalid value.
     pub value: String,
 }
 
@@ -124,7 +130,7 @@ pub(super) fn check_base(key: &'static str, base: &str) -> Result<(), BaseError>
     }
 }
 
-/// Reads a required key that has what stands before the `@`.
+/// Reads a required key that holds the part of a node name before the `@`.
 pub(super) fn read_base(section: &mut Section<'_>, key: &'static str) -> Option<String> {
     let base = section.required_string(key, "a string such as \"app\"")?;
     match check_base(key, &base) {
@@ -138,8 +144,8 @@ pub(super) fn read_base(section: &mut Section<'_>, key: &'static str) -> Option<
 
 /// Reads `nameserver` and `deadline`.
 pub(super) fn read_servers(section: &mut Section<'_>, options: &mut DnsOptions) {
-    section.refuse("resolver", "is a function; in Rust, a `Strategy` of your own is as good as this one");
-    let expected = "the address of a server such as \"10.96.0.10\" or \"127.0.0.1:5353\", or a list of such";
+    section.refuse("resolver", "is a function and cannot be set in a file; implement `Strategy` in Rust instead");
+    let expected = "one or more server addresses such as \"10.96.0.10\" or \"127.0.0.1:5353\"";
     options.nameservers = section.list("nameserver", expected, server).unwrap_or_default();
     options.deadline = section.deadline().unwrap_or(options.deadline);
 }
@@ -160,14 +166,14 @@ fn server(text: &str) -> Option<SocketAddr> {
     text.parse().ok().or_else(|| Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, PORT)))
 }
 
-/// A client that keeps what it is told for as long as that holds, up to [`Dns::LONGEST`].
+/// Creates a client that caches answers for their TTL, up to [`Dns::LONGEST`].
 pub(super) fn client(options: &DnsOptions) -> Dns {
     let mut options = options.clone();
     options.cache = true;
     Dns::new(options)
 }
 
-/// The addresses of one name, asked for again and again.
+/// A repeated address lookup for one name, which remembers its previous result.
 #[derive(Debug)]
 pub(super) struct AddressLookup {
     dns: Dns,
@@ -181,7 +187,7 @@ impl AddressLookup {
         Self { dns, name: name.to_owned(), family, last: Mutex::default() }
     }
 
-    /// The current addresses. If the query for one family failed, its last known addresses are among them.
+    /// Returns the current addresses. If the query for one family fails, its last known addresses are included.
     pub(super) async fn addresses(&self) -> Result<Answer<IpAddr>, DnsError> {
         let mut answer = self.dns.addresses(&self.name, self.family).await?;
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -193,7 +199,7 @@ impl AddressLookup {
         Ok(answer)
     }
 
-    /// The names of the nodes with this base name at the current addresses.
+    /// Returns the node name `base@address` for each current address.
     pub(super) async fn nodes(&self, base: &str) -> Result<Names, LookupError> {
         let answer = self.addresses().await.map(|answer| {
             let hosts = answer.records.iter().map(|address| erlang_address(*address)).collect();
@@ -203,7 +209,7 @@ impl AddressLookup {
     }
 }
 
-/// An address as Erlang's `inet:ntoa` prints it, and so as nodes have it in their names.
+/// Formats an address like Erlang's `inet:ntoa`, which is how it appears in node names.
 pub(super) fn erlang_address(address: IpAddr) -> String {
     if let IpAddr::V6(v6) = address
         && let [0, 0, 0, 0, 0, 0, high, low] = v6.segments()
@@ -220,7 +226,7 @@ pub(super) fn name(base: &str, host: &str) -> Option<NodeName> {
     format!("{base}@{host}").parse().ok().filter(|name: &NodeName| name.alive() == base && name.host() == host)
 }
 
-/// The names of nodes that stand for the hosts of an answer.
+/// Converts the hosts in a DNS answer to node names.
 pub(super) fn names(service: &str, base: &str, answer: Result<Answer<String>, DnsError>) -> Result<Names, LookupError> {
     let failed = |source| LookupError::Failed { service: service.to_owned(), source: Box::new(source) };
     let answer = answer.map_err(failed)?;
@@ -232,32 +238,32 @@ pub(super) fn names(service: &str, base: &str, answer: Result<Answer<String>, Dn
     Ok(Names { nodes, expires: answer.expires })
 }
 
-/// Who should be here, and until when nobody need ask again.
+/// The nodes that a lookup found, and the time when its answer expires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Names {
     pub(super) nodes: Vec<NodeName>,
     expires: Instant,
 }
 
-/// When to ask again what was answered at this time.
+/// Returns when to poll next: after the interval or when the answer expires, whichever is later.
 fn next(now: Instant, interval: Duration, expires: Option<Instant>) -> Instant {
     let interval = now + lasting(interval);
     expires.map_or(interval, |expires| interval.max(expires))
 }
 
-/// Asks for ever.
-pub(super) async fn poll<F>(reports: &Reports, interval: Duration, mut ask: impl FnMut() -> F)
+/// Calls `query` in an endless loop and reports each result.
+pub(super) async fn poll<F>(reports: &Reports, interval: Duration, mut query: impl FnMut() -> F)
 where
     F: Future<Output = Result<Names, LookupError>>,
 {
     loop {
-        let expires = match ask().await {
+        let expires = match query().await {
             Ok(names) => {
                 reports.polled(names.nodes).await;
                 Some(names.expires)
             }
             Err(error) => {
-                reports.failed(error).await;
+                reports.failed_with(&error).await;
                 None
             }
         };
@@ -270,26 +276,27 @@ mod tests {
     use super::*;
     use crate::Topologies;
 
-    fn found(hosts: &[&str]) -> Result<Vec<String>, LookupError> {
+    fn node_names_for(hosts: &[&str]) -> Result<Vec<String>, LookupError> {
         let records = hosts.iter().map(|host| (*host).to_owned()).collect();
         names("s", "app", Ok(Answer::new(records, Instant::now())))
             .map(|names| names.nodes.iter().map(NodeName::to_string).collect())
     }
 
     #[test]
-    fn names_are_made_of_hosts() {
+    fn builds_node_names_from_hosts() {
         let hosts = ["10.0.0.7", "2a09:8280:1::3:9bb", "app-a-0.beam-cluster.default.svc.cluster.local"];
         let expected = hosts.map(|host| format!("app@{host}"));
-        assert_eq!(found(&hosts).unwrap(), expected);
-        // What no node can be called is left out; if that is all, it is no answer that would remove everybody.
-        assert_eq!(found(&["", "a@b", "10.0.0.7"]).unwrap(), ["app@10.0.0.7"]);
-        assert!(matches!(found(&[""]), Err(LookupError::NoNames { .. })));
-        assert!(matches!(found(&[]), Err(LookupError::NoNames { .. })));
+        assert_eq!(node_names_for(&hosts).unwrap(), expected);
+        // Invalid hosts are skipped. If no host is left, the result is an error, because an empty list would remove
+        // every node.
+        assert_eq!(node_names_for(&["", "a@b", "10.0.0.7"]).unwrap(), ["app@10.0.0.7"]);
+        assert!(matches!(node_names_for(&[""]), Err(LookupError::NoNames { .. })));
+        assert!(matches!(node_names_for(&[]), Err(LookupError::NoNames { .. })));
     }
 
     #[test]
-    fn addresses_are_printed_as_erlang_prints_them() {
-        // By `inet:ntoa` of OTP 25.
+    fn formats_addresses_like_erlang() {
+        // Expected values are from `inet:ntoa` on OTP 25.
         for (address, printed) in [
             ("10.0.0.7", "10.0.0.7"),
             ("fdaa:0:1:0:0:0:0:2", "fdaa:0:1::2"),
@@ -308,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_question_waits_for_the_interval_and_the_ttl() {
+    fn next_poll_waits_for_interval_and_ttl() {
         let now = Instant::now();
         let seconds = Duration::from_secs;
         assert_eq!(next(now, seconds(5), None), now + seconds(5));
@@ -319,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_with_and_without_a_port() {
+    fn parses_servers_with_and_without_port() {
         for (text, expected) in [
             ("10.96.0.10", Some("10.96.0.10:53")),
             ("127.0.0.1:5353", Some("127.0.0.1:5353")),
@@ -355,7 +362,7 @@ mod tests {
             "b.toml",
         )
         .unwrap();
-        let shown: Vec<_> = topologies.iter().map(|topology| format!("{:?}", topology.strategy())).collect();
+        let debug: Vec<_> = topologies.iter().map(|topology| format!("{:?}", topology.strategy())).collect();
         let parts = [
             [
                 "KubernetesDns",
@@ -375,27 +382,27 @@ mod tests {
             ],
             ["DnsPoll", "polling_interval: 5s", "nameservers: []", "search: None", "Some(0)", "family: None"],
         ];
-        for (shown, parts) in shown.iter().zip(parts) {
-            assert!(parts.iter().all(|part| shown.contains(part)), "{parts:?} in {shown}");
+        for (debug, parts) in debug.iter().zip(parts) {
+            assert!(parts.iter().all(|part| debug.contains(part)), "{parts:?} in {debug}");
         }
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn reports_problems_with_their_location() {
         assert_eq!(
             problems("strategy = \"kubernetes.dns\"\nconfig.servce = \"s\"\nconfig.application_name = \"app@\""),
             "b.toml:3:8: unknown key `servce`; did you mean `service`?\n\
-             b.toml:4:27: `application_name` \"app@\" is no name of a node: expected what stands before its @, such as \"app\""
+             b.toml:4:27: invalid `application_name` \"app@\": expected the part of a node name before the @, such as \"app\""
         );
         assert_eq!(
             problems(
                 "strategy = \"dns_poll\"\nconfig.query = 5\nconfig.family = \"ipv6\"\nconfig.nameserver = \"here\""
             ),
-            "b.toml:3:1: the key `node_basename` is missing: a string such as \"app\"\n\
+            "b.toml:3:1: missing key `node_basename`: expected a string such as \"app\"\n\
              b.toml:3:16: `query` must be a string such as \"my-app.internal\", not 5\n\
              b.toml:4:17: `family` must be one of \"inet\", \"inet6\", not a string\n\
-             b.toml:5:21: `nameserver` must be the address of a server such as \"10.96.0.10\" or \"127.0.0.1:5353\", or a \
-             list of such, not a string"
+             b.toml:5:21: `nameserver` must be one or more server addresses such as \"10.96.0.10\" or \
+             \"127.0.0.1:5353\", not a string"
         );
         let resolver = problems(
             "strategy = \"kubernetes.dns_srv\"\nconfig = { service = \"s\", namespace = \"n\", application_name = \"a\", \

@@ -1,7 +1,7 @@
-//! All addresses that a name has in DNS. `Cluster.Strategy.DNSPoll`; cargo feature `dns`.
+//! Finds one node at each address of a DNS name, like `Cluster.Strategy.DNSPoll`. Requires the cargo feature `dns`.
 //!
-//! Choose it outside Kubernetes where all nodes have the same name before the `@` and their address behind it, and something
-//! keeps a name in DNS that has these addresses: fly.io (`APP.internal`, IPv6), Docker's `tasks.SERVICE`, a zone of your own.
+//! Use it outside Kubernetes when all nodes are named `BASENAME@ADDRESS` and one DNS name lists their addresses.
+//! Examples are Fly.io's `APP.internal` (IPv6), Docker's `tasks.SERVICE`, or a zone that you manage.
 //!
 //! ```toml
 //! [topologies.fly]
@@ -13,15 +13,15 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `query` | none, required | the name in DNS |
-//! | `node_basename` | none, required | what stands before the `@` |
-//! | `polling_interval` | 5000 | ms from an answer to the next question, whatever its TTL: that of Docker is ten minutes |
+//! | `query` | none, required | the DNS name to query |
+//! | `node_basename` | none, required | the part of the node names before the `@` |
+//! | `polling_interval` | 5000 | ms between an answer and the next query; the TTL is ignored, because Docker's is ten minutes |
 //! | `nameserver`, `search`, `ndots`, `deadline`, `family` | | see [`dns`] |
 //!
-//! As in libcluster, A and AAAA records count (`my-app@fdaa::3`), our own name is left out, and the query is asked as it
-//! stands, however few its dots; only if there is no such name the search list is tried (`ndots` is 0 unless set). When DNS
-//! has no answer the last list stays, other than in libcluster. Nodes that are missing from an answer stay connected, unless the
-//! topology has `prune = true`.
+//! Like libcluster, the strategy uses both A and AAAA records (`my-app@fdaa::3`) and leaves out the local node. It
+//! first queries the name unchanged, however few dots it has, and only tries the search domains if that name does not
+//! exist (`ndots` defaults to 0). Unlike libcluster, it keeps the last list when a lookup fails. Nodes that are missing
+//! from an answer stay connected unless the topology sets `prune = true`.
 //!
 //! In Rust: `DnsPoll::new("my-app", "my-app.internal")`.
 
@@ -35,26 +35,26 @@ use beamline_node::{
 use super::{Running, StartFailure, Strategy, dns};
 use crate::{Reports, config::Section};
 
-/// The configuration of the strategy.
+/// The `dns_poll` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DnsPoll {
-    /// What stands before the `@`.
+    /// The part of the node names before the `@`.
     pub node_basename: String,
-    /// The name in DNS.
+    /// The DNS name to query.
     pub query: String,
-    /// How long after an answer to ask again.
+    /// The delay between an answer and the next query.
     pub polling_interval: Duration,
-    /// Which addresses to ask for; `None` is both.
+    /// The address family to query. `None` queries both.
     pub family: Option<Family>,
-    /// Whom to ask, and how.
+    /// The DNS resolver settings.
     pub options: DnsOptions,
 }
 
 impl DnsPoll {
     pub(crate) const MODULE: &str = "Cluster.Strategy.DNSPoll";
 
-    /// The nodes of this name at the addresses of this query.
+    /// Creates a strategy that finds a node named `node_basename` at each address of `query`.
     pub fn new(node_basename: impl Into<String>, query: impl Into<String>) -> Self {
         let mut options = DnsOptions::default();
         options.ndots = Some(0);
@@ -89,12 +89,12 @@ impl Strategy for DnsPoll {
         let config = self.clone();
         let lookup = dns::AddressLookup::new(Dns::new(self.options.clone()), &self.query, self.family);
         Ok(Box::pin(async move {
-            let ask = async || {
+            let query = async || {
                 let mut names = lookup.nodes(&config.node_basename).await?;
                 names.nodes.retain(|node| node != reports.own_name());
                 Ok(names)
             };
-            dns::poll(&reports, config.polling_interval, ask).await;
+            dns::poll(&reports, config.polling_interval, query).await;
         }))
     }
 

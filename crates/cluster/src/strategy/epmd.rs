@@ -1,6 +1,6 @@
-//! A list of nodes that is known beforehand. `Cluster.Strategy.Epmd`.
+//! Connects to a fixed list of nodes, like `Cluster.Strategy.Epmd`.
 //!
-//! Choose it when the nodes and their names are fixed.
+//! Use it when you know all node names in advance.
 //!
 //! ```toml
 //! [topologies.fixed]
@@ -10,8 +10,8 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `hosts` | none, required | the names of the nodes; our own among them does no harm |
-//! | `timeout` | infinity | ms; how often libcluster connects to those that are missing. Here that is done all the time, and the key is read only so that a configuration can be taken over |
+//! | `hosts` | none, required | the node names; the list may include the local node |
+//! | `timeout` | infinity | libcluster's reconnect interval in ms; accepted for compatibility but ignored, because Beamline always reconnects |
 //!
 //! In Rust: `Epmd::new(["app_a@10.0.0.1".parse()?])`.
 
@@ -22,18 +22,18 @@ use beamline_proto::NodeName;
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
 use crate::{Reports, config::Section};
 
-/// The configuration of the strategy.
+/// The `epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Epmd {
-    /// The nodes.
+    /// The nodes to connect to.
     pub hosts: Vec<NodeName>,
 }
 
 impl Epmd {
     pub(crate) const MODULE: &str = "Cluster.Strategy.Epmd";
 
-    /// These nodes.
+    /// Creates a strategy that connects to the given nodes.
     pub fn new(hosts: impl IntoIterator<Item = NodeName>) -> Self {
         Self { hosts: hosts.into_iter().collect() }
     }
@@ -54,7 +54,7 @@ impl Strategy for Epmd {
         let hosts = self.hosts.clone();
         Ok(Box::pin(async move {
             reports.answer(hosts).await;
-            // The list never changes, and the topology lives as long as its strategy does.
+            // The list never changes, but returning would be logged as a stopped strategy.
             std::future::pending().await
         }))
     }

@@ -1,7 +1,7 @@
-//! All nodes of the hosts that a file `.hosts.erlang` has. `Cluster.Strategy.ErlangHosts`.
+//! Finds all nodes on the hosts listed in `.hosts.erlang`, like `Cluster.Strategy.ErlangHosts`.
 //!
-//! Choose it when the hosts are known and the nodes on them are not, and the file is there already. It has a host a line, as
-//! an Erlang term with a full stop (see `net_adm` of OTP):
+//! Use it when you know the hosts but not the node names, and already have this file. Each line holds one host as an
+//! Erlang term followed by a full stop (see OTP's `net_adm`):
 //!
 //! ```erlang
 //! 'host1.example.org'.
@@ -15,13 +15,13 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `timeout` | 5000 | ms between two rounds in which the file is read and every host's epmd is asked; libcluster's default is one round only |
-//! | `path` | none | the file itself, wherever it is (not a key of libcluster) |
-//! | `deadline` | 5000 | ms that a host may take to be found and to answer (not a key of libcluster) |
+//! | `timeout` | 5000 | ms between polls; each poll reads the file and queries every host's epmd (libcluster polls only once by default) |
+//! | `path` | none | the path of the file (not in libcluster) |
+//! | `deadline` | 5000 | timeout in ms for resolving and querying one host (not in libcluster) |
 //!
-//! Without `path` it is `.hosts.erlang` in the working directory, else in the home directory (`$HOME`). OTP looks in its
-//! own root directory last, which a Rust program does not have. No file is no reason to stop: the log says so once, and it
-//! is looked for again in the next round. Of a host whose epmd does not answer the last answer counts.
+//! Without `path`, the strategy looks for `.hosts.erlang` in the working directory and then in `$HOME`. OTP also checks
+//! its root directory, which a Rust program does not have. A missing file is logged once, and the next poll looks for
+//! it again. If a host's epmd does not respond, its last reply is used.
 
 use std::{
     env, io,
@@ -31,7 +31,7 @@ use std::{
     time::Duration,
 };
 
-use beamline_node::{HostResolver, epmd::Client};
+use beamline_node::{ErrorChain, HostResolver, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers};
@@ -39,18 +39,17 @@ use crate::{Reports, config::Section};
 
 const FILE: &str = ".hosts.erlang";
 
-/// A file beyond this is none.
 const MAX_FILE: u64 = 1 << 20;
 
-/// The configuration of the strategy.
+/// The `erlang_hosts` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ErlangHosts {
-    /// How long after a round the next one begins.
+    /// The delay between polls.
     pub timeout: Duration,
-    /// The file; `None` looks for it as OTP does.
+    /// The path of the hosts file. `None` searches for it like OTP.
     pub path: Option<PathBuf>,
-    /// How long a host may take to be found and to answer.
+    /// The timeout for resolving and querying one host.
     pub deadline: Duration,
 }
 
@@ -60,33 +59,33 @@ impl Default for ErlangHosts {
     }
 }
 
-/// Why there are no hosts.
+/// An error from reading the hosts file or querying its hosts.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HostsError {
-    /// libcluster's text.
+    /// The file does not exist. The message matches libcluster's.
     #[error("couldn't find .hosts.erlang file - not joining cluster")]
     NotFound,
-    /// It is there and cannot be read.
-    #[error("cannot read {path:?}: {source}")]
+    /// The file exists but cannot be read.
+    #[error("cannot read {path:?}")]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// It has something that is not a host and a full stop.
-    #[error("{path:?}, line {line}: expected a host and a full stop, as 'host.example.org'.")]
+    /// The file contains something other than a host followed by a full stop.
+    #[error("{path:?}, line {line}: expected a host followed by a full stop, such as `'host.example.org'.`")]
     Syntax {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Where in it, from 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// No host answers.
-    #[error("no epmd answers on any of the hosts: {}", hosts.join(", "))]
+    /// epmd did not respond on any host.
+    #[error("cannot reach epmd on any of these hosts: {}", hosts.join(", "))]
     Silent {
-        /// The hosts.
+        /// The hosts that were tried.
         hosts: Vec<String>,
     },
 }
@@ -114,7 +113,7 @@ impl ErlangHosts {
         };
         let read = || {
             if std::fs::metadata(&path)?.len() > MAX_FILE {
-                return Err(io::Error::new(io::ErrorKind::FileTooLarge, "it is larger than 1 MiB"));
+                return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is larger than 1 MiB"));
             }
             std::fs::read_to_string(&path)
         };
@@ -138,7 +137,7 @@ impl Strategy for ErlangHosts {
             loop {
                 match round(&config, reports.epmd_port(), &mut known).await {
                     Ok(nodes) => reports.answer(nodes).await,
-                    Err(error) => reports.failed(error).await,
+                    Err(error) => reports.failed_with(&error).await,
                 }
                 tokio::time::sleep(config.timeout.max(Duration::from_millis(1))).await;
             }
@@ -160,8 +159,9 @@ async fn round(
     known: &mut LastAnswers<String, Vec<NodeName>>,
 ) -> Result<Vec<NodeName>, HostsError> {
     let hosts = config.hosts()?.into_iter().collect();
-    let ask = |host: String| async move { names_on(&host, port).await };
-    if !known.refresh(&hosts, config.deadline, ask).await && !hosts.is_empty() {
+    let query =
+        |host: String| async move { names_on(&host, port).await.map_err(|error| ErrorChain(&error).to_string()) };
+    if !known.refresh(&hosts, config.deadline, query).await && !hosts.is_empty() {
         return Err(HostsError::Silent { hosts: hosts.into_iter().collect() });
     }
     Ok(known.iter().flat_map(|(_, nodes)| nodes).cloned().collect())
@@ -174,7 +174,7 @@ async fn names_on(host: &str, port: u16) -> io::Result<Vec<NodeName>> {
     Ok(listed.iter().filter_map(|node| format!("{}@{host}", node.name).parse().ok()).collect())
 }
 
-/// The hosts of the file, or the line where it breaks off.
+/// Parses a hosts file. On a syntax error, returns the line number.
 fn parse(text: &str) -> Result<Vec<String>, usize> {
     let mut hosts = Vec::new();
     let mut rest = text;
@@ -198,7 +198,7 @@ fn parse(text: &str) -> Result<Vec<String>, usize> {
     }
 }
 
-/// A host at the start, quoted or, if it is a plain word, not. No host has a character that needs an escape.
+/// Splits a quoted host or a bare atom off the start of `text`. Escapes are rejected, because no host name needs one.
 fn host(text: &str) -> Option<(&str, &str)> {
     for quote in ['\'', '"'] {
         if let Some(quoted) = text.strip_prefix(quote) {
@@ -215,14 +215,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_net_adm_reads() {
+    fn parses_net_adm_format() {
         let text = "%% ours\n'super.eua.ericsson.se'.\n\n renat . % a short one\n\"10.0.0.1\".\n'x'.";
         assert_eq!(parse(text).unwrap(), ["super.eua.ericsson.se", "renat", "10.0.0.1", "x"]);
         assert_eq!(parse(""), Ok(vec![]));
     }
 
     #[test]
-    fn tells_the_line_of_what_it_does_not_read() {
+    fn reports_line_of_syntax_error() {
         for (text, line) in [
             ("'a'.\n'b'\n'c'.", 2),
             ("host.example.org.", 1),
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_may_be_anywhere() {
+    fn reads_file_from_configured_path() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         let config = ErlangHosts { path: Some(path.clone()), ..ErlangHosts::default() };
@@ -249,14 +249,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_host_that_says_nothing_is_given_up() {
+    async fn unresponsive_host_times_out() {
         let silent = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         std::fs::write(&path, "'127.0.0.1'.\n").unwrap();
         let config = ErlangHosts { path: Some(path), deadline: Duration::from_millis(20), ..ErlangHosts::default() };
         let (port, mut known) = (silent.local_addr().unwrap().port(), LastAnswers::default());
-        let round = tokio::time::timeout(Duration::from_secs(4), round(&config, port, &mut known)).await;
-        assert!(matches!(round, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]));
+        let result = tokio::time::timeout(Duration::from_secs(4), round(&config, port, &mut known)).await;
+        assert!(matches!(result, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]));
     }
 }

@@ -1,7 +1,7 @@
-//! Heartbeats by UDP multicast. `Cluster.Strategy.Gossip`, byte for byte.
+//! Finds nodes through UDP multicast heartbeats. Byte-compatible with `Cluster.Strategy.Gossip`.
 //!
-//! Choose it where the nodes share a network that carries multicast: one host, one LAN, a compose file; not for most
-//! clouds. It needs no configuration:
+//! Use it when the nodes share a network that supports multicast, such as a single host, a LAN or a Docker Compose
+//! network. Most clouds do not support multicast. No configuration is required:
 //!
 //! ```sh
 //! LIBCLUSTER_STRATEGY=gossip app_a --name app_a@127.0.0.1 --cookie secret
@@ -18,23 +18,23 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `port` | 45892 | UDP port, ours and theirs; shared with other nodes of the host, Erlang's among them |
-//! | `if_addr` | 0.0.0.0 | address to bind; with one of this machine nothing is heard, for heartbeats are sent to another |
-//! | `multicast_addr` | 233.252.1.32 | the group, or, with `broadcast_only`, the broadcast address |
-//! | `multicast_if` | none | address of the interface that sends and listens; else the system chooses |
-//! | `multicast_ttl` | 1 | how many networks a heartbeat may cross |
-//! | `broadcast_only` | false | join no group; for networks without multicast, with `multicast_addr = "255.255.255.255"` |
-//! | `secret` | none | encrypts heartbeats; all nodes of the cluster need the same |
+//! | `port` | 45892 | the UDP port to listen on and send to; shared with other nodes on the host, including Erlang nodes |
+//! | `if_addr` | 0.0.0.0 | the address to bind; a socket bound to one of this machine's own addresses receives no heartbeats |
+//! | `multicast_addr` | 233.252.1.32 | the multicast group, or the broadcast address if `broadcast_only` is set |
+//! | `multicast_if` | none | the address of the interface to send and listen on; by default the OS chooses |
+//! | `multicast_ttl` | 1 | the number of networks a heartbeat can cross |
+//! | `broadcast_only` | false | do not join a group; use with `multicast_addr = "255.255.255.255"` on networks without multicast |
+//! | `secret` | none | encrypts heartbeats; must be the same on all nodes |
 //!
-//! The first heartbeat goes out at once, the next after random pauses up to 5 s. Whoever hears a heartbeat of a node that
-//! it is not connected to dials it; since every node listens before it sends, of any two nodes one hears the other's
-//! first. Nobody is ever disconnected. A node is dialed at the address from which its heartbeat came, and by its name if it is not
-//! there.
+//! The first heartbeat is sent immediately, and later ones at random intervals of up to 5 s. A node that receives a
+//! heartbeat from an unconnected node dials it, first at the heartbeat's source address and then by name. Every node
+//! listens before it sends, so in any pair, one node receives the other's first heartbeat. This strategy never
+//! disconnects a node.
 //!
-//! Datagrams are easily made up, and recorded ones sent again, with a `secret` too: nothing but the cookie keeps a stranger
-//! out, and what datagrams can cause is bounded by the [`reconciler`](crate::reconciler). Junk is thrown away. Heartbeats of
-//! another cluster are reported once: those that are not encrypted as ours are, or that look encrypted where ours are
-//! not, and the first that the cookie refuses.
+//! Datagrams are easy to forge, and can be replayed even with a `secret`. Only the cookie keeps an intruder out, and
+//! the [`reconciler`](crate::reconciler) limits the work that datagrams can cause. Malformed datagrams are discarded.
+//! Each sign of another cluster is reported once: heartbeats that are not encrypted with our secret, heartbeats that
+//! look encrypted when we have no secret, and a cookie mismatch.
 
 use std::{
     io,
@@ -57,32 +57,31 @@ use tracing::{debug, trace, warn};
 use super::{Running, StartFailure, Strategy};
 use crate::{Reports, config::Section};
 
-/// The longest pause between two heartbeats.
 const MAX_PAUSE: Duration = Duration::from_millis(5000);
 
-/// At most one heartbeat out of turn in this time.
+/// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
 const EARLY_GAP: Duration = Duration::from_secs(1);
 
-/// So many datagrams are read before anything else gets its turn.
+/// The number of datagrams to read before yielding to other tasks.
 const BATCH: usize = 64;
 
-/// The configuration of the strategy, with libcluster's keys.
+/// The `gossip` strategy. The fields match libcluster's keys. See the [module documentation](self) for details.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Gossip {
-    /// UDP port to listen on and send to.
+    /// The UDP port to listen on and send to.
     pub port: u16,
-    /// Address to bind.
+    /// The address to bind.
     pub if_addr: Ipv4Addr,
     /// The multicast group, or the broadcast address.
     pub multicast_addr: Ipv4Addr,
-    /// Address of the interface to send and listen on; `None` lets the system choose.
+    /// The address of the interface to send and listen on. `None` lets the OS choose.
     pub multicast_if: Option<Ipv4Addr>,
-    /// How many networks a heartbeat may cross.
+    /// The number of networks a heartbeat can cross.
     pub multicast_ttl: u32,
-    /// Whether no multicast group is joined.
+    /// Whether to skip joining the multicast group.
     pub broadcast_only: bool,
-    /// Encrypts heartbeats, and reads no others.
+    /// The secret that encrypts heartbeats. If it is set, heartbeats without it are rejected.
     pub secret: Option<Secret>,
 }
 
@@ -100,34 +99,34 @@ impl Default for Gossip {
     }
 }
 
-/// Why gossip cannot start.
+/// An error from starting the gossip strategy.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GossipError {
     /// The socket could not be opened.
-    #[error("cannot listen on UDP port {port}: {source}; does another program hold it without sharing?")]
+    #[error("cannot listen on UDP port {port}; check that no other program has exclusive use of the port")]
     Socket {
-        /// The port.
+        /// The UDP port.
         port: u16,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The multicast group could not be joined on the interface that was chosen.
-    #[error("cannot join the multicast group {group} on {interface}: {source}; is it an address of this machine?")]
+    /// The multicast group could not be joined on the selected interface.
+    #[error("cannot join the multicast group {group} on {interface}; set `multicast_if` to an address of this machine")]
     Interface {
-        /// `multicast_addr`.
+        /// The value of `multicast_addr`.
         group: Ipv4Addr,
-        /// `multicast_if`.
+        /// The value of `multicast_if`.
         interface: Ipv4Addr,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Settings that cannot work together.
-    #[error("`{key}`: {reason}")]
+    /// The settings conflict.
+    #[error("invalid `{key}`: {reason}")]
     Setting {
-        /// The key.
+        /// The key to change.
         key: &'static str,
-        /// What to change.
+        /// The problem and how to fix it.
         reason: String,
     },
 }
@@ -137,7 +136,7 @@ impl Gossip {
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let default = Self::default();
-        let read = Self {
+        let config = Self {
             port: section.port("port").unwrap_or(default.port),
             if_addr: section.ipv4("if_addr").unwrap_or(default.if_addr),
             multicast_addr: section.ipv4("multicast_addr").unwrap_or(default.multicast_addr),
@@ -146,8 +145,8 @@ impl Gossip {
             broadcast_only: section.boolean("broadcast_only").unwrap_or(default.broadcast_only),
             secret: section.string("secret").map(|secret| Secret::new(secret.as_bytes())),
         };
-        match read.check() {
-            Ok(()) => Some(Arc::new(read)),
+        match config.check() {
+            Ok(()) => Some(Arc::new(config)),
             Err((key, reason)) => {
                 section.wrong(key, &reason);
                 None
@@ -155,7 +154,7 @@ impl Gossip {
         }
     }
 
-    /// The key that has to change before anybody is heard, and to what.
+    /// Rejects settings that cannot work. The error holds the key to change and a message.
     fn check(&self) -> Result<(), (&'static str, String)> {
         let address = self.multicast_addr;
         if self.broadcast_only || address.is_multicast() {
@@ -163,35 +162,35 @@ impl Gossip {
         }
         Err((
             "multicast_addr",
-            format!("{address} is no multicast group; if it is a broadcast address, set `broadcast_only = true`"),
+            format!("{address} is not a multicast group; if it is a broadcast address, set `broadcast_only = true`"),
         ))
     }
 
-    /// What works in part, or does not do what it seems to.
+    /// Returns warnings about settings that only partly work or are misleading.
     fn doubts(&self, own: &NodeName) -> Vec<String> {
         let mut doubts = Vec::new();
         if !self.if_addr.is_unspecified() && self.if_addr != self.multicast_addr {
             doubts.push(format!(
-                "`if_addr` is {}, where most systems deliver no heartbeats: this node hears nobody, and is only found by others; \
-                 leave it out, and choose the interface by `multicast_if`",
+                "`if_addr` is {}, and most systems deliver no heartbeats to that address, so this node can be found \
+                 but cannot find others; remove `if_addr` and select the interface with `multicast_if`",
                 self.if_addr
             ));
         }
         if self.broadcast_only && self.multicast_addr.is_multicast() {
             doubts.push(format!(
-                "`broadcast_only` joins no group, so that only others hear what is sent to {}; set `multicast_addr` to the network's \
-                 broadcast address, such as \"255.255.255.255\"",
+                "`broadcast_only` is set, so this node does not receive heartbeats sent to the multicast group {}; \
+                 set `multicast_addr` to the network's broadcast address, such as \"255.255.255.255\"",
                 self.multicast_addr
             ));
         }
         if self.secret.is_some() && Secret::new(b"").decode(&self.packet(own)).is_ok() {
-            doubts.push("`secret` is empty, which everybody can guess; set one, or leave it out".to_owned());
+            doubts.push("`secret` is empty, which is easy to guess; set a real secret or remove the key".to_owned());
         }
         doubts
     }
 
-    /// Opens the socket as libcluster does: SO_REUSEADDR is what lets nodes of one host share the port on Linux, SO_REUSEPORT on
-    /// macOS and the BSDs.
+    /// Opens the socket with libcluster's options. Nodes on one host share the port through `SO_REUSEADDR` on Linux,
+    /// and through `SO_REUSEPORT` on macOS and the BSDs.
     fn open(&self) -> Result<UdpSocket, GossipError> {
         let socket = self.bind().map_err(|source| GossipError::Socket { port: self.port, source })?;
         if !self.broadcast_only {
@@ -223,46 +222,47 @@ impl Gossip {
 
     fn join(&self, socket: &Socket) -> Result<(), GossipError> {
         let group = self.multicast_addr;
-        let on = |interface: Ipv4Addr| {
+        let join_on = |interface: Ipv4Addr| {
             socket.join_multicast_v4(&group, &interface)?;
             socket.set_multicast_if_v4(&interface)
         };
         if let Some(interface) = self.multicast_if {
-            return on(interface).map_err(|source| GossipError::Interface { group, interface, source });
+            return join_on(interface).map_err(|source| GossipError::Interface { group, interface, source });
         }
         if let Err(error) = socket.join_multicast_v4(&group, &Ipv4Addr::UNSPECIFIED) {
-            // A machine without a network has no interface to choose; its own nodes still meet on loopback.
+            // A machine without a network has no default interface, but its nodes can still find each other over
+            // loopback.
             warn!(
-                "no interface is there for multicast ({error}), so heartbeats stay on this machine; if it has a network, set \
-                 `multicast_if` to the address that it has there"
+                "cannot find a multicast interface ({error}), so heartbeats stay on this machine; if it is on a \
+                 network, set `multicast_if` to its address on that network"
             );
             let interface = Ipv4Addr::LOCALHOST;
-            on(interface).map_err(|source| GossipError::Interface { group, interface, source })?;
+            join_on(interface).map_err(|source| GossipError::Interface { group, interface, source })?;
         }
         Ok(())
     }
 
-    /// Joins the group on an interface that has come since: whoever is taken off a network and put onto it again, as
-    /// containers are, gets a new interface, on which nobody has joined.
+    /// Joins the group again in case the interface was replaced. A container that is detached from a network and
+    /// reattached gets a new interface, which is not a member of the group.
     fn rejoin(&self, socket: &UdpSocket) {
         if self.broadcast_only {
             return;
         }
         let socket = SockRef::from(socket);
-        // An error says that it has joined already, or that there is no network now.
+        // An error means that the socket has already joined, or that the network is currently down.
         let interface = self.multicast_if.unwrap_or(Ipv4Addr::UNSPECIFIED);
         if socket.join_multicast_v4(&self.multicast_addr, &interface).is_ok() {
-            debug!("joined {} anew", self.multicast_addr);
+            debug!("rejoined the multicast group {}", self.multicast_addr);
             if let Err(error) = socket.set_multicast_if_v4(&interface) {
-                debug!(%error, "the interface for multicast stays as it was");
+                debug!(%error, "cannot change the multicast interface");
             }
         }
     }
 
-    /// Listens for heartbeats without sending any, for a tool that is no node.
+    /// Listens for heartbeats without sending any. This is meant for tools that do not run a node.
     ///
     /// # Errors
-    /// The socket could not be opened, or the group not be joined.
+    /// Fails if the socket cannot be opened or the multicast group cannot be joined.
     pub fn overhear(&self) -> Result<Overhearing, GossipError> {
         Ok(Overhearing { socket: self.open()?, config: self.clone() })
     }
@@ -282,7 +282,7 @@ impl Gossip {
     }
 }
 
-/// Heartbeats, as they come: [`Gossip::overhear`].
+/// A receiver of gossip heartbeats, returned by [`Gossip::overhear`].
 #[derive(Debug)]
 pub struct Overhearing {
     config: Gossip,
@@ -290,10 +290,11 @@ pub struct Overhearing {
 }
 
 impl Overhearing {
-    /// The next datagram: whose heartbeat it is, or why it is none of this cluster's; and where it came from.
+    /// Waits for the next datagram. Returns its source address, and either the announced node or the reason it was
+    /// rejected.
     ///
     /// # Errors
-    /// As the system has them.
+    /// Fails if reading from the socket fails.
     pub async fn next(&self) -> io::Result<(SocketAddr, Result<NodeName, Refused>)> {
         let mut packet = [0; gossip::MAX_PACKET + 1];
         let (length, from) = self.socket.recv_from(&mut packet).await?;
@@ -316,7 +317,7 @@ impl Strategy for Gossip {
     }
 }
 
-/// Sends and listens for ever.
+/// Sends and receives heartbeats until cancelled.
 async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
     let topology = reports.topology().to_owned();
@@ -330,7 +331,7 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
                 trace!("[libcluster:{topology}] heartbeat");
                 config.rejoin(&socket);
                 if let Err(error) = socket.send_to(&config.packet(reports.own_name()), group).await {
-                    debug!("[libcluster:{topology}] no heartbeat sent: {error}");
+                    debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
                 }
                 let now = Instant::now();
                 last = Some(now);
@@ -342,13 +343,14 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
                     Err(error) => Err(error),
                 };
                 if let Err(error) = result {
-                    // An earlier send that nobody took comes back as an error here; anything worse must not spin.
-                    debug!("[libcluster:{topology}] {error}");
+                    // An undeliverable earlier send shows up as a receive error. Sleep so that a persistent error
+                    // cannot cause a busy loop.
+                    debug!("[libcluster:{topology}] cannot receive heartbeats: {error}");
                     sleep(Duration::from_millis(10)).await;
                 }
             }
             () = reports.unreachable() => {
-                // Who cannot be dialed can perhaps dial us: let it know of us without waiting for our turn.
+                // The peer we failed to dial may be able to dial us, so send the next heartbeat early.
                 let soonest = last.map_or_else(Instant::now, |last| last + EARLY_GAP);
                 next = next.min(soonest.max(Instant::now()));
             }
@@ -356,7 +358,7 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
     }
 }
 
-/// The side that hears.
+/// The receiving half of the strategy.
 struct Listener<'a> {
     config: &'a Gossip,
     reports: &'a Reports,
@@ -365,7 +367,7 @@ struct Listener<'a> {
 }
 
 impl Listener<'_> {
-    /// Reads what is there.
+    /// Reads up to one batch of pending datagrams.
     async fn read(&mut self, socket: &UdpSocket, packet: &mut [u8]) -> io::Result<()> {
         for _ in 0..BATCH {
             let (length, from) = match socket.try_recv_from(packet) {
@@ -374,28 +376,28 @@ impl Listener<'_> {
                 Err(error) => return Err(error),
             };
             match self.config.heard(&packet[..length]) {
-                // An Elixir node without distribution announces itself too, by a name that nobody can dial.
+                // An Elixir node without distribution also sends heartbeats, under a name that cannot be dialed.
                 Ok(node) if node == *self.reports.own_name() || node.as_str() == "nonode@nohost" => {}
                 Ok(node) => {
                     trace!("[libcluster:{}] received heartbeat from {node}", self.reports.topology());
                     self.reports.sighting_at(node, from.ip());
                 }
                 Err(Refused::Plain) if !std::mem::replace(&mut self.plain_told, true) => {
-                    let what = format!("heartbeats without encryption from {from}: has that node no `secret`?");
-                    self.reports.foreign(what).await;
+                    let reason = format!("heartbeats without encryption from {from}; check that node's `secret`");
+                    self.reports.foreign(reason).await;
                 }
                 Err(Refused::Encrypted) if !std::mem::replace(&mut self.secret_told, true) => {
-                    let what = format!("what {from} sends looks encrypted: has that node a `secret`, or is it junk?");
-                    self.reports.foreign(what).await;
+                    let reason = format!("datagrams from {from} look encrypted; check if that node has a `secret`");
+                    self.reports.foreign(reason).await;
                 }
                 Err(Refused::OtherSecret) if !std::mem::replace(&mut self.secret_told, true) => {
-                    let what = format!("decryption failed: what {from} sends is under another `secret`, or is junk");
-                    self.reports.foreign(what).await;
+                    let reason = format!("decryption failed: {from} uses a different `secret` or is sending junk");
+                    self.reports.foreign(reason).await;
                 }
                 Err(_) => {}
             }
         }
-        // The next batch is there already; others want to run too.
+        // More datagrams are probably pending. Let other tasks run first.
         tokio::task::yield_now().await;
         Ok(())
     }
@@ -412,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_does_not_fit_is_told_with_the_key_to_change() {
+    fn invalid_multicast_address_names_the_key_to_change() {
         let error = read("{ multicast_addr = \"255.255.255.255\" }").unwrap_err();
         assert!(error.starts_with("b.toml:3:29: ") && error.contains("set `broadcast_only = true`"), "{error}");
         for good in [
@@ -427,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn what_works_in_part_is_doubted() {
+    fn warns_about_misleading_settings() {
         let own = "a@b".parse().unwrap();
         let doubts = |change: fn(&mut Gossip)| {
             let mut gossip = Gossip::default();

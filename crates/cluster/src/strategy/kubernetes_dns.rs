@@ -1,10 +1,10 @@
-//! All pods behind a headless service of Kubernetes, by its addresses in DNS. `Cluster.Strategy.Kubernetes.DNS`; cargo feature
-//! `dns`.
+//! Finds the pods behind a headless Kubernetes service through its DNS addresses, like
+//! `Cluster.Strategy.Kubernetes.DNS`. Requires the cargo feature `dns`.
 //!
-//! Choose it when all nodes have the same name before the `@` and their pod's address behind it (`cluster-app@10.0.0.7`). It
-//! needs no rights in Kubernetes, only a service with `clusterIP: None` whose selector finds the pods; a service also shows
-//! pods that are not ready if it has `publishNotReadyAddresses: true`. How soon a change is seen is the TTL of the cluster's
-//! DNS, mostly 5 or 30 s.
+//! Use it when all nodes share a base name and use their pod's address as the host (`cluster-app@10.0.0.7`). It needs
+//! no Kubernetes permissions, only a service with `clusterIP: None` that selects the pods. Set
+//! `publishNotReadyAddresses: true` on the service to include pods that are not ready. Changes show up after the
+//! cluster's DNS TTL, which is usually 5 or 30 s.
 //!
 //! ```toml
 //! [topologies.k8s_dns]
@@ -15,14 +15,14 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `service` | none, required | the service's name: as it stands, or under a domain of the search list, which in a pod has its namespace |
-//! | `application_name` | none, required | what stands before the `@` |
-//! | `polling_interval` | 5000 | ms from an answer to the next question, or the answer's TTL if that is longer, up to 30 s |
+//! | `service` | none, required | the service name, either fully qualified or relative to a search domain; a pod's search domains include its namespace |
+//! | `application_name` | none, required | the part of the node names before the `@` |
+//! | `polling_interval` | 5000 | ms between an answer and the next query, or the answer's TTL if that is longer, up to 30 s |
 //! | `nameserver`, `search`, `ndots`, `deadline`, `family` | | see [`dns`] |
 //!
-//! `LIBCLUSTER_STRATEGY=kubernetes.dns` is the one above. Unlike libcluster it knows AAAA records and CNAMEs, asks once an
-//! interval instead of twice, and keeps the last list when DNS has no answer. Nodes that are missing from an answer stay
-//! connected, unless the topology has `prune = true`.
+//! `LIBCLUSTER_STRATEGY=kubernetes.dns` selects the configuration above. Unlike libcluster, the strategy supports AAAA
+//! and CNAME records, queries once per interval instead of twice, and keeps the last list when a lookup fails. Nodes
+//! that are missing from an answer stay connected unless the topology sets `prune = true`.
 //!
 //! In Rust: `KubernetesDns::new("cluster-app", "beam-cluster")`.
 
@@ -33,26 +33,26 @@ use beamline_node::{Family, dns::DnsOptions};
 use super::{Running, StartFailure, Strategy, dns};
 use crate::{Reports, config::Section};
 
-/// The configuration of the strategy.
+/// The `kubernetes.dns` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KubernetesDns {
-    /// What stands before the `@`.
+    /// The part of the node names before the `@`.
     pub application_name: String,
     /// The service's name.
     pub service: String,
-    /// How long after an answer to ask again, at the earliest.
+    /// The minimum delay between an answer and the next query.
     pub polling_interval: Duration,
-    /// Which addresses to ask for; `None` is both.
+    /// The address family to query. `None` queries both.
     pub family: Option<Family>,
-    /// Whom to ask, and how.
+    /// The DNS resolver settings.
     pub options: DnsOptions,
 }
 
 impl KubernetesDns {
     pub(crate) const MODULE: &str = "Cluster.Strategy.Kubernetes.DNS";
 
-    /// The nodes of this name behind this service.
+    /// Creates a strategy that finds a node named `application_name` at each address of `service`.
     pub fn new(application_name: impl Into<String>, service: impl Into<String>) -> Self {
         Self {
             application_name: application_name.into(),
@@ -85,8 +85,8 @@ impl Strategy for KubernetesDns {
         let config = self.clone();
         let lookup = dns::AddressLookup::new(dns::client(&self.options), &self.service, self.family);
         Ok(Box::pin(async move {
-            let ask = async || lookup.nodes(&config.application_name).await;
-            dns::poll(&reports, config.polling_interval, ask).await;
+            let query = async || lookup.nodes(&config.application_name).await;
+            dns::poll(&reports, config.polling_interval, query).await;
         }))
     }
 

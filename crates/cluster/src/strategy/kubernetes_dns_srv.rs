@@ -1,9 +1,9 @@
-//! All pods of a StatefulSet of Kubernetes, by the SRV records of its service. `Cluster.Strategy.Kubernetes.DNSSRV`; cargo
-//! feature `dns`.
+//! Finds the pods of a Kubernetes StatefulSet through its service's SRV records, like
+//! `Cluster.Strategy.Kubernetes.DNSSRV`. Requires the cargo feature `dns`.
 //!
-//! Choose it when all nodes have the same name before the `@` and the stable name of their pod behind it
-//! (`cluster-app@app-a-0.beam-cluster.default.svc.cluster.local`). The service must be headless and have a port, whichever:
-//! without one it has no SRV records.
+//! Use it when all nodes share a base name and use their pod's stable DNS name as the host
+//! (`cluster-app@app-a-0.beam-cluster.default.svc.cluster.local`). The service must be headless and declare a port. Any
+//! port will do, but without one the service has no SRV records.
 //!
 //! ```toml
 //! [topologies.k8s_dns_srv]
@@ -16,14 +16,14 @@
 //! | key | default | meaning |
 //! | --- | --- | --- |
 //! | `service` | none, required | the service's name |
-//! | `namespace` | none, required | its namespace |
-//! | `application_name` | none, required | what stands before the `@` |
-//! | `polling_interval` | 5000 | ms from an answer to the next question, or the answer's TTL if that is longer, up to 30 s |
+//! | `namespace` | none, required | the service's namespace |
+//! | `application_name` | none, required | the part of the node names before the `@` |
+//! | `polling_interval` | 5000 | ms between an answer and the next query, or the answer's TTL if that is longer, up to 30 s |
 //! | `nameserver`, `deadline` | | see [`dns`] |
 //!
-//! The name that is asked is `SERVICE.NAMESPACE.svc.cluster.local`; the variable `CLUSTER_DOMAIN` has another domain of the
-//! cluster in place of `cluster.local`. Priorities, weights and ports do not count. When DNS has no answer the last list
-//! stays, other than in libcluster. Nodes that are missing from an answer stay connected, unless the topology has `prune = true`.
+//! The strategy queries `SERVICE.NAMESPACE.svc.cluster.local`. Set `CLUSTER_DOMAIN` to replace `cluster.local`.
+//! Priorities, weights and ports are ignored. Unlike libcluster, it keeps the last list when a lookup fails. Nodes that
+//! are missing from an answer stay connected unless the topology sets `prune = true`.
 //!
 //! In Rust: `KubernetesDnsSrv::new("cluster-app", "beam-cluster", "default")`.
 
@@ -34,35 +34,34 @@ use beamline_node::dns::DnsOptions;
 use super::{Running, StartFailure, Strategy, dns};
 use crate::{Reports, config::Section};
 
-/// The variable that has the domain of the cluster.
+/// The environment variable that overrides the cluster domain.
 pub const DOMAIN_VARIABLE: &str = "CLUSTER_DOMAIN";
 
-/// The domain of a cluster that has no other.
 const DOMAIN: &str = "cluster.local.";
 
-/// The configuration of the strategy.
+/// The `kubernetes.dns_srv` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KubernetesDnsSrv {
-    /// What stands before the `@`.
+    /// The part of the node names before the `@`.
     pub application_name: String,
     /// The service's name.
     pub service: String,
-    /// Its namespace.
+    /// The service's namespace.
     pub namespace: String,
-    /// The domain of the cluster.
+    /// The cluster domain, such as `cluster.local`.
     pub cluster_domain: String,
-    /// How long after an answer to ask again, at the earliest.
+    /// The minimum delay between an answer and the next query.
     pub polling_interval: Duration,
-    /// Whom to ask. The name is asked as it stands, without a search list.
+    /// The DNS resolver settings. The query is fully qualified, so search domains are not used.
     pub options: DnsOptions,
 }
 
 impl KubernetesDnsSrv {
     pub(crate) const MODULE: &str = "Cluster.Strategy.Kubernetes.DNSSRV";
 
-    /// The nodes of this name behind this service of this namespace. The domain is that of `CLUSTER_DOMAIN`, else
-    /// `cluster.local`.
+    /// Creates a strategy that finds a node named `application_name` in each pod of `service`. The cluster domain comes
+    /// from `CLUSTER_DOMAIN` and defaults to `cluster.local`.
     pub fn new(application_name: impl Into<String>, service: impl Into<String>, namespace: impl Into<String>) -> Self {
         let domain = std::env::var(DOMAIN_VARIABLE).ok().filter(|domain| !domain.is_empty());
         Self {
@@ -85,7 +84,7 @@ impl KubernetesDnsSrv {
         Some(Arc::new(Self { service: service?, namespace: namespace?, application_name: application_name?, ..config }))
     }
 
-    /// The name under which the records are.
+    /// Returns the fully qualified name of the SRV records.
     fn record(&self) -> String {
         let domain = self.cluster_domain.trim_matches('.');
         format!("{}.{}.svc.{domain}.", self.service, self.namespace)
@@ -101,8 +100,8 @@ impl Strategy for KubernetesDnsSrv {
         dns::check_base("application_name", &self.application_name)?;
         let (config, client, record) = (self.clone(), dns::client(&self.options), self.record());
         Ok(Box::pin(async move {
-            let ask = async || dns::names(&config.service, &config.application_name, client.targets(&record).await);
-            dns::poll(&reports, config.polling_interval, ask).await;
+            let query = async || dns::names(&config.service, &config.application_name, client.targets(&record).await);
+            dns::poll(&reports, config.polling_interval, query).await;
         }))
     }
 
@@ -116,14 +115,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_is_that_of_the_service_in_the_clusters_domain() {
+    fn record_name_uses_cluster_domain() {
         let mut config = KubernetesDnsSrv::new("cluster-app", "beam-cluster", "default");
-        for (domain, whole) in [
+        for (domain, expected) in [
             ("cluster.local.", "beam-cluster.default.svc.cluster.local."),
             ("example.org", "beam-cluster.default.svc.example.org."),
         ] {
             config.cluster_domain = domain.to_owned();
-            assert_eq!(config.record(), whole);
+            assert_eq!(config.record(), expected);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Asks many hosts at once and keeps the last answer of each, for strategies that ask the epmd of every host.
+//! Queries many hosts concurrently and keeps each host's last answer. Used by strategies that query epmd on every host.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -10,7 +10,7 @@ use std::{
 use tokio::{task::JoinSet, time::timeout};
 use tracing::debug;
 
-/// How many hosts are asked at once. The others follow as soon as one has answered.
+/// The maximum number of concurrent queries.
 const MAX_QUERIES: usize = 128;
 
 /// The last answer of each host.
@@ -30,9 +30,14 @@ where
     H: Clone + Debug + Ord + Hash + Send + 'static,
     A: Send + 'static,
 {
-    /// Asks these hosts and forgets all others. Each may take as long as the deadline; if it does not answer, its last answer stays.
-    /// Returns whether any host has answered.
-    pub(super) async fn refresh<E, F>(&mut self, hosts: &BTreeSet<H>, deadline: Duration, ask: impl Fn(H) -> F) -> bool
+    /// Queries `hosts` and forgets all other hosts. A host that fails or exceeds `deadline` keeps its last answer.
+    /// Returns whether any host answered.
+    pub(super) async fn refresh<E, F>(
+        &mut self,
+        hosts: &BTreeSet<H>,
+        deadline: Duration,
+        query: impl Fn(H) -> F,
+    ) -> bool
     where
         E: Display + Send + 'static,
         F: Future<Output = Result<A, E>> + Send + 'static,
@@ -40,23 +45,23 @@ where
         self.answers.retain(|host, _| hosts.contains(host));
         let mut waiting = hosts.iter().cloned();
         let mut queries = JoinSet::new();
-        let mut is_answered = false;
+        let mut any_answered = false;
         loop {
             while queries.len() < MAX_QUERIES
                 && let Some(host) = waiting.next()
             {
-                let query = timeout(deadline, ask(host.clone()));
-                queries.spawn(async move { (host, query.await) });
+                let reply = timeout(deadline, query(host.clone()));
+                queries.spawn(async move { (host, reply.await) });
             }
             match queries.join_next().await {
                 Some(Ok((host, Ok(Ok(answer))))) => {
-                    is_answered = true;
+                    any_answered = true;
                     self.answers.insert(host, answer);
                 }
                 Some(Ok((host, Ok(Err(error))))) => debug!("no answer from {host:?}: {error}"),
                 Some(Ok((host, Err(_)))) => debug!("no answer from {host:?} within {deadline:?}"),
                 Some(Err(error)) => debug!("a query failed: {error}"),
-                None => return is_answered,
+                None => return any_answered,
             }
         }
     }
@@ -84,38 +89,38 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_host_that_does_not_answer_keeps_its_last_answer() {
+    async fn unresponsive_host_keeps_its_last_answer() {
         let mut answers = LastAnswers::default();
         let hosts = BTreeSet::from([1, 2, 3]);
         assert!(answers.refresh(&hosts, DEADLINE, async |host| Ok::<_, String>(host * 10)).await);
-        // 1 is silent, 2 fails, 3 has news.
-        let ask = async |host| match host {
+        // Host 1 hangs, host 2 fails, and host 3 returns a new answer.
+        let query = async |host| match host {
             1 => std::future::pending().await,
             2 => Err("refused"),
             _ => Ok(31),
         };
-        assert!(answers.refresh(&hosts, DEADLINE, ask).await);
+        assert!(answers.refresh(&hosts, DEADLINE, query).await);
         assert_eq!(sorted(&answers), [(1, 10), (2, 20), (3, 31)]);
-        // Who is not asked any more is forgotten.
-        assert!(!answers.refresh(&BTreeSet::from([2]), DEADLINE, ask).await);
+        // Hosts that are no longer queried are forgotten.
+        assert!(!answers.refresh(&BTreeSet::from([2]), DEADLINE, query).await);
         assert_eq!(sorted(&answers), [(2, 20)]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_number_of_queries_at_once_is_limited() {
-        let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-        let ask = |host: usize| {
-            let (running, most) = (running.clone(), most.clone());
+    async fn limits_concurrent_queries() {
+        let (running, peak) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let query = |host: usize| {
+            let (running, peak) = (running.clone(), peak.clone());
             async move {
-                most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                peak.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 running.fetch_sub(1, Ordering::SeqCst);
                 Ok::<_, String>(host)
             }
         };
         let mut answers = LastAnswers::default();
-        assert!(answers.refresh(&(0..1000).collect(), DEADLINE, ask).await);
+        assert!(answers.refresh(&(0..1000).collect(), DEADLINE, query).await);
         assert_eq!(answers.iter().count(), 1000);
-        assert_eq!(most.load(Ordering::SeqCst), MAX_QUERIES);
+        assert_eq!(peak.load(Ordering::SeqCst), MAX_QUERIES);
     }
 }

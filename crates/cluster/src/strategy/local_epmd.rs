@@ -1,6 +1,6 @@
-//! All nodes of this host: those that its epmd knows. `Cluster.Strategy.LocalEpmd`.
+//! Finds all nodes registered with the local epmd, like `Cluster.Strategy.LocalEpmd`.
 //!
-//! Choose it for several nodes on one machine, in development and in tests. It needs no configuration:
+//! Use it to run several nodes on one machine, in development or in tests. No configuration is required:
 //!
 //! ```sh
 //! LIBCLUSTER_STRATEGY=local_epmd app_a --name app_a@127.0.0.1 --cookie secret
@@ -14,31 +14,32 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `port` | the program's, or `ERL_EPMD_PORT`, or 4369 | the port of epmd on 127.0.0.1 |
-//! | `polling_interval` | 2000 | ms between two questions |
+//! | `port` | the program's setting, else `ERL_EPMD_PORT`, else 4369 | the epmd port on 127.0.0.1 |
+//! | `polling_interval` | 2000 | ms between queries |
 //!
-//! libcluster has neither key and asks epmd once, when it starts; here it is asked again and again, so that nodes
-//! that start later are found. Who leaves epmd is not disconnected, since a daemon that starts anew knows nobody.
+//! libcluster has neither key, and only queries epmd once at start-up. Beamline keeps polling, so it also finds nodes
+//! that start later. A node that disappears from epmd stays connected, because a restarted epmd begins with an empty
+//! list.
 //!
-//! Hidden nodes are connected too, as libcluster does it: epmd does not know them apart, since Erlang's nodes all register as
-//! visible. The status tells them apart once they are connected. Nodes with another cookie are dialed once a minute, and the
-//! log has each once.
+//! Like libcluster, the strategy also connects to hidden nodes. epmd cannot distinguish them, because all Erlang nodes
+//! register as visible. The cluster status marks them as hidden once they are connected. A node with a different cookie
+//! is logged once and redialed once a minute.
 
 use std::{sync::Arc, time::Duration};
 
-use beamline_node::epmd::{Client, EpmdError};
+use beamline_node::{ErrorChain, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
 use crate::{Reports, config::Section};
 
-/// The configuration of the strategy.
+/// The `local_epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LocalEpmd {
-    /// The port of epmd on 127.0.0.1; `None` is the one that this program's nodes ask.
+    /// The epmd port on 127.0.0.1. `None` uses the same port as this program's nodes.
     pub port: Option<u16>,
-    /// How often epmd is asked.
+    /// The delay between queries.
     pub polling_interval: Duration,
 }
 
@@ -65,10 +66,10 @@ impl Strategy for LocalEpmd {
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         let client = Client::local(self.port.unwrap_or(reports.epmd_port()));
-        let pause = self.polling_interval;
+        let interval = self.polling_interval;
         Ok(Box::pin(async move {
             let host = reports.own_name().host().to_owned();
-            reports.poll(pause, || names_of(client.clone(), host.clone())).await;
+            reports.poll(interval, || names_of(client.clone(), host.clone())).await;
         }))
     }
 
@@ -81,8 +82,8 @@ impl Strategy for LocalEpmd {
     }
 }
 
-async fn names_of(client: Client, host: String) -> Result<Vec<NodeName>, EpmdError> {
-    let listed = client.names().await?;
-    // Whatever epmd knows that is no node's name is nobody to connect to.
+async fn names_of(client: Client, host: String) -> Result<Vec<NodeName>, String> {
+    let listed = client.names().await.map_err(|error| ErrorChain(&error).to_string())?;
+    // Skip registrations that do not form a valid node name.
     Ok(listed.iter().filter_map(|node| format!("{}@{host}", node.name).parse().ok()).collect())
 }

@@ -1,8 +1,8 @@
-//! The strategies, one a file; each file's head says when to choose it and which keys it has.
+//! Discovery strategies. Each module explains when to use its strategy and lists its configuration keys.
 //!
-//! A [`Strategy`] only says who should be here. Connecting, disconnecting, pauses and retries are the
-//! [`reconciler`](crate::reconciler)'s. Your own is as good as the built-in ones; here is one that reads the names from a
-//! file, a name a line, again every 5 seconds:
+//! A [`Strategy`] only reports which nodes belong to the cluster. The [`reconciler`](crate::reconciler) handles
+//! connecting, disconnecting and retries, for custom strategies as well as built-in ones. This strategy reads one node
+//! name per line from a file, every 5 seconds:
 //!
 //! ```
 //! use std::{io, path::PathBuf, time::Duration};
@@ -26,7 +26,7 @@
 //!
 //!     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
 //!         let path = self.0.clone();
-//!         // While the file cannot be read, its last content counts.
+//!         // If the file cannot be read, the last list stays in effect.
 //!         Ok(Box::pin(async move { reports.poll(Duration::from_secs(5), || read(path.clone())).await }))
 //!     }
 //! }
@@ -34,7 +34,7 @@
 //! let topology = Topology::new("ours", NamesFile("nodes.txt".into())).grace(Duration::from_secs(30));
 //! ```
 //!
-//! [`kubernetes`] needs the cargo feature of that name, those that ask DNS the feature `dns`.
+//! [`kubernetes`] requires the cargo feature `kubernetes`, and the DNS strategies require `dns`.
 
 pub(crate) mod again;
 #[cfg(feature = "dns")]
@@ -74,57 +74,61 @@ pub use local_epmd::LocalEpmd;
 
 use crate::{DEFAULT_RESTART_DELAY, Reports, config::Section};
 
-/// What a strategy does until the cluster is dropped. If it panics, the strategy is started again, after a pause.
+/// The future that runs a strategy until the cluster is dropped. If it panics, the strategy is restarted after a delay.
 pub type Running = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Why a strategy could not start.
+/// An error from [`Strategy::start`].
 pub type StartFailure = Box<dyn Error + Send + Sync>;
 
-/// A way to know who should be in the cluster. See the example [above](self). That it is [`Any`] lets a program that is
-/// given topologies see which strategies they have.
+/// A method of discovering the nodes of a cluster. See the [module documentation](self) for an example.
+///
+/// The [`Any`] bound lets you downcast a topology's strategy to its concrete type.
 pub trait Strategy: Any + fmt::Debug + Send + Sync {
-    /// What to call it: the Elixir module for those that Elixir has.
+    /// Returns the strategy's display name. Built-in strategies return the name of the matching Elixir module.
     fn name(&self) -> &str;
 
-    /// Opens what it needs, a socket for one, and gives what it then does. Must not wait for any other node.
+    /// Acquires any resources, such as a socket, and returns the future that runs the strategy. Must not wait for other
+    /// nodes.
     ///
     /// # Errors
-    /// It cannot work at all. What may come right by itself is reported with [`Reports::failed`] when it runs.
+    /// Return an error only if the strategy cannot work at all. Report temporary failures from the future with
+    /// [`Reports::failed`].
     fn start(&self, reports: Reports) -> Result<Running, StartFailure>;
 
-    /// Whether who is missing from an answer has left, and should be disconnected; unless the topology's
-    /// [`prune`](crate::Topology::prune) says otherwise.
+    /// Returns whether nodes that are missing from an answer should be disconnected.
+    /// [`Topology::prune`](crate::Topology::prune) overrides this.
     fn prunes(&self) -> bool {
         true
     }
 
-    /// How long answers must list a node that has restarted before it is connected, unless the topology's
-    /// [`restart_delay`](crate::Topology::restart_delay) says otherwise. Strategies that only report sightings never need it.
+    /// Returns how long a restarted node must be listed before it is connected.
+    /// [`Topology::restart_delay`](crate::Topology::restart_delay) overrides this. It has no effect on strategies that
+    /// only report announcements.
     ///
     /// | strategy | default |
     /// | --- | --- |
-    /// | `epmd`, `local_epmd`, `erlang_hosts` | 10 s: some of the nodes may run no discovery, and wait for this |
+    /// | `epmd`, `local_epmd`, `erlang_hosts` | 10 s: some nodes may run without discovery and rely on being dialed |
     /// | `kubernetes` | 10 s: a pod is listed once it is ready |
-    /// | those that ask DNS, and your own | 30 s ([`DEFAULT_RESTART_DELAY`]) |
+    /// | DNS and custom strategies | 30 s ([`DEFAULT_RESTART_DELAY`]) |
     /// | `gossip` | none: nodes announce themselves |
     fn restart_delay(&self) -> Duration {
         DEFAULT_RESTART_DELAY
     }
 }
 
-/// The time for strategies that list nodes which may run no discovery of their own, or nodes that are ready.
+/// The restart delay for strategies that only list ready nodes, or whose nodes may run without discovery.
 const SHORT_RESTART_DELAY: Duration = Duration::from_secs(10);
 
-/// Reads the `config` of a strategy.
+/// A function that builds a strategy from its `config` table.
 type Read = fn(&mut Section<'_>) -> Option<Arc<dyn Strategy>>;
 
-/// A strategy that topologies may name.
+/// A strategy that a configuration can refer to by name.
 pub(crate) struct BuiltIn {
-    /// As `LIBCLUSTER_STRATEGY` has it.
+    /// The short name, as used in `LIBCLUSTER_STRATEGY`.
     pub(crate) short: &'static str,
     /// The Elixir module.
     pub(crate) module: &'static str,
-    /// Or the cargo feature without which it is not in this build.
+    /// The configuration reader, or the missing cargo feature if the strategy is not in this build.
     pub(crate) read: Result<Read, &'static str>,
 }
 
@@ -132,7 +136,7 @@ const fn built_in(short: &'static str, module: &'static str, read: Result<Read, 
     BuiltIn { short, module, read }
 }
 
-/// What a strategy of a cargo feature has for `read`.
+/// Expands to the `read` field of a feature-gated strategy.
 macro_rules! with_feature {
     ($feature:literal, $strategy:path) => {{
         #[cfg(feature = $feature)]
@@ -143,7 +147,7 @@ macro_rules! with_feature {
     }};
 }
 
-/// All that libcluster has, but for Rancher's, whose platform is gone; and the one of Phoenix's `dns_cluster`.
+/// Phoenix's `dns_cluster` and all of libcluster's strategies except Rancher, whose platform is discontinued.
 pub(crate) const BUILT_IN: [BuiltIn; 9] = [
     built_in("epmd", Epmd::MODULE, Ok(Epmd::read)),
     built_in("local_epmd", LocalEpmd::MODULE, Ok(LocalEpmd::read)),
@@ -157,13 +161,13 @@ pub(crate) const BUILT_IN: [BuiltIn; 9] = [
 ];
 
 impl BuiltIn {
-    /// By either name; Elixir's full atom too.
+    /// Looks up a strategy by short name or by module name, with or without the `Elixir.` prefix.
     pub(crate) fn named(name: &str) -> Option<&'static BuiltIn> {
         let name = name.strip_prefix("Elixir.").unwrap_or(name);
         BUILT_IN.iter().find(|built_in| name == built_in.short || name == built_in.module)
     }
 
-    /// Those that this build has.
+    /// Returns the short names of the strategies in this build.
     pub(crate) fn present() -> impl Iterator<Item = &'static str> {
         BUILT_IN.iter().filter(|built_in| built_in.read.is_ok()).map(|built_in| built_in.short)
     }

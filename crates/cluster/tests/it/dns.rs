@@ -1,4 +1,4 @@
-//! The client of DNS and the strategies that use it, against name servers whose answers the test gives.
+//! Tests the DNS client and the DNS strategies against mock name servers.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -31,7 +31,7 @@ async fn addresses(dns: &Dns, name: &str, family: Option<Family>) -> Result<Vec<
 }
 
 #[tokio::test]
-async fn an_answer_is_kept_for_half_a_minute_though_its_ttl_is_longer() {
+async fn caches_answers_for_at_most_30_seconds() {
     let server = NameServer::start(|_| Reply::addresses(&["10.0.0.1"])).await;
     let dns = cached(NameServer::options(&[&server]));
     for _ in 0..2 {
@@ -43,7 +43,7 @@ async fn an_answer_is_kept_for_half_a_minute_though_its_ttl_is_longer() {
 }
 
 #[tokio::test]
-async fn that_a_name_does_not_exist_is_not_cached() {
+async fn nxdomain_is_not_cached() {
     let exists = Arc::new(Mutex::new(false));
     let reply = exists.clone();
     let server = NameServer::start(move |_| match *reply.lock().unwrap() {
@@ -57,7 +57,7 @@ async fn that_a_name_does_not_exist_is_not_cached() {
 }
 
 #[tokio::test]
-async fn a_failing_query_for_one_family_keeps_the_addresses_of_the_other() {
+async fn returns_one_family_when_the_other_fails() {
     for (failing, family, expected) in [(AAAA, Family::V6, "10.0.0.1"), (A, Family::V4, "fd00::1")] {
         let failures = [SERVFAIL, NOTIMP, REFUSED].map(Reply::Error).into_iter().chain([Reply::Silence]);
         for failure in failures {
@@ -76,7 +76,7 @@ async fn a_failing_query_for_one_family_keeps_the_addresses_of_the_other() {
 }
 
 #[tokio::test]
-async fn the_next_name_server_is_asked_only_after_a_failure() {
+async fn uses_next_name_server_only_after_failure() {
     let reply = Arc::new(Mutex::new(Reply::addresses(&["10.0.0.1"])));
     let first_reply = reply.clone();
     let first = NameServer::start(move |_| first_reply.lock().unwrap().clone()).await;
@@ -84,20 +84,20 @@ async fn the_next_name_server_is_asked_only_after_a_failure() {
     let mut options = NameServer::options(&[&first, &second]);
     options.deadline = Duration::from_secs(6);
     let dns = Dns::new(options);
-    let ask = || addresses(&dns, "app.", Some(Family::V4));
+    let query = || addresses(&dns, "app.", Some(Family::V4));
     for _ in 0..20 {
-        assert_eq!(ask().await.unwrap(), ["10.0.0.1"]);
+        assert_eq!(query().await.unwrap(), ["10.0.0.1"]);
     }
-    // That there is no such name is an answer.
+    // NXDOMAIN is a valid answer, so the second server is not tried.
     *reply.lock().unwrap() = Reply::Error(NXDOMAIN);
-    assert_eq!(ask().await, Err(DnsReason::NxDomain));
+    assert_eq!(query().await, Err(DnsReason::NxDomain));
     assert_eq!(second.asked(), []);
     for failure in [Reply::Error(SERVFAIL), Reply::Error(REFUSED), Reply::Silence] {
         *reply.lock().unwrap() = failure;
-        assert_eq!(ask().await.unwrap(), ["10.0.0.2"]);
+        assert_eq!(query().await.unwrap(), ["10.0.0.2"]);
     }
     *reply.lock().unwrap() = Reply::addresses(&["10.0.0.1"]);
-    assert_eq!(ask().await.unwrap(), ["10.0.0.1"]);
+    assert_eq!(query().await.unwrap(), ["10.0.0.1"]);
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn queries_have_edns_unless_the_server_rejects_it() {
     assert_eq!(addresses(&dns, "app.", Some(Family::V4)).await.unwrap(), ["10.0.0.1"]);
 }
 
-/// Waits until the last answer of the only topology is this one.
+/// Waits until the topology's last answer equals `expected`.
 async fn wait_for_answer(cluster: &Cluster, expected: &[&str]) {
     let begin = Instant::now();
     loop {
@@ -135,7 +135,7 @@ async fn dns_poll_keeps_the_known_addresses_of_a_family_whose_query_fails() {
     let state = is_failing.clone();
     let server = NameServer::start(move |question| match (question.record_type, *state.lock().unwrap()) {
         (AAAA, true) => Reply::Error(SERVFAIL),
-        // One more, so that the test sees when the second state is reached.
+        // The extra address shows the test that a poll has run in the failing state.
         (_, true) => Reply::addresses(&["10.0.0.1", "10.0.0.2"]),
         _ => Reply::addresses(&["10.0.0.1", "fd00::1"]),
     });
@@ -151,7 +151,7 @@ async fn dns_poll_keeps_the_known_addresses_of_a_family_whose_query_fails() {
 }
 
 #[tokio::test]
-async fn dns_poll_asks_every_interval_whatever_the_ttl() {
+async fn dns_poll_ignores_ttl() {
     let server = NameServer::start(|_| Reply::addresses(&["10.0.0.1"])).await;
     let node = Fake::new("a@127.0.0.1");
     let mut strategy = DnsPoll::new("a", "tasks.app");
@@ -167,7 +167,7 @@ async fn dns_poll_asks_every_interval_whatever_the_ttl() {
 }
 
 #[test]
-fn strategies_that_ask_dns_disconnect_nobody_unless_told() {
+fn dns_strategies_do_not_prune_by_default() {
     let topologies = || {
         [
             Topology::new("a", DnsPoll::new("app", "app.internal")),
@@ -181,12 +181,12 @@ fn strategies_that_ask_dns_disconnect_nobody_unless_told() {
 }
 
 #[tokio::test]
-async fn a_wildcard_of_the_search_list_stands_for_nobody() {
-    let now = Arc::new(Mutex::new(Reply::Error(SERVFAIL)));
-    let says = now.clone();
-    let right = "app.svc.local.";
-    let server = NameServer::start(move |question| match question.name == right {
-        true => says.lock().unwrap().clone(),
+async fn does_not_fall_back_to_wildcard_search_domain() {
+    let reply = Arc::new(Mutex::new(Reply::Error(SERVFAIL)));
+    let server_reply = reply.clone();
+    let full_name = "app.svc.local.";
+    let server = NameServer::start(move |question| match question.name == full_name {
+        true => server_reply.lock().unwrap().clone(),
         false => Reply::addresses(&["10.0.0.9"]),
     });
     let server = server.await;
@@ -196,10 +196,11 @@ async fn a_wildcard_of_the_search_list_stands_for_nobody() {
     let answer = async || dns.addresses("app", Some(Family::V4)).await.map(|answer| answer.records);
     let failed = answer().await.unwrap_err();
     assert_eq!(failed.reason, DnsReason::Response { code: "servfail".to_owned() });
-    *now.lock().unwrap() = Reply::addresses(&["10.0.0.1"]);
+    *reply.lock().unwrap() = Reply::addresses(&["10.0.0.1"]);
     assert_eq!(answer().await.unwrap(), [Ipv4Addr::new(10, 0, 0, 1)]);
-    // It was there: that nobody is ready now does not make it another.
-    *now.lock().unwrap() = Reply::Error(NXDOMAIN);
+    // The name has resolved under this domain before, so having no ready pods must not move the search to the next
+    // domain.
+    *reply.lock().unwrap() = Reply::Error(NXDOMAIN);
     assert_eq!(answer().await.unwrap_err().reason, DnsReason::NxDomain);
-    assert!(server.asked().iter().all(|question| question.name == right), "{:?}", server.asked());
+    assert!(server.asked().iter().all(|question| question.name == full_name), "{:?}", server.asked());
 }

@@ -1,4 +1,4 @@
-//! The strategy `dns_cluster`, with stand-ins for the name server and for the epmds, which are on addresses of the loopback network.
+//! Tests the `dns_cluster` strategy against a mock name server and mock epmds on loopback addresses.
 
 use std::{
     net::IpAddr,
@@ -20,7 +20,7 @@ use crate::{
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// The epmds of several hosts, on one port.
+/// Mock epmds on several addresses, all using the same port.
 struct Epmds {
     port: u16,
     names: Vec<Arc<Mutex<Option<String>>>>,
@@ -39,10 +39,10 @@ impl Epmds {
                 return Self { port, names: listeners.into_iter().map(serve).collect() };
             }
         }
-        panic!("no port is free at all of {hosts:?}");
+        panic!("cannot find a port that is free on all of {hosts:?}");
     }
 
-    /// What the epmd of this host lists. Without a list it closes the connection.
+    /// Sets the names that a host's epmd lists. With `None`, it closes the connection without replying.
     fn set(&self, host: usize, names: Option<&[&str]>) {
         let line = |name: &&str| format!("name {name} at port 9\n");
         *self.names[host].lock().unwrap() = names.map(|names| names.iter().map(line).collect());
@@ -55,7 +55,7 @@ fn serve(listener: TcpListener) -> Arc<Mutex<Option<String>>> {
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            // The question is always the same.
+            // The request is always the same, so it is not parsed.
             let _ = stream.read(&mut [0; 64]).await;
             let answer = listed.lock().unwrap().as_ref().map(|names| [&[0; 4], names.as_bytes()].concat());
             if let Some(answer) = answer {
@@ -78,14 +78,14 @@ async fn start(node: &Fake, config: DnsCluster) -> Cluster {
     Cluster::builder(node, Topologies::new()).topology(Topology::new("dns", config)).start().await.unwrap()
 }
 
-async fn wait_for(cluster: &Cluster, what: &str, is_so: impl Fn(&[String], &str) -> bool) {
+async fn wait_for(cluster: &Cluster, what: &str, condition: impl Fn(&[String], &str) -> bool) {
     let begin = Instant::now();
     loop {
         let status = cluster.status().topologies.swap_remove(0);
         let nodes = status.last_answer.as_ref().map(|(nodes, _)| nodes.as_slice()).unwrap_or_default();
         let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
         let error = status.last_error.as_ref().map(|(reason, _)| reason.to_string()).unwrap_or_default();
-        if is_so(&nodes, &error) {
+        if condition(&nodes, &error) {
             return;
         }
         assert!(begin.elapsed() < DEADLINE, "{what}: {status:?}");
@@ -98,7 +98,7 @@ async fn wait_for_nodes(cluster: &Cluster, expected: &[&str]) {
 }
 
 #[tokio::test]
-async fn finds_nodes_whatever_their_names_by_records_of_all_types() {
+async fn finds_nodes_with_any_name_through_all_record_types() {
     let epmds = Epmds::start(&["127.0.10.1", "127.0.10.2", "::1"]).await;
     epmds.set(0, Some(&["shop-01", "rpc-1f3a-shop-01"]));
     epmds.set(1, Some(&["billing", "worker"]));
@@ -114,7 +114,7 @@ async fn finds_nodes_whatever_their_names_by_records_of_all_types() {
     let both = ["billing@127.0.10.2", "shop-01@127.0.10.1", "shop-01@::1", "worker@127.0.10.2"];
     wait_for_nodes(&cluster, &both).await;
 
-    // A deployment gives them new names.
+    // A deployment changes the node names.
     epmds.set(0, Some(&["shop-02"]));
     epmds.set(2, Some(&[]));
     wait_for_nodes(&cluster, &["billing@127.0.10.2", "shop-02@127.0.10.1", "worker@127.0.10.2"]).await;
@@ -127,7 +127,7 @@ async fn finds_nodes_whatever_their_names_by_records_of_all_types() {
 }
 
 #[tokio::test]
-async fn an_epmd_or_a_query_that_fails_changes_nothing() {
+async fn keeps_nodes_when_an_epmd_or_query_fails() {
     let epmds = Epmds::start(&["127.0.11.1", "127.0.11.2"]).await;
     epmds.set(0, Some(&["a"]));
     epmds.set(1, Some(&["b"]));
@@ -146,9 +146,9 @@ async fn an_epmd_or_a_query_that_fails_changes_nothing() {
     epmds.set(1, None);
     epmds.set(0, Some(&["a", "a2"]));
     wait_for_nodes(&cluster, &["a2@127.0.11.1", "a@127.0.11.1", "b@127.0.11.2"]).await;
-    // Without any epmd there is no answer at all.
+    // The poll only fails when no epmd responds.
     epmds.set(0, None);
-    let text = format!("no epmd answers on port {} of 127.0.11.1, 127.0.11.2;", epmds.port);
+    let text = format!("cannot reach epmd on port {} of 127.0.11.1, 127.0.11.2;", epmds.port);
     wait_for(&cluster, &text, |nodes, error| nodes.len() == 3 && error.starts_with(&text)).await;
 }
 
@@ -168,12 +168,12 @@ async fn only_the_selected_nodes_are_found() {
 }
 
 #[tokio::test]
-async fn a_base_name_needs_no_epmd() {
+async fn basename_needs_no_epmd() {
     let addresses = ["127.0.13.1", "fdaa:0:1::2", "::10.0.0.1"].map(|address| address.parse::<IpAddr>().unwrap());
     let server = NameServer::start(move |_| Reply::Addresses(addresses.to_vec())).await;
     let mut config = config("app.internal", &server, 1);
     config.nodes = NodeSelection::Basename("shop".to_owned());
     let cluster = start(&Fake::new("a@127.0.13.2"), config).await;
-    // As Erlang prints them.
+    // Addresses use Erlang's formatting.
     wait_for_nodes(&cluster, &["shop@127.0.13.1", "shop@::10.0.0.1", "shop@fdaa:0:1::2"]).await;
 }

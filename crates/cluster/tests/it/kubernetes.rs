@@ -1,8 +1,8 @@
-//! The strategy `kubernetes` against answers of the API that are known beforehand, served by a small server on this machine.
+//! Tests the `kubernetes` strategy against a local mock API server.
 //!
-//! The tests against a real API server are those of whole clusters. It has no `v1` of endpoint slices, so that is met here
-//! (`answers/`: what a server of 1.20 said, in the form that the reference gives for `v1`), and so are answers that a real one
-//! gives seldom.
+//! The whole-cluster tests use a real API server. This module covers responses that a real server rarely sends, and
+//! `v1` endpoint slices, which that server lacks. The files in `answers/` were recorded from Kubernetes 1.20 and
+//! converted to the documented `v1` format.
 
 use std::{
     collections::BTreeSet,
@@ -24,10 +24,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// What the server says to one question.
+/// The mock server's response to one request.
 enum Answer {
     Whole(u16, Value),
-    /// The lines of a watch; then it stays open, or ends.
+    /// Watch events, after which the response either stays open or ends.
     Watch {
         lines: Vec<Value>,
         stays: bool,
@@ -38,7 +38,7 @@ fn error(code: u16, message: &str) -> Answer {
     Answer::Whole(code, json!({"kind": "Status", "message": message, "code": code}))
 }
 
-/// An API server whose answers the test gives.
+/// An API server with scripted responses.
 struct Api {
     port: u16,
     asked: Arc<Mutex<Vec<String>>>,
@@ -58,7 +58,7 @@ impl Api {
             }
         });
         let folder = tempfile::tempdir().unwrap();
-        // As for `kubectl proxy`.
+        // Plain HTTP on loopback, like `kubectl proxy`.
         let kubeconfig = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "c",
             "clusters": [{"name": "c", "cluster": {"server": format!("http://127.0.0.1:{port}")}}],
@@ -72,7 +72,7 @@ impl Api {
         self.asked.lock().unwrap().clone()
     }
 
-    /// Lets a shell give the tokens, by this script.
+    /// Configures a shell script as the credential plugin.
     fn tokens_by(&self, script: &str) {
         let path = self.folder.path().join("config");
         let mut config: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
@@ -125,7 +125,7 @@ async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<String>>>, answer: Arc<Mute
                 }
                 stream.get_mut().write_all(text.as_bytes()).await.unwrap();
                 if stays {
-                    // Until the other side has enough.
+                    // Wait for the client to close the connection.
                     let _ = stream.read_until(b'\n', &mut Vec::new()).await;
                     return;
                 }
@@ -134,7 +134,7 @@ async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<String>>>, answer: Arc<Mute
     }
 }
 
-/// A node that is connected to whomever it is told to connect to.
+/// A connector whose dials always succeed.
 #[derive(Clone)]
 struct Fake {
     name: NodeName,
@@ -160,7 +160,7 @@ impl Fake {
     async fn until_list(&self, expected: &[&str]) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.list() != expected {
-            assert!(Instant::now() < deadline, "{:?} is never {expected:?}", self.list());
+            assert!(Instant::now() < deadline, "timed out: connected to {:?}, expected {expected:?}", self.list());
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -193,10 +193,10 @@ impl Connector for Fake {
 
 async fn kept(events: &mut ClusterEvents) -> String {
     loop {
-        match timeout(Duration::from_secs(60), events.next()).await.expect("an event in time") {
+        match timeout(Duration::from_secs(60), events.next()).await.expect("timed out waiting for an event") {
             Some(ClusterEvent::AnswerKept { reason, .. }) => return reason.to_string(),
             Some(_) => {}
-            None => panic!("the cluster has ended"),
+            None => panic!("the cluster has stopped"),
         }
     }
 }
@@ -219,7 +219,7 @@ fn event(kind: &str, object: Value) -> Value {
 }
 
 #[tokio::test]
-async fn endpoint_slices_of_v1() {
+async fn reads_v1_endpoint_slices() {
     let groups: Value = serde_json::from_str(include_str!("../answers/discovery.json")).unwrap();
     let slices: Value = serde_json::from_str(include_str!("../answers/endpointslices_v1.json")).unwrap();
     let changed: Value = serde_json::from_str(include_str!("../answers/endpointslice_v1_changed.json")).unwrap();
@@ -227,7 +227,7 @@ async fn endpoint_slices_of_v1() {
         "/apis/discovery.k8s.io" => Answer::Whole(200, groups.clone()),
         _ if path.contains("watch=true") => Answer::Watch { lines: vec![changed.clone()], stays: true },
         "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices" => Answer::Whole(200, slices.clone()),
-        other => panic!("{other} was asked for"),
+        other => panic!("unexpected request for {other}"),
     })
     .await;
     let node = Fake::new("app@10.244.1.9");
@@ -235,8 +235,8 @@ async fn endpoint_slices_of_v1() {
     strategy.mode = Mode::Hostname;
     strategy.service_name = Some("beam-cluster".to_owned());
     let (_cluster, mut events) = node.start(strategy).await;
-    // One of the list does not serve any more and one is not ready; then the watch brings one, and another terminates: it stays
-    // connected until it is gone.
+    // In the list, one pod is no longer serving and one is not ready. The watch then adds a pod and marks another as
+    // terminating, which stays connected until it is gone.
     let name = |pod: &str| format!("app@{pod}.beam-cluster.default.svc.cluster.local");
     let mut discovered = BTreeSet::new();
     while discovered.len() < 3 {
@@ -257,7 +257,7 @@ async fn endpoint_slices_of_v1() {
 }
 
 #[tokio::test]
-async fn too_old_a_version_is_met_with_a_list_whether_it_comes_as_event_or_as_status() {
+async fn relists_after_410_event_or_status() {
     let gone = json!({"kind": "Status", "message": "too old resource version: 1 (9)", "code": 410});
     let mut lists = 0;
     let mut watches = 0;
@@ -287,7 +287,7 @@ async fn too_old_a_version_is_met_with_a_list_whether_it_comes_as_event_or_as_st
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_from_what_it_last_said() {
+async fn watch_resumes_from_last_version() {
     let mut watches = 0;
     let api = Api::start(move |path| {
         if !path.contains("watch=true") {
@@ -313,7 +313,7 @@ async fn a_watch_goes_on_from_what_it_last_said() {
 }
 
 #[tokio::test]
-async fn without_the_right_to_watch_it_polls_and_tries_again() {
+async fn polls_and_retries_without_watch_permission() {
     let mut lists = 0;
     let api = Api::start(move |path| {
         if path.contains("watch=true") {
@@ -332,17 +332,17 @@ async fn without_the_right_to_watch_it_polls_and_tries_again() {
     let watches: Vec<_> =
         api.asked().iter().enumerate().filter(|(_, path)| path.contains("watch")).map(|(at, _)| at).collect();
     assert_eq!(watches, [1, 3, 6, 11, 20]);
-    // It is no failure.
+    // Falling back to polling is not reported as a failure.
     while let Ok(Some(event)) = timeout(Duration::from_millis(50), events.next()).await {
         assert!(!matches!(event, ClusterEvent::AnswerKept { .. }), "{event:?}");
     }
 }
 
 #[tokio::test]
-async fn what_went_wrong_is_told_once_and_nobody_is_let_go() {
+async fn api_errors_are_reported_once_and_keep_connections() {
     let broken: Arc<Mutex<Option<u16>>> = Arc::default();
-    let now = broken.clone();
-    let api = Api::start(move |path| match *now.lock().unwrap() {
+    let status = broken.clone();
+    let api = Api::start(move |path| match *status.lock().unwrap() {
         Some(code) => error(code, &format!("message of {code}")),
         None if path.contains("watch=true") => error(403, "no"),
         None => pods(1, &[pod("p", "10.0.0.1", 1)]),
@@ -355,9 +355,7 @@ async fn what_went_wrong_is_told_once_and_nobody_is_let_go() {
     for (code, expected) in [
         (
             401,
-            format!(
-                "cannot query kubernetes (401 Unauthorized): {server} does not take the credentials of the kubeconfig"
-            ),
+            format!("cannot query kubernetes (401 Unauthorized): {server} rejected the credentials in the kubeconfig"),
         ),
         (
             403,
@@ -368,9 +366,9 @@ async fn what_went_wrong_is_told_once_and_nobody_is_let_go() {
     ] {
         let before = api.asked().len();
         *broken.lock().unwrap() = Some(code);
-        let told = kept(&mut events).await;
-        assert!(told.starts_with(&expected), "{told}");
-        // Though it is asked again and again.
+        let reason = kept(&mut events).await;
+        assert!(reason.starts_with(&expected), "{reason}");
+        // Further failed requests produce no more events.
         let deadline = Instant::now() + Duration::from_secs(20);
         while api.asked().len() < before + 10 {
             assert!(Instant::now() < deadline);
@@ -384,11 +382,11 @@ async fn what_went_wrong_is_told_once_and_nobody_is_let_go() {
 }
 
 #[tokio::test]
-async fn an_empty_list_asks_whether_the_namespace_is_there() {
-    let there: Arc<Mutex<bool>> = Arc::default();
-    let now = there.clone();
+async fn empty_list_checks_whether_namespace_exists() {
+    let exists: Arc<Mutex<bool>> = Arc::default();
+    let state = exists.clone();
     let api = Api::start(move |path| match path {
-        "/api/v1/namespaces/default" if *now.lock().unwrap() => error(403, "cannot get resource \"namespaces\""),
+        "/api/v1/namespaces/default" if *state.lock().unwrap() => error(403, "cannot get resource \"namespaces\""),
         "/api/v1/namespaces/default" => error(404, "namespaces \"default\" not found"),
         _ if path.contains("watch=true") => error(403, "no"),
         _ => pods(1, &[]),
@@ -396,25 +394,26 @@ async fn an_empty_list_asks_whether_the_namespace_is_there() {
     .await;
     let node = Fake::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
-    assert_eq!(kept(&mut events).await, "the namespace \"default\" is not in this Kubernetes cluster");
-    *there.lock().unwrap() = true;
-    let told = kept(&mut events).await;
-    assert_eq!(told, "no pods in the namespace \"default\" match kubernetes_selector \"cluster=beam\"");
+    assert_eq!(kept(&mut events).await, "the namespace \"default\" does not exist in this Kubernetes cluster");
+    *exists.lock().unwrap() = true;
+    let reason = kept(&mut events).await;
+    assert_eq!(reason, "no pods in the namespace \"default\" match kubernetes_selector \"cluster=beam\"");
 }
 
 #[tokio::test]
-async fn a_server_without_slices_says_so() {
+async fn reports_server_without_endpoint_slices() {
     let api = Api::start(|_| error(404, "the server could not find the requested resource")).await;
     let node = Fake::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::EndpointSlices)).await;
-    let told = kept(&mut events).await;
-    assert!(told.starts_with("this Kubernetes API has no endpointslices; take "), "{told}");
+    let reason = kept(&mut events).await;
+    assert!(reason.starts_with("this Kubernetes API does not support endpointslices; set "), "{reason}");
 }
 
 #[tokio::test]
-async fn what_a_program_that_gives_tokens_is_told_and_says_is_no_ones_business() {
+async fn errors_omit_credential_plugin_input_and_output() {
     let api = Api::start(|_| pods(1, &[])).await;
-    // The client asks twice while it is made. The token has run out and there is no other: the question itself finds that out.
+    // Building the client runs the plugin twice. The token has expired, so the request runs it a third time, which
+    // fails.
     let credential = json!({
         "apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential",
         "status": {"token": "hunter2", "expirationTimestamp": "2020-01-01T00:00:00Z"}
@@ -425,26 +424,26 @@ async fn what_a_program_that_gives_tokens_is_told_and_says_is_no_ones_business()
     ));
     let node = Fake::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
-    for expected in ["request to kubernetes failed!: ", "the kubeconfig gives no access to the Kubernetes API: "] {
-        let told = kept(&mut events).await;
-        assert!(told.starts_with(expected) && told.ends_with(": sh failed with exit status: 3"), "{told}");
+    for expected in ["request to kubernetes failed!: ", "cannot access the Kubernetes API with this kubeconfig: "] {
+        let reason = kept(&mut events).await;
+        assert!(reason.starts_with(expected) && reason.ends_with(": sh failed with exit status: 3"), "{reason}");
     }
     assert!(api.asked().is_empty());
 }
 
 #[tokio::test]
-async fn a_program_that_hangs_is_told_of_and_not_started_again() {
+async fn hanging_credential_plugin_is_reported_and_not_restarted() {
     let api = Api::start(|path| if path.contains("watch=true") { error(403, "no") } else { pods(1, &[]) }).await;
-    let (runs, on) = (api.folder.path().join("runs"), api.folder.path().join("on"));
-    api.tokens_by(&format!("echo >>{runs:?}; while ! [ -e {on:?} ]; do sleep 0.05; done; exit 3"));
+    let (runs, release) = (api.folder.path().join("runs"), api.folder.path().join("on"));
+    api.tokens_by(&format!("echo >>{runs:?}; while ! [ -e {release:?} ]; do sleep 0.05; done; exit 3"));
     let node = Fake::new("app@10.0.0.9");
     let mut strategy = api.strategy(Lookup::Pods);
     strategy.deadline = Duration::from_millis(200);
     let (_cluster, mut events) = node.start(strategy).await;
-    let told = kept(&mut events).await;
-    assert!(told.starts_with("the credentials for the Kubernetes API were not there within 0.2 s"), "{told}");
+    let reason = kept(&mut events).await;
+    assert!(reason.starts_with("cannot load the Kubernetes credentials: timed out after 0.2 s"), "{reason}");
     sleep(Duration::from_millis(600)).await;
     assert_eq!(std::fs::read(&runs).unwrap().len(), 1);
-    std::fs::write(on, "").unwrap();
+    std::fs::write(release, "").unwrap();
     assert!(kept(&mut events).await.ends_with(": sh failed with exit status: 3"));
 }

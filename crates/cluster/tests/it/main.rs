@@ -1,6 +1,6 @@
-//! The tests of discovery with real sockets and files: one program, a module for each subject.
+//! Discovery tests that use real sockets and files, built as one binary with a module per topic.
 
-#![allow(clippy::unwrap_used, reason = "a test ends where a step fails")]
+#![allow(clippy::unwrap_used, reason = "tests panic on failure")]
 
 #[cfg(feature = "dns")]
 mod dns;

@@ -1,4 +1,4 @@
-//! A name server whose answers the test gives, for what a real one cannot be made to do.
+//! A mock name server, for behaviour that is hard to get from a real one.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -20,7 +20,7 @@ pub(crate) const NXDOMAIN: u8 = 3;
 pub(crate) const NOTIMP: u8 = 4;
 pub(crate) const REFUSED: u8 = 5;
 
-/// What the server was asked.
+/// A DNS question that the server received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Question {
     pub(crate) name: String,
@@ -28,14 +28,14 @@ pub(crate) struct Question {
     pub(crate) has_edns: bool,
 }
 
-/// What it answers.
+/// A scripted reply.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
-    /// The addresses of the family that was asked for.
+    /// Address records, filtered to the requested family.
     Addresses(Vec<IpAddr>),
-    /// The hosts of services.
+    /// SRV records with these targets.
     Targets(Vec<String>),
-    /// A code. With [`NXDOMAIN`] the answer may be cached for an hour.
+    /// An error code. An [`NXDOMAIN`] reply allows caching for an hour.
     Error(u8),
     Silence,
 }
@@ -52,7 +52,7 @@ pub(crate) struct NameServer {
 }
 
 impl NameServer {
-    /// Its answers hold for ten minutes, as Docker's do.
+    /// Starts the server. Its records have a TTL of ten minutes, like Docker's.
     pub(crate) async fn start(mut reply: impl FnMut(&Question) -> Reply + Send + 'static) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = socket.local_addr().unwrap();
@@ -77,7 +77,7 @@ impl NameServer {
         self.asked.lock().unwrap().clone()
     }
 
-    /// Asks only these servers, without a search list.
+    /// Returns options that use only `servers`, with no search domains.
     pub(crate) fn options(servers: &[&NameServer]) -> DnsOptions {
         let mut options = DnsOptions::default();
         options.nameservers = servers.iter().map(|server| server.address).collect();
@@ -86,7 +86,7 @@ impl NameServer {
     }
 }
 
-/// The question, and where it ends in the packet.
+/// Parses the question and returns it with the offset where it ends.
 fn read(packet: &[u8]) -> (Question, usize) {
     let (mut name, mut at) = (String::new(), 12);
     while packet[at] != 0 {
@@ -96,22 +96,22 @@ fn read(packet: &[u8]) -> (Question, usize) {
     }
     let end = at + 5;
     let record_type = u16::from_be_bytes([packet[at + 1], packet[at + 2]]);
-    // A client adds no record but this one.
+    // OPT is the only additional record that a client sends.
     let has_edns = packet.get(end + 1..end + 3) == Some(&OPT.to_be_bytes());
     (Question { name, record_type, has_edns }, end)
 }
 
-fn write(question: &[u8], asked_type: u16, reply: &Reply) -> Option<Vec<u8>> {
+fn write(question: &[u8], record_type: u16, reply: &Reply) -> Option<Vec<u8>> {
     let data: Vec<Vec<u8>> = match reply {
         Reply::Addresses(addresses) => {
             let bytes = addresses.iter().filter_map(|address| match address {
-                IpAddr::V4(v4) if asked_type == A => Some(v4.octets().to_vec()),
-                IpAddr::V6(v6) if asked_type == AAAA => Some(v6.octets().to_vec()),
+                IpAddr::V4(v4) if record_type == A => Some(v4.octets().to_vec()),
+                IpAddr::V6(v6) if record_type == AAAA => Some(v6.octets().to_vec()),
                 _ => None,
             });
             bytes.collect()
         }
-        Reply::Targets(hosts) if asked_type == SRV => hosts.iter().map(|host| target(host)).collect(),
+        Reply::Targets(hosts) if record_type == SRV => hosts.iter().map(|host| target(host)).collect(),
         Reply::Silence => return None,
         _ => Vec::new(),
     };
@@ -120,7 +120,7 @@ fn write(question: &[u8], asked_type: u16, reply: &Reply) -> Option<Vec<u8>> {
     answer[2..4].copy_from_slice(&[0x85, 0x80 | code]);
     answer[4..12].copy_from_slice(&[0, 1, 0, u8::try_from(data.len()).unwrap(), 0, u8::from(code == NXDOMAIN), 0, 0]);
     for data in data {
-        record(&mut answer, &[0xc0, 12], asked_type, 600, &data);
+        record(&mut answer, &[0xc0, 12], record_type, 600, &data);
     }
     if code == NXDOMAIN {
         let hour = 3600_u32.to_be_bytes();
@@ -138,7 +138,7 @@ fn record(answer: &mut Vec<u8>, name: &[u8], record_type: u16, ttl: u32, data: &
     answer.extend(data);
 }
 
-/// Priority, weight, port and host.
+/// Encodes SRV record data: priority, weight, port and host.
 fn target(host: &str) -> Vec<u8> {
     let mut data = vec![0; 6];
     for label in host.split('.') {

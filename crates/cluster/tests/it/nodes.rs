@@ -1,4 +1,4 @@
-//! Real nodes that find each other by gossip, and by epmd, and call each other.
+//! Tests with real nodes that discover each other through gossip or epmd, and then call each other.
 
 use std::{future::pending, net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -42,14 +42,14 @@ async fn until_whole(nodes: &[(Node, Cluster)], within: Duration) {
         let lists: Vec<_> = nodes.iter().map(|(node, _)| node.list()).collect();
         assert!(took < within, "{lists:?}");
         sleep(Duration::from_millis(2)).await;
-        // A machine that stands still for a while is not what is measured.
+        // Cap each step so that a stall of the whole machine does not count.
         took += last.elapsed().min(Duration::from_millis(50));
         last = Instant::now();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn six_nodes_are_one_cluster_by_gossip_half_a_second_after_the_last_start() {
+async fn six_nodes_connect_by_gossip_within_half_a_second() {
     let mut gossip = Gossip::default();
     gossip.port = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
@@ -62,7 +62,7 @@ async fn six_nodes_are_one_cluster_by_gossip_half_a_second_after_the_last_start(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn six_nodes_are_one_cluster_by_epmd() {
+async fn six_nodes_connect_by_epmd() {
     let epmd = epmd().await;
     let mut local_epmd = LocalEpmd::default();
     local_epmd.port = Some(epmd.port());
@@ -71,7 +71,7 @@ async fn six_nodes_are_one_cluster_by_epmd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disconnect_heals_within_a_second_and_another_cookie_is_no_member() {
+async fn reconnects_within_a_second_and_rejects_wrong_cookie() {
     let mut gossip = Gossip::default();
     gossip.port = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
@@ -88,8 +88,8 @@ async fn a_disconnect_heals_within_a_second_and_another_cookie_is_no_member() {
         until_whole(&nodes, Duration::from_secs(1)).await;
     }
     let address = Epmd::External(Client::local(epmd.port()).address());
-    let stranger = Node::builder("stranger@127.0.0.1").cookie("another").epmd(address).start().await.unwrap();
-    let builder = Cluster::builder(&stranger, [topology].into_iter().collect());
+    let outsider = Node::builder("stranger@127.0.0.1").cookie("another").epmd(address).start().await.unwrap();
+    let builder = Cluster::builder(&outsider, [topology].into_iter().collect());
     let mut events = builder.events();
     let _cluster = builder.start().await.unwrap();
     let code = loop {
@@ -98,14 +98,14 @@ async fn a_disconnect_heals_within_a_second_and_another_cookie_is_no_member() {
         }
     };
     assert_eq!(code, "BL501");
-    assert!(stranger.list().is_empty());
-    // Any node tells how it finds its cluster.
+    assert!(outsider.list().is_empty());
+    // Every node exports its cluster status.
     let status: Vec<Term> = nodes[0].0.call(nodes[1].0.name(), (MODULE, "status"), ()).await.unwrap();
     let peers = status[0].as_map().and_then(|status| status.get_atom("peers")).and_then(Term::as_list).unwrap();
     assert!(peers.iter().count() >= 5, "{status:?}");
 }
 
-/// Waits until the only topology of a cluster has this to say of its nodes.
+/// Waits until the topology's peers satisfy `condition`.
 async fn until_peers(cluster: &Cluster, what: &str, condition: impl Fn(&[PeerStatus]) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
@@ -113,13 +113,13 @@ async fn until_peers(cluster: &Cluster, what: &str, condition: impl Fn(&[PeerSta
         if condition(&peers) {
             return;
         }
-        assert!(Instant::now() < deadline, "never: {what}; {peers:?}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}: {peers:?}");
         sleep(Duration::from_millis(5)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restarted_node_without_discovery_is_connected_after_the_delay_or_when_it_connects() {
+async fn restarted_node_is_connected_after_delay_or_when_it_dials() {
     let epmd = epmd().await;
     let is_connected = |peers: &[PeerStatus]| peers.iter().any(|peer| peer.state == PeerState::Connected);
     for delay in [Duration::from_millis(300), Duration::MAX] {
@@ -127,17 +127,17 @@ async fn restarted_node_without_discovery_is_connected_after_the_delay_or_when_i
         let peer = theirs.name().clone();
         let topology = Topology::new("fixed", beamline_cluster::Epmd::new([peer.clone()])).restart_delay(delay);
         let cluster = Cluster::builder(&ours, [topology].into_iter().collect()).start().await.unwrap();
-        until_peers(&cluster, "it is connected", is_connected).await;
+        until_peers(&cluster, "the peer is connected", is_connected).await;
         theirs.stop().await;
         let theirs = node("theirs@127.0.0.1", &epmd).await;
         let has_restarted =
             |peer: &PeerStatus| peer.last_failure.as_ref().is_some_and(|reason| reason.contains("BL605"));
         if delay == Duration::MAX {
-            until_peers(&cluster, "its restart is noticed", |peers| peers.iter().any(has_restarted)).await;
+            until_peers(&cluster, "the restart is detected", |peers| peers.iter().any(has_restarted)).await;
             assert!(theirs.list().is_empty());
             theirs.connect(ours.name()).await.unwrap();
         }
-        until_peers(&cluster, "it is connected again", is_connected).await;
+        until_peers(&cluster, "the peer is reconnected", is_connected).await;
         assert_eq!(theirs.list(), [ours.name().clone()]);
         ours.stop().await;
         theirs.stop().await;
@@ -145,10 +145,10 @@ async fn restarted_node_without_discovery_is_connected_after_the_delay_or_when_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_named_by_host_that_is_listed_by_address_does_not_report_itself() {
+async fn node_listed_by_its_own_address_reports_no_failure() {
     let epmd = epmd().await;
     let mut limits = Limits::default();
-    // Nobody is to ask DNS for this host.
+    // Avoid a DNS lookup of this host.
     limits.own_name = Duration::ZERO;
     let address = Epmd::External(Client::local(epmd.port()).address());
     let node = Node::builder("app@pod.example").cookie("c").epmd(address).limits(limits).start().await.unwrap();
@@ -157,12 +157,12 @@ async fn node_named_by_host_that_is_listed_by_address_does_not_report_itself() {
     let mut events = builder.events();
     let cluster = builder.start().await.unwrap();
     assert!(matches!(events.next().await, Some(ClusterEvent::Discovered { .. })));
-    until_peers(&cluster, "it is recognized", <[PeerStatus]>::is_empty).await;
+    until_peers(&cluster, "the alias is recognised", <[PeerStatus]>::is_empty).await;
     drop(cluster);
     assert_eq!(events.next().await, None, "no dial was reported as failed");
 }
 
-/// Holds what it was made with for as long as it runs.
+/// A strategy that holds a clone of its `Arc` while it runs.
 #[derive(Debug)]
 struct Holding(Arc<()>);
 
@@ -188,7 +188,7 @@ async fn topologies_stop_when_their_node_drains() {
     let before = Arc::strong_count(&held);
     let cluster = Cluster::builder(&node, [topology].into_iter().collect()).start().await.unwrap();
     assert_eq!(Arc::strong_count(&held), before + 1);
-    // It keeps the node from stopping.
+    // A busy process keeps the drain from finishing.
     let busy = node.spawn(|mut me| async move {
         me.receive().await;
         pending::<()>().await;
@@ -198,7 +198,7 @@ async fn topologies_stop_when_their_node_drains() {
     let drained = tokio::spawn(async move { draining.drain(Duration::from_secs(600)).await });
     let begin = Instant::now();
     while Arc::strong_count(&held) > before {
-        assert!(begin.elapsed() < Duration::from_secs(60), "the strategy still runs");
+        assert!(begin.elapsed() < Duration::from_secs(60), "the strategy is still running");
         sleep(Duration::from_millis(2)).await;
     }
     assert!(!drained.is_finished());

@@ -1,4 +1,4 @@
-//! Strategies of a user's own, under tokio's paused clock: what their answers and errors lead to.
+//! Tests how the reconciler reacts to answers and errors from custom strategies, using tokio's paused clock.
 
 use std::{
     collections::BTreeSet,
@@ -17,21 +17,21 @@ use beamline_proto::NodeName;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use tokio::{sync::watch, time::Instant};
 
-/// Answers what the test last said.
+/// A strategy that reports each result the test sends it.
 #[derive(Debug)]
 struct Told(watch::Receiver<Result<Vec<NodeName>, String>>);
 
 impl Strategy for Told {
     fn name(&self) -> &str {
-        "Told"
+        "Scripted"
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        let mut told = self.0.clone();
-        told.mark_changed();
+        let mut results = self.0.clone();
+        results.mark_changed();
         Ok(Box::pin(async move {
-            while told.changed().await.is_ok() {
-                let answer = told.borrow_and_update().clone();
+            while results.changed().await.is_ok() {
+                let answer = results.borrow_and_update().clone();
                 match answer {
                     Ok(nodes) => reports.answer(nodes).await,
                     Err(error) => reports.failed(error).await,
@@ -41,27 +41,27 @@ impl Strategy for Told {
     }
 }
 
-/// Panics at first, when it runs and when it starts, and answers then.
+/// A strategy that panics in its first run and in its second start, and then works.
 #[derive(Debug, Default)]
 struct Shaky(AtomicU32);
 
 impl Strategy for Shaky {
     fn name(&self) -> &str {
-        "Shaky"
+        "Flaky"
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         let start = self.0.fetch_add(1, Ordering::Relaxed);
-        assert!(start != 1, "the second start");
+        assert!(start != 1, "deliberate panic in the second start");
         Ok(Box::pin(async move {
-            assert!(start != 0, "the first run");
+            assert!(start != 0, "deliberate panic in the first run");
             reports.answer(names(&["a@h"])).await;
             std::future::pending().await
         }))
     }
 }
 
-/// A network in which some nodes hang and some refuse.
+/// A connector whose dials hang or are refused for selected nodes.
 #[derive(Clone)]
 struct Net {
     name: NodeName,
@@ -107,9 +107,9 @@ impl Connector for Net {
     }
 
     async fn disconnect(&self, node: &NodeName) -> Result<bool, Refused> {
-        let mut was = false;
-        self.connected.send_modify(|connected| was = connected.remove(node));
-        Ok(was)
+        let mut was_connected = false;
+        self.connected.send_modify(|connected| was_connected = connected.remove(node));
+        Ok(was_connected)
     }
 }
 
@@ -132,7 +132,7 @@ fn builder(net: &Net, topologies: impl IntoIterator<Item = Topology>) -> (Cluste
     (builder, events)
 }
 
-/// The next event that is not the discovery of somebody.
+/// Returns the next event other than `Discovered`.
 async fn next(events: &mut ClusterEvents) -> ClusterEvent {
     loop {
         match events.next().await.unwrap() {
@@ -153,15 +153,15 @@ fn node_of(event: ClusterEvent) -> (&'static str, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_error_keeps_the_last_answer_and_a_hanging_node_keeps_nobody_waiting() {
+async fn error_keeps_last_answer_and_hanging_dial_blocks_no_other() {
     let net = net();
-    let (say, topology) = told("ours");
+    let (results, topology) = told("ours");
     let (builder, mut events) = builder(&net, [topology]);
-    say.send(Ok(names(&["hanging@h", "a@h"]))).unwrap();
+    results.send(Ok(names(&["hanging@h", "a@h"]))).unwrap();
     let cluster = builder.start().await.unwrap();
     assert_eq!(node_of(next(&mut events).await), ("connected", "a@h".to_owned()));
     for _ in 0..3 {
-        say.send(Err("403".to_owned())).unwrap();
+        results.send(Err("403".to_owned())).unwrap();
         tokio::time::sleep(Duration::from_secs(1000)).await;
     }
     assert!(matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if &*reason == "403"));
@@ -170,28 +170,28 @@ async fn an_error_keeps_the_last_answer_and_a_hanging_node_keeps_nobody_waiting(
     assert_eq!(status.last_error.as_ref().map(|(reason, _)| &**reason), Some("403"));
     let states: Vec<_> = status.peers.iter().map(|peer| (peer.node.as_str(), peer.state)).collect();
     assert_eq!(states, [("a@h", PeerState::Connected), ("hanging@h", PeerState::Connecting)]);
-    // It is lost and comes back although no answer came.
+    // A lost connection is restored without a new answer.
     net.connected.send_modify(BTreeSet::clear);
     assert_eq!(node_of(next(&mut events).await).0, "lost");
     assert_eq!(node_of(next(&mut events).await), ("connected", "a@h".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_removed_is_disconnected_after_the_grace_period_unless_another_topology_wants_it() {
+async fn disconnects_after_grace_period_unless_another_topology_lists_the_node() {
     let net = net();
     net.connected.send_modify(|connected| connected.extend(names(&["other@h"])));
-    let (say_first, first) = told("first");
-    let (say_second, second) = told("second");
+    let (first_results, first) = told("first");
+    let (second_results, second) = told("second");
     let grace = Duration::from_secs(7);
     let (builder, mut events) = builder(&net, [first.grace(grace), second.grace(grace)]);
-    say_first.send(Ok(names(&["a@h", "b@h"]))).unwrap();
-    say_second.send(Ok(names(&["b@h"]))).unwrap();
+    first_results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
+    second_results.send(Ok(names(&["b@h"]))).unwrap();
     let cluster = builder.start().await.unwrap();
     while net.connected.borrow().len() < 3 {
         next(&mut events).await;
     }
     let begin = Instant::now();
-    say_first.send(Ok(vec![])).unwrap();
+    first_results.send(Ok(vec![])).unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
     let peers = cluster.status().topologies[0].peers.clone();
     assert!(peers.iter().all(|peer| matches!(peer.state, PeerState::Leaving { disconnect_in } if disconnect_in <= grace - Duration::from_secs(2))), "{peers:?}");
@@ -204,72 +204,72 @@ async fn who_is_removed_is_disconnected_after_the_grace_period_unless_another_to
     assert!(begin.elapsed() >= grace && begin.elapsed() < grace + Duration::from_secs(1), "{:?}", begin.elapsed());
     tokio::time::sleep(Duration::from_secs(100)).await;
     assert_eq!(*net.connected.borrow(), names(&["b@h", "other@h"]).into_iter().collect());
-    // Now nobody wants it any more.
-    say_second.send(Ok(vec![])).unwrap();
+    // Now neither topology lists the node.
+    second_results.send(Ok(vec![])).unwrap();
     assert_eq!(node_of(next(&mut events).await), ("disconnected", "b@h".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_grace_periods_the_longer_counts() {
+async fn longer_grace_period_wins() {
     let net = net();
-    let ((say_short, short), (say_long, long)) = (told("short"), told("long"));
+    let ((short_results, short), (long_results, long)) = (told("short"), told("long"));
     let seconds = Duration::from_secs;
     let (builder, mut events) = builder(&net, [short.grace(seconds(1)), long.grace(seconds(30))]);
-    for say in [&say_short, &say_long] {
-        say.send(Ok(names(&["a@h"]))).unwrap();
+    for results in [&short_results, &long_results] {
+        results.send(Ok(names(&["a@h"]))).unwrap();
     }
     let _cluster = builder.start().await.unwrap();
     next(&mut events).await;
     let begin = Instant::now();
-    for say in [&say_short, &say_long] {
-        say.send(Ok(vec![])).unwrap();
+    for results in [&short_results, &long_results] {
+        results.send(Ok(vec![])).unwrap();
     }
     while node_of(next(&mut events).await).0 != "disconnected" {}
     assert!(begin.elapsed() >= seconds(30), "{:?}", begin.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_grace_period_without_end_lets_nobody_go() {
-    let (net, (say, topology)) = (net(), told("one"));
+async fn infinite_grace_period_never_disconnects() {
+    let (net, (results, topology)) = (net(), told("one"));
     let (builder, mut events) = builder(&net, [topology.grace(Duration::MAX)]);
     let cluster = builder.start().await.unwrap();
-    say.send(Ok(names(&["a@h", "b@h"]))).unwrap();
+    results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
     next(&mut events).await;
     next(&mut events).await;
-    say.send(Ok(names(&["a@h"]))).unwrap();
+    results.send(Ok(names(&["a@h"]))).unwrap();
     tokio::time::sleep(Duration::from_secs(1 << 20)).await;
     assert_eq!(net.connected.borrow().len(), 2);
     let status = cluster.status();
     let leaving = |peer: &beamline_cluster::PeerStatus| matches!(peer.state, PeerState::Leaving { .. });
     assert!(status.topologies[0].peers.iter().any(leaving), "{status:?}");
-    // Its tasks live.
-    say.send(Ok(names(&["a@h", "c@h"]))).unwrap();
+    // The topology's tasks are still running.
+    results.send(Ok(names(&["a@h", "c@h"]))).unwrap();
     assert_eq!(node_of(next(&mut events).await), ("connected", "c@h".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_prune_nobody_is_disconnected() {
+async fn never_disconnects_without_prune() {
     let net = net();
-    let (say, topology) = told("ours");
+    let (results, topology) = told("ours");
     let (builder, mut events) = builder(&net, [topology.prune(false)]);
-    say.send(Ok(names(&["a@h"]))).unwrap();
+    results.send(Ok(names(&["a@h"]))).unwrap();
     let _cluster = builder.start().await.unwrap();
     next(&mut events).await;
-    say.send(Ok(vec![])).unwrap();
+    results.send(Ok(vec![])).unwrap();
     tokio::time::sleep(Duration::from_secs(1000)).await;
     assert_eq!(net.connected.borrow().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_strategy_last_said_stays_when_it_ends() {
+async fn last_answer_outlives_the_strategy() {
     let net = net();
     net.refusing.lock().unwrap().extend(names(&["a@h"]));
-    let (say, topology) = told("ours");
+    let (results, topology) = told("ours");
     let (builder, mut events) = builder(&net, [topology]);
-    say.send(Ok(names(&["a@h"]))).unwrap();
+    results.send(Ok(names(&["a@h"]))).unwrap();
     let cluster = builder.start().await.unwrap();
     assert_eq!(node_of(next(&mut events).await).0, "unreachable");
-    drop(say);
+    drop(results);
     assert_eq!(node_of(next(&mut events).await).0, "unreachable");
     let peer = cluster.status().topologies[0].peers[0].clone();
     assert!(matches!(peer.state, PeerState::Waiting { retry_in } if retry_in <= Duration::from_secs(1)), "{peer:?}");
@@ -279,7 +279,7 @@ async fn what_the_strategy_last_said_stays_when_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_strategy_that_panics_is_started_again_after_pauses_that_grow() {
+async fn restarts_panicking_strategy_with_backoff() {
     let (net, begin) = (net(), Instant::now());
     let (builder, mut events) = builder(&net, [Topology::new("ours", Shaky::default())]);
     let _cluster = builder.start().await.unwrap();
@@ -289,31 +289,31 @@ async fn a_strategy_that_panics_is_started_again_after_pauses_that_grow() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn names_of_topologies_are_different() {
+async fn rejects_duplicate_topology_names() {
     let (_first, first) = told("ours");
     let (_second, second) = told("ours");
     let error = builder(&net(), [first, second]).0.start().await.unwrap_err();
-    assert_eq!(error.to_string(), "there are two topologies named \"ours\"");
+    assert_eq!(error.to_string(), "two topologies are named \"ours\"; rename one of them");
 }
 
 #[tokio::test(start_paused = true)]
-async fn figures() {
+async fn records_metrics() {
     let recorder = DebuggingRecorder::new();
-    let figures = recorder.snapshotter();
+    let snapshotter = recorder.snapshotter();
     let _guard = metrics::set_default_local_recorder(&recorder);
     let net = net();
     net.refusing.lock().unwrap().extend(names(&["b@h"]));
-    let (say, topology) = told("ours");
+    let (results, topology) = told("ours");
     let (builder, mut events) = builder(&net, [topology]);
-    say.send(Ok(names(&["a@h", "b@h"]))).unwrap();
+    results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
     let _cluster = builder.start().await.unwrap();
     for _ in 0..2 {
         next(&mut events).await;
     }
-    say.send(Err("no".to_owned())).unwrap();
+    results.send(Err("no".to_owned())).unwrap();
     next(&mut events).await;
     tokio::time::sleep(Duration::from_millis(1)).await;
-    let figures: Vec<(String, u64)> = figures
+    let values: Vec<(String, u64)> = snapshotter
         .snapshot()
         .into_vec()
         .into_iter()
@@ -324,7 +324,7 @@ async fn figures() {
             let value = match value {
                 DebugValue::Counter(value) => value,
                 DebugValue::Gauge(value) => value.0 as u64,
-                DebugValue::Histogram(_) => panic!("there is none"),
+                DebugValue::Histogram(_) => panic!("unexpected histogram"),
             };
             (format!("{}{}", key.name(), outcome.unwrap_or_default()), value)
         })
@@ -337,6 +337,6 @@ async fn figures() {
         ("beamline_cluster_dials_total ok", 1),
         ("beamline_cluster_dials_total error", 1),
     ] {
-        assert!(figures.contains(&(name.to_owned(), value)), "{name} {value} in {figures:?}");
+        assert!(values.contains(&(name.to_owned(), value)), "{name} {value} in {values:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Strategies on real sockets of this machine's loopback, with stand-ins for the nodes.
+//! Tests the strategies on real loopback sockets, with fake nodes.
 
 use std::{
     collections::BTreeSet,
@@ -11,17 +11,18 @@ use std::{
 use beamline_cluster::{
     Cluster, ClusterEvent, Connector, ErlangHosts, Gossip, LocalEpmd, Secret, Topologies, Topology,
 };
+use beamline_node::ErrorChain;
 use beamline_node::epmd::{Client, Epmd, Registrant, Registration, Server, ServerOptions, register};
 use beamline_proto::{NodeName, gossip};
 use socket2::{Domain, Socket, Type};
 use tokio::time::{Instant, sleep};
 
-/// A node that is connected to whomever it is told to connect to.
+/// A connector whose dials always succeed.
 #[derive(Clone)]
 pub(crate) struct Fake {
     name: NodeName,
     dialed: Arc<Mutex<Vec<NodeName>>>,
-    /// Where discovery has found nodes.
+    /// The address hints received from discovery.
     hints: Arc<Mutex<Vec<(String, IpAddr)>>>,
 }
 
@@ -68,7 +69,7 @@ fn free_udp_port() -> u16 {
     std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// Gossip that stays on this machine.
+/// Returns a gossip configuration whose heartbeats stay on this machine.
 fn on_loopback(port: u16) -> Gossip {
     let mut gossip = Gossip::default();
     gossip.port = port;
@@ -84,12 +85,12 @@ async fn start(node: &Fake, topology: Topology) -> Cluster {
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < deadline, "never came: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// A socket that shares the port as Erlang's does, and is in the group.
+/// Opens a socket that joins the group and shares the port like an Erlang node.
 fn neighbour(config: &Gossip) -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
     socket.set_reuse_address(true).unwrap();
@@ -112,12 +113,12 @@ async fn heartbeats_of_nodes_without_distribution_are_ignored() {
     }
     until("the last heartbeat", || node.dialed().contains("last@here")).await;
     assert_eq!(node.dialed(), BTreeSet::from(["last@here".to_owned()]));
-    // It is dialed where its heartbeat came from.
+    // The heartbeat's source address is passed on as a hint.
     assert_eq!(*node.hints.lock().unwrap(), [("last@here".to_owned(), Ipv4Addr::LOCALHOST.into())]);
 }
 
 #[tokio::test]
-async fn six_nodes_hear_of_each_other_by_their_first_heartbeats() {
+async fn six_nodes_find_each_other_with_first_heartbeats() {
     let config = on_loopback(free_udp_port());
     let nodes: Vec<_> = (1..=6).map(|i| Fake::new(&format!("n{i}@127.0.0.1"))).collect();
     let mut clusters = Vec::new();
@@ -125,20 +126,20 @@ async fn six_nodes_hear_of_each_other_by_their_first_heartbeats() {
         clusters.push(start(node, Topology::new("gossip", config.clone())).await);
     }
     let begin = Instant::now();
-    // Of each two one knows the other: its dial connects both.
+    // One dial per pair is enough to connect both nodes.
     until("every pair", || nodes.iter().map(|node| node.dialed().len()).sum::<usize>() >= 15).await;
     assert!(begin.elapsed() < Duration::from_millis(500), "{:?}", begin.elapsed());
 }
 
 #[tokio::test]
-async fn the_port_is_shared_and_the_first_heartbeat_comes_at_once() {
+async fn shares_port_and_sends_first_heartbeat_immediately() {
     let config = on_loopback(free_udp_port());
     let neighbour = neighbour(&config);
     let node = Fake::new("me@127.0.0.1");
     let begin = Instant::now();
     let cluster = start(&node, Topology::new("gossip", config.clone())).await;
     let mut events = cluster.events();
-    let heard = tokio::task::spawn_blocking({
+    let received = tokio::task::spawn_blocking({
         let neighbour = neighbour.try_clone().unwrap();
         move || {
             let mut packet = [0; 100];
@@ -146,7 +147,7 @@ async fn the_port_is_shared_and_the_first_heartbeat_comes_at_once() {
             packet[..length].to_vec()
         }
     });
-    assert_eq!(heard.await.unwrap(), gossip::encode(&node.name));
+    assert_eq!(received.await.unwrap(), gossip::encode(&node.name));
     assert!(begin.elapsed() < Duration::from_millis(500));
 
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
@@ -160,7 +161,7 @@ async fn the_port_is_shared_and_the_first_heartbeat_comes_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hundred_thousand_junk_datagrams() {
+async fn survives_a_hundred_thousand_junk_datagrams() {
     let config = on_loopback(free_udp_port());
     let neighbour = neighbour(&config);
     let node = Fake::new("me@127.0.0.1");
@@ -181,7 +182,7 @@ async fn a_hundred_thousand_junk_datagrams() {
     })
     .await
     .unwrap();
-    until("the real one", || {
+    until("the real heartbeat", || {
         neighbour.send_to(&gossip::encode(&"real@127.0.0.1".parse().unwrap()), group).unwrap();
         node.dialed().contains("real@127.0.0.1")
     })
@@ -190,12 +191,12 @@ async fn a_hundred_thousand_junk_datagrams() {
 }
 
 #[tokio::test]
-async fn dropping_the_cluster_ends_it() {
+async fn dropping_the_cluster_closes_its_socket() {
     let config = on_loopback(free_udp_port());
     let node = Fake::new("me@127.0.0.1");
     let cluster = start(&node, Topology::new("gossip", config.clone())).await;
     drop(cluster);
-    // Its socket did not share the port with one that does not share either.
+    // An exclusive bind only succeeds once the gossip socket is closed.
     let mut free = false;
     let deadline = Instant::now() + Duration::from_secs(5);
     while !free && Instant::now() < deadline {
@@ -211,7 +212,7 @@ async fn registered(port: u16, alive: &str) -> Registration {
 }
 
 #[tokio::test]
-async fn local_epmd_finds_who_is_there_and_who_comes_later() {
+async fn local_epmd_finds_existing_and_later_nodes() {
     let mut options = ServerOptions::default();
     options.port = 0;
     options.addresses = Some(vec![]);
@@ -224,14 +225,14 @@ async fn local_epmd_finds_who_is_there_and_who_comes_later() {
     local_epmd.port = Some(port);
     local_epmd.polling_interval = Duration::from_millis(20);
     let _cluster = start(&node, Topology::new("local_epmd", local_epmd)).await;
-    until("the early one", || node.dialed() == BTreeSet::from(["early@127.0.0.1".to_owned()])).await;
+    until("the early node", || node.dialed() == BTreeSet::from(["early@127.0.0.1".to_owned()])).await;
     let _late = registered(port, "late").await;
-    until("the late one", || node.dialed().contains("late@127.0.0.1")).await;
+    until("the late node", || node.dialed().contains("late@127.0.0.1")).await;
     assert!(!node.dialed().contains("me@127.0.0.1"));
 }
 
 #[tokio::test]
-async fn local_epmd_waits_for_an_epmd_that_is_not_there() {
+async fn local_epmd_waits_for_epmd_to_start() {
     let port = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     let node = Fake::new("me@127.0.0.1");
     let mut local_epmd = LocalEpmd::default();
@@ -243,11 +244,11 @@ async fn local_epmd_waits_for_an_epmd_that_is_not_there() {
     options.addresses = Some(vec![]);
     let _server = Server::bind(options).await.unwrap();
     let _later = registered(port, "later").await;
-    until("the later one", || node.dialed().contains("later@127.0.0.1")).await;
+    until("the later node", || node.dialed().contains("later@127.0.0.1")).await;
 }
 
 #[tokio::test]
-async fn with_a_secret_only_those_who_share_it_are_heard() {
+async fn accepts_only_heartbeats_with_the_same_secret() {
     let config = on_loopback(free_udp_port());
     let mut secret = config.clone();
     secret.secret = Some(Secret::new(b"somepassword"));
@@ -257,29 +258,29 @@ async fn with_a_secret_only_those_who_share_it_are_heard() {
     let mut events = builder.events();
     let _cluster = builder.start().await.unwrap();
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
-    let stranger: NodeName = "stranger@there".parse().unwrap();
+    let outsider: NodeName = "stranger@there".parse().unwrap();
     for vector in 0..20 {
-        neighbour.send_to(&gossip::encode(&stranger), group).unwrap();
-        neighbour.send_to(&Secret::new(b"another").encode(&stranger, [vector; 16]), group).unwrap();
+        neighbour.send_to(&gossip::encode(&outsider), group).unwrap();
+        neighbour.send_to(&Secret::new(b"another").encode(&outsider, [vector; 16]), group).unwrap();
     }
-    let friend: NodeName = "friend@there".parse().unwrap();
-    neighbour.send_to(&Secret::new(b"somepassword").encode(&friend, [7; 16]), group).unwrap();
-    let mut told = Vec::new();
+    let member: NodeName = "friend@there".parse().unwrap();
+    neighbour.send_to(&Secret::new(b"somepassword").encode(&member, [7; 16]), group).unwrap();
+    let mut reasons = Vec::new();
     loop {
         match events.next().await.unwrap() {
-            ClusterEvent::Foreign { what, .. } => told.push(what),
+            ClusterEvent::Foreign { what, .. } => reasons.push(what),
             ClusterEvent::Connected { node, .. } => {
-                assert_eq!(node, friend);
+                assert_eq!(node, member);
                 break;
             }
             other => assert!(matches!(other, ClusterEvent::Discovered { .. }), "{other:?}"),
         }
     }
-    told.sort();
-    assert_eq!(told.len(), 2, "{told:?}");
+    reasons.sort();
+    assert_eq!(reasons.len(), 2, "{reasons:?}");
     assert!(
-        told[0].starts_with("decryption failed") && told[1].starts_with("heartbeats without encryption"),
-        "{told:?}"
+        reasons[0].starts_with("decryption failed") && reasons[1].starts_with("heartbeats without encryption"),
+        "{reasons:?}"
     );
     assert_eq!(node.dialed(), BTreeSet::from(["friend@there".to_owned()]));
 }
@@ -295,21 +296,24 @@ async fn nodes_with_a_secret_and_broadcast_find_each_other() {
     let (a, b) = (Fake::new("a@h"), Fake::new("b@h"));
     let _a = start(&a, Topology::new("gossip", config.clone())).await;
     let _b = start(&b, Topology::new("gossip", config)).await;
-    until("one hears the other", || a.dialed().contains("b@h") || b.dialed().contains("a@h")).await;
+    until("either node to dial the other", || a.dialed().contains("b@h") || b.dialed().contains("a@h")).await;
 }
 
 #[tokio::test]
-async fn a_multicast_interface_of_another_machine_is_an_error_that_says_so() {
+async fn non_local_multicast_interface_is_an_error() {
     let mut config = on_loopback(free_udp_port());
     config.multicast_if = Some(Ipv4Addr::new(192, 0, 2, 1));
     let node = Fake::new("me@127.0.0.1");
     let topology = Topology::new("lan", config);
-    let error = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap_err().to_string();
-    assert!(error.starts_with("[libcluster:lan] cannot join the multicast group 239.255.77.1 on 192.0.2.1"), "{error}");
+    let error = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap_err();
+    let error = ErrorChain(&error).to_string();
+    let expected =
+        "[libcluster:lan] cannot start the strategy: cannot join the multicast group 239.255.77.1 on 192.0.2.1";
+    assert!(error.starts_with(expected), "{error}");
 }
 
 #[tokio::test]
-async fn erlang_hosts_reads_its_file_again_and_keeps_who_is_connected() {
+async fn erlang_hosts_rereads_its_file() {
     let mut options = ServerOptions::default();
     options.port = 0;
     options.addresses = Some(vec![]);
@@ -330,6 +334,6 @@ async fn erlang_hosts_reads_its_file_again_and_keeps_who_is_connected() {
     assert_eq!(events.next().await, Some(ClusterEvent::AnswerKept { topology, reason }));
     let _a = registered(port, "a").await;
     std::fs::write(&path, "'127.0.0.1'.\n'nowhere.invalid'.\n").unwrap();
-    until("a is dialed", || node.dialed().contains("a@127.0.0.1")).await;
+    until("a dial to node a", || node.dialed().contains("a@127.0.0.1")).await;
     assert!(cluster.status().topologies[0].last_error.is_none());
 }

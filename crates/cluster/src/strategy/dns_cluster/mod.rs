@@ -1,9 +1,9 @@
-//! All nodes at the addresses that a DNS query returns, whatever they are called. Finds Phoenix applications that use the Elixir
-//! package `dns_cluster`. Cargo feature `dns`.
+//! Finds all nodes at the addresses that a DNS query returns, regardless of their names. Works with Phoenix
+//! applications that use the Elixir package `dns_cluster`. Requires the cargo feature `dns`.
 //!
-//! Choose it for applications on Fly.io, in Kubernetes or on ECS whose nodes have their IP address after the `@`
-//! (`shop-01HQ3@fdaa:0:1::2`). The part before the `@` may change with every deployment: the epmd of each address is asked which
-//! nodes are there. The variable that Phoenix applications have is enough to start it:
+//! Use it on Fly.io, Kubernetes or ECS when node names end in an IP address (`shop-01HQ3@fdaa:0:1::2`). The part before
+//! the `@` can change with every deployment, because the strategy gets the names from epmd at each address. To start
+//! it, set the same variable that Phoenix applications use:
 //!
 //! ```sh
 //! DNS_CLUSTER_QUERY=shop.internal app --name prices@$FLY_PRIVATE_IP --cookie secret
@@ -20,23 +20,23 @@
 //! | --- | --- | --- |
 //! | `query` | none, required | the name to query, or a list of names; the variable may have several, separated by commas |
 //! | `interval` | 5000 | ms from the start of one poll to the start of the next |
-//! | `resource_types` | `["a", "aaaa", "srv"]` | the records to ask for; the hosts of SRV records are resolved |
+//! | `resource_types` | `["a", "aaaa", "srv"]` | the record types to query; SRV targets are resolved |
 //! | `node_prefix` | none | join only nodes whose name starts with this |
-//! | `node_pattern` | none | join only nodes whose name matches this, where `*` stands for any text: `"*-web"` |
-//! | `node_basename` | none | join the node of this name at each address, without asking epmd: for nodes that run without epmd on a fixed port |
-//! | `epmd_port` | the program's, or `ERL_EPMD_PORT`, or 4369 | the port of epmd at each address |
-//! | `epmd_timeout` | 2000 | ms that an epmd may take to answer |
+//! | `node_pattern` | none | join only nodes whose name matches this, where `*` matches any text: `"*-web"` |
+//! | `node_basename` | none | skip epmd and join the node with this name at each address; for nodes that run on a fixed port without epmd |
+//! | `epmd_port` | the program's setting, else `ERL_EPMD_PORT`, else 4369 | the epmd port at each address |
+//! | `epmd_timeout` | 2000 | timeout in ms for each epmd query |
 //! | `nameserver`, `search`, `ndots`, `deadline` | | see [`dns`] |
 //!
-//! `query`, `interval` and `resource_types` are options of the Elixir package. Its `connect_timeout` is accepted and ignored. The
-//! three `node_` keys are about the part of a name before the `@`; only one of them can be set. For several base names use several
-//! topologies.
+//! `query`, `interval` and `resource_types` are the Elixir package's options. Its `connect_timeout` is accepted but
+//! ignored. The three `node_` keys apply to the part of a name before the `@`, and you can only set one of them. To
+//! match several base names, use several topologies.
 //!
-//! Nodes that are missing from an answer stay connected, unless the topology has `prune = true`. While an epmd does not answer, its
-//! last answer counts. Up to 128 epmds are asked at once, and up to 1024 hosts of SRV records are resolved.
+//! Nodes that are missing from an answer stay connected unless the topology sets `prune = true`. If an epmd does not
+//! respond, its last reply is used. The strategy queries up to 128 epmds at once and resolves up to 1024 SRV targets.
 //!
-//! Left out are the nodes that the script of an Elixir release starts for its commands `rpc` and `remote`. Nodes that cannot join,
-//! because they have a short name or another cookie, are logged once and tried again at growing intervals.
+//! The temporary nodes that an Elixir release starts for its `rpc` and `remote` commands are skipped. Nodes that cannot
+//! join because they have a short name or a different cookie are logged once and retried with backoff.
 //!
 //! In Rust: `DnsCluster::new("shop.internal")`.
 
@@ -49,7 +49,7 @@ use std::{
     time::Duration,
 };
 
-use beamline_node::{dns::DnsOptions, epmd::Client};
+use beamline_node::{ErrorChain, dns::DnsOptions, epmd::Client};
 use beamline_proto::NodeName;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -63,13 +63,12 @@ use super::{
 };
 use crate::{Reports, config::Section, reports::lasting};
 
-/// How long an epmd may take to answer, unless set.
 const EPMD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// As in Erlang's resolver, the search list comes first only for a name without a dot.
+/// Like Erlang's resolver, try the search domains first only for names without a dot.
 const NDOTS: usize = 1;
 
-/// The configuration of the strategy.
+/// The `dns_cluster` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DnsCluster {
@@ -77,33 +76,33 @@ pub struct DnsCluster {
     pub queries: Vec<String>,
     /// The time from the start of one poll to the start of the next.
     pub interval: Duration,
-    /// The records to ask for.
+    /// The record types to query.
     pub resource_types: Vec<ResourceType>,
-    /// Which nodes join.
+    /// The filter that selects the nodes to connect to.
     pub nodes: NodeSelection,
-    /// The port of epmd at each address; `None` is the one that this program's nodes ask.
+    /// The epmd port at each address. `None` uses the same port as this program's nodes.
     pub epmd_port: Option<u16>,
-    /// How long an epmd may take to answer.
+    /// The timeout for each epmd query.
     pub epmd_timeout: Duration,
-    /// Which name servers to ask, and how.
+    /// The DNS resolver settings.
     pub options: DnsOptions,
 }
 
-/// A type of DNS records.
+/// A DNS record type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ResourceType {
     /// IPv4 addresses.
     A,
     /// IPv6 addresses.
     Aaaa,
-    /// Hosts of services, which are resolved.
+    /// Service records, whose target hosts are then resolved.
     Srv,
 }
 
 impl DnsCluster {
     pub(crate) const MODULE: &str = "DNSCluster";
 
-    /// All nodes at the addresses of this name.
+    /// Creates a strategy that finds all nodes at the addresses of `query`.
     pub fn new(query: impl Into<String>) -> Self {
         let mut options = DnsOptions::default();
         options.ndots = Some(NDOTS);
@@ -118,7 +117,8 @@ impl DnsCluster {
         }
     }
 
-    /// By the value of `DNS_CLUSTER_QUERY`: one name, or several separated by commas. `None` if there is none in it.
+    /// Parses a `DNS_CLUSTER_QUERY` value: one or more names, separated by commas. Returns `None` if it contains no
+    /// name.
     pub fn from_variable(value: &str) -> Option<Self> {
         let queries = value.split(',').map(str::trim).filter(|query| !query.is_empty()).map(str::to_owned);
         let queries: Vec<_> = queries.collect();
@@ -137,7 +137,7 @@ impl DnsCluster {
         config.nodes = NodeSelection::read(section);
         config.epmd_port = section.port("epmd_port");
         config.epmd_timeout = section.milliseconds("epmd_timeout").unwrap_or(config.epmd_timeout);
-        // How long a connection may take is the node's setting.
+        // Accepted but ignored: the connect timeout is configured on the node.
         section.milliseconds("connect_timeout");
         dns::read_servers(section, &mut config.options);
         dns::read_search(section, &mut config.options);
@@ -173,7 +173,7 @@ impl Strategy for DnsCluster {
                 ticks.tick().await;
                 match poller.poll().await {
                     Ok(nodes) => reports.polled(nodes).await,
-                    Err(error) => reports.failed(error).await,
+                    Err(error) => reports.failed_with(&error).await,
                 }
             }
         }))
@@ -184,13 +184,13 @@ impl Strategy for DnsCluster {
     }
 }
 
-/// What is known from one poll to the next.
+/// The state kept between polls.
 #[derive(Debug)]
 struct Poller {
     config: DnsCluster,
     epmd_port: u16,
     queries: Queries,
-    /// The nodes that the epmd of each address has.
+    /// The nodes last listed by the epmd at each address.
     nodes: LastAnswers<IpAddr, Vec<NodeName>>,
 }
 
@@ -204,7 +204,7 @@ impl Poller {
         }
     }
 
-    /// The nodes that should be in the cluster.
+    /// Returns the nodes that belong to the cluster.
     async fn poll(&mut self) -> Result<Vec<NodeName>, LookupError> {
         let addresses = self.queries.poll().await?;
         if let NodeSelection::Basename(base) = &self.config.nodes {
@@ -212,14 +212,17 @@ impl Poller {
             return Ok(nodes.collect());
         }
         let (port, time_limit, selection) = (self.epmd_port, self.config.epmd_timeout, self.config.nodes.clone());
-        let ask = |address: IpAddr| {
+        let query = |address: IpAddr| {
             let client = Client::new(SocketAddr::new(address, port)).deadline(time_limit);
             let selection = selection.clone();
-            async move { client.names().await.map(|listed| selection.nodes_at(address, &listed)) }
+            async move {
+                let listed = client.names().await.map_err(|error| ErrorChain(&error).to_string());
+                listed.map(|listed| selection.nodes_at(address, &listed))
+            }
         };
-        let is_answered = self.nodes.refresh(&addresses, time_limit, ask).await;
+        let any_replied = self.nodes.refresh(&addresses, time_limit, query).await;
         let nodes: Vec<_> = self.nodes.iter().flat_map(|(_, nodes)| nodes).cloned().collect();
-        if !is_answered {
+        if !any_replied {
             let hosts = addresses.into_iter().map(dns::erlang_address).collect();
             return Err(LookupError::NoEpmd { hosts, port });
         }

@@ -1,9 +1,9 @@
-//! The addresses behind DNS queries: those of the A and AAAA records, and of the hosts that the SRV records name.
+//! Resolves DNS queries to addresses, using A records, AAAA records and the targets of SRV records.
 
 use std::{collections::BTreeSet, mem, net::IpAddr, pin::pin, time::Duration};
 
 use beamline_node::{
-    Family,
+    ErrorChain, Family,
     dns::{Dns, DnsError, DnsReason},
 };
 use tokio::{task::JoinSet, time::timeout};
@@ -15,10 +15,10 @@ use crate::strategy::{
     last_answers::LastAnswers,
 };
 
-/// How long to wait for the SRV records when there are addresses already. Some servers do not answer such queries.
+/// How long to wait for SRV records once addresses have been found. Some servers never answer SRV queries.
 const SRV_LIMIT: Duration = Duration::from_secs(2);
 
-/// SRV records beyond these are ignored. Each costs a look-up of its own.
+/// The maximum number of SRV targets to resolve. Each one needs a separate lookup.
 const MAX_TARGETS: usize = 1024;
 
 type Addresses = Result<Vec<IpAddr>, DnsError>;
@@ -30,26 +30,26 @@ pub(super) struct Queries {
     queries: Vec<Query>,
 }
 
-/// One query, asked again and again.
+/// One polled DNS name and its latest results.
 #[derive(Debug)]
 struct Query {
     name: String,
-    /// For the A and AAAA records, if they are wanted.
+    /// The A and AAAA lookup, if enabled.
     addresses: Option<AddressLookup>,
-    /// For the SRV records, if they are wanted.
+    /// The SRV lookup, if enabled.
     services: Option<ServiceLookup>,
-    /// What was last found by records of each kind.
+    /// The latest result of each lookup.
     host_addresses: Vec<IpAddr>,
     service_addresses: Vec<IpAddr>,
     /// The last failure, so that it is logged once.
     failure: Option<LookupError>,
 }
 
-/// The addresses of the hosts that SRV records name.
+/// A lookup that resolves the targets of SRV records.
 #[derive(Debug)]
 struct ServiceLookup {
     dns: Dns,
-    /// Caches addresses: there may be many hosts, and all nodes ask for all of them.
+    /// A caching client, because there can be many targets and every node resolves all of them.
     hosts_dns: Dns,
     family: Option<Family>,
     hosts: LastAnswers<String, Vec<IpAddr>>,
@@ -61,7 +61,7 @@ impl Queries {
         Self { topology: topology.to_owned(), queries }
     }
 
-    /// The addresses behind all queries. A query that fails keeps its last addresses. It is an error if all of them fail.
+    /// Returns the addresses from all queries. A failed query keeps its previous addresses. Fails if all queries fail.
     pub(super) async fn poll(&mut self) -> Result<BTreeSet<IpAddr>, LookupError> {
         let mut polls = JoinSet::new();
         for mut query in mem::take(&mut self.queries) {
@@ -86,13 +86,13 @@ impl Queries {
             let failure = self.queries.iter().find_map(|query| query.failure.clone());
             return failure.map_or_else(|| Ok(BTreeSet::new()), Err);
         }
-        // The failure of a whole poll is logged by the reconciler.
+        // Log partial failures here. The reconciler only logs a poll that fails completely.
         for failure in failures {
-            warn!("[libcluster:{}] {failure}", self.topology);
+            warn!("[libcluster:{}] {}", self.topology, ErrorChain(&failure));
         }
         let addresses: BTreeSet<_> = self.queries.iter().flat_map(Query::addresses).collect();
         if addresses.is_empty() {
-            // There are SRV records, and none of their hosts could be resolved.
+            // SRV records exist, but none of their targets could be resolved.
             let names: Vec<_> = self.queries.iter().map(|query| &*query.name).collect();
             return Err(LookupError::NoNames { service: names.join(", "), hosts: Vec::new() });
         }
@@ -126,13 +126,12 @@ impl Query {
         }
     }
 
-    /// The addresses that are known by now.
     fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.host_addresses.iter().chain(&self.service_addresses).copied()
     }
 
-    /// Asks again. It is an error if there are no records of any type; what is known then stays. So does what is known by records of
-    /// one type while the query for that type fails.
+    /// Refreshes the addresses. If no record type yields a result, this fails and keeps all previous addresses. If the
+    /// query for only one type fails, that type keeps its previous addresses.
     async fn poll(&mut self) -> Result<(), DnsError> {
         let (by_host, by_service) = self.ask().await;
         match (by_host, by_service) {
@@ -145,7 +144,8 @@ impl Query {
         }
     }
 
-    /// The addresses by A and AAAA records, and those by SRV records. `None` if they are not wanted, or late.
+    /// Runs the A/AAAA lookup and the SRV lookup concurrently. A result is `None` if its lookup is disabled or too
+    /// slow.
     async fn ask(&mut self) -> (Option<Addresses>, Option<Addresses>) {
         let by_host = async {
             match &self.addresses {
@@ -173,7 +173,7 @@ impl Query {
     }
 }
 
-/// A failed query changes nothing; that there are no such records is an answer.
+/// Stores the result of a lookup. "No such name" and "no records" clear the addresses, and other errors keep them.
 fn update(known: &mut Vec<IpAddr>, result: Option<Addresses>) {
     match result {
         Some(Ok(addresses)) => *known = addresses,
@@ -188,11 +188,11 @@ impl ServiceLookup {
         let targets = targets.into_iter().take(MAX_TARGETS).map(|host| host + ".").collect();
         let deadline = self.dns.options().deadline;
         let (dns, family) = (&self.hosts_dns, self.family);
-        let ask = |host: String| {
+        let query = |host: String| {
             let dns = dns.clone();
             async move { dns.addresses(&host, family).await.map(|answer| answer.records) }
         };
-        self.hosts.refresh(&targets, deadline, ask).await;
+        self.hosts.refresh(&targets, deadline, query).await;
         Ok(self.hosts.iter().flat_map(|(_, addresses)| addresses).copied().collect())
     }
 }

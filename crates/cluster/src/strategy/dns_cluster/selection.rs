@@ -1,4 +1,4 @@
-//! Which of the nodes at an address join the cluster.
+//! Selects which of the nodes at an address to connect to.
 
 use std::net::IpAddr;
 
@@ -7,18 +7,18 @@ use beamline_proto::NodeName;
 
 use crate::{config::Section, strategy::dns};
 
-/// Which nodes join, by the part of their name before the `@`.
+/// A filter on the part of a node's name before the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum NodeSelection {
-    /// All that the epmd of an address has.
+    /// Every node registered with epmd.
     #[default]
     All,
-    /// Those whose name starts with this.
+    /// Nodes whose name starts with this prefix.
     Prefix(String),
-    /// Those whose name matches this pattern, where `*` stands for any text.
+    /// Nodes whose name matches this pattern, where `*` matches any text.
     Pattern(String),
-    /// The node of this name at each address. No epmd is asked.
+    /// The node with exactly this name at each address. epmd is not queried.
     Basename(String),
 }
 
@@ -44,7 +44,7 @@ impl NodeSelection {
         }
     }
 
-    /// The names of the nodes that an epmd listed and that join.
+    /// Returns the full names of the listed nodes that pass the filter.
     pub(super) fn nodes_at(&self, address: IpAddr, listed: &[Listed]) -> Vec<NodeName> {
         let host = dns::erlang_address(address);
         let names = listed.iter().map(|node| node.name.to_string());
@@ -62,15 +62,15 @@ impl NodeSelection {
     }
 }
 
-/// Whether the script of an Elixir release gives its commands such a name: `rpc-1f3a-shop`, `rem-1f3a-shop`. They run for a moment,
-/// often as health checks.
+/// Returns whether the name belongs to an Elixir release command, such as `rpc-1f3a-shop` or `rem-1f3a-shop`. These
+/// nodes are short-lived, and are often health checks.
 fn is_release_command(name: &str) -> bool {
     let rest = name.strip_prefix("rpc-").or_else(|| name.strip_prefix("rem-"));
     let random = rest.and_then(|rest| rest.split_once('-')).map_or("", |(random, _)| random);
     (1..=5).contains(&random.len()) && random.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Whether the whole name matches the pattern.
+/// Returns whether the whole name matches the pattern.
 fn matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = name.strip_prefix(parts.next().unwrap_or_default()) else { return false };
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn star_matches_any_text() {
         for (pattern, matching, others) in [
             ("shop", &["shop"][..], &["shop1", "ashop", ""][..]),
             ("shop-*", &["shop-", "shop-01"], &["shop", "a-shop-01"]),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_a_release_do_not_join() {
+    fn skips_release_command_nodes() {
         for name in ["rpc-1f3a-shop", "rem-1f3a-shop-01HQ", "rpc-0-a"] {
             assert!(!NodeSelection::All.selects(name), "{name}");
         }

@@ -1,7 +1,7 @@
-//! How the API is reached: the files of the pod's service account, or a kubeconfig.
+//! Builds a Kubernetes API client from the pod's service account or from a kubeconfig.
 //!
-//! The files are read again for every question, since tokens are renewed and authorities change; a new client is made when
-//! they differ. No connection is ever made whose certificate is not verified, and what the files hold is never printed.
+//! Tokens and CA certificates are rotated, so the files are reread before every request and the client is rebuilt when
+//! they change. The server's certificate is always verified, and the file contents are never printed.
 
 use std::{
     env,
@@ -30,10 +30,10 @@ use tower::ServiceBuilder;
 
 use super::{Kubernetes, KubernetesError, error::cause};
 
-/// A connection that says nothing is tried after this time, and again at the same pace, thrice.
+/// The idle time before the first TCP keepalive probe, and the interval between the three probes.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// What the files hold. Has no `Debug`: there is a token in it.
+/// The contents of the credential files. This does not implement `Debug`, because it holds a token.
 #[derive(PartialEq, Eq)]
 pub(super) enum Files {
     ServiceAccount {
@@ -49,19 +49,19 @@ pub(super) enum Files {
     },
 }
 
-/// A way to the API.
+/// An authenticated API client.
 pub(super) struct Session {
     pub(super) client: Client,
-    /// Its address, for errors.
+    /// The server's address, for error messages.
     pub(super) server: String,
     pub(super) namespace: String,
-    /// What is shown to it, in words.
+    /// A description of the credentials, for error messages.
     pub(super) credentials: String,
     program: Option<String>,
 }
 
 impl Session {
-    /// Why a question failed.
+    /// Describes a failed request without revealing secrets.
     pub(super) fn told(&self, error: &kube::Error) -> String {
         told(error, self.program.as_deref())
     }
@@ -76,7 +76,7 @@ impl Files {
             return Ok(Files::ServiceAccount {
                 token: text(&token_path)?,
                 authority: read(&authority_path)?,
-                // Not there for accounts that were put together by hand.
+                // Manually assembled service account directories can lack this file.
                 namespace: text(&folder.join("namespace")).ok().filter(|namespace| !namespace.is_empty()),
                 token_path,
                 authority_path,
@@ -93,7 +93,7 @@ impl Files {
         Ok(Files::Kubeconfig { paths, contents })
     }
 
-    /// Makes the client. Blocks: a kubeconfig may have a program run that gives the token.
+    /// Builds the client. This blocks, because a kubeconfig can run a credential plugin to get the token.
     pub(super) fn open(&self, config: &Kubernetes) -> Result<Session, KubernetesError> {
         let (mut access, credentials) = match self {
             Files::ServiceAccount { token_path, token, authority_path, authority, .. } => {
@@ -104,12 +104,12 @@ impl Files {
                     return Err(KubernetesError::NoCertificate { path: authority_path.clone() });
                 }
                 let mut access = Config::new(server);
-                access.root_cert = Some(authorities.iter().map(|one| one.to_vec()).collect());
+                access.root_cert = Some(authorities.iter().map(|certificate| certificate.to_vec()).collect());
                 access.auth_info.token = Some(token.clone().into());
                 (access, format!("the token in {token_path:?}"))
             }
             Files::Kubeconfig { paths, .. } => {
-                (from_kubeconfig(paths)?, format!("the credentials of the kubeconfig {:?}", paths[0]))
+                (from_kubeconfig(paths)?, format!("the credentials in the kubeconfig {:?}", paths[0]))
             }
         };
         let server = shown(&access.cluster_url);
@@ -117,11 +117,11 @@ impl Files {
         access.connect_timeout = Some(config.deadline / 3);
         let program = program(&access.auth_info);
         let client = client(&access, program.as_deref())?;
-        let of_files = match self {
+        let default_namespace = match self {
             Files::ServiceAccount { namespace, .. } => namespace.clone(),
             Files::Kubeconfig { .. } => Some(access.default_namespace.clone()),
         };
-        let namespace = config.namespace.clone().or(of_files).unwrap_or_else(|| "default".to_owned());
+        let namespace = config.namespace.clone().or(default_namespace).unwrap_or_else(|| "default".to_owned());
         Ok(Session { client, server, namespace, credentials, program })
     }
 }
@@ -135,7 +135,7 @@ fn text(path: &Path) -> Result<String, KubernetesError> {
     Ok(text.trim().to_owned())
 }
 
-/// The kubeconfigs that the environment has, as `kubectl` looks for them.
+/// Finds kubeconfig files the same way as `kubectl`.
 fn kubeconfigs() -> Vec<PathBuf> {
     let named = env::var_os("KUBECONFIG").map(|paths| env::split_paths(&paths).collect::<Vec<_>>()).unwrap_or_default();
     let named: Vec<_> = named.into_iter().filter(|path| !path.as_os_str().is_empty()).collect();
@@ -147,41 +147,41 @@ fn kubeconfigs() -> Vec<PathBuf> {
 }
 
 fn from_kubeconfig(paths: &[PathBuf]) -> Result<Config, KubernetesError> {
-    let wrong = |error: KubeconfigError| KubernetesError::Kubeconfig {
+    let to_error = |error: KubeconfigError| KubernetesError::Kubeconfig {
         reason: match error {
-            // Its text shows the place, and there may be a token in it.
-            KubeconfigError::Parse(_) => "its YAML cannot be read".to_owned(),
+            // The parser's message quotes the input, which may contain a token.
+            KubeconfigError::Parse(_) => "invalid YAML".to_owned(),
             other => cause(&other),
         },
     };
     let merge = |all: Kubeconfig, path: &PathBuf| all.merge(Kubeconfig::read_from(path)?);
-    let kubeconfig = paths.iter().try_fold(Kubeconfig::default(), merge).map_err(wrong)?;
-    // It is `async` in name only.
+    let kubeconfig = paths.iter().try_fold(Kubeconfig::default(), merge).map_err(to_error)?;
+    // This function is `async` but never waits.
     let options = KubeConfigOptions::default();
     let access = Config::from_custom_kubeconfig(kubeconfig, &options);
-    tokio::runtime::Handle::current().block_on(access).map_err(wrong)
+    tokio::runtime::Handle::current().block_on(access).map_err(to_error)
 }
 
-/// Never to anybody who is not verified.
+/// Rejects configurations that would send credentials to an unverified server.
 fn verified(access: &Config, server: &str) -> Result<(), KubernetesError> {
     if access.accept_invalid_certs {
         return Err(KubernetesError::Unverified { server: server.to_owned() });
     }
-    let here = access.cluster_url.host().is_some_and(|host| {
+    let is_local = access.cluster_url.host().is_some_and(|host| {
         let host = host.trim_matches(['[', ']']);
         host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     });
     match access.cluster_url.scheme_str() {
         Some("https") => Ok(()),
-        Some("http") if here => Ok(()),
+        Some("http") if is_local => Ok(()),
         _ => Err(KubernetesError::Plain { server: server.to_owned() }),
     }
 }
 
-/// `kube`'s own stack, but for what logs and repeats by itself.
+/// Builds `kube`'s default client stack, without its logging and retry layers.
 fn client(access: &Config, program: Option<&str>) -> Result<Client, KubernetesError> {
     if CryptoProvider::get_default().is_none() {
-        // Somebody else may be quicker, which is as good.
+        // This only fails if another thread has just installed a provider, which is fine.
         let _ = ring::default_provider().install_default();
     }
     let mut tcp = HttpConnector::new();
@@ -190,56 +190,57 @@ fn client(access: &Config, program: Option<&str>) -> Result<Client, KubernetesEr
     tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_keepalive_interval(Some(KEEPALIVE));
     tcp.set_keepalive_retries(Some(3));
-    let wrong = |error: kube::Error| KubernetesError::Kubeconfig { reason: told(&error, program) };
-    let connector = access.rustls_https_connector_with_connector(tcp).map_err(wrong)?;
+    let to_error = |error: kube::Error| KubernetesError::Kubeconfig { reason: told(&error, program) };
+    let connector = access.rustls_https_connector_with_connector(tcp).map_err(to_error)?;
     let service = ServiceBuilder::new()
         .layer(access.base_uri_layer())
-        .option_layer(access.auth_layer().map_err(wrong)?)
-        .layer(access.extra_headers_layer().map_err(wrong)?)
+        .option_layer(access.auth_layer().map_err(to_error)?)
+        .layer(access.extra_headers_layer().map_err(to_error)?)
         .map_err(tower::BoxError::from)
         .service(Http::builder(TokioExecutor::new()).build(connector));
     Ok(Client::new(service, access.default_namespace.clone()))
 }
 
-/// The file name of the program that gives tokens, if there is one. Its arguments and its environment may hold secrets.
+/// Returns the file name of the credential plugin, if any. Its arguments and environment are left out because they may
+/// hold secrets.
 fn program(auth: &AuthInfo) -> Option<String> {
     let plugin = auth.exec.as_ref().and_then(|exec| exec.command.as_ref());
     let provider = || auth.auth_provider.as_ref()?.config.get("cmd-path");
     Some(Path::new(plugin.or_else(provider)?).file_name()?.to_string_lossy().into_owned())
 }
 
-/// What is wrong in the end, without what a program that gives tokens was given and has printed.
+/// Describes the root cause of an error, without the credential plugin's input or output.
 fn told(error: &kube::Error, program: Option<&str>) -> String {
-    let its = program.unwrap_or("its program");
+    let plugin = program.unwrap_or("the credential plugin");
     let mut next: Option<&(dyn Error + 'static)> = Some(error);
     while let Some(error) = next {
         match error.downcast_ref() {
-            Some(AuthError::AuthExecRun { out, .. }) => return format!("{its} failed with {}", out.status),
-            Some(AuthError::AuthExecStart(error)) => return format!("{its} cannot be run: {error}"),
-            Some(AuthError::AuthExecParse(_)) => return format!("the answer of {its} cannot be read"),
-            Some(AuthError::AuthExec(_)) if program.is_some() => return format!("{its} gave no token"),
+            Some(AuthError::AuthExecRun { out, .. }) => return format!("{plugin} failed with {}", out.status),
+            Some(AuthError::AuthExecStart(error)) => return format!("cannot run {plugin}: {error}"),
+            Some(AuthError::AuthExecParse(_)) => return format!("cannot parse the output of {plugin}"),
+            Some(AuthError::AuthExec(_)) if program.is_some() => return format!("{plugin} returned no token"),
             _ => next = error.source(),
         }
     }
     cause(error)
 }
 
-/// The API's address without what a user may have put before the host.
+/// Formats the server's address without any user name or password.
 fn shown(server: &Uri) -> String {
     let authority = server.authority().map_or("", |authority| authority.as_str());
     let host = authority.rsplit('@').next().unwrap_or_default();
     format!("{}://{host}", server.scheme_str().unwrap_or("https"))
 }
 
-/// Where each pod is told that the API is.
+/// Returns the API address that Kubernetes sets in every pod's environment.
 fn pods_server() -> Option<String> {
-    let of = |name| env::var(name).ok().filter(|value| !value.is_empty());
-    let host = of("KUBERNETES_SERVICE_HOST")?;
+    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
     let host = if host.contains(':') { format!("[{host}]") } else { host };
-    Some(format!("{host}:{}", of("KUBERNETES_SERVICE_PORT").as_deref().unwrap_or("443")))
+    Some(format!("{host}:{}", variable("KUBERNETES_SERVICE_PORT").as_deref().unwrap_or("443")))
 }
 
-/// The address of the API, as libcluster makes it of `kubernetes_master`.
+/// Derives the API address from `kubernetes_master`, like libcluster.
 fn server(config: &Kubernetes, domain: Option<String>, pods_server: Option<String>) -> Result<Uri, KubernetesError> {
     let master = match (&config.master, pods_server) {
         (Some(master), _) => master.strip_prefix("https://").unwrap_or(master).trim_end_matches('/'),
@@ -257,7 +258,7 @@ fn server(config: &Kubernetes, domain: Option<String>, pods_server: Option<Strin
     };
     let is_address = host.starts_with('[') || host.parse::<IpAddr>().is_ok();
     match host.strip_suffix('.') {
-        Some(whole) => parsed(&format!("{whole}{port}")),
+        Some(absolute) => parsed(&format!("{absolute}{port}")),
         None if is_address || host.ends_with(domain) => parsed(&format!("{host}{port}")),
         None => parsed(&format!("{host}.{domain}{port}")),
     }
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_of_the_api() {
+    fn derives_api_address() {
         assert_eq!(server_of(None, None, None), "https://kubernetes.default.svc.cluster.local/");
         assert_eq!(server_of(None, Some("example.org"), None), "https://kubernetes.default.svc.example.org/");
         assert_eq!(server_of(None, None, Some("10.96.0.1:443")), "https://10.96.0.1:443/");
@@ -304,19 +305,19 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_trusted_without_a_certificate() {
+    fn rejects_unverified_servers() {
         assert!(verified(&access("https://api:6443"), "").is_ok());
         assert!(verified(&access("http://127.0.0.1:8001"), "").is_ok());
         assert!(verified(&access("http://[::1]:8001"), "").is_ok());
         let plain = verified(&access("http://10.0.0.1:8001"), "http://10.0.0.1:8001");
         assert!(matches!(plain, Err(KubernetesError::Plain { .. })));
-        let mut careless = access("https://api:6443");
-        careless.accept_invalid_certs = true;
-        assert!(matches!(verified(&careless, ""), Err(KubernetesError::Unverified { .. })));
+        let mut insecure = access("https://api:6443");
+        insecure.accept_invalid_certs = true;
+        assert!(matches!(verified(&insecure, ""), Err(KubernetesError::Unverified { .. })));
     }
 
     #[test]
-    fn a_folder_without_an_authority_is_no_access() {
+    fn service_account_requires_ca_certificate() {
         let folder = tempfile::tempdir().unwrap();
         let mut config = Kubernetes::new("app", "");
         config.service_account_path = folder.path().to_owned();
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_before_the_host_is_not_shown() {
+    fn displayed_address_omits_credentials() {
         assert_eq!(shown(&"https://user:hunter2@api:6443/path".parse().unwrap()), "https://api:6443");
     }
 }

@@ -1,4 +1,4 @@
-//! Questions to the API, each with a deadline and a limit on what it may answer.
+//! Kubernetes API requests, each with a timeout and a limit on the response size.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,31 +19,31 @@ use super::{
     stream::{Event, Lines, Status},
 };
 
-/// After this time the server ends a watch, which then goes on anew: a server that is gone without a word is noticed.
+/// The time after which the server closes a watch. Reopening it detects a server that has silently disappeared.
 const WATCH: Duration = Duration::from_secs(120);
 
-/// A list beyond this is none: it would have some ten thousand pods.
+/// The size limit for a list response, enough for roughly ten thousand pods.
 const MAX_LIST: usize = 256 << 20;
 
-/// Other answers are short.
+/// The size limit for all other responses.
 const MAX_ANSWER: usize = 1 << 20;
 
-/// The API, by the files of the moment.
+/// An API client that follows changes to the credential files.
 pub(super) struct Api {
     config: Kubernetes,
     files: Option<Files>,
     session: Option<Arc<Session>>,
-    /// The files as they are being read. A program that gives tokens may hang, and then is not started a second time.
+    /// The credential load in progress. It is kept so that a credential plugin that hangs is not started a second time.
     reading: Option<Reading>,
-    /// The server and the namespace of the last question.
+    /// The server and namespace of the latest request.
     place: Option<(String, String)>,
-    /// The version of endpoint slices that the server has, once that is known.
+    /// The server's EndpointSlice API version, once it is known.
     slices: Option<String>,
 }
 
 type Reading = JoinHandle<Result<(Files, Arc<Session>), KubernetesError>>;
 
-/// A watch that is open.
+/// An open watch request.
 pub(super) struct Watch {
     body: Body,
     lines: Lines,
@@ -65,7 +65,7 @@ impl Api {
         Self { config, files: None, session: None, reading: None, place: None, slices: None }
     }
 
-    /// Reads the files; true if they lead to another place than before.
+    /// Reloads the credential files. Returns whether the server or the namespace has changed.
     pub(super) async fn refresh(&mut self) -> Result<bool, KubernetesError> {
         let reading = self.reading.get_or_insert_with(|| {
             let (config, before, session) = (self.config.clone(), self.files.take(), self.session.take());
@@ -82,19 +82,19 @@ impl Api {
         self.reading = None;
         let (files, session) = match read {
             Ok(read) => read?,
-            // It ends unasked only with the program.
+            // The task is only cancelled when the program is shutting down.
             Err(_) => std::future::pending().await,
         };
         let place = Some((session.server.clone(), session.namespace.clone()));
-        let is_other = self.place != place;
-        if is_other {
+        let has_changed = self.place != place;
+        if has_changed {
             self.slices = None;
         }
         (self.files, self.session, self.place) = (Some(files), Some(session), place);
-        Ok(is_other)
+        Ok(has_changed)
     }
 
-    /// The next question makes a new client.
+    /// Drops the client, so that the next refresh builds a new one.
     pub(super) fn forget(&mut self) {
         self.session = None;
     }
@@ -103,19 +103,19 @@ impl Api {
         self.place.as_ref().map_or("", |(_, namespace)| namespace)
     }
 
-    /// The list as it is now.
+    /// Lists the objects that match the selector.
     pub(super) async fn list(&mut self) -> Result<List, KubernetesError> {
         let cached = if self.config.use_cached_resources { "resourceVersion=0&" } else { "" };
         let path = format!("{}?{cached}labelSelector={}", self.resource().await?, encoded(&self.config.selector));
         let list = self.get(&path, MAX_LIST).await;
         if let Err(KubernetesError::Status { code: 404, .. }) = list {
-            // The server may have a newer version by now.
+            // The server may have been upgraded to a newer API version.
             self.slices = None;
         }
         list
     }
 
-    /// What changes from this version on.
+    /// Starts watching for changes after resource version `version`.
     pub(super) async fn watch(&mut self, version: &str) -> Result<Watch, KubernetesError> {
         let seconds = WATCH.mul_f64(rand::random_range(0.9..1.1));
         let path = format!(
@@ -129,7 +129,8 @@ impl Api {
         Ok(Watch { body, lines: Lines::default(), until: Instant::now() + seconds + self.config.deadline })
     }
 
-    /// Whether the namespace is known not to exist: a list in one that is not there is empty, and no error.
+    /// Returns whether the namespace is known not to exist. Listing a missing namespace returns an empty list, not an
+    /// error.
     pub(super) async fn lacks_namespace(&self) -> bool {
         let path = format!("/api/v1/namespaces/{}", encoded(self.namespace()));
         let found: Result<serde_json::Value, _> = self.get(&path, MAX_ANSWER).await;
@@ -145,7 +146,7 @@ impl Api {
         Ok(format!("{group}/namespaces/{namespace}/{}", what(self.config.ip_lookup_mode)))
     }
 
-    /// The version of endpoint slices: `v1` from Kubernetes 1.21 on, before that `v1beta1` alone.
+    /// Returns the EndpointSlice API version: `v1` since Kubernetes 1.21, and `v1beta1` before that.
     async fn slices(&mut self) -> Result<String, KubernetesError> {
         if let Some(version) = &self.slices {
             return Ok(version.clone());
@@ -158,7 +159,7 @@ impl Api {
                 known.ok_or(KubernetesError::NoSlices)?
             }
             Err(KubernetesError::Status { code: 404, .. }) => return Err(KubernetesError::NoSlices),
-            // Who may not ask which there are may still list them.
+            // An account that cannot read the API versions may still be allowed to list slices.
             Err(KubernetesError::Forbidden { .. }) => "v1",
             Err(other) => return Err(other),
         };
@@ -167,33 +168,35 @@ impl Api {
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str, limit: usize) -> Result<T, KubernetesError> {
-        let question = async {
+        let request = async {
             let body = self.ask(path).await?.into_body();
             self.whole(body, limit).await
         };
-        let answer = self.within(question).await?;
-        serde_json::from_slice(&answer).map_err(|error| self.unreadable(path, error.to_string()))
+        let response = self.within(request).await?;
+        serde_json::from_slice(&response).map_err(|error| self.unreadable(path, error.to_string()))
     }
 
-    /// The answer, if it is a good one.
+    /// Sends a GET request. A non-success status becomes an error.
     async fn ask(&self, path: &str) -> Result<Response<Body>, KubernetesError> {
         let session = self.session()?;
         let request = Request::get(path).header("accept", "application/json").body(Body::empty());
         let request = request.map_err(|error| self.unreadable(path, error.to_string()))?;
-        let answer = session.client.send(request).await.map_err(|error| self.unreachable(session.told(&error)))?;
-        let status = answer.status();
+        let response = session.client.send(request).await.map_err(|error| self.unreachable(session.told(&error)))?;
+        let status = response.status();
         if status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
-        let body = self.whole(answer.into_body(), MAX_ANSWER).await.unwrap_or_default();
-        let said: Status = serde_json::from_slice(&body).unwrap_or_default();
+        let body = self.whole(response.into_body(), MAX_ANSWER).await.unwrap_or_default();
+        let details: Status = serde_json::from_slice(&body).unwrap_or_default();
         Err(match status {
             StatusCode::UNAUTHORIZED => KubernetesError::Unauthorized {
                 server: session.server.clone(),
                 credentials: session.credentials.clone(),
             },
-            StatusCode::FORBIDDEN => KubernetesError::Forbidden { message: said.message },
-            other => KubernetesError::Status { code: other.as_u16(), status: other.to_string(), message: said.message },
+            StatusCode::FORBIDDEN => KubernetesError::Forbidden { message: details.message },
+            other => {
+                KubernetesError::Status { code: other.as_u16(), status: other.to_string(), message: details.message }
+            }
         })
     }
 
@@ -204,13 +207,10 @@ impl Api {
         }
     }
 
-    async fn within<T>(
-        &self,
-        question: impl Future<Output = Result<T, KubernetesError>>,
-    ) -> Result<T, KubernetesError> {
+    async fn within<T>(&self, request: impl Future<Output = Result<T, KubernetesError>>) -> Result<T, KubernetesError> {
         let deadline = self.config.deadline;
-        match timeout(deadline, question).await {
-            Ok(answer) => answer,
+        match timeout(deadline, request).await {
+            Ok(response) => response,
             Err(_) => Err(KubernetesError::Silent { server: self.server(), after: deadline }),
         }
     }
@@ -235,19 +235,18 @@ impl Api {
 }
 
 impl Watch {
-    /// What comes next; `None` when it is over.
+    /// Waits for the next batch of events. Returns `None` once the watch has closed.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the events cannot be parsed.
     pub(super) async fn next(&mut self) -> Option<Result<Vec<Event>, String>> {
         let frame = timeout_at(self.until, self.body.frame()).await.ok()??;
-        // A connection that breaks ends a watch as well as anything.
+        // A broken connection is treated like a normal close.
         let data = frame.ok()?.into_data().unwrap_or_default();
         Some(self.lines.push(&data))
     }
 }
 
-/// The resource that a look-up lists.
 pub(super) fn what(lookup: Lookup) -> &'static str {
     match lookup {
         Lookup::Endpoints => "endpoints",
@@ -256,7 +255,7 @@ pub(super) fn what(lookup: Lookup) -> &'static str {
     }
 }
 
-/// As RFC 3986 has it.
+/// Percent-encodes `text` according to RFC 3986.
 fn encoded(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {

@@ -1,68 +1,68 @@
-//! When to list and when to watch: no sockets, no clock.
+//! Decides when to list and when to watch. There is no I/O or clock here.
 
 use std::time::Duration;
 
 use crate::reports::lasting;
 
-/// After so many lists watching is tried again, twice as many each time it is refused anew. A server that has just started
-/// refuses for a moment what it allows.
+/// The number of lists before a refused watch is retried. It doubles with each refusal. It starts low because a server
+/// that has just started briefly refuses requests that it normally allows.
 const FIRST_LISTS: u32 = 1;
 const MOST_LISTS: u32 = 12;
 
-/// So many watches in a row that end at once mean that there is no watching here.
+/// After this many consecutive watches that close immediately, watching is considered unavailable.
 const FUTILE: u32 = 3;
 
-/// A watch that ends sooner, with nothing said, was of no use.
+/// A watch that closes sooner than this, without any changes, counts as failed.
 const BRIEF: Duration = Duration::from_secs(1);
 
-/// After one that ends as soon with something said: servers that end each watch at its first word must not be asked all the time.
+/// The delay after a short watch that did deliver changes. It avoids hammering a server that closes every watch after
+/// the first event.
 const BREATH: Duration = Duration::from_millis(100);
 
-/// After so many watches in a row for which a server had no time, the list is read: perhaps it has no time for watches alone.
+/// After this many consecutive overload errors, try a list instead, because the server may only be rejecting watches.
 const BUSY: u32 = 3;
 
-/// What to ask now.
+/// The next request to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// For the list.
     List,
-    /// For what changes from this version on.
+    /// Watch for changes after this resource version.
     Watch(String),
 }
 
-/// How a watch ended.
+/// The reason a watch ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum End {
-    /// It was open, and is over.
+    /// The watch was opened and has closed.
     Closed {
-        /// For so long it was open.
+        /// How long it was open.
         lasted: Duration,
-        /// Whether it said anything.
+        /// Whether it delivered any changes.
         useful: bool,
     },
-    /// The version is too old.
+    /// The resource version is too old.
     Gone,
-    /// The server wants no watching: 403, or it does not know how.
+    /// The server forbids watching (403) or does not support it.
     Refused,
-    /// The server is not there, or does not know us.
+    /// The server cannot be reached or rejects our credentials.
     Unreachable,
-    /// The server answers that it cannot now.
+    /// The server is temporarily unable to serve the request.
     Busy,
-    /// What it says cannot be read.
+    /// The response is invalid.
     Disturbed,
 }
 
-/// Where it stands.
+/// The state machine that switches between listing and watching.
 #[derive(Debug)]
 pub(super) struct Course {
     interval: Duration,
     version: Option<String>,
     futile: u32,
-    /// Lists until watching is tried again; while there are any, it is polled.
+    /// The number of lists left before watching is retried. The strategy polls while this is above zero.
     lists_left: u32,
-    /// So many there were the last time; none while watching is possible.
+    /// The number of lists in the latest polling phase. Zero while watching works.
     lists: u32,
-    /// So often in a row the server had no time.
+    /// The number of consecutive overload errors.
     busy: u32,
 }
 
@@ -78,28 +78,28 @@ impl Course {
         }
     }
 
-    /// Whether it is certain by now that there is no watching, so that it polls.
+    /// Returns whether watching has failed repeatedly, so that the strategy has fallen back to polling.
     pub(super) fn polls(&self) -> bool {
         self.lists > FIRST_LISTS
     }
 
-    /// What is known is of another place now.
+    /// Discards the resource version after the server or the namespace has changed.
     pub(super) fn start_over(&mut self) {
         self.version = None;
     }
 
-    /// Nothing could be asked; how long to wait.
+    /// Records a failed request and returns how long to wait.
     pub(super) fn failed(&mut self, busy: bool) -> Duration {
         if busy { self.rest() } else { self.interval }
     }
 
-    /// A pause for a server that has no time, twice as long each time.
+    /// Returns the backoff for an overloaded server, which doubles each time.
     fn rest(&mut self) -> Duration {
         self.busy += 1;
         self.interval * (1 << (self.busy - 1).min(3))
     }
 
-    /// A list came, of this version; how long to wait.
+    /// Records a successful list and returns how long to wait.
     pub(super) fn listed(&mut self, version: String) -> Duration {
         self.busy = 0;
         self.version = Some(version).filter(|version| !version.is_empty());
@@ -110,14 +110,14 @@ impl Course {
         if self.version.is_some() { Duration::ZERO } else { self.interval }
     }
 
-    /// The watch has said all until this version.
+    /// Records that the watch has delivered all changes up to `version`.
     pub(super) fn seen(&mut self, version: &str) {
         if !version.is_empty() {
             self.version = Some(version.to_owned());
         }
     }
 
-    /// A watch has ended; how long to wait.
+    /// Records the end of a watch and returns how long to wait.
     pub(super) fn watched(&mut self, end: &End) -> Duration {
         match end {
             End::Closed { lasted, useful } if *useful || *lasted >= BRIEF => {
@@ -154,7 +154,7 @@ impl Course {
             self.poll();
             return self.interval;
         }
-        // The first time nothing is wrong yet: a server that restarts, or a gap that was too long.
+        // One failure is normal: the server may have restarted, or the resource version may have expired.
         if self.futile == 1 { Duration::ZERO } else { self.interval.min(BRIEF) }
     }
 
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_goes_on_where_it_was() {
+    fn watch_resumes_from_last_version() {
         let mut course = watching();
         course.seen("9");
         course.seen("");
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn too_old_a_version_takes_a_list() {
+    fn expired_version_triggers_a_list() {
         let mut course = watching();
         assert_eq!(course.watched(&End::Gone), Duration::ZERO);
         assert_eq!(course.step(), Step::List);
@@ -207,24 +207,24 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_time_is_asked_less_and_less_and_not_for_all() {
+    fn backs_off_from_busy_server_before_listing() {
         let mut course = watching();
         for pause in [1, 2, 4] {
             assert_eq!(course.watched(&End::Busy), INTERVAL * pause);
             assert_eq!(course.step(), Step::Watch("7".to_owned()));
         }
-        // It may have time for lists.
+        // The server may still accept lists.
         assert_eq!(course.watched(&End::Busy), INTERVAL * 8);
         assert_eq!(course.step(), Step::List);
         assert_eq!(course.failed(true), INTERVAL * 8);
         assert_eq!(course.listed("8".to_owned()), INTERVAL);
-        // Then it polls.
+        // It does, so the strategy polls.
         assert_eq!(course.watched(&End::Busy), INTERVAL);
         assert_eq!(course.step(), Step::List);
     }
 
     #[test]
-    fn without_the_right_it_polls_and_tries_again_later() {
+    fn refused_watch_falls_back_to_polling_and_retries() {
         let mut course = watching();
         for lists in [1, 2, 4, 8, 12, 12] {
             assert_eq!(course.watched(&End::Refused), INTERVAL);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn watches_that_end_at_once_are_given_up() {
+    fn polls_when_watches_close_immediately() {
         let mut course = watching();
         for expected in [Duration::ZERO, BRIEF] {
             assert_eq!(course.watched(&closed(0, false)), expected);
@@ -255,7 +255,7 @@ mod tests {
             course.watched(&End::Gone);
             course.listed("7".to_owned());
         }
-        // A list whose version is always too old: it has polled once, and tries again.
+        // If every list returns an expired version, the strategy polls once and then retries the watch.
         assert_eq!((course.lists, course.step()), (FIRST_LISTS, Step::Watch("7".to_owned())));
     }
 

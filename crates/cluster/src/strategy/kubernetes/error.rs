@@ -1,162 +1,163 @@
-//! Why the API gave no list: one sentence each, the same for the same cause, so that the log has it once.
+//! Errors of the Kubernetes strategy. The same cause always produces the same message, so that it is only logged once.
 
 use std::{error::Error, io, path::PathBuf, time::Duration};
 
-/// Why it is not known who should be here. The last list stays in force.
+/// An error from listing nodes through the Kubernetes API. The last list stays in effect.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KubernetesError {
-    /// `hostname` mode without a service.
+    /// The mode is `hostname`, but no service name is configured.
     #[error("kubernetes strategy is selected with mode hostname, but kubernetes_service_name is not configured!")]
     NoService,
-    /// The names would be none.
-    #[error("kubernetes_node_basename {basename:?} cannot be the part of a node's name before the '@'")]
+    /// The base name is not valid in a node name.
+    #[error("invalid kubernetes_node_basename {basename:?}: expected the part of a node name before the `@`")]
     Basename {
-        /// The text.
+        /// The invalid value.
         basename: String,
     },
-    /// Neither a service account nor a kubeconfig.
-    #[error("no way to the Kubernetes API: there is no token at {token:?}, and no kubeconfig")]
+    /// Neither a service account nor a kubeconfig was found.
+    #[error("cannot access the Kubernetes API: found no token at {token:?} and no kubeconfig")]
     NoAccess {
-        /// Where the token would be.
+        /// The expected path of the token.
         token: PathBuf,
     },
-    /// A file of the service account, or the kubeconfig, cannot be read.
-    #[error("cannot read {path:?}, which access to the Kubernetes API needs: {source}")]
+    /// A service account file or the kubeconfig cannot be read.
+    #[error("cannot read the Kubernetes credentials file {path:?}")]
     File {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The certificate authority's file has none.
-    #[error("{path:?} has no certificate in PEM; without one the Kubernetes API's cannot be verified")]
+    /// The CA file contains no certificate.
+    #[error("cannot verify the Kubernetes API: {path:?} contains no PEM certificate")]
     NoCertificate {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// The kubeconfig, or what it names, is wrong.
-    #[error("the kubeconfig gives no access to the Kubernetes API: {reason}")]
+    /// The kubeconfig, or something it refers to, is invalid.
+    #[error("cannot access the Kubernetes API with this kubeconfig: {reason}")]
     Kubeconfig {
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// The files, or the program that gives tokens, took too long.
+    /// Reading the credential files or running the credential plugin timed out.
     #[error(
-        "the credentials for the Kubernetes API were not there within {} s; does the program hang that the kubeconfig names?",
+        "cannot load the Kubernetes credentials: timed out after {} s; check whether the kubeconfig's credential \
+         plugin hangs",
         after.as_secs_f32()
     )]
     NoCredentials {
-        /// For so long it was waited.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// The address of the API is none.
-    #[error("{server:?} is not the address of a Kubernetes API")]
+    /// The API address is invalid.
+    #[error("invalid Kubernetes API address {server:?}")]
     Address {
-        /// The text.
+        /// The invalid address.
         server: String,
     },
-    /// The kubeconfig wants the certificate not to be verified.
+    /// The kubeconfig turns off certificate verification.
     #[error(
-        "the kubeconfig has insecure-skip-tls-verify, and a token is sent to nobody who is not verified; \
-         give certificate-authority for {server} instead"
+        "cannot send a token to an unverified server: the kubeconfig sets insecure-skip-tls-verify; set \
+         certificate-authority for {server} instead"
     )]
     Unverified {
-        /// The API.
+        /// The API address.
         server: String,
     },
-    /// Plain HTTP to another machine.
-    #[error("{server} is plain HTTP to another machine, over which no token is sent; use https")]
+    /// The API address uses plain HTTP and is not on this machine.
+    #[error("cannot send a token to {server}: plain HTTP is only allowed to this machine; use https")]
     Plain {
-        /// The API.
+        /// The API address.
         server: String,
     },
-    /// 401.
-    #[error("cannot query kubernetes (401 Unauthorized): {server} does not take {credentials}")]
+    /// The API rejected the credentials (401).
+    #[error("cannot query kubernetes (401 Unauthorized): {server} rejected {credentials}")]
     Unauthorized {
-        /// The API.
+        /// The API address.
         server: String,
-        /// What was shown to it.
+        /// A description of the credentials that were sent.
         credentials: String,
     },
-    /// 403.
+    /// The account lacks permission (403).
     #[error("cannot query kubernetes (unauthorized): {message}; a Role must allow get, list and watch")]
     Forbidden {
-        /// What the API says: who may not do what, and where.
+        /// The API's message, which names the account, the action and the namespace.
         message: String,
     },
-    /// Any other status.
+    /// The API returned another error status.
     #[error("cannot query kubernetes ({status}): {message}")]
     Status {
-        /// Its number.
+        /// The HTTP status code.
         code: u16,
-        /// The same in words: `404 Not Found`, for one.
+        /// The status as text, such as `404 Not Found`.
         status: String,
-        /// What the API says.
+        /// The API's message.
         message: String,
     },
-    /// No connection, or it broke.
+    /// The connection failed or was interrupted.
     #[error("request to kubernetes failed!: {server}: {reason}")]
     Unreachable {
-        /// The API.
+        /// The API address.
         server: String,
-        /// The last cause.
+        /// The root cause.
         reason: String,
     },
-    /// No answer came in time.
-    #[error("request to kubernetes failed!: {server} gave no answer within {} s", after.as_secs())]
+    /// The request timed out.
+    #[error("request to kubernetes failed!: {server} did not respond within {} s", after.as_secs())]
     Silent {
-        /// The API.
+        /// The API address.
         server: String,
-        /// For so long it was waited.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// The answer is not what was asked for.
-    #[error("the Kubernetes API's answer for {what} cannot be read: {reason}")]
+    /// The response could not be parsed.
+    #[error("cannot parse the Kubernetes API's response for {what}: {reason}")]
     Answer {
-        /// What was asked for.
+        /// The request path.
         what: String,
-        /// Why not.
+        /// The parser's error message.
         reason: String,
     },
-    /// The API has no endpoint slices.
-    #[error("this Kubernetes API has no endpointslices; take kubernetes_ip_lookup_mode = \"endpoints\"")]
+    /// The API does not support endpoint slices.
+    #[error("this Kubernetes API does not support endpointslices; set kubernetes_ip_lookup_mode = \"endpoints\"")]
     NoSlices,
-    /// An empty list, and the namespace is not there.
-    #[error("the namespace {namespace:?} is not in this Kubernetes cluster")]
+    /// The list is empty because the namespace does not exist.
+    #[error("the namespace {namespace:?} does not exist in this Kubernetes cluster")]
     NoNamespace {
-        /// Its name.
+        /// The missing namespace.
         namespace: String,
     },
-    /// Nothing was ever listed.
+    /// The selector has never matched anything.
     #[error("no {what} in the namespace {namespace:?} match kubernetes_selector {selector:?}")]
     NobodySelected {
-        /// Pods, endpoints or endpointslices.
+        /// The resource type: `pods`, `endpoints` or `endpointslices`.
         what: &'static str,
-        /// Where.
+        /// The namespace that was searched.
         namespace: String,
-        /// The selector.
+        /// The label selector.
         selector: String,
     },
-    /// Nobody who is listed has a name in `hostname` mode.
+    /// The mode is `hostname`, but no listed pod has a hostname.
     #[error(
-        "none of the {count} pods has a hostname, which names of the mode hostname need; \
-         run them as a StatefulSet, or take another mode"
+        "cannot build node names in hostname mode: none of the {count} pods has a hostname; run them as a \
+         StatefulSet or use another mode"
     )]
     NoHostname {
-        /// How many are listed.
+        /// The number of listed pods.
         count: usize,
     },
 }
 
 impl KubernetesError {
-    /// The API is there and has no time, or trouble of its own.
+    /// Returns whether the server is reachable but overloaded or failing internally.
     pub(super) fn is_busy(&self) -> bool {
         matches!(self, Self::Status { code: 429 | 500.., .. })
     }
 }
 
-/// What an error comes from in the end: those around it only say that something failed.
+/// Returns the message of the innermost error. The outer ones add no useful detail.
 pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
     let mut last = error;
     while let Some(source) = last.source() {

@@ -1,4 +1,4 @@
-//! What the API has listed, changed by what it then tells.
+//! Tracks the cluster's pods from a list response and the watch events that follow it.
 
 use std::{
     collections::{BTreeSet, HashMap, HashSet},
@@ -14,21 +14,21 @@ use super::{
 };
 use crate::reports::Answer;
 
-/// The members of each object, by the object's name: all are of one namespace.
+/// The pods in each API object, by object name. All objects are in the same namespace.
 #[derive(Debug)]
 pub(super) struct Known {
     config: Kubernetes,
     own: NodeName,
-    /// Whether our own name has an IPv6 address.
+    /// Whether the local node's name contains an IPv6 address.
     six: bool,
     objects: HashMap<String, Vec<Member>>,
-    /// The pods that have been ready, as far as they still run.
+    /// The UIDs of running pods that have been ready at some point.
     met: HashSet<String>,
-    /// We are among those who run.
+    /// Whether the local node is among the running pods.
     listed: bool,
-    /// Our own pod has been deleted, and no other is in its place.
+    /// Whether the local pod has been deleted and not replaced.
     dismissed: bool,
-    /// What was answered last.
+    /// The previous answer.
     last: Answer,
 }
 
@@ -47,18 +47,15 @@ impl Known {
         }
     }
 
-    /// A full list.
     pub(super) fn list(&mut self, objects: &[Object]) {
         self.objects.clear();
         objects.iter().for_each(|object| self.changed(object));
     }
 
-    /// An object that is new or has changed.
     pub(super) fn changed(&mut self, object: &Object) {
         self.objects.insert(object.metadata.name.clone(), object.members(self.config.ip_lookup_mode));
     }
 
-    /// An object that is gone.
     pub(super) fn gone(&mut self, object: &Object) {
         self.objects.remove(&object.metadata.name);
     }
@@ -67,17 +64,20 @@ impl Known {
         self.objects.is_empty()
     }
 
-    /// Who should be here: who is ready, and who was and still runs. A cluster must not fall apart because all become unready,
-    /// for want of a database, say. Pods that are being deleted may live on for long, and go by themselves. If ours is one, that
-    /// holds for all others: they are not to be dialed again, nor cut off, as we may have work to finish.
+    /// Returns the cluster's members: all running pods that are ready or have been ready before. A cluster must not
+    /// fall apart when all pods become unready, for example because a database is down.
+    ///
+    /// Pods that are being deleted can keep running for a long time, so they are reported as draining. If the local pod
+    /// is being deleted, all other pods are reported as draining too. They are then neither redialed nor disconnected
+    /// while this node finishes its work.
     ///
     /// # Errors
-    /// There are some, and none has a name.
+    /// Fails in `hostname` mode if there are members but none has a hostname.
     pub(super) fn answer(&mut self) -> Result<Answer, KubernetesError> {
         let (leaving, running): (Vec<_>, Vec<_>) =
             self.objects.values().flatten().partition(|member| member.state == State::Leaving);
         let is_own = |member: &&Member| names::name(&self.config, member).as_ref() == Some(&self.own);
-        // Endpoints do not say that a pod is being deleted: they leave it out, and keep others.
+        // Endpoints do not mark a pod as being deleted. They just omit it while still listing the others.
         let was_listed = mem::replace(&mut self.listed, running.iter().any(is_own));
         let has_others = || running.iter().any(|member| names::name(&self.config, member).is_some());
         let is_left_out = self.config.ip_lookup_mode == Lookup::Endpoints && was_listed && has_others();
@@ -87,22 +87,25 @@ impl Known {
             self.last.going.extend(here);
             return Ok(self.last.clone());
         }
-        let all = !self.config.wait_for_ready;
-        let met = |member: &&Member| all || member.state == State::Ready || self.met.contains(&member.uid);
-        let members: Vec<_> = running.into_iter().filter(met).collect();
-        // Addresses that are no pods have no uid.
+        let include_unready = !self.config.wait_for_ready;
+        let is_member =
+            |member: &&Member| include_unready || member.state == State::Ready || self.met.contains(&member.uid);
+        let members: Vec<_> = running.into_iter().filter(is_member).collect();
+        // Addresses that do not belong to a pod have no UID.
         self.met = members.iter().map(|member| member.uid.clone()).filter(|uid| !uid.is_empty()).collect();
-        let fits = |member: &Member| member.address.is_ipv6() == self.six;
-        // A pod of two families is in a slice of each; it has one name.
-        let of_family = self.config.ip_lookup_mode == Lookup::EndpointSlices && members.iter().any(|one| fits(one));
-        let counted = members.iter().filter(|member| !of_family || fits(member));
+        let is_own_family = |member: &Member| member.address.is_ipv6() == self.six;
+        // A dual-stack pod appears in one slice per family, but its node has only one name.
+        let filter_by_family =
+            self.config.ip_lookup_mode == Lookup::EndpointSlices && members.iter().any(|member| is_own_family(member));
+        let counted = members.iter().filter(|member| !filter_by_family || is_own_family(member));
         let here: BTreeSet<_> = counted.filter_map(|member| names::name(&self.config, member)).collect();
         if here.is_empty() && !members.is_empty() && self.config.mode == Mode::Hostname {
             return Err(KubernetesError::NoHostname { count: members.len() });
         }
         let going = leaving.iter().filter_map(|member| names::name(&self.config, member));
         let going = going.filter(|name| !here.contains(name)).collect();
-        // Also of pods that are not ready yet: other members may connect to them first, and `global` then wants us to.
+        // Include pods that are not ready yet. Another member may connect to one first, and `global` then makes this
+        // node connect too.
         let located = self.objects.values().flatten().filter(|member| member.state != State::Leaving);
         let addresses =
             located.filter_map(|member| Some((names::name(&self.config, member)?, member.address))).collect();
@@ -145,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_come_change_and_go() {
+    fn tracks_added_changed_and_removed_objects() {
         let mut known = known("app@10.0.0.9");
         known.list(&[slice("a", "IPv4", &["10.0.0.1", "10.0.0.2"]), slice("b", "IPv4", &["10.0.0.2"])]);
         assert_eq!(names(&mut known), ["app@10.0.0.1", "app@10.0.0.2"]);
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_families_our_own_counts() {
+    fn dual_stack_uses_own_address_family() {
         let both = [slice("a", "IPv4", &["10.0.0.1"]), slice("b", "IPv6", &["fd00::1"])];
         for (own, expected) in
             [("app@10.0.0.9", "app@10.0.0.1"), ("app@fd00::9", "app@fd00::1"), ("app@host", "app@10.0.0.1")]
@@ -174,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_deleted_dials_and_cuts_nobody_any_more() {
+    fn deleted_local_pod_stops_dialing_and_disconnecting() {
         let mut known = known("app@10.0.0.1");
         known.config.ip_lookup_mode = Lookup::Pods;
         known.list(&[pod("p1", "True", None), pod("p2", "True", None), pod("p3", "True", Some("now"))]);
@@ -187,7 +190,7 @@ mod tests {
         known.gone(&pod("p2", "True", None));
         assert_eq!((names(&mut known), going(&mut known)), (vec![], all.map(str::to_owned).to_vec()));
         known.changed(&pod("p2", "True", None));
-        // Another in its place, as a StatefulSet makes it.
+        // A replacement pod with the same name, as a StatefulSet creates.
         let mut other = pod("p1", "False", None);
         other.metadata.uid = "other".to_owned();
         known.changed(&other);
@@ -195,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_left_out_of_the_endpoints_wants_nobody_either() {
+    fn local_pod_dropped_from_endpoints_lists_no_members() {
         let endpoints = |addresses: &[&str]| -> Object {
             let addresses: Vec<_> = addresses.iter().map(|address| json!({"ip": address})).collect();
             serde_json::from_value(json!({"metadata": {"name": "e"}, "subsets": [{"addresses": addresses}]})).unwrap()
@@ -203,7 +206,7 @@ mod tests {
         let mut known = known("app@10.0.0.1");
         known.config.ip_lookup_mode = Lookup::Endpoints;
         known.list(&[endpoints(&["10.0.0.2"])]);
-        assert_eq!(names(&mut known), ["app@10.0.0.2"], "a node may look for others of which it is none");
+        assert_eq!(names(&mut known), ["app@10.0.0.2"], "a node can discover a service that it is not part of");
         known.changed(&endpoints(&["10.0.0.1", "10.0.0.2"]));
         assert_eq!(names(&mut known), ["app@10.0.0.1", "app@10.0.0.2"]);
         for _ in 0..2 {
@@ -215,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_may_wait_for_the_cluster() {
+    fn lists_unready_pods_without_wait_for_ready() {
         let mut known = known("app@10.0.0.9");
         (known.config.ip_lookup_mode, known.config.wait_for_ready) = (Lookup::Pods, false);
         known.list(&[pod("p1", "False", None), pod("p2", "Unknown", None), pod("p3", "False", Some("now"))]);
@@ -234,14 +237,14 @@ mod tests {
     }
 
     #[test]
-    fn who_was_ready_stays_while_it_runs() {
+    fn pod_that_was_ready_stays_listed_while_running() {
         let mut known = known("app@10.0.0.9");
         known.config.ip_lookup_mode = Lookup::Pods;
         known.list(&[pod("p1", "True", None), pod("p2", "False", None)]);
         assert_eq!(names(&mut known), ["app@10.0.0.1"]);
         known.list(&[pod("p1", "False", None), pod("p2", "False", None)]);
         assert_eq!(names(&mut known), ["app@10.0.0.1"]);
-        // Another pod of the same name has not been ready yet.
+        // A new pod with the same name has to become ready first.
         let mut other = pod("p1", "False", None);
         other.metadata.uid = "other".to_owned();
         known.changed(&other);
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_without_hostnames_are_told_of() {
+    fn hostname_mode_fails_without_hostnames() {
         let mut known = known("app@host");
         known.config.mode = Mode::Hostname;
         known.config.service_name = Some("beam".to_owned());

@@ -1,11 +1,11 @@
-//! The pods that the Kubernetes API lists. `Cluster.Strategy.Kubernetes`; cargo feature `kubernetes`.
+//! Finds pods through the Kubernetes API, like `Cluster.Strategy.Kubernetes`. Requires the cargo feature `kubernetes`.
 //!
-//! Choose it in a Kubernetes cluster when the pods' service account may read pods (or endpoints): it knows at once who comes
-//! and who goes, and needs no headless service but for names in `hostname` mode. Where no such right is to be had, take the
-//! DNS strategies.
+//! Use it when the pods' service account is allowed to read pods or endpoints. It notices new and deleted pods
+//! immediately, and only needs a headless service in `hostname` mode. If you cannot grant that permission, use one of
+//! the DNS strategies.
 //!
-//! The article's set-up, a StatefulSet whose pods are `cluster-app@POD.beam-cluster.NAMESPACE.svc.cluster.local`, needs no
-//! file: `LIBCLUSTER_STRATEGY=kubernetes`. The same as a file:
+//! `LIBCLUSTER_STRATEGY=kubernetes` selects the set-up from `docs/article.md`: a StatefulSet whose nodes are named
+//! `cluster-app@POD.beam-cluster.NAMESPACE.svc.cluster.local`. It is equivalent to this file:
 //!
 //! ```toml
 //! [topologies.k8s]
@@ -19,7 +19,7 @@
 //! kubernetes_selector = "cluster=beam"
 //! ```
 //!
-//! A Deployment whose pods are `app@POD_IP`, and the rights that it needs:
+//! For a Deployment whose nodes are named `app@POD_IP`, use this configuration and Role:
 //!
 //! ```toml
 //! [topologies.k8s]
@@ -39,39 +39,51 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `kubernetes_node_basename` | none, required | the part of the nodes' names before the `@` |
-//! | `kubernetes_selector` | none, required | label selector: of the pods in look-up `pods`, else of the service |
+//! | `kubernetes_node_basename` | none, required | the part of the node names before the `@` |
+//! | `kubernetes_selector` | none, required | the label selector; it matches pods in lookup mode `pods`, and services otherwise |
 //! | `mode` | `"ip"` | `"ip"`: `BASE@10.0.0.1`; `"hostname"`: `BASE@POD.SERVICE.NAMESPACE.svc.CLUSTER.local`; `"dns"`: `BASE@10-0-0-1.NAMESPACE.pod.CLUSTER.local` |
-//! | `kubernetes_ip_lookup_mode` | `"endpoints"` | what is listed: `"endpoints"`, `"pods"`, or `"endpointslices"` (not in libcluster), in the version that the API has |
+//! | `kubernetes_ip_lookup_mode` | `"endpoints"` | the resource to list: `"endpoints"`, `"pods"` or `"endpointslices"` (not in libcluster; its API version is detected) |
 //! | `kubernetes_service_name` | none; required by `hostname` | the headless service |
 //! | `kubernetes_cluster_name` | `"cluster"` | the cluster's domain without `.local` |
-//! | `kubernetes_namespace` | that of the service account, or of the kubeconfig's context | where to look |
-//! | `kubernetes_master` | where `KUBERNETES_SERVICE_HOST` says, else `"kubernetes.default.svc"` | the API's host; the cluster's domain (`CLUSTER_DOMAIN`, or by the cluster's name) is added unless it has it, ends with a dot, or is an address |
-//! | `kubernetes_service_account_path` | `"/var/run/secrets/kubernetes.io/serviceaccount"` | folder with `token`, `ca.crt` and `namespace`; read again at every question |
-//! | `wait_for_ready` | true | false lists pods that are not Ready yet too, as libcluster does with `pods`: where a readiness probe waits for the cluster (not a key of libcluster) |
-//! | `kubernetes_use_cached_resources` | false | lists may come from the API server's cache (`resourceVersion=0`), which costs it less |
-//! | `polling_interval` | 5000 | ms between two questions, 10 % more or less; when watching, the pause after a failure |
-//! | `deadline` | 15000 | ms that an answer of the API may take; connecting to it, a third of that (not a key of libcluster) |
-//! | `kubeconfig` | none | a kubeconfig file in place of the service account (not a key of libcluster) |
+//! | `kubernetes_namespace` | from the service account or the kubeconfig context | the namespace to search |
+//! | `kubernetes_master` | `KUBERNETES_SERVICE_HOST`, else `"kubernetes.default.svc"` | the API host; the cluster domain (`CLUSTER_DOMAIN`, or derived from the cluster name) is appended unless the host already ends with it, ends with a dot, or is an IP address |
+//! | `kubernetes_service_account_path` | `"/var/run/secrets/kubernetes.io/serviceaccount"` | the directory with `token`, `ca.crt` and `namespace`; reread before every request |
+//! | `wait_for_ready` | true | `false` also lists pods that are not Ready yet, as libcluster does with `pods`; use it if a readiness probe waits for the cluster (not in libcluster) |
+//! | `kubernetes_use_cached_resources` | false | allow lists from the API server's cache (`resourceVersion=0`), which reduces its load |
+//! | `polling_interval` | 5000 | ms between requests, with 10% jitter; when watching, the delay after a failure |
+//! | `deadline` | 15000 | timeout in ms for an API request; the connect timeout is a third of it (not in libcluster) |
+//! | `kubeconfig` | none | a kubeconfig file to use instead of the service account (not in libcluster) |
 //!
-//! Outside a pod, where there is no service account's token, `KUBECONFIG` or `~/.kube/config` is taken.
+//! Outside a pod there is no service account token, so the strategy uses `KUBECONFIG` or `~/.kube/config`.
 //!
-//! **Who is listed.** A pod that runs and has an address, from when it is first Ready until it is deleted or ends. It stays when it
-//! is not Ready for a while: what makes all pods unready must not part the cluster. A pod that drains is not dialed any more, and
-//! dials nobody; it stays connected for as long as it runs, as it may have work to finish. Endpoints count in the same way, but
-//! they leave out who drains, who is disconnected after the topology's grace period: take `pods` or `endpointslices` where pods
-//! take long to end. In `endpointslices` of two families the one of our own name counts, else IPv4. In `hostname` mode pods without
-//! a hostname have no name and are left out.
+//! # Which pods are listed
 //!
-//! **Watching and polling.** Changes are watched as they come, if the account has the right `watch`; a watch that ends goes on
-//! where it was, and after too long a gap the list is read anew. Without the right the list is read every `polling_interval`, as
-//! libcluster does, and the right is tried again after 1, 2, 4 and 8 lists and then each 12.
+//! A running pod with an address is listed from the first time it is Ready until it is deleted or stops. It stays
+//! listed while temporarily unready, so an outage that makes all pods unready does not split the cluster. A terminating
+//! pod is no longer dialed and stops dialing others. It stays connected while it runs, because it may have work to
+//! finish.
 //!
-//! **When it cannot be found out** (API not reachable, token or rights wrong, no such namespace) the last list stays, and the log
-//! says why, once. The API's certificate is always verified; there is no key to switch that off, and a kubeconfig that wants it
-//! is refused. Plain HTTP is used only toward this machine (`kubectl proxy`).
+//! Endpoints follow the same rules, except that they omit terminating pods, which are therefore disconnected after the
+//! topology's grace period. Use `pods` or `endpointslices` if your pods take a long time to stop.
 //!
-//! A program that uses `k8s-openapi` itself must choose the feature `earliest` of it: there can be but one.
+//! With dual-stack `endpointslices`, the strategy uses the address family in the local node's name, or IPv4 if that
+//! name has no address. In `hostname` mode, pods without a hostname are skipped.
+//!
+//! # Watching and polling
+//!
+//! If the account has the `watch` permission, changes arrive as they happen. A closed watch resumes where it left off,
+//! or lists everything again if the gap was too long. Without that permission, the strategy lists every
+//! `polling_interval`, like libcluster. It retries the watch after 1, 2, 4 and 8 lists, and then after every 12.
+//!
+//! # Failures and security
+//!
+//! If a request fails (unreachable API, bad token, missing permission or unknown namespace), the last list is kept and
+//! the reason is logged once. The API's certificate is always verified. No key turns this off, and a kubeconfig that
+//! does is rejected. Plain HTTP is only allowed to the local machine, for `kubectl proxy`.
+//!
+//! # Using `k8s-openapi` in your program
+//!
+//! Select its `earliest` feature, because a build can only enable one of its version features.
 
 mod access;
 mod api;
@@ -92,23 +104,23 @@ pub use error::KubernetesError;
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
 use crate::{Reports, config::Section};
 
-/// Where Kubernetes puts a pod's service account.
+/// The directory where Kubernetes mounts a pod's service account.
 pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// How the nodes are named.
+/// The format of the host part of node names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Mode {
-    /// By the pod's address.
+    /// The pod's IP address.
     #[default]
     Ip,
-    /// By the pod's hostname under the headless service.
+    /// The pod's hostname under the headless service.
     Hostname,
-    /// By the pod's address under the domain `pod`.
+    /// The pod's IP address, written with dashes, under the `pod` domain.
     Dns,
 }
 
-/// What is listed.
+/// The Kubernetes resource to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Lookup {
@@ -117,48 +129,50 @@ pub enum Lookup {
     Endpoints,
     /// The pods.
     Pods,
-    /// The service's endpoint slices, which replace endpoints from Kubernetes 1.33 on.
+    /// The service's endpoint slices, which replace endpoints as of Kubernetes 1.33.
     EndpointSlices,
 }
 
-/// The configuration of the strategy, with libcluster's keys.
+/// The `kubernetes` strategy. The fields correspond to libcluster's keys. See the [module documentation](self) for
+/// details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Kubernetes {
-    /// The part of the nodes' names before the `@`.
+    /// The part of the node names before the `@`.
     pub node_basename: String,
-    /// The label selector, as `kubectl get --selector` takes it.
+    /// The label selector, in the syntax of `kubectl get --selector`.
     pub selector: String,
-    /// How the nodes are named.
+    /// The format of the host part of node names.
     pub mode: Mode,
-    /// What is listed.
+    /// The resource to list.
     pub ip_lookup_mode: Lookup,
     /// The headless service, for [`Mode::Hostname`].
     pub service_name: Option<String>,
     /// The cluster's domain without `.local`.
     pub cluster_name: String,
-    /// Where to look; `None` is the service account's namespace, or that of the kubeconfig's context.
+    /// The namespace to search. `None` uses the namespace of the service account or the kubeconfig context.
     pub namespace: Option<String>,
-    /// The host of the API, perhaps with a port; `None` is the one that the pod's environment names.
+    /// The API host, with an optional port. `None` uses the address from the pod's environment.
     pub master: Option<String>,
-    /// The folder with `token`, `ca.crt` and `namespace`.
+    /// The directory that contains `token`, `ca.crt` and `namespace`.
     pub service_account_path: PathBuf,
-    /// Whether a pod counts only from when it is first Ready.
+    /// Whether a pod is only listed once it has been Ready.
     pub wait_for_ready: bool,
     /// Whether lists may come from the API server's cache.
     pub use_cached_resources: bool,
-    /// The pause between two questions.
+    /// The delay between requests when polling.
     pub polling_interval: Duration,
-    /// How long an answer of the API may take; connecting to it, a third of that.
+    /// The timeout for an API request. The connect timeout is a third of it.
     pub deadline: Duration,
-    /// A kubeconfig file in place of the service account.
+    /// A kubeconfig file to use instead of the service account.
     pub kubeconfig: Option<PathBuf>,
 }
 
 impl Kubernetes {
     pub(crate) const MODULE: &str = "Cluster.Strategy.Kubernetes";
 
-    /// Nodes `BASENAME@IP` of the endpoints of the services that this selector selects; all else as by default.
+    /// Creates a strategy with default settings, which finds a node `BASENAME@IP` at each endpoint of the services that
+    /// match `selector`.
     pub fn new(node_basename: impl Into<String>, selector: impl Into<String>) -> Self {
         Self {
             node_basename: node_basename.into(),
@@ -178,7 +192,7 @@ impl Kubernetes {
         }
     }
 
-    /// What `LIBCLUSTER_STRATEGY=kubernetes` stands for.
+    /// Returns the preset for `LIBCLUSTER_STRATEGY=kubernetes`.
     pub(crate) fn without_file() -> Self {
         Self {
             mode: Mode::Hostname,
@@ -188,17 +202,17 @@ impl Kubernetes {
         }
     }
 
-    /// Asks the API once who should be here, for a tool. `own` is the node that would ask.
+    /// Queries the API once and returns the nodes that the node `own` would discover. This is meant for tools.
     ///
     /// # Errors
-    /// As the log of a node has them: no way to the API, no right to ask it, nobody there.
+    /// Returns the error that a running node would log, for example if the API is unreachable, permission is denied, or
+    /// the selector matches nothing.
     pub async fn ask(&self, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
         run::ask(self, own).await
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
-        let basename =
-            section.required_string("kubernetes_node_basename", "the part of the nodes' names before the `@`");
+        let basename = section.required_string("kubernetes_node_basename", "the part of a node name before the `@`");
         let selector = section.required_string("kubernetes_selector", "a label selector such as \"cluster=beam\"");
         let modes = [("ip", Mode::Ip), ("hostname", Mode::Hostname), ("dns", Mode::Dns)];
         let mode = section.choice("mode", &modes).unwrap_or_default();
@@ -207,13 +221,13 @@ impl Kubernetes {
         let ip_lookup_mode = section.choice("kubernetes_ip_lookup_mode", &lookups).unwrap_or_default();
         let service_name = match mode {
             Mode::Hostname => {
-                let expected = "the headless service, which names of the mode \"hostname\" contain";
+                let expected = "the name of the headless service (required in \"hostname\" mode)";
                 Some(section.required_string("kubernetes_service_name", expected))
             }
             Mode::Ip | Mode::Dns => section.string("kubernetes_service_name").map(Some),
         };
         let default = Self::new(basename.clone().unwrap_or_default(), selector.clone().unwrap_or_default());
-        let read = Self {
+        let config = Self {
             mode,
             ip_lookup_mode,
             cluster_name: section.string("kubernetes_cluster_name").unwrap_or(default.cluster_name),
@@ -230,11 +244,14 @@ impl Kubernetes {
             service_name: service_name.clone().flatten(),
             ..default
         };
-        if basename.is_some() && !names::is_basename(&read.node_basename) {
-            section.wrong("kubernetes_node_basename", "this cannot be the part of a node's name before the `@`");
+        if basename.is_some() && !names::is_basename(&config.node_basename) {
+            section.wrong(
+                "kubernetes_node_basename",
+                "invalid base name: expected the part of a node name before the `@`",
+            );
             return None;
         }
-        (basename.is_some() && selector.is_some() && service_name != Some(None)).then(|| Arc::new(read) as _)
+        (basename.is_some() && selector.is_some() && service_name != Some(None)).then(|| Arc::new(config) as _)
     }
 }
 

@@ -1,4 +1,4 @@
-//! From a pod to the name of the node in it, as libcluster makes it.
+//! Derives a node name from a pod, like libcluster.
 
 use std::net::IpAddr;
 
@@ -6,12 +6,12 @@ use beamline_proto::NodeName;
 
 use super::{Kubernetes, Mode, objects::Member};
 
-/// Whether names can begin with this.
+/// Returns whether `text` is valid as the part of a node name before the `@`.
 pub(super) fn is_basename(text: &str) -> bool {
     format!("{text}@h").parse::<NodeName>().is_ok()
 }
 
-/// The name of the node in this pod; `None` if there is none in this mode.
+/// Returns the name of the node in a pod, or `None` if the pod has no valid name in the configured mode.
 pub(super) fn name(config: &Kubernetes, member: &Member) -> Option<NodeName> {
     let Kubernetes { node_basename: base, cluster_name: cluster, .. } = config;
     let Member { address, hostname, namespace, .. } = member;
@@ -27,7 +27,7 @@ pub(super) fn name(config: &Kubernetes, member: &Member) -> Option<NodeName> {
     name.parse().ok()
 }
 
-/// An address as a label of DNS.
+/// Formats an address as a DNS label.
 fn dashed(address: IpAddr) -> String {
     address.to_string().replace(['.', ':'], "-")
 }
@@ -48,25 +48,25 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_three_modes() {
+    fn builds_names_in_each_mode() {
         let mut config = Kubernetes::without_file();
-        let mut of = |mode, member: &Member| {
+        let mut name_in = |mode, member: &Member| {
             config.mode = mode;
             name(&config, member).map(|name| name.to_string())
         };
         let pod = member("10.0.0.7", Some("app-a-0"));
-        assert_eq!(of(Mode::Ip, &pod).as_deref(), Some("cluster-app@10.0.0.7"));
+        assert_eq!(name_in(Mode::Ip, &pod).as_deref(), Some("cluster-app@10.0.0.7"));
         let hostname = "cluster-app@app-a-0.beam-cluster.ns.svc.cluster.local";
-        assert_eq!(of(Mode::Hostname, &pod).as_deref(), Some(hostname));
-        assert_eq!(of(Mode::Dns, &pod).as_deref(), Some("cluster-app@10-0-0-7.ns.pod.cluster.local"));
-        let six = member("fd00::7", None);
-        assert_eq!(of(Mode::Ip, &six).as_deref(), Some("cluster-app@fd00::7"));
-        assert_eq!(of(Mode::Dns, &six).as_deref(), Some("cluster-app@fd00--7.ns.pod.cluster.local"));
-        assert_eq!(of(Mode::Hostname, &six), None);
+        assert_eq!(name_in(Mode::Hostname, &pod).as_deref(), Some(hostname));
+        assert_eq!(name_in(Mode::Dns, &pod).as_deref(), Some("cluster-app@10-0-0-7.ns.pod.cluster.local"));
+        let ipv6_pod = member("fd00::7", None);
+        assert_eq!(name_in(Mode::Ip, &ipv6_pod).as_deref(), Some("cluster-app@fd00::7"));
+        assert_eq!(name_in(Mode::Dns, &ipv6_pod).as_deref(), Some("cluster-app@fd00--7.ns.pod.cluster.local"));
+        assert_eq!(name_in(Mode::Hostname, &ipv6_pod), None);
     }
 
     #[test]
-    fn a_basename_is_the_part_before_the_at() {
+    fn validates_basename() {
         assert!(is_basename("cluster-app") && is_basename("a.b_c"));
         assert!(!is_basename("") && !is_basename("a@b") && !is_basename("a\0"));
     }

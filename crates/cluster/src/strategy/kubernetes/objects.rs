@@ -1,7 +1,8 @@
-//! Pods, endpoints and endpoint slices, as far as discovery reads them.
+//! The parts of pods, endpoints and endpoint slices that discovery needs.
 //!
-//! The fields are those of `v1` of pods and endpoints and of `v1` and `v1beta1` of `discovery.k8s.io`, which agree here. The API
-//! writes empty lists as `null` or leaves them out; what else is not as expected makes an object nobody's, not an error.
+//! The fields come from `v1` pods and endpoints, and from `discovery.k8s.io`, where `v1` and `v1beta1` agree on them.
+//! The API writes empty lists as `null` or omits them. An object with other unexpected content yields no members
+//! instead of an error.
 
 use std::net::IpAddr;
 
@@ -9,27 +10,26 @@ use serde::{Deserialize, Deserializer};
 
 use super::Lookup;
 
-/// A pod that runs and has an address.
+/// A running pod that has an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
     pub(super) address: IpAddr,
     pub(super) hostname: Option<String>,
     pub(super) namespace: String,
-    /// Tells it from another of the same name.
+    /// Distinguishes the pod from a replacement with the same name.
     pub(super) uid: String,
     pub(super) state: State,
 }
 
-/// How it is with a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     Ready,
     Unready,
-    /// It is being deleted.
+    /// The pod is being deleted.
     Leaving,
 }
 
-/// A list of objects.
+/// A list response.
 #[derive(Debug, Deserialize)]
 pub(super) struct List {
     pub(super) metadata: Metadata,
@@ -37,7 +37,7 @@ pub(super) struct List {
     pub(super) items: Vec<Object>,
 }
 
-/// Any of the three kinds.
+/// A Pod, Endpoints or EndpointSlice object.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Object {
@@ -124,7 +124,7 @@ struct Endpoint {
     target_ref: Reference,
 }
 
-/// What is not said is as good as ready and not terminating.
+/// The conditions of an endpoint. Missing values mean ready and not terminating.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Conditions {
@@ -141,18 +141,23 @@ fn filled(text: Option<&String>) -> Option<String> {
 }
 
 impl Object {
-    /// Those of it who run.
+    /// Returns the running pods that this object describes.
     pub(super) fn members(&self, lookup: Lookup) -> Vec<Member> {
         match lookup {
             Lookup::Pods => self.pod().into_iter().collect(),
             Lookup::Endpoints => {
-                let of = |state, addresses: &[Address]| -> Vec<_> {
-                    let member =
-                        |one: &Address| self.member(&one.ip, one.hostname.as_ref(), Some(&one.target_ref), state);
+                let members_of = |state, addresses: &[Address]| -> Vec<_> {
+                    let member = |entry: &Address| {
+                        self.member(&entry.ip, entry.hostname.as_ref(), Some(&entry.target_ref), state)
+                    };
                     addresses.iter().filter_map(member).collect()
                 };
                 let both = |subset: &Subset| {
-                    [of(State::Ready, &subset.addresses), of(State::Unready, &subset.not_ready_addresses)].concat()
+                    [
+                        members_of(State::Ready, &subset.addresses),
+                        members_of(State::Unready, &subset.not_ready_addresses),
+                    ]
+                    .concat()
                 };
                 self.subsets.iter().flat_map(both).collect()
             }
@@ -169,25 +174,25 @@ impl Object {
         } else {
             State::Unready
         };
-        // A pod that has ended keeps its address.
+        // A pod keeps its address after it has stopped.
         let address = self.status.pod_ip.as_ref().filter(|_| self.status.phase == "Running")?;
         self.member(address, self.spec.hostname.as_ref(), None, state)
     }
 
     fn endpoint(&self, endpoint: &Endpoint) -> Option<Member> {
-        // A service that says nothing of who is not ready calls them ready as well; it says who leaves.
+        // With `publishNotReadyAddresses`, every endpoint is marked ready, but `terminating` is still accurate.
         let state = match endpoint.conditions {
             Conditions { terminating: Some(true), .. } => State::Leaving,
             Conditions { ready: Some(false), .. } => State::Unready,
             Conditions { .. } => State::Ready,
         };
-        // All are of the same pod, and consumers take the first. Names are no addresses: such slices are of services
-        // outside the cluster.
+        // All addresses belong to the same pod, and consumers use the first. FQDN slices describe services outside the
+        // cluster, so they are skipped.
         let address = endpoint.addresses.first().filter(|_| self.address_type != "FQDN")?;
         self.member(address, endpoint.hostname.as_ref(), Some(&endpoint.target_ref), state)
     }
 
-    /// The pod is the target, else this object itself.
+    /// Builds a member for the pod that `target` refers to, or for this object if there is no target.
     fn member(
         &self,
         address: &str,
@@ -232,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_that_run_are_ready_and_stay() {
+    fn only_running_ready_pods_count_as_ready() {
         let one = ("10.0.0.7".to_owned(), Some("app-a-0".to_owned()), "default".to_owned());
         assert_eq!(members(Lookup::Pods, pod("Running", "True")), [one]);
         for (phase, ready) in [
@@ -257,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_that_are_ready() {
+    fn reads_ready_and_unready_endpoints() {
         let object = json!({
             "metadata": {"name": "beam-cluster", "namespace": "default"},
             "subsets": [{
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_of_slices_that_are_ready_and_do_not_terminate() {
+    fn slice_endpoints_are_ready_unless_unready_or_terminating() {
         let endpoint = |address: &str, conditions: serde_json::Value| json!({"addresses": [address], "conditions": conditions, "targetRef": {"kind": "Pod", "namespace": "ns"}});
         let object = json!({
             "metadata": {"name": "beam-cluster-2txth", "namespace": "default"},
@@ -291,7 +296,7 @@ mod tests {
             "endpoints": [
                 endpoint("10.0.0.1", json!({"ready": true, "serving": true, "terminating": false})),
                 endpoint("10.0.0.2", json!({"ready": false, "serving": true, "terminating": true})),
-                // As a service with publishNotReadyAddresses has it.
+                // A terminating pod of a service with `publishNotReadyAddresses`.
                 endpoint("10.0.0.3", json!({"ready": true, "serving": false, "terminating": true})),
                 endpoint("10.0.0.4", json!({})),
                 endpoint("10.0.0.5", json!(null)),

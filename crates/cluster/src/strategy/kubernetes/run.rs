@@ -1,7 +1,8 @@
-//! Asks and watches for ever, and says what comes of it.
+//! The Kubernetes strategy's main loop: lists, watches and reports the results.
 
 use std::{collections::BTreeSet, fmt::Display, mem, time::Duration};
 
+use beamline_node::ErrorChain;
 use beamline_proto::NodeName;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
@@ -27,12 +28,12 @@ pub(super) async fn run(config: Kubernetes, reports: Reports) {
     };
     loop {
         let pause = run.step().await;
-        // Not all nodes at the same moment.
+        // Jitter keeps the nodes from all sending requests at the same moment.
         sleep(pause.mul_f64(rand::random_range(0.9..1.1))).await;
     }
 }
 
-/// One list, for whoever wants to know whether it can be had, and who is on it.
+/// Lists the nodes once, without watching.
 pub(super) async fn ask(config: &Kubernetes, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
     let mut api = Api::new(config.clone());
     api.refresh().await?;
@@ -58,13 +59,13 @@ struct Run {
     api: Api,
     known: Known,
     course: Course,
-    /// Whether anything was ever listed.
+    /// Whether the selector has ever matched an object.
     anybody: bool,
     told_of_polling: bool,
 }
 
 impl Run {
-    /// One question, or one watch; then the pause after it.
+    /// Runs one list or one watch, and returns the delay before the next.
     async fn step(&mut self) -> Duration {
         match self.api.refresh().await {
             Ok(true) => self.course.start_over(),
@@ -97,20 +98,20 @@ impl Run {
             Ok(watch) => watch,
             Err(error) => return self.not_watched(error).await,
         };
-        // What was said before a failure is true again, or becomes so with what comes now.
+        // The API works again, so clear any earlier failure. The watch delivers the changes that were missed.
         self.say().await;
         let mut useful = false;
         let end = loop {
             let events = match watch.next().await {
                 None => break End::Closed { lasted: opened.elapsed(), useful },
                 Some(Err(reason)) => {
-                    debug!("[libcluster:{}] what a watch said cannot be read: {reason}", self.reports.topology());
+                    debug!("[libcluster:{}] cannot parse a watch event: {reason}", self.reports.topology());
                     break End::Disturbed;
                 }
                 Some(Ok(events)) => events,
             };
             let mut changed = false;
-            let mut over = None;
+            let mut outcome = None;
             for event in events {
                 match event {
                     Event::Changed(object) => {
@@ -124,10 +125,10 @@ impl Run {
                         changed = true;
                     }
                     Event::Bookmark(object) => self.course.seen(&object.metadata.resource_version),
-                    Event::Error { code: 410, .. } => over = Some(End::Gone),
+                    Event::Error { code: 410, .. } => outcome = Some(End::Gone),
                     Event::Error { code, message } => {
                         debug!("[libcluster:{}] a watch ended with {code}: {message}", self.reports.topology());
-                        over = Some(if matches!(code, 429 | 500..) { End::Busy } else { End::Disturbed });
+                        outcome = Some(if matches!(code, 429 | 500..) { End::Busy } else { End::Disturbed });
                     }
                     Event::Other => {}
                 }
@@ -136,17 +137,17 @@ impl Run {
                 useful = true;
                 self.say().await;
             }
-            if let Some(end) = over {
+            if let Some(end) = outcome {
                 break end;
             }
         };
-        debug!("[libcluster:{}] watch: {end:?}", self.reports.topology());
+        debug!("[libcluster:{}] watch ended: {end:?}", self.reports.topology());
         let pause = self.course.watched(&end);
-        self.polls(&"watches end at once");
+        self.polls(&"watches close immediately");
         pause
     }
 
-    /// A watch could not be opened.
+    /// Handles a watch that could not be opened.
     async fn not_watched(&mut self, error: KubernetesError) -> Duration {
         let end = match &error {
             KubernetesError::Status { code: 410, .. } => End::Gone,
@@ -157,19 +158,19 @@ impl Run {
         };
         match end {
             End::Unreachable => return self.failed(error).await,
-            _ => debug!("[libcluster:{}] no watch: {error}", self.reports.topology()),
+            _ => debug!("[libcluster:{}] cannot watch: {}", self.reports.topology(), ErrorChain(&error)),
         }
         let pause = self.course.watched(&end);
-        self.polls(&error);
+        self.polls(&ErrorChain(&error));
         pause
     }
 
-    /// Tells, once, that there is no watching here.
+    /// Logs, once, that the strategy has fallen back to polling.
     fn polls(&mut self, reason: &dyn Display) {
         let polls = self.course.polls();
         if polls && !mem::replace(&mut self.told_of_polling, polls) {
             info!(
-                "[libcluster:{}] {} cannot be watched here, so they are listed every {} ms: {reason}",
+                "[libcluster:{}] cannot watch {}, polling every {} ms instead: {reason}",
                 self.reports.topology(),
                 what(self.config.ip_lookup_mode),
                 self.config.polling_interval.as_millis()
@@ -179,14 +180,14 @@ impl Run {
     }
 
     async fn failed(&mut self, error: KubernetesError) -> Duration {
-        // The certificate or the token may be another by the next time, also where their files are the same.
+        // The certificate or the token can change even if the credential files do not.
         self.api.forget();
         let busy = error.is_busy();
-        self.reports.failed(error).await;
+        self.reports.failed_with(&error).await;
         self.course.failed(busy)
     }
 
-    /// Says who should be here.
+    /// Reports the current members to the reconciler.
     async fn say(&mut self) {
         self.anybody |= !self.known.is_empty();
         if !self.anybody {
@@ -195,11 +196,11 @@ impl Run {
                 namespace: self.api.namespace().to_owned(),
                 selector: self.config.selector.clone(),
             };
-            return self.reports.failed(error).await;
+            return self.reports.failed_with(&error).await;
         }
         match self.known.answer() {
             Ok(answer) => self.reports.answer_with(answer).await,
-            Err(error) => self.reports.failed(error).await,
+            Err(error) => self.reports.failed_with(&error).await,
         }
     }
 }

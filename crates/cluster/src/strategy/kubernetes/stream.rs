@@ -1,25 +1,25 @@
-//! A watch: one JSON object a line, as they come.
+//! Parses a watch response, which streams one JSON object per line.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::objects::Object;
 
-/// A line beyond this is none: the API server takes objects of at most 3 MiB.
+/// The size limit for a line. The API server accepts objects of at most 3 MiB.
 const MAX_LINE: usize = 8 << 20;
 
-/// What a line says.
+/// A watch event.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// An object is new or has changed.
+    /// An object was added or modified.
     Changed(Object),
-    /// An object is gone.
+    /// An object was deleted.
     Gone(Object),
-    /// Nothing has changed until this version.
+    /// Nothing has changed up to this resource version.
     Bookmark(Object),
-    /// The watch is over.
+    /// The watch has failed.
     Error { code: u16, message: String },
-    /// Of a kind that is not known here.
+    /// An unknown event type.
     Other,
 }
 
@@ -31,7 +31,7 @@ struct Line<'l> {
     object: &'l RawValue,
 }
 
-/// An error of the API.
+/// The body of an API error.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Status {
@@ -56,20 +56,20 @@ impl Event {
     }
 }
 
-/// Puts lines together from the pieces in which they come.
+/// A decoder that reassembles lines from body chunks.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     begun: Vec<u8>,
 }
 
 impl Lines {
-    /// The events of the lines that end in this piece.
+    /// Adds a chunk and returns the events of all lines that it completes.
     ///
     /// # Errors
-    /// A line is no event, or too long; nothing can be said of what follows.
-    pub(super) fn push(&mut self, piece: &[u8]) -> Result<Vec<Event>, String> {
+    /// Fails if a line is too long or is not an event. The rest of the stream is then unusable.
+    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<Vec<Event>, String> {
         let mut events = Vec::new();
-        let mut rest = piece;
+        let mut rest = chunk;
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
             self.begin(&rest[..end])?;
             rest = &rest[end + 1..];
@@ -84,7 +84,7 @@ impl Lines {
 
     fn begin(&mut self, part: &[u8]) -> Result<(), String> {
         if self.begun.len() + part.len() > MAX_LINE {
-            return Err(format!("a line of more than {} MiB", MAX_LINE >> 20));
+            return Err(format!("a line exceeds {} MiB", MAX_LINE >> 20));
         }
         self.begun.extend_from_slice(part);
         Ok(())
@@ -112,7 +112,7 @@ mod tests {
         "\nrest",
     );
 
-    fn told(event: &Event) -> String {
+    fn describe(event: &Event) -> String {
         match event {
             Event::Changed(object) => format!("changed {}", object.metadata.resource_version),
             Event::Gone(object) => format!("gone {}", object.metadata.resource_version),
@@ -124,7 +124,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_same_in_any_pieces(cuts in proptest::collection::vec(0..RECORDED.len(), 0..12)) {
+        fn chunk_boundaries_do_not_matter(cuts in proptest::collection::vec(0..RECORDED.len(), 0..12)) {
             let mut cuts = cuts;
             cuts.sort_unstable();
             cuts.push(RECORDED.len());
@@ -133,7 +133,7 @@ mod tests {
                 events.extend(lines.push(&RECORDED.as_bytes()[from..cut]).unwrap());
                 from = cut;
             }
-            let events: Vec<_> = events.iter().map(told).collect();
+            let events: Vec<_> = events.iter().map(describe).collect();
             let expected = [
                 "changed 223", "changed 230", "bookmark 240", "gone 241", "error 410 too old resource version: 1 (2)", "other",
             ];
@@ -141,19 +141,19 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_it_panic(pieces in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..60), 0..8)) {
+        fn arbitrary_bytes_never_panic(chunks in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..60), 0..8)) {
             let mut lines = Lines::default();
-            for piece in pieces {
-                let _ = lines.push(&piece);
+            for chunk in chunks {
+                let _ = lines.push(&chunk);
             }
         }
     }
 
     #[test]
-    fn a_line_without_end_is_an_error() {
+    fn rejects_oversized_and_invalid_lines() {
         let mut lines = Lines::default();
-        let piece = vec![b' '; 1 << 20];
-        assert!((0..8).all(|_| lines.push(&piece).is_ok()));
+        let chunk = vec![b' '; 1 << 20];
+        assert!((0..8).all(|_| lines.push(&chunk).is_ok()));
         assert!(lines.push(b" ").is_err());
         assert!(Lines::default().push(b"junk\n").is_err());
     }

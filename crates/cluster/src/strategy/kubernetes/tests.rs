@@ -1,18 +1,18 @@
-//! The keys of the configuration, right and wrong.
+//! Tests for valid and invalid configurations of the Kubernetes strategy.
 
 use super::*;
 use crate::{ConfigError, Topologies};
 
 fn problems(text: &str) -> Vec<String> {
     match Topologies::from_toml(text, "b.toml") {
-        Ok(topologies) => panic!("nothing is wrong: {topologies}"),
+        Ok(topologies) => panic!("expected an error, got {topologies}"),
         Err(ConfigError::Wrong { problems }) => problems.iter().map(ToString::to_string).collect(),
         Err(other) => panic!("{other}"),
     }
 }
 
 #[test]
-fn the_variable_gives_the_articles_topology() {
+fn preset_matches_the_articles_topology() {
     let topologies = Topologies::from_choice("kubernetes", None);
     assert_eq!(topologies.to_string(), "[k8s: [strategy: Cluster.Strategy.Kubernetes]]");
     let strategy = format!("{:?}", topologies.iter().next().unwrap().strategy());
@@ -31,7 +31,7 @@ fn the_variable_gives_the_articles_topology() {
 }
 
 #[test]
-fn all_its_keys() {
+fn reads_all_keys() {
     let text = r#"
         [topologies.k8s]
         strategy = "kubernetes"
@@ -69,30 +69,30 @@ fn all_its_keys() {
 }
 
 #[test]
-fn what_is_wrong_in_it() {
+fn reports_missing_and_invalid_keys() {
     let cases: &[(&str, &[&str])] = &[
         (
             "",
             &[
-                "b.toml:1:13: the key `kubernetes_node_basename` is missing: the part of the nodes' names before the `@`",
-                "b.toml:1:13: the key `kubernetes_selector` is missing: a label selector such as \"cluster=beam\"",
+                "b.toml:1:13: missing key `kubernetes_node_basename`: expected the part of a node name before the `@`",
+                "b.toml:1:13: missing key `kubernetes_selector`: expected a label selector such as \"cluster=beam\"",
             ],
         ),
         (
             "config = { kubernetes_node_basename = \"a\", kubernetes_selector = \"b\", mode = \"hostname\" }",
-            &["b.toml:3:1: the key `kubernetes_service_name` is missing: the headless service, which names of the \
-                 mode \"hostname\" contain"],
+            &["b.toml:3:1: missing key `kubernetes_service_name`: expected the name of the headless service \
+                 (required in \"hostname\" mode)"],
         ),
         (
             "config = { kubernetes_node_basename = \"a@b\", kubernetes_selector = \"b\", mode = \"IP\" }",
             &[
-                "b.toml:3:39: this cannot be the part of a node's name before the `@`",
+                "b.toml:3:39: invalid base name: expected the part of a node name before the `@`",
                 "b.toml:3:80: `mode` must be one of \"ip\", \"hostname\", \"dns\", not a string",
             ],
         ),
         (
             "config = { kubernetes_node_basename = \"a\", kubernetes_selector = \"b\", kubernetes_node = 1 }",
-            &["b.toml:3:71: unknown key `kubernetes_node`; there are: "],
+            &["b.toml:3:71: unknown key `kubernetes_node`; use one of: "],
         ),
     ];
     for (config, expected) in cases {
