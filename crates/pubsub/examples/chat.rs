@@ -1,10 +1,10 @@
-//! A chat over a topic, for any number of nodes in Rust and Elixir.
+//! A chat room for any number of Rust and Elixir nodes.
 //!
 //! ```sh
 //! cargo run -p beamline-pubsub --example chat -- rust@127.0.0.1 secret
 //! ```
 //!
-//! and, in a Mix project with `{:phoenix_pubsub, "~> 2.1"}` among its dependencies,
+//! Then, in a Mix project that depends on `{:phoenix_pubsub, "~> 2.1"}`:
 //!
 //! ```elixir
 //! $ iex --name elixir@127.0.0.1 --cookie secret -S mix
@@ -15,7 +15,7 @@
 //! iex> flush()
 //! ```
 //!
-//! What is typed here, a line each, is broadcast; a third argument names a node to connect with first.
+//! Each line you type is broadcast. An optional third argument names a node to connect to first.
 
 use beamline_node::Node;
 use beamline_pubsub::PubSub;

@@ -1,8 +1,11 @@
-//! Phoenix.PubSub for Rust: topics that nodes in Rust and Elixir share.
+//! Phoenix.PubSub for Rust: publish and subscribe to topics shared by Rust and Elixir nodes.
 //!
-//! Speaks as the adapter `Phoenix.PubSub.PG2` of phoenix_pubsub 2 does: the processes of one PubSub on all nodes are a group of
-//! the `pg` scope `Phoenix.PubSub`, and a broadcast is one message `{forward_to_local, Topic, Message, Dispatcher}` to each of
-//! them. So a Rust node hears what a Phoenix application broadcasts, and is heard by its channels and LiveViews.
+//! A Rust node receives a Phoenix application's broadcasts, and its own broadcasts reach that application's channels
+//! and LiveViews.
+//!
+//! The crate implements the protocol of phoenix_pubsub 2's `Phoenix.PubSub.PG2` adapter. A PubSub's processes on all
+//! nodes join a group in the `pg` scope `Phoenix.PubSub`, and a broadcast sends
+//! `{forward_to_local, Topic, Message, Dispatcher}` to each of them.
 //!
 //! ```no_run
 //! use beamline_pubsub::PubSub;
@@ -13,15 +16,16 @@
 //! let mut orders = pubsub.subscribe("orders");
 //! pubsub.broadcast("orders", &("placed", 17)).await?; // Phoenix.PubSub.broadcast(MyApp.PubSub, "orders", ...)
 //! while let Some(message) = orders.next().await {
-//!     let (what, number): (String, u64) = message.decode()?;
-//!     println!("{what} {number}");
+//!     let (status, number): (String, u64) = message.decode()?;
+//!     println!("{status} {number}");
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! What a message is, the applications agree on: a Rust tuple is a tuple in Elixir, a `&str` a binary, a struct a map with atom
-//! keys. There is no presence here, and no delivery to nodes that are not connected, as in Phoenix.
+//! The message format is up to your applications. A Rust tuple becomes an Elixir tuple, a `&str` becomes a binary, and
+//! a struct becomes a map with atom keys. As in Phoenix, messages only reach connected nodes. Presence is not
+//! supported.
 
 mod pool;
 mod pubsub;

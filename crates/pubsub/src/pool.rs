@@ -1,28 +1,30 @@
-//! The processes of a PubSub that take in what others broadcast: as many as any node has of them, each started anew if it ends.
+//! The pool of worker processes that receive broadcasts from other nodes. It grows to match the largest pool in the
+//! cluster, and restarts workers that exit.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use beamline_node::{NameTaken, Pg, Process};
+use beamline_node::{ErrorChain, NameTaken, Pg, Process};
 use beamline_term::{Atom, Pid, atom};
 
 use crate::pubsub::Inner;
 use crate::topics::Topics;
 use crate::{Broadcast, PubSubError};
 
-/// Room for the largest messages: each is taken out at once, so that few ever wait.
+/// A worker's mailbox limit, big enough for the largest messages. Workers read immediately, so few messages are ever
+/// queued.
 const MAILBOX: usize = 1 << 30;
 
-/// Between the end of a process and the next one, so that nobody can keep the node busy with that.
+/// The delay before restarting a worker, so that a peer cannot keep the node busy by killing it repeatedly.
 const REST: Duration = Duration::from_millis(100);
-/// Between two tries to start it, as another may have its name by then.
+/// The longest delay between restart attempts. A restart fails if another process has taken the worker's name.
 const LONGEST_REST: Duration = Duration::from_secs(10);
 
-/// No pool is larger, whatever groups a peer says there are.
+/// The size at which the pool stops growing, regardless of the groups that peers report.
 const LARGEST: usize = 256;
 
-/// Held by all that take part: when the last has ended, no message comes any more.
+/// A guard shared by all pool processes. It closes the subscriptions when the last process exits.
 pub(crate) struct CloseAtEnd(pub(crate) Arc<Topics>);
 
 impl Drop for CloseAtEnd {
@@ -31,14 +33,14 @@ impl Drop for CloseAtEnd {
     }
 }
 
-/// The name of a process of the pool, and of its group. The first has the bare name, as when there was only one.
+/// Returns the name of a worker and its group. The first worker has no suffix, so it matches a pool of one.
 pub(crate) fn group(adapter: &str, number: usize) -> Result<Atom, PubSubError> {
     let name = if number == 1 { adapter.to_owned() } else { format!("{adapter}_{number}") };
     Atom::new(&name).map_err(|_| PubSubError::Name { name })
 }
 
 impl Inner {
-    /// Starts the process of a group.
+    /// Starts and registers the worker for `group`.
     pub(crate) async fn begin(&self, group: &Atom, topics: Arc<CloseAtEnd>) -> Result<Pid, PubSubError> {
         let worker = self.node.spawn(|me| work(me, topics));
         if let Err(error) = self.node.register(group.as_str(), &worker) {
@@ -54,19 +56,19 @@ impl Inner {
     }
 }
 
-/// Takes in what others broadcast. What is not of the protocol is ignored, as Phoenix does.
+/// Delivers incoming broadcasts to local subscribers. Like Phoenix, it ignores other messages.
 async fn work(mut me: Process, topics: Arc<CloseAtEnd>) {
     me.set_mailbox_limit(MAILBOX);
     while let Some(message) = me.receive().await {
         match Broadcast::parse(message.encoded()) {
             Some(broadcast) => topics.0.deliver(&broadcast),
-            None => tracing::debug!(bytes = message.len(), "a PubSub's process got a message that is no broadcast"),
+            None => tracing::debug!(bytes = message.len(), "PubSub worker ignored a message that is not a broadcast"),
         }
     }
 }
 
-/// Starts processes anew that were ended, by a peer or by a message for which a mailbox has no room; and more of them where
-/// another node has a larger pool. Such a node sends to any group of its own, and whoever is not in it hears nothing.
+/// Restarts workers that a peer or a mailbox overflow has killed, and adds workers when another node has a larger pool.
+/// That node can broadcast to any of its groups, so this node must be in every one of them.
 pub(crate) async fn keep(
     mut me: Process,
     pubsub: Weak<Inner>,
@@ -87,24 +89,24 @@ pub(crate) async fn keep(
                 let Some(pubsub) = pubsub.upgrade() else { return };
                 match pubsub.begin(&group, Arc::clone(&topics)).await {
                     Ok(worker) => watched.extend([watch(&me, (group, worker))]),
-                    Err(error) => tracing::warn!(%group, "what others broadcast over this group is not heard: {error}"),
+                    Err(error) => tracing::warn!(%group, "cannot receive broadcasts for this group: {}", ErrorChain(&error)),
                 }
                 continue;
             }
         };
         let Some(message) = message else { return };
         let Some(down) = message.as_down() else { continue };
-        let Some((group, ended)) = watched.remove(&down.reference) else { continue };
-        let mut rest = REST;
+        let Some((group, exited)) = watched.remove(&down.reference) else { continue };
+        let mut delay = REST;
         let worker = loop {
-            tokio::time::sleep(rest).await;
-            rest = (2 * rest).min(LONGEST_REST);
+            tokio::time::sleep(delay).await;
+            delay = (2 * delay).min(LONGEST_REST);
             let Some(pubsub) = pubsub.upgrade() else { return };
-            pubsub.processes().retain(|process| *process != ended);
-            tracing::error!(%group, "a process of a PubSub has ended, and is started anew: {}", down.reason);
+            pubsub.processes().retain(|process| *process != exited);
+            tracing::error!(%group, "restarting a PubSub worker that exited: {}", down.reason);
             match pubsub.begin(&group, Arc::clone(&topics)).await {
                 Ok(worker) => break worker,
-                Err(error) => tracing::error!(%group, "it cannot be started: {error}"),
+                Err(error) => tracing::error!(%group, "cannot restart the PubSub worker: {}", ErrorChain(&error)),
             }
         };
         watched.extend([watch(&me, (group, worker))]);
@@ -117,7 +119,7 @@ async fn used(scope: &Pg, group: Option<Atom>) -> Atom {
     let (mut members, mut changes) = scope.watch(group.clone());
     while members.remote().is_empty() {
         if changes.next().await.is_none() {
-            // The node has stopped, and with it whoever waits here.
+            // The node has stopped, so the calling process is about to exit.
             std::future::pending::<()>().await;
         }
         members = scope.members(&group.clone().into());

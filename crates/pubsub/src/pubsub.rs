@@ -1,10 +1,10 @@
-//! A PubSub on one node, and broadcasting.
+//! The [`PubSub`] handle, its builder, and broadcasting.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use beamline_node::{Node, Pg, PgError, SendError};
+use beamline_node::{ErrorChain, Node, Pg, PgError, SendError};
 use beamline_proto::NodeName;
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, Binary, DecodeError, Pid, Term, atom};
@@ -18,12 +18,14 @@ use crate::topics::Topics;
 /// The scope in which the adapter's processes find each other.
 const SCOPE: Atom = atom("Elixir.Phoenix.PubSub");
 
-/// Who hands a message to its subscribers in Elixir, unless told otherwise: each gets it as it is.
+/// The default dispatcher module on Elixir nodes, which sends the message unchanged to each subscriber.
 const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 
-/// A PubSub of this node. Clones are the same one; when the last is dropped, and its subscriptions, it leaves the cluster's.
+/// A handle to a PubSub on this node.
+///
+/// Clones share the same PubSub. The node leaves it once all clones and all subscriptions have been dropped.
 #[derive(Debug, Clone)]
-#[must_use = "this node leaves the PubSub when the last of this is dropped"]
+#[must_use = "the node leaves the PubSub when the last handle is dropped"]
 pub struct PubSub {
     inner: Arc<Inner>,
 }
@@ -32,9 +34,9 @@ pub struct PubSub {
 pub(crate) struct Inner {
     pub(crate) node: Node,
     pub(crate) scope: Pg,
-    /// The groups over which to broadcast, each with its name registered here.
+    /// The groups to broadcast to. Each has a local worker registered under the group's name.
     pub(crate) groups: Vec<Atom>,
-    /// Who take in what others broadcast, and who starts them anew.
+    /// The workers and their supervisor.
     processes: Mutex<Vec<Pid>>,
     topics: Arc<Topics>,
 }
@@ -53,49 +55,49 @@ impl Inner {
     }
 }
 
-/// A message as it was broadcast.
+/// A message received from a topic.
 #[derive(Debug, Clone)]
 pub struct Broadcast {
     topic: Arc<str>,
-    /// The encoded term, without version byte.
+    /// The encoded term, without the version byte.
     message: Bytes,
     dispatcher: Term,
 }
 
 impl Broadcast {
-    /// The topic.
+    /// Returns the topic that the message was broadcast to.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// The module that would hand it out in Elixir: `Phoenix.PubSub`, or for instance `Phoenix.Channel.Server` for the
-    /// broadcasts of channels.
+    /// Returns the module that dispatches the message on Elixir nodes: `Phoenix.PubSub` by default, or for example
+    /// `Phoenix.Channel.Server` for channel broadcasts.
     pub fn dispatcher(&self) -> &Term {
         &self.dispatcher
     }
 
-    /// The message as a term.
+    /// Decodes the message as a term.
     ///
     /// # Errors
-    /// What was sent is no term.
+    /// Fails if the message is not a valid term.
     pub fn term(&self) -> Result<Term, DecodeError> {
         Decoder::new(&self.message).term()
     }
 
-    /// The message as a value of a type.
+    /// Deserialises the message into a `T`.
     ///
     /// # Errors
-    /// It does not fit the type.
+    /// Fails if the message does not match the type.
     pub fn decode<'de, T: Deserialize<'de>>(&'de self) -> Result<T, beamline_term::serde::Error> {
         beamline_term::serde::read(&mut Decoder::new(&self.message))
     }
 
-    /// What it takes while it waits.
+    /// Returns the number of bytes that count towards a subscriber's queue limit.
     pub(crate) fn size(&self) -> usize {
         self.topic.len() + self.message.len()
     }
 
-    /// `{forward_to_local, Topic, Message, Dispatcher}`
+    /// Parses `{forward_to_local, Topic, Message, Dispatcher}`.
     pub(crate) fn parse(encoded: &Bytes) -> Option<Broadcast> {
         let mut decoder = Decoder::new(encoded);
         if decoder.tuple_header().ok()? != 4 || decoder.atom().ok()? != "forward_to_local" {
@@ -108,39 +110,42 @@ impl Broadcast {
     }
 }
 
-/// Why a PubSub was not started, or a message not broadcast.
+/// An error from starting a PubSub or broadcasting a message.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PubSubError {
-    /// The name makes no atom: it has more than 255 characters.
-    #[error("a PubSub cannot be called {name}: with what is appended it has more than the 255 characters of an atom")]
+    /// The name, including its suffix, exceeds the 255-character limit for atoms.
+    #[error("cannot start the PubSub: the name {name} exceeds the 255-character limit for atoms; use a shorter name")]
     Name {
-        /// The name.
+        /// The name that is too long.
         name: String,
     },
-    /// A process of this node has the name that the adapter's process needs.
-    #[error("the name {name} belongs to {pid:?} on this node; is the PubSub running already?")]
+    /// Another process on this node is registered under the adapter's name.
+    #[error(
+        "cannot start the PubSub: the name {name} is already registered to {pid:?}; check whether the PubSub is \
+         already running on this node"
+    )]
     Taken {
-        /// The name.
+        /// The adapter's name.
         name: Atom,
-        /// Who has it.
+        /// The process that holds the name.
         pid: Pid,
     },
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
-    /// The scope `Phoenix.PubSub` cannot run.
+    /// The `pg` scope `Phoenix.PubSub` could not be started.
     #[error(transparent)]
     Scope(#[from] PgError),
     /// The message could not be sent.
     #[error(transparent)]
     Send(#[from] SendError),
-    /// The message could not be written as a term.
-    #[error("the message cannot be sent: {0}")]
+    /// The message could not be serialised as a term.
+    #[error("cannot encode the message")]
     Message(#[from] beamline_term::serde::Error),
 }
 
-/// Sets up a [`PubSub`].
+/// A builder for a [`PubSub`].
 #[derive(Debug)]
 pub struct Builder {
     node: Node,
@@ -150,45 +155,45 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The adapter's name, if the Elixir side gives it one: `adapter_name` of its options. Default is the PubSub's name and
-    /// `.Adapter`, as Phoenix has it.
+    /// Sets the adapter's name, which must match the `adapter_name` option on Elixir nodes. As in Phoenix, it defaults
+    /// to the PubSub's name followed by `.Adapter`.
     pub fn adapter(mut self, name: impl Into<String>) -> Builder {
         self.adapter = Some(name.into());
         self
     }
 
-    /// How many processes take in what others broadcast: `pool_size` of the Elixir side's options. Default 1. Where another node
-    /// has more, there will be as many here.
+    /// Sets the number of processes that receive broadcasts, like Phoenix's `pool_size` option. Defaults to 1. The pool
+    /// grows automatically if another node has a larger one.
     pub fn pool_size(mut self, count: usize) -> Builder {
         self.pool_size = count.max(1);
         self
     }
 
-    /// Starts it: its processes join the scope.
+    /// Starts the PubSub's processes and joins the `pg` scope.
     ///
     /// # Errors
-    /// A name is taken on this node.
+    /// Fails if a process name is too long or is already registered on this node.
     pub async fn start(self) -> Result<PubSub, PubSubError> {
         let adapter = elixir(&self.adapter.unwrap_or_else(|| format!("{}.Adapter", self.name)));
         let groups: Vec<Atom> = (1..=self.pool_size).map(|number| group(&adapter, number)).collect::<Result<_, _>>()?;
         let scope = self.node.pg(SCOPE)?;
         scope.stay_while_draining();
         let topics = Arc::new(Topics::new());
-        let until_end = Arc::new(CloseAtEnd(Arc::clone(&topics)));
+        let close_guard = Arc::new(CloseAtEnd(Arc::clone(&topics)));
         let inner = Arc::new(Inner { node: self.node, scope, groups, processes: Mutex::default(), topics });
         let mut workers = Vec::new();
         for group in &inner.groups {
-            workers.push((group.clone(), inner.begin(group, Arc::clone(&until_end)).await?));
+            workers.push((group.clone(), inner.begin(group, Arc::clone(&close_guard)).await?));
         }
-        let this = Arc::downgrade(&inner);
+        let weak = Arc::downgrade(&inner);
         let scope = inner.scope.clone();
-        let keeper = inner.node.spawn(|me| keep(me, this, scope, workers, until_end));
-        inner.processes().push(keeper);
+        let supervisor = inner.node.spawn(|me| keep(me, weak, scope, workers, close_guard));
+        inner.processes().push(supervisor);
         Ok(PubSub { inner })
     }
 }
 
-/// A module's name as the atom that it is: `MyApp.PubSub` is `Elixir.MyApp.PubSub`.
+/// Converts an Elixir alias to its atom text, so `MyApp.PubSub` becomes `Elixir.MyApp.PubSub`.
 fn elixir(name: &str) -> String {
     match name.starts_with("Elixir.") || !name.starts_with(|first: char| first.is_ascii_uppercase()) {
         true => name.to_owned(),
@@ -197,33 +202,35 @@ fn elixir(name: &str) -> String {
 }
 
 impl PubSub {
-    /// Starts the PubSub of this name, `MyApp.PubSub`, with Phoenix's defaults.
+    /// Starts a PubSub with Phoenix's default options. `name` is the name used in Elixir, such as `MyApp.PubSub`.
     ///
     /// # Errors
-    /// As [`Builder::start`].
+    /// See [`Builder::start`].
     pub async fn new(node: &Node, name: impl Into<String>) -> Result<PubSub, PubSubError> {
         PubSub::builder(node, name).start().await
     }
 
-    /// Sets one up with options.
+    /// Returns a builder for a PubSub with custom options.
     pub fn builder(node: &Node, name: impl Into<String>) -> Builder {
         Builder { node: node.clone(), name: name.into(), adapter: None, pool_size: 1 }
     }
 
-    /// Sends a message to all subscribers of a topic, on this node and all others that are connected. It has been taken for each
-    /// node when this returns; a node that reads slowly is waited for, but keeps no other waiting. That a node leaves meanwhile is
-    /// no error, as in Phoenix.
+    /// Sends a message to all subscribers of a topic, on this node and on every connected node.
+    ///
+    /// Returns once the message has been queued for every node. A slow node delays the return, but not delivery to
+    /// other nodes. As in Phoenix, it is not an error if a node disconnects during the broadcast.
     ///
     /// # Errors
-    /// The message is no term, or too large.
+    /// Fails if the message cannot be serialised or is too large.
     pub async fn broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
         self.broadcast_by(topic, message, &DISPATCHER).await
     }
 
-    /// As [`broadcast`](PubSub::broadcast), handed out in Elixir by this module, which has `dispatch/3`.
+    /// Sends a message like [`broadcast`](PubSub::broadcast), with a custom dispatcher. Elixir nodes deliver the
+    /// message by calling that module's `dispatch/3`.
     ///
     /// # Errors
-    /// As `broadcast`.
+    /// See [`broadcast`](PubSub::broadcast).
     pub async fn broadcast_by(
         &self,
         topic: &str,
@@ -236,27 +243,27 @@ impl PubSub {
         sent.into_iter().collect()
     }
 
-    /// The process of each other node that takes in the broadcasts of a topic.
+    /// Returns the worker on each remote node that receives broadcasts for `topic`.
     fn others(&self, topic: &str) -> Vec<Pid> {
         let members = |group: &Atom| self.inner.scope.members(&group.clone().into());
-        let mut others = members(self.group(topic)).remote().to_vec();
-        // Nodes with a smaller pool are not in all groups, but in the first.
-        let nodes: HashSet<_> = others.iter().map(|pid| pid.node().clone()).collect();
+        let mut workers = members(self.group(topic)).remote().to_vec();
+        // A node with a smaller pool may be missing from this group, but it is always in the first.
+        let nodes: HashSet<_> = workers.iter().map(|pid| pid.node().clone()).collect();
         let first = members(&self.inner.groups[0]);
-        others.extend(first.remote().iter().filter(|pid| !nodes.contains(pid.node())).cloned());
-        others
+        workers.extend(first.remote().iter().filter(|pid| !nodes.contains(pid.node())).cloned());
+        workers
     }
 
-    /// Sends to a member, unless its node has left.
+    /// Sends to a group member, unless its node has disconnected.
     async fn send(&self, pid: &Pid, message: &Term) -> Result<(), PubSubError> {
         let node = &self.inner.node;
-        // Nobody is dialed: the group may have members on a node that went a moment ago, or that does not answer.
+        // Never dial here. The group can still list members on a node that has just left or is unresponsive.
         if !NodeName::from_atom(pid.node()).is_ok_and(|name| node.is_connected(&name)) {
             return Ok(());
         }
         match node.send(pid, message).await {
             Err(error @ (SendError::Connect(_) | SendError::NodeDown { .. })) => {
-                tracing::debug!("a node has left and does not get a broadcast: {error}");
+                tracing::debug!("skipped a broadcast to a disconnected node: {}", ErrorChain(&error));
                 Ok(())
             }
             sent => Ok(sent?),
@@ -266,7 +273,7 @@ impl PubSub {
     /// Sends a message to the subscribers of a topic on one node.
     ///
     /// # Errors
-    /// As [`broadcast`](PubSub::broadcast), or the node cannot be reached.
+    /// Fails if the message cannot be serialised or is too large, or if the node cannot be reached.
     pub async fn direct_broadcast(
         &self,
         node: &NodeName,
@@ -280,15 +287,16 @@ impl PubSub {
         }
         match self.others(topic).iter().find(|pid| pid.node() == node.as_atom()) {
             Some(pid) => Ok(self.inner.node.send(pid, &message).await?),
-            // It is not known yet, but has the name of the first if it takes part.
+            // The node's workers are not known yet. If it runs this PubSub, its first worker is registered under this
+            // name.
             None => Ok(self.inner.node.send((self.inner.groups[0].clone(), node), &message).await?),
         }
     }
 
-    /// Sends a message to the subscribers of a topic on this node alone.
+    /// Sends a message to the subscribers of a topic on this node only.
     ///
     /// # Errors
-    /// The message is no term.
+    /// Fails if the message cannot be serialised.
     pub fn local_broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
         self.deliver(&forward(topic, message, &DISPATCHER)?);
         Ok(())
@@ -298,12 +306,12 @@ impl PubSub {
         &self.inner.topics
     }
 
-    /// How many topics have subscribers on this node.
+    /// Returns the number of topics that have subscribers on this node.
     pub fn topics(&self) -> usize {
         self.inner.topics.count()
     }
 
-    /// One topic's messages always take the same way, so they stay in order.
+    /// Returns the group for `topic`. A topic always uses the same group, which keeps its messages in order.
     fn group(&self, topic: &str) -> &Atom {
         let mut hasher = DefaultHasher::new();
         topic.hash(&mut hasher);
@@ -329,29 +337,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_elixir_modules() {
+    fn converts_aliases_to_elixir_module_names() {
         assert_eq!(elixir("MyApp.PubSub"), "Elixir.MyApp.PubSub");
         assert_eq!(elixir("Elixir.MyApp.PubSub"), "Elixir.MyApp.PubSub");
         assert_eq!(elixir("my_pubsub"), "my_pubsub");
     }
 
     #[test]
-    fn only_broadcasts_are_read_as_such() {
+    fn parses_only_valid_broadcasts() {
         let parse = |term: Term| {
             let mut encoded = Vec::new();
             beamline_term::codec::encode::term(&mut encoded, &term);
             Broadcast::parse(&encoded.into())
         };
-        let good = parse(forward("t", &("a", 1), &DISPATCHER).expect("a term")).expect("a broadcast");
-        assert_eq!((good.topic(), good.decode::<(String, i64)>().expect("a pair")), ("t", ("a".to_owned(), 1)));
-        assert_eq!(good.dispatcher(), &DISPATCHER.into());
-        for odd in [
+        let valid = parse(forward("t", &("a", 1), &DISPATCHER).expect("a term")).expect("a broadcast");
+        assert_eq!((valid.topic(), valid.decode::<(String, i64)>().expect("a pair")), ("t", ("a".to_owned(), 1)));
+        assert_eq!(valid.dispatcher(), &DISPATCHER.into());
+        for invalid in [
             Term::from(1),
             (atom("forward_to_local"), "t", 1).into(),
             (atom("other"), "t", 1, 2).into(),
             (atom("forward_to_local"), Term::binary(vec![0xff_u8]), 1, 2).into(),
         ] {
-            assert!(parse(odd).is_none());
+            assert!(parse(invalid).is_none());
         }
     }
 }

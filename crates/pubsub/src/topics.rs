@@ -1,4 +1,4 @@
-//! The subscriptions of this node: for each topic, who hears it.
+//! Local subscriptions and their message queues.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::poll_fn;
@@ -10,13 +10,13 @@ use futures_core::Stream;
 
 use crate::{Broadcast, PubSub};
 
-/// The number of messages queued for a subscriber. When more arrive, the oldest are dropped.
+/// The maximum number of messages queued for a subscriber. When more arrive, the oldest are dropped.
 const MAX_QUEUED: usize = 1024;
 
-/// The size of all messages queued for a subscriber, as for the mailbox of a process. A single message may be larger.
+/// The maximum total size of a subscriber's queue, the same as for a process mailbox. A single message can exceed it.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// `None` once the node has stopped.
+/// The table of subscribers by topic. Holds `None` once the node has stopped.
 #[derive(Debug)]
 pub(crate) struct Topics(RwLock<Option<HashMap<String, Vec<Arc<Inbox>>>>>);
 
@@ -30,7 +30,7 @@ struct Queue {
     bytes: usize,
     missed: u64,
     closed: bool,
-    /// Wakes the subscriber if it waits for a message.
+    /// The subscriber's waker, if it is waiting for a message.
     waker: Option<Waker>,
 }
 
@@ -49,8 +49,8 @@ impl Inbox {
 
     fn push(&self, message: Broadcast) {
         let mut queue = self.lock();
-        let room = MAX_QUEUED_BYTES.saturating_sub(message.size());
-        while (queue.messages.len() >= MAX_QUEUED || queue.bytes > room) && queue.pop().is_some() {
+        let byte_limit = MAX_QUEUED_BYTES.saturating_sub(message.size());
+        while (queue.messages.len() >= MAX_QUEUED || queue.bytes > byte_limit) && queue.pop().is_some() {
             queue.missed += 1;
         }
         queue.bytes += message.size();
@@ -75,7 +75,7 @@ impl Inbox {
     }
 }
 
-/// Wakes the subscriber, after the lock is released.
+/// Releases the lock and then wakes the subscriber.
 fn wake(mut queue: MutexGuard<'_, Queue>) {
     let waker = queue.waker.take();
     drop(queue);
@@ -89,7 +89,7 @@ impl Topics {
         Topics(RwLock::new(Some(HashMap::new())))
     }
 
-    /// Hears a topic; its messages end at once if all is closed.
+    /// Adds a subscriber. If the table is closed, the returned inbox is closed too.
     pub(crate) fn subscribe(&self, topic: &str) -> Arc<Inbox> {
         let mut topics = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let inbox: Arc<Inbox> = Arc::default();
@@ -100,7 +100,7 @@ impl Topics {
         inbox
     }
 
-    /// Hands a message to all who hear its topic.
+    /// Queues a message for every subscriber of its topic.
     pub(crate) fn deliver(&self, message: &Broadcast) {
         let topics = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let subscribers = topics.as_ref().and_then(|topics| topics.get(message.topic()));
@@ -137,7 +137,7 @@ impl Topics {
 #[derive(Debug)]
 #[must_use = "the subscription ends when this is dropped"]
 pub struct Subscription {
-    /// Keeps it going.
+    /// Keeps the PubSub running.
     pubsub: PubSub,
     topic: String,
     inbox: Arc<Inbox>,
@@ -153,17 +153,17 @@ impl PubSub {
 }
 
 impl Subscription {
-    /// The topic.
+    /// Returns the subscribed topic.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// Waits for the next message. Returns `None` once the node has stopped. Cancelling this loses no message.
+    /// Waits for the next message. Returns `None` once the node has stopped. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Broadcast> {
         poll_fn(|context| self.inbox.poll_next(context)).await
     }
 
-    /// The number of messages that were dropped because they were not read in time.
+    /// Returns the number of messages that were dropped because they were not read in time.
     pub fn missed(&self) -> u64 {
         self.inbox.lock().missed
     }

@@ -1,4 +1,4 @@
-//! A PubSub on nodes in one process, over real sockets.
+//! Tests PubSub with in-process nodes connected over real sockets.
 
 #![allow(clippy::unwrap_used, reason = "a failed test may panic anywhere")]
 
@@ -26,60 +26,61 @@ async fn heard(subscription: &mut Subscription) -> String {
     next.term().unwrap().to_string()
 }
 
-/// Waits until the two see each other's processes.
+/// Waits until each node sees the other's worker in `group`.
 async fn meet(a: &Node, b: &Node, group: &'static str) {
     let group = beamline_term::atom(group).into();
     let sees = |node: &Node| !node.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().is_empty();
-    until("they see each other", || sees(a) && sees(b)).await;
+    until("both nodes see the other's worker", || sees(a) && sees(b)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broadcast_reaches_all_nodes_in_order() {
+async fn broadcast_reaches_all_nodes_in_order() {
     let (a, b) = pair().await;
-    let (here, there) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
+    let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
     meet(&a, &b, "Elixir.App.PubSub.Adapter").await;
-    let (mut near, mut far, mut other) = (here.subscribe("t"), there.subscribe("t"), there.subscribe("other"));
+    let (mut local_sub, mut remote_sub, mut other) =
+        (local.subscribe("t"), remote.subscribe("t"), remote.subscribe("other"));
     for number in 0..100 {
-        here.broadcast("t", &("n", number)).await.unwrap();
+        local.broadcast("t", &("n", number)).await.unwrap();
     }
     for number in 0..100 {
-        assert_eq!(heard(&mut near).await, format!("{{\"n\", {number}}}"));
-        assert_eq!(heard(&mut far).await, format!("{{\"n\", {number}}}"));
+        assert_eq!(heard(&mut local_sub).await, format!("{{\"n\", {number}}}"));
+        assert_eq!(heard(&mut remote_sub).await, format!("{{\"n\", {number}}}"));
     }
-    here.direct_broadcast(b.name(), "t", &"direct").await.unwrap();
-    here.local_broadcast("t", &"local").unwrap();
-    here.broadcast("other", &1).await.unwrap();
-    assert_eq!(heard(&mut far).await, "\"direct\"");
-    assert_eq!(heard(&mut near).await, "\"local\"");
+    local.direct_broadcast(b.name(), "t", &"direct").await.unwrap();
+    local.local_broadcast("t", &"local").unwrap();
+    local.broadcast("other", &1).await.unwrap();
+    assert_eq!(heard(&mut remote_sub).await, "\"direct\"");
+    assert_eq!(heard(&mut local_sub).await, "\"local\"");
     assert_eq!(heard(&mut other).await, "1");
-    assert_eq!(there.topics(), 2);
-    drop((far, other));
-    assert_eq!(there.topics(), 0, "a topic goes with its last subscriber");
-    drop(here);
-    assert!(a.whereis("Elixir.App.PubSub.Adapter").is_some(), "a subscription keeps it going");
+    assert_eq!(remote.topics(), 2);
+    drop((remote_sub, other));
+    assert_eq!(remote.topics(), 0, "a topic is removed with its last subscriber");
+    drop(local);
+    assert!(a.whereis("Elixir.App.PubSub.Adapter").is_some(), "a subscription keeps the PubSub running");
     a.stop().await;
-    assert!(timeout(Duration::from_secs(60), near.next()).await.unwrap().is_none(), "the node has stopped");
+    assert!(timeout(Duration::from_secs(60), local_sub.next()).await.unwrap().is_none(), "the node has stopped");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_goes_on_when_its_process_was_ended() {
+async fn restarts_killed_worker() {
     let (a, b) = pair().await;
-    let (here, there) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
-    let mut far = there.subscribe("t");
+    let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
+    let mut remote_sub = remote.subscribe("t");
     let worker = b.whereis("Elixir.App.PubSub.Adapter").unwrap();
     a.exit(&worker, beamline_term::atom("kill"));
-    let anew = || b.whereis("Elixir.App.PubSub.Adapter").is_some_and(|pid| pid != worker);
-    until("there is another", anew).await;
+    let is_restarted = || b.whereis("Elixir.App.PubSub.Adapter").is_some_and(|pid| pid != worker);
+    until("the worker has restarted", is_restarted).await;
     let group = beamline_term::atom("Elixir.App.PubSub.Adapter").into();
     let scope = a.pg("Elixir.Phoenix.PubSub").unwrap();
     let is_known = || scope.members(&group).remote().iter().any(|pid| *pid != worker);
-    until("it is known", is_known).await;
-    here.broadcast("t", &1).await.unwrap();
-    assert_eq!(heard(&mut far).await, "1");
+    until("the peer sees the new worker", is_known).await;
+    local.broadcast("t", &1).await.unwrap();
+    assert_eq!(heard(&mut remote_sub).await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_does_not_read_misses_the_oldest_and_hears_how_many() {
+async fn slow_subscriber_drops_and_counts_oldest_messages() {
     let (a, _b) = pair().await;
     let pubsub = PubSub::new(&a, "App.PubSub").await.unwrap();
     let mut slow = pubsub.subscribe("t");
@@ -89,7 +90,7 @@ async fn who_does_not_read_misses_the_oldest_and_hears_how_many() {
     assert_eq!(heard(&mut slow).await, "476");
     assert_eq!(slow.missed(), 476);
 
-    // Large ones count by their bytes, and one is always kept.
+    // Large messages hit the byte limit, but the newest one is always kept.
     let mut slow = pubsub.subscribe("large");
     let sizes = [1, 30, 30, 20, 100];
     for (size, missed) in sizes.into_iter().zip([0, 0, 0, 2, 4]) {
@@ -100,88 +101,90 @@ async fn who_does_not_read_misses_the_oldest_and_hears_how_many() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pools_and_names_are_as_phoenix_has_them() {
+async fn pool_uses_phoenix_process_names() {
     let (a, b) = pair().await;
     let pool = |node: &Node| PubSub::builder(node, "App").adapter("bus").pool_size(3).start();
-    let (here, there) = (pool(&a).await.unwrap(), pool(&b).await.unwrap());
+    let (local, remote) = (pool(&a).await.unwrap(), pool(&b).await.unwrap());
     for name in ["bus", "bus_2", "bus_3"] {
         assert!(a.whereis(name).is_some(), "{name}");
         meet(&a, &b, name).await;
     }
-    let mut far: Vec<Subscription> = (0..20).map(|topic| there.subscribe(topic.to_string())).collect();
+    let mut remote_sub: Vec<Subscription> = (0..20).map(|topic| remote.subscribe(topic.to_string())).collect();
     for topic in 0..20 {
-        here.broadcast(&topic.to_string(), &topic).await.unwrap();
+        local.broadcast(&topic.to_string(), &topic).await.unwrap();
     }
-    for (topic, subscription) in far.iter_mut().enumerate() {
+    for (topic, subscription) in remote_sub.iter_mut().enumerate() {
         assert_eq!(heard(subscription).await, topic.to_string());
     }
     assert!(matches!(pool(&a).await, Err(PubSubError::Taken { .. })));
-    drop(here);
-    until("its names are free", || a.whereis("bus").is_none()).await;
+    drop(local);
+    until("the worker names are unregistered", || a.whereis("bus").is_none()).await;
     assert!(matches!(PubSub::new(&a, "x".repeat(300)).await, Err(PubSubError::Name { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_does_not_read_keeps_no_other_waiting() {
+async fn stalled_node_does_not_delay_other_nodes() {
     let (a, b, gates) = common::gates::apart().await;
-    let (here, _stalled) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
+    let (local, _stalled) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
     meet(&a, &b, "Elixir.App.Adapter").await;
     let c = Node::builder("c@127.0.0.1").cookie("secret").epmd(Epmd::None).peer_port(a.port().unwrap());
     let c = c.connect_all(false).start().await.unwrap();
     c.connect(a.name()).await.unwrap();
-    let there = PubSub::new(&c, "App").await.unwrap();
+    let remote = PubSub::new(&c, "App").await.unwrap();
     let group = beamline_term::atom("Elixir.App.Adapter").into();
-    until("both are known", || a.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().len() == 2).await;
-    let mut far = there.subscribe("t");
+    until("both peers are in the group", || a.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().len() == 2)
+        .await;
+    let mut remote_sub = remote.subscribe("t");
     gates.from_a.send_replace(false);
     for number in 0.. {
-        let here = here.clone();
+        let local = local.clone();
         let payload = beamline_term::Binary::from(vec![0; 1 << 20]);
-        let mut broadcast = tokio::spawn(async move { here.broadcast("t", &(number, payload)).await });
-        let waits = timeout(Duration::from_millis(500), &mut broadcast).await.is_err();
-        let heard = timeout(Duration::from_secs(60), far.next()).await.unwrap().unwrap();
-        assert_eq!(heard.decode::<(i32, beamline_term::Binary)>().unwrap().0, number);
-        if waits {
+        let mut broadcast = tokio::spawn(async move { local.broadcast("t", &(number, payload)).await });
+        let is_blocked = timeout(Duration::from_millis(500), &mut broadcast).await.is_err();
+        let received = timeout(Duration::from_secs(60), remote_sub.next()).await.unwrap().unwrap();
+        assert_eq!(received.decode::<(i32, beamline_term::Binary)>().unwrap().0, number);
+        if is_blocked {
             break;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_has_left_is_no_error_and_is_not_dialed() {
+async fn broadcast_skips_disconnected_node_without_dialing() {
     let (a, b) = pair().await;
-    let (here, _there) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
+    let (local, _remote) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
     meet(&a, &b, "Elixir.App.Adapter").await;
     assert!(a.disconnect(b.name()));
-    here.broadcast("t", &1).await.unwrap();
+    local.broadcast("t", &1).await.unwrap();
     assert!(!a.is_connected(b.name()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pools_of_different_sizes_hear_each_other() {
+async fn pools_of_different_sizes_interoperate() {
     let (a, b) = pair().await;
     let small = PubSub::new(&a, "App").await.unwrap();
     let large = PubSub::builder(&b, "App").pool_size(4).start().await.unwrap();
-    until("the small one has grown", || a.whereis("Elixir.App.Adapter_4").is_some()).await;
+    until("the small pool has grown", || a.whereis("Elixir.App.Adapter_4").is_some()).await;
     meet(&a, &b, "Elixir.App.Adapter_4").await;
-    // Elixir's does not grow: it is in the first group alone.
-    let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
+    // Simulate an Elixir pool, which does not grow and only joins the first group.
+    let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let fixed = a.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
-            tell.send(message.term().unwrap().to_string()).unwrap();
+            sender.send(message.term().unwrap().to_string()).unwrap();
         }
     });
     a.pg("Elixir.Phoenix.PubSub").unwrap().join(beamline_term::atom("Elixir.Other.Adapter"), &[fixed]).await;
     let other = PubSub::builder(&b, "Other").pool_size(4).start().await.unwrap();
     let group = beamline_term::atom("Elixir.Other.Adapter").into();
-    until("it is known", || !b.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().is_empty()).await;
+    until("the peer sees the worker", || !b.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().is_empty())
+        .await;
     for topic in 0..20 {
         let topic = topic.to_string();
-        let (mut near, mut far) = (small.subscribe(&topic), large.subscribe(&topic));
+        let (mut local_sub, mut remote_sub) = (small.subscribe(&topic), large.subscribe(&topic));
         large.broadcast(&topic, &1).await.unwrap();
-        assert_eq!((heard(&mut near).await, heard(&mut far).await), ("1".to_owned(), "1".to_owned()));
+        assert_eq!((heard(&mut local_sub).await, heard(&mut remote_sub).await), ("1".to_owned(), "1".to_owned()));
         other.broadcast(&topic, &2).await.unwrap();
-        let message = timeout(Duration::from_secs(60), told.recv()).await.unwrap().unwrap();
+        let message = timeout(Duration::from_secs(60), receiver.recv()).await.unwrap().unwrap();
         assert!(message.contains(&format!("\"{topic}\"")), "{message}");
     }
 }

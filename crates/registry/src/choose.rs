@@ -1,4 +1,4 @@
-//! Choosing one of several nodes.
+//! Load balancing: picks one of the nodes registered under a prefix.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -11,31 +11,32 @@ use tokio::time::{Instant, timeout};
 
 use crate::NodeRegistry;
 
-/// For how long a measured latency is believed.
+/// How long a latency measurement is cached.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// Who does not answer within this time is taken to be slower than all that do.
+/// A node that does not reply to a ping within this time ranks behind all nodes that do.
 const SLOWEST: Duration = Duration::from_secs(1);
 
-/// How one node is chosen among several.
+/// A policy for picking one of several nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Choice {
-    /// Any, as the Elixir library does.
+    /// Pick a random node, like the Elixir library.
     #[default]
     Random,
-    /// One after the other.
+    /// Pick each node in turn.
     RoundRobin,
-    /// The one that answers a ping soonest; measured again after ten seconds. Those that do not answer come last.
+    /// Pick the node with the lowest ping time. Measurements are cached for ten seconds. Nodes that do not reply rank
+    /// last.
     LeastLatency,
 }
 
-/// For so many prefixes it is remembered whose turn it is.
+/// The maximum number of prefixes whose round-robin position is remembered.
 const PREFIXES: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Chooser {
-    /// By prefix.
+    /// The round-robin position of each prefix.
     turns: Mutex<HashMap<String, usize>>,
     latencies: Mutex<HashMap<NodeName, (Duration, Instant)>>,
 }
@@ -46,7 +47,7 @@ impl Chooser {
         if turns.len() >= PREFIXES && !turns.contains_key(prefix) {
             turns.clear();
         }
-        // Not always with the same: many prefixes may be asked for once.
+        // Start at a random position, so that prefixes that are only used once do not all pick the first node.
         let turn = turns.entry(prefix.to_owned()).or_insert_with(|| rand::random_range(0..PREFIXES));
         *turn = turn.wrapping_add(1);
         *turn
@@ -54,17 +55,17 @@ impl Chooser {
 }
 
 impl NodeRegistry {
-    /// A node with a name that begins with this text, at random.
+    /// Returns a random node whose registered name starts with `prefix`.
     pub fn random_node_with_prefix(&self, prefix: &str) -> Option<NodeName> {
         self.nodes_with_prefix(prefix).choose(&mut rand::rng()).cloned()
     }
 
-    /// A node with a name that begins with this text.
+    /// Picks a node whose registered name starts with `prefix`, using the given policy.
     pub async fn choose(&self, prefix: &str, choice: Choice) -> Option<NodeName> {
         self.ranked(prefix, choice).await.into_iter().next()
     }
 
-    /// The nodes with such a name, each once, the chosen one first.
+    /// Returns the distinct nodes registered under `prefix`, best choice first.
     pub(crate) async fn ranked(&self, prefix: &str, choice: Choice) -> Vec<NodeName> {
         let mut nodes = self.nodes_with_prefix(prefix);
         nodes.sort();
@@ -85,22 +86,22 @@ impl NodeRegistry {
         nodes
     }
 
-    /// Pings those whose latency is not known or old, all at once.
+    /// Pings, concurrently, all nodes that have no recent latency measurement.
     async fn measure(&self, nodes: &[NodeName]) {
         let now = Instant::now();
-        let old: Vec<NodeName> = {
+        let unmeasured: Vec<NodeName> = {
             let mut latencies = self.chooser.latencies.lock().unwrap_or_else(PoisonError::into_inner);
-            // Nodes that have left are not remembered.
+            // Expiry also removes nodes that have left the cluster.
             latencies.retain(|_, (_, at)| *at + FRESH > now);
             nodes.iter().filter(|node| !latencies.contains_key(*node)).cloned().collect()
         };
         let mut pings = JoinSet::new();
-        for peer in old {
+        for peer in unmeasured {
             let node = self.node.clone();
             pings.spawn(async move {
-                let begun = Instant::now();
-                let answered = timeout(SLOWEST, node.ping(&peer)).await;
-                let latency = if matches!(answered, Ok(Ok(()))) { begun.elapsed() } else { SLOWEST };
+                let start = Instant::now();
+                let reply = timeout(SLOWEST, node.ping(&peer)).await;
+                let latency = if matches!(reply, Ok(Ok(()))) { start.elapsed() } else { SLOWEST };
                 (peer, latency)
             });
         }

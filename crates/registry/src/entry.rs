@@ -1,4 +1,4 @@
-//! Registering: how a name becomes a key of `global`, and the guard that holds it.
+//! Registration: maps names to `global` keys, and provides the guard that holds a name.
 
 use beamline_node::{Node, RegisterError};
 use beamline_proto::NodeName;
@@ -6,15 +6,15 @@ use beamline_term::{Atom, Pid, Term, atom};
 
 use crate::NodeRegistry;
 
-/// How a name becomes the key that stands in `global`.
+/// A rule for turning a name into its `global` key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Rule {
-    /// The name as it is given, a string or an atom: NodeRegistry 0.1.
+    /// Use the string or atom unchanged, like NodeRegistry 0.1.
     #[default]
     AsGiven,
-    /// An atom of the name, `_` and the node, `:"service_a_node@host"`, so that many nodes may share a name:
-    /// NodeRegistry 0.2.
+    /// Append `_` and the node name to form an atom such as `:"service_a_node@host"`, like NodeRegistry 0.2. This lets
+    /// several nodes register the same name.
     WithNode,
 }
 
@@ -24,24 +24,24 @@ impl Rule {
             Rule::AsGiven => Ok(name),
             Rule::WithNode => {
                 let Some(text) = text(&name) else { return Err(RegistryError::NoText { name }) };
-                let long = || RegistryError::TooLong { name: name.clone() };
-                Ok(Atom::new(&format!("{text}_{node}")).map_err(|_| long())?.into())
+                let too_long = || RegistryError::TooLong { name: name.clone() };
+                Ok(Atom::new(&format!("{text}_{node}")).map_err(|_| too_long())?.into())
             }
         }
     }
 }
 
-/// A name as text: a string, or an atom.
+/// Returns the text of a name that is a string or an atom.
 pub(crate) fn text(name: &Term) -> Option<&str> {
     name.as_str().or_else(|| name.as_atom().map(Atom::as_str))
 }
 
-/// The global name of a registered name.
+/// Returns the `global` key for a registry name.
 pub(crate) fn key(name: Term) -> Term {
     Term::tuple([atom("node_registry").into(), name])
 }
 
-/// The registered name of a global name, if it is one of ours.
+/// Returns the registry name in a `global` key, or `None` for an unrelated key.
 pub(crate) fn name_of(key: &Term) -> Option<&Term> {
     match key.as_tuple()? {
         [tag, name] if tag.is_atom("node_registry") => Some(name),
@@ -50,13 +50,13 @@ pub(crate) fn name_of(key: &Term) -> Option<&Term> {
 }
 
 impl NodeRegistry {
-    /// Registers this node under a name in the whole cluster, until the entry is dropped or the node ends.
+    /// Registers this node under a cluster-wide name until the entry is dropped or the node stops.
     ///
-    /// If another part of the cluster, met later, has the name too, one of both keeps it, and the other's entry ends; see
+    /// If two partitions that both have the name merge later, only one node keeps it. The other can detect this with
     /// [`Entry::lost`].
     ///
     /// # Errors
-    /// The name is taken, and by whom; or the cluster's lock was not to be had.
+    /// Fails if the name is taken or the cluster-wide lock cannot be acquired.
     pub async fn register(&self, name: impl Into<Term>) -> Result<Entry, RegistryError> {
         let name = self.rule.name(name.into(), self.node.name())?;
         let (held, lost) = tokio::sync::watch::channel(());
@@ -73,9 +73,9 @@ impl NodeRegistry {
     }
 }
 
-/// Keeps a node registered under a name; dropping it frees the name.
+/// A guard that keeps a node registered under a name. Dropping it unregisters the name.
 #[derive(Debug)]
-#[must_use = "the name is free again when the entry is dropped"]
+#[must_use = "the name is unregistered when the entry is dropped"]
 pub struct Entry {
     node: Node,
     name: Term,
@@ -84,18 +84,20 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The name, as it stands in the registry.
+    /// Returns the name as it is stored in the registry.
     pub fn name(&self) -> &Term {
         &self.name
     }
 
-    /// The process that holds it.
+    /// Returns the process that holds the name.
     pub fn pid(&self) -> &Pid {
         &self.holder
     }
 
-    /// Waits until the name is lost, because another node had it too when two parts of a cluster met, or because this node
-    /// has stopped. An Elixir application ends then; what a Rust service does is its own decision.
+    /// Waits until the name is lost, either to another node when two partitions merge, or because this node has
+    /// stopped.
+    ///
+    /// An Elixir application exits at that point. In Rust, you decide how to react.
     pub async fn lost(&mut self) {
         while self.lost.changed().await.is_ok() {}
     }
@@ -107,38 +109,39 @@ impl Drop for Entry {
     }
 }
 
-/// Why a name was not registered.
+/// An error from registering a name.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RegistryError {
-    /// Another node has it.
-    #[error("the name {name} is taken by the node {node}; choose another (POSTFIX), or stop that node")]
+    /// A node has already registered the name.
+    #[error("the name {name} is taken by the node {node}; choose another name (POSTFIX) or stop that node")]
     Taken {
-        /// The name.
+        /// The requested name.
         name: Term,
-        /// Who has it.
+        /// The node that holds it.
         node: Atom,
     },
-    /// [`Rule::WithNode`] makes an atom of the name, which must be a string or an atom for that.
-    #[error("the name {name} is no text: with the node's name appended it must make an atom")]
+    /// [`Rule::WithNode`] requires a name that is a string or an atom.
+    #[error("cannot register {name}: the node name can only be appended to a string or an atom")]
     NoText {
-        /// The name.
+        /// The requested name.
         name: Term,
     },
-    /// The atom that [`Rule::WithNode`] makes of it would have more than 255 characters.
+    /// With [`Rule::WithNode`], the full name would exceed the 255-character limit for atoms.
     #[error(
-        "the name {name} is too long: with the node's name appended it has more than the 255 characters of an atom"
+        "cannot register {name}: with the node name appended, it exceeds the 255-character limit for atoms; use a \
+         shorter name"
     )]
     TooLong {
-        /// The name.
+        /// The requested name.
         name: Term,
     },
-    /// `global` did not register it.
-    #[error("the name {name} was not registered: {source}")]
+    /// Registration with `global` failed.
+    #[error("cannot add {name} to the node registry")]
     Global {
-        /// The name.
+        /// The requested name.
         name: Term,
-        /// Why.
+        /// The error from `global`.
         source: RegisterError,
     },
 }
@@ -148,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_of_the_elixir_library() {
+    fn keys_match_the_elixir_library() {
         let key = key("app_a_1".into());
         assert_eq!(key.to_string(), "{:node_registry, \"app_a_1\"}");
         assert_eq!(name_of(&key), Some(&"app_a_1".into()));
@@ -157,13 +160,13 @@ mod tests {
     }
 
     #[test]
-    fn the_newer_rule_makes_an_atom_of_name_and_node() {
+    fn with_node_rule_appends_node_name() {
         let node: NodeName = "a@h".parse().expect("a name");
         let named = |name: Term| Rule::WithNode.name(name, &node).map(|name| name.to_string());
         assert_eq!(named(atom("service_a").into()).expect("an atom"), ":service_a_a@h");
         assert_eq!(named("service_a".into()).expect("an atom"), ":service_a_a@h");
         assert!(matches!(named(7.into()), Err(RegistryError::NoText { .. })));
         assert!(matches!(named("x".repeat(254).into()), Err(RegistryError::TooLong { .. })));
-        assert_eq!(Rule::AsGiven.name(7.into(), &node).expect("anything"), 7.into());
+        assert_eq!(Rule::AsGiven.name(7.into(), &node).expect("any term is accepted"), 7.into());
     }
 }

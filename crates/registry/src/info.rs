@@ -1,4 +1,4 @@
-//! What a node says of its own entry: the struct `%NodeRegistry{name, node, pid}` of the Elixir library.
+//! Queries nodes for their registry entry, the Elixir library's `%NodeRegistry{name, node, pid}` struct.
 
 use beamline_node::CallError;
 use beamline_proto::NodeName;
@@ -8,20 +8,20 @@ use tokio::task::JoinSet;
 use crate::NodeRegistry;
 use crate::lookup::node_of;
 
-/// An entry of the registry.
+/// A description of a registry entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Info {
-    /// The name.
+    /// The registered name.
     pub name: Term,
-    /// The node that holds it.
+    /// The node that holds the name.
     pub node: NodeName,
-    /// Its process there.
+    /// The process that holds the name.
     pub pid: Pid,
 }
 
 impl Info {
-    /// As Elixir's struct.
+    /// Converts the entry to a `%NodeRegistry{}` struct.
     pub fn to_term(&self) -> Term {
         let pairs: [(Term, Term); 4] = [
             (atom("__struct__").into(), atom("Elixir.NodeRegistry").into()),
@@ -41,50 +41,50 @@ impl Info {
 }
 
 impl NodeRegistry {
-    /// This node's own entry; the first by name if it has several.
+    /// Returns this node's entry. If it has several, returns the first in name order.
     pub fn info(&self) -> Option<Info> {
         let own = self.node.name();
         let (name, pid) = self.entries().into_iter().find(|(_, pid)| pid.node() == own.as_atom())?;
         Some(Info { name, node: own.clone(), pid })
     }
 
-    /// Asks a node for its entry; `None` if it has none.
+    /// Fetches a node's entry from that node. Returns `None` if it has not registered a name.
     ///
     /// # Errors
-    /// The node cannot be reached, or runs no NodeRegistry.
+    /// Fails if the node cannot be reached or does not provide `NodeRegistry`.
     pub async fn info_of(&self, node: &NodeName) -> Result<Option<Info>, CallError> {
         if node == self.node.name() {
             return Ok(self.info());
         }
-        let called = self.node.call::<Term>(node, ("Elixir.NodeRegistry", "info"), (atom("self"),)).await;
-        match called {
+        let result = self.node.call::<Term>(node, ("Elixir.NodeRegistry", "info"), (atom("self"),)).await;
+        match result {
             Ok(term) => Ok(Info::from_term(&term)),
-            // An Elixir node's registry process does not run.
+            // The registry process is not running on that Elixir node.
             Err(CallError::Exited { reason, .. }) if is_noproc(&reason) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Asks each registered node, all at once; in the order of the names.
+    /// Fetches the entries of all registered nodes concurrently. The results are sorted by registered name.
     pub async fn info_of_all(&self) -> Vec<(NodeName, Result<Option<Info>, CallError>)> {
         let nodes = self.entries().into_iter().filter_map(|(_, pid)| node_of(&pid));
         let mut all: Vec<_> = nodes.map(|node| (node.clone(), Err(CallError::NodeDown { node }))).collect();
-        // Whoever gives up takes the questions along.
-        let mut asked = JoinSet::new();
-        for (place, (node, _)) in all.iter().enumerate() {
+        // Dropping the `JoinSet` aborts the calls if the caller is cancelled.
+        let mut calls = JoinSet::new();
+        for (index, (node, _)) in all.iter().enumerate() {
             let (registry, peer) = (self.clone(), node.clone());
-            asked.spawn(async move { (place, registry.info_of(&peer).await) });
+            calls.spawn(async move { (index, registry.info_of(&peer).await) });
         }
-        while let Some(answered) = asked.join_next().await {
-            if let Ok((place, answer)) = answered {
-                all[place].1 = answer;
+        while let Some(joined) = calls.join_next().await {
+            if let Ok((index, reply)) = joined {
+                all[index].1 = reply;
             }
         }
         all
     }
 }
 
-/// `noproc`, alone or as `{noproc, Call}`.
+/// Returns whether `reason` is `noproc` or `{noproc, Call}`.
 fn is_noproc(reason: &Term) -> bool {
     reason.is_atom("noproc")
         || reason.as_tuple().and_then(|parts| parts.first()).is_some_and(|first| first.is_atom("noproc"))

@@ -1,16 +1,16 @@
-//! NodeRegistry: nodes of a cluster by the names of what they run.
+//! NodeRegistry: find the nodes of a cluster by the names of the services they run.
 //!
-//! Does what the Elixir library NodeRegistry does, in the same place, so that either sees the other's entries: the global
-//! name `{:node_registry, NAME}`, held by a process of the node. When the process or the node ends, the name is free. Looking
-//! up asks nobody: every node has the whole table.
+//! This crate is compatible with the Elixir library NodeRegistry, so Rust and Elixir nodes see each other's entries. An
+//! entry is the global name `{:node_registry, NAME}`, held by a process on the node. The name is released when that
+//! process exits or the node stops. Lookups are local, because every node has a copy of the whole table.
 //!
 //! ```no_run
 //! use beamline_registry::{Choice, NodeRegistry};
 //! # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
 //! let registry = NodeRegistry::new(&node);
-//! let _entry = registry.register("service_a_1").await?; // free again when it is dropped
+//! let _entry = registry.register("service_a_1").await?; // unregistered when dropped
 //!
-//! // A function on any node whose name begins so; on another one if the first fails.
+//! // Call a node whose name starts with "service_b". If that node fails, try another.
 //! let sum: i64 = registry
 //!     .remote("service_b", ("Elixir.ServiceB", "add"), (1, 2))
 //!     .choice(Choice::LeastLatency)
@@ -20,16 +20,16 @@
 //! # }
 //! ```
 //!
-//! | Elixir | here |
+//! | Elixir | Rust |
 //! | --- | --- |
-//! | `{NodeRegistry, name}` among the children | [`NodeRegistry::register`] |
+//! | `{NodeRegistry, name}` as a supervisor child | [`NodeRegistry::register`] |
 //! | `all/0`, `list/0` | [`NodeRegistry::all`] |
 //! | `info/1` | [`NodeRegistry::info`], [`info_of`](NodeRegistry::info_of), [`info_of_all`](NodeRegistry::info_of_all) |
-//! | `node_with_name/1`, `nodes_with_prefix/1`, `random_node_with_prefix/1` | the same; [`Choice`] has other ways to choose |
+//! | `node_with_name/1`, `nodes_with_prefix/1`, `random_node_with_prefix/1` | methods with the same names; [`Choice`] adds more policies |
 //! | `NodeRegistry.Remote.remote/4` | [`NodeRegistry::remote`] |
 //!
-//! [`NodeRegistry::export`] answers these calls for nodes that run Elixir, all but `remote/4`, by which a peer would let this node
-//! call others. This crate knows nothing of discovery.
+//! [`NodeRegistry::export`] lets Elixir nodes call these functions on this node. It leaves out `remote/4`, which would
+//! let a peer make calls through this node. This crate does not do discovery.
 
 mod choose;
 mod entry;
@@ -49,7 +49,7 @@ pub use info::Info;
 pub use remote::{Remote, RemoteError};
 pub use watch::{Event, PrefixWatch};
 
-/// The registry, seen from one node. Clones share what they have learnt of other nodes' latency.
+/// A node's handle to the cluster-wide registry. Clones share their latency measurements.
 #[derive(Clone)]
 pub struct NodeRegistry {
     node: Node,
@@ -58,12 +58,12 @@ pub struct NodeRegistry {
 }
 
 impl NodeRegistry {
-    /// That of the cluster in which `node` is. Costs nothing.
+    /// Returns a handle to the registry of `node`'s cluster. This is cheap.
     pub fn new(node: &Node) -> NodeRegistry {
         NodeRegistry { node: node.clone(), rule: Rule::default(), chooser: Arc::default() }
     }
 
-    /// How names become keys; for a cluster whose Elixir nodes use NodeRegistry 0.2.
+    /// Sets the rule for turning names into keys. Use [`Rule::WithNode`] if your Elixir nodes run NodeRegistry 0.2.
     pub fn rule(mut self, rule: Rule) -> NodeRegistry {
         self.rule = rule;
         self

@@ -1,4 +1,4 @@
-//! Looking up: all from the table that this node has. Nobody is asked.
+//! Lookups, which read the local copy of the `global` table and never contact another node.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,19 @@ use crate::NodeRegistry;
 use crate::entry::{key, name_of, text};
 
 impl NodeRegistry {
-    /// Every name and its node, as this node knows them now, in the order of the names as printed. A name is a string or an
-    /// atom, as whoever registered it gave it.
+    /// Returns all currently known names and their nodes, sorted by the printed form of the name. Each name is a string
+    /// or an atom, depending on how it was registered.
     pub fn all(&self) -> Vec<(Term, NodeName)> {
         self.entries().into_iter().filter_map(|(name, pid)| Some((name, node_of(&pid)?))).collect()
     }
 
-    /// [`all`](Self::all) as the map that Elixir's NodeRegistry returns; its text is the article's page.
+    /// Returns [`all`](Self::all) as a map, like Elixir's NodeRegistry. The example applications serve it at
+    /// `/registry`.
     pub fn as_map(&self) -> Term {
         Term::map(self.all().into_iter().map(|(name, node)| (name, Term::from(&node))))
     }
 
-    /// The node that holds this name: a string, or else the atom of that text.
+    /// Returns the node that holds `name`. If a string is not found, the atom with the same text is tried.
     pub fn node_with_name(&self, name: impl Into<Term>) -> Option<NodeName> {
         let name = name.into();
         let global = self.node.global();
@@ -29,19 +30,20 @@ impl NodeRegistry {
         node_of(&pid)
     }
 
-    /// The nodes with a name that begins with this text, in the order of the names; a node once for each such name.
+    /// Returns the nodes whose registered name starts with `prefix`, sorted by that name. A node appears once for each
+    /// matching name.
     pub fn nodes_with_prefix(&self, prefix: &str) -> Vec<NodeName> {
         self.names_with_prefix(prefix).into_iter().map(|(_, node)| node).collect()
     }
 
-    /// As [`nodes_with_prefix`](Self::nodes_with_prefix), with the names.
+    /// Returns the names that start with `prefix`, with their nodes.
     pub(crate) fn names_with_prefix(&self, prefix: &str) -> Vec<(Term, NodeName)> {
         let mut all = self.all();
         all.retain(|(name, _)| text(name).is_some_and(|text| text.starts_with(prefix)));
         all
     }
 
-    /// The names with their processes, ordered so that two looks at them compare.
+    /// Returns the names and their processes in a stable order, so that snapshots can be compared.
     pub(crate) fn entries(&self) -> Vec<(Term, Pid)> {
         let names = self.node.global().names();
         let entries = names.iter().filter_map(|(key, pid)| Some((name_of(key)?.clone(), pid.clone())));

@@ -1,4 +1,4 @@
-//! The module `NodeRegistry` as nodes that run Elixir, and shells, call it.
+//! The exported `NodeRegistry` module, which Elixir nodes and shells can call.
 
 use beamline_node::{CallError, Module, Raise};
 use beamline_proto::NodeName;
@@ -7,7 +7,7 @@ use beamline_term::{Atom, Term, atom};
 use crate::NodeRegistry;
 use crate::entry::text;
 
-/// A closure over the registry: `with!(registry, |own, argument: Type| expression)`.
+/// Builds an async closure that owns a clone of the registry: `with!(registry, |own, argument: Type| expression)`.
 macro_rules! with {
     ($registry:expr, |$own:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
         let registry = $registry.clone();
@@ -20,14 +20,14 @@ macro_rules! with {
 
 impl NodeRegistry {
     /// Exports `NodeRegistry.all/0`, `list/0`, `info/1`, `node_with_name/1`, `nodes_with_prefix/1` and
-    /// `random_node_with_prefix/1` to other nodes, each with the answers of the Elixir library.
+    /// `random_node_with_prefix/1` to other nodes. They return the same values as the Elixir library.
     pub fn export(&self) {
-        // The node holds its functions.
+        // The node owns its exported functions, so a strong handle would be a reference cycle.
         let own = NodeRegistry { node: self.node.weak(), ..self.clone() };
         let module = Module::new("Elixir.NodeRegistry")
             .function("all", with!(own, |own| Ok(own.as_map())))
             .function("list", with!(own, |own| Ok(own.as_map())))
-            .function("info", with!(own, |own, of: Atom| own.answer_info(&of).await))
+            .function("info", with!(own, |own, target: Atom| own.answer_info(&target).await))
             .function("node_with_name", with!(own, |own, name: Term| Ok(node_or_nil(own.node_with_name(name)))))
             .function(
                 "nodes_with_prefix",
@@ -43,27 +43,27 @@ impl NodeRegistry {
         self.node.export(module);
     }
 
-    async fn answer_info(&self, of: &Atom) -> Result<Term, Raise> {
-        match of.as_str() {
+    async fn answer_info(&self, target: &Atom) -> Result<Term, Raise> {
+        match target.as_str() {
             "self" => self.info().map(|info| info.to_term()).ok_or_else(no_process),
-            "all" => Ok(Term::list(self.info_of_all().await.into_iter().map(|(_, answer)| term_of(answer)))),
+            "all" => Ok(Term::list(self.info_of_all().await.into_iter().map(|(_, reply)| term_of(reply)))),
             _ => {
-                let node = NodeName::from_atom(of).map_err(|_| Raise::error(atom("badarg")))?;
+                let node = NodeName::from_atom(target).map_err(|_| Raise::error(atom("badarg")))?;
                 Ok(term_of(self.info_of(&node).await))
             }
         }
     }
 }
 
-/// What `GenServer.call(NodeRegistry, :info)` exits with where nothing is registered.
+/// Returns the exit that `GenServer.call(NodeRegistry, :info)` raises when nothing is registered.
 fn no_process() -> Raise {
     let call: Term = (atom("Elixir.GenServer"), atom("call"), Term::list([atom("Elixir.NodeRegistry").into()])).into();
     Raise::exit(Term::from((atom("noproc"), call)))
 }
 
-/// As `rpc:call` gives it to the Elixir library.
-fn term_of(answer: Result<Option<crate::Info>, CallError>) -> Term {
-    let reason: Term = match answer {
+/// Converts a reply to the value that `rpc:call` would return to the Elixir library.
+fn term_of(reply: Result<Option<crate::Info>, CallError>) -> Term {
+    let reason: Term = match reply {
         Ok(Some(info)) => return info.to_term(),
         Ok(None) => (atom("EXIT"), atom("noproc")).into(),
         Err(CallError::Raised { reason, stack, .. }) => (atom("EXIT"), (reason, stack)).into(),

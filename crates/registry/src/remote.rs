@@ -1,11 +1,11 @@
-//! Calling a function on one of the nodes whose name begins with a text: `NodeRegistry.Remote.remote/4`.
+//! Calls a function on a node selected by name prefix, like `NodeRegistry.Remote.remote/4`.
 
 use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-use beamline_node::{CallError, FunctionName};
+use beamline_node::{CallError, ErrorChain, FunctionName};
 use beamline_proto::NodeName;
 use beamline_term::Term;
 use beamline_term::serde::to_term;
@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use crate::NodeRegistry;
 use crate::choose::Choice;
 
-/// A call that has not begun: `.await` it.
+/// A call to a node selected by name prefix. It starts when you `.await` it.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct Remote<T> {
     registry: NodeRegistry,
@@ -35,8 +35,8 @@ impl<T> std::fmt::Debug for Remote<T> {
 }
 
 impl NodeRegistry {
-    /// Calls a function on a node with a name that begins with this text. Arguments are a tuple of values, or a sequence; `()`
-    /// for none.
+    /// Calls a function on a node whose registered name starts with `prefix`. Pass the arguments as a tuple or a
+    /// sequence, or `()` for no arguments.
     pub fn remote<T: DeserializeOwned + Send + 'static>(
         &self,
         prefix: impl Into<String>,
@@ -57,24 +57,25 @@ impl NodeRegistry {
 }
 
 impl<T> Remote<T> {
-    /// How the node is chosen. Default [`Choice::Random`].
+    /// Sets the policy for picking a node. Defaults to [`Choice::Random`].
     pub fn choice(mut self, choice: Choice) -> Remote<T> {
         self.choice = choice;
         self
     }
 
-    /// Says that the call may be made again, as long as so many nodes have not been tried: on another node if one cannot be
-    /// reached, is lost during the call, or does not answer in time. It may then run more than once. An error that the
-    /// function raises is an answer, and is not tried again. Default 1: the call is made once.
+    /// Allows the call to be tried on up to `tries` nodes. Defaults to 1, which means no retries.
     ///
-    /// A node that refuses the call, because it is [draining](beamline_node::Node::drain) or overloaded, does not count: the call has
-    /// not run there.
+    /// The call moves to another node if a node is unreachable, disconnects or times out, so the function can run more
+    /// than once. An error that the function raises counts as a reply and is not retried.
+    ///
+    /// If a node refuses the call because it is [draining](beamline_node::Node::drain) or overloaded, the function has
+    /// not run, so that attempt does not count.
     pub fn repeatable(mut self, tries: usize) -> Remote<T> {
         self.tries = tries.max(1);
         self
     }
 
-    /// How long to wait for the answer of each node. Default 5 s.
+    /// Sets how long to wait for each node's reply. Defaults to 5 s.
     pub fn timeout(mut self, timeout: Duration) -> Remote<T> {
         self.timeout = Some(timeout);
         self
@@ -122,7 +123,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for Remote<T> {
     }
 }
 
-/// Whether the node, not the function, is the reason.
+/// Returns whether the error was caused by the node or the connection, and not by the function.
 fn is_of_the_way(error: &CallError) -> bool {
     matches!(
         error,
@@ -134,35 +135,35 @@ fn is_of_the_way(error: &CallError) -> bool {
     )
 }
 
-/// Why a call by prefix brought no value.
+/// An error from [`NodeRegistry::remote`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemoteError {
-    /// No node has such a name.
+    /// No registered name starts with the prefix.
     #[error("no node with prefix {prefix} found")]
     NoNode {
-        /// With what the name was to begin.
+        /// The requested prefix.
         prefix: String,
     },
     /// The call failed.
-    #[error("the call to {node} failed: {source}")]
+    #[error("the call to {node} failed")]
     Call {
-        /// The node.
+        /// The node that was called.
         node: NodeName,
-        /// Why.
+        /// The underlying error.
         source: CallError,
     },
     /// The call failed on every node that was tried.
     #[error("the call failed on {} nodes: {}", failed.len(), list(failed))]
     AllFailed {
-        /// Each with its reason, in the order of the tries.
+        /// Each node and its error, in the order they were tried.
         failed: Vec<(NodeName, CallError)>,
     },
-    /// The arguments could not be written as terms.
-    #[error("the arguments cannot be sent: {0}")]
+    /// The arguments could not be serialised as terms.
+    #[error("cannot encode the arguments: {}", ErrorChain(.0))]
     Arguments(beamline_term::serde::Error),
 }
 
 fn list(failed: &[(NodeName, CallError)]) -> String {
-    failed.iter().map(|(node, error)| format!("{node}: {error}")).collect::<Vec<_>>().join("; ")
+    failed.iter().map(|(node, error)| format!("{node}: {}", ErrorChain(error))).collect::<Vec<_>>().join("; ")
 }

@@ -1,4 +1,4 @@
-//! Watching a prefix: nodes that get or lose a name that begins with a text.
+//! Watches for names with a given prefix being registered and unregistered.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -12,28 +12,30 @@ use futures_core::Stream;
 
 use crate::NodeRegistry;
 
-/// A name came or went.
+/// A change in the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
     /// A node has registered the name.
     Added {
-        /// The name.
+        /// The registered name.
         name: Term,
-        /// The node.
+        /// The node that holds it.
         node: NodeName,
     },
-    /// The name is gone, with its process or its node, or another node has it now: then [`Event::Added`] follows.
+    /// The name was unregistered because its process exited or its node went down. If it moved to another node instead,
+    /// [`Event::Added`] follows.
     Removed {
-        /// The name.
+        /// The unregistered name.
         name: Term,
-        /// The node that had it.
+        /// The node that held it.
         node: NodeName,
     },
 }
 
-/// The stream of events for the names with a prefix. It queues nothing: a name that comes and goes before the stream is read is
-/// not reported. It ends when the node stops.
+/// A stream of changes to the names with a given prefix. It ends when the node stops.
+///
+/// Changes are not queued, so a name that is added and removed between two reads is not reported.
 #[derive(Debug)]
 pub struct PrefixWatch {
     registry: NodeRegistry,
@@ -58,17 +60,17 @@ impl PrefixWatch {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 
-    /// Queues an event for each difference between the names and those that were seen last.
+    /// Queues an event for each difference between the current names and the previous snapshot.
     fn refresh(&mut self) {
         let names = self.registry.names_with_prefix(&self.prefix);
-        let now: BTreeMap<String, (Term, NodeName)> =
+        let current: BTreeMap<String, (Term, NodeName)> =
             names.into_iter().map(|entry| (entry.0.to_string(), entry)).collect();
-        let gone = self.seen.iter().filter(|(key, entry)| now.get(*key) != Some(entry));
-        let gone = gone.map(|(_, (name, node))| Event::Removed { name: name.clone(), node: node.clone() });
-        let come = now.iter().filter(|(key, entry)| self.seen.get(*key) != Some(entry));
-        let come = come.map(|(_, (name, node))| Event::Added { name: name.clone(), node: node.clone() });
-        self.ready.extend(gone.chain(come).collect::<Vec<_>>());
-        self.seen = now;
+        let removed = self.seen.iter().filter(|(key, entry)| current.get(*key) != Some(entry));
+        let removed = removed.map(|(_, (name, node))| Event::Removed { name: name.clone(), node: node.clone() });
+        let added = current.iter().filter(|(key, entry)| self.seen.get(*key) != Some(entry));
+        let added = added.map(|(_, (name, node))| Event::Added { name: name.clone(), node: node.clone() });
+        self.ready.extend(removed.chain(added).collect::<Vec<_>>());
+        self.seen = current;
     }
 }
 

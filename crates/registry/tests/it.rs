@@ -1,4 +1,4 @@
-//! The registry on nodes in one process, over real sockets.
+//! Tests the registry with in-process nodes connected over real sockets.
 
 #![allow(clippy::unwrap_used, reason = "a failed test may panic anywhere")]
 
@@ -54,7 +54,7 @@ async fn mesh(names: &[&str]) -> Vec<(Node, NodeRegistry)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_are_found_by_name_and_prefix() {
     let nodes = mesh(&["a", "b", "c"]).await;
-    let [(a, reg_a), (b, reg_b), (c, reg_c)] = nodes.as_slice() else { panic!("three") };
+    let [(a, reg_a), (b, reg_b), (c, reg_c)] = nodes.as_slice() else { panic!("expected three nodes") };
     let _one = reg_a.register("app_a_1").await.unwrap();
     let _two = reg_b.register(atom("app_b_1")).await.unwrap();
     let three = reg_c.register("app_a_2").await.unwrap();
@@ -70,11 +70,11 @@ async fn entries_are_found_by_name_and_prefix() {
     let taken = reg_c.register("app_a_1").await.unwrap_err();
     assert!(matches!(&taken, RegistryError::Taken { node, .. } if node == a.name().as_atom()), "{taken}");
     drop(three);
-    until("the name is free", || reg_a.all().len() == 2).await;
+    until("the name is unregistered", || reg_a.all().len() == 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_say_who_they_are() {
+async fn nodes_report_their_entries() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let (reg_a, reg_b) = (&nodes[0].1, &nodes[1].1);
     let _one = reg_a.register("one").await.unwrap();
@@ -85,18 +85,20 @@ async fn nodes_say_who_they_are() {
     let all = nodes[2].1.info_of_all().await;
     let names: Vec<Term> = all.into_iter().map(|(_, info)| info.unwrap().unwrap().name).collect();
     assert_eq!(names, ["one".into(), "two".into()]);
-    // As an Elixir node asks.
-    let asked =
-        |of: &'static str| nodes[2].0.call::<Term>(nodes[0].0.name(), ("Elixir.NodeRegistry", "info"), (atom(of),));
-    assert_eq!(asked("self").await.unwrap(), reg_a.info().unwrap().to_term());
-    assert_eq!(asked("b@127.0.0.1").await.unwrap(), info.to_term());
-    assert_eq!(asked("all").await.unwrap().as_list().unwrap().len(), 2);
-    let nobody = nodes[0].0.call::<Term>(nodes[2].0.name(), ("Elixir.NodeRegistry", "info"), (atom("self"),)).await;
-    assert!(matches!(nobody, Err(CallError::Exited { .. })), "{nobody:?}");
+    // Call the exported function, as an Elixir node would.
+    let call_info = |target: &'static str| {
+        nodes[2].0.call::<Term>(nodes[0].0.name(), ("Elixir.NodeRegistry", "info"), (atom(target),))
+    };
+    assert_eq!(call_info("self").await.unwrap(), reg_a.info().unwrap().to_term());
+    assert_eq!(call_info("b@127.0.0.1").await.unwrap(), info.to_term());
+    assert_eq!(call_info("all").await.unwrap().as_list().unwrap().len(), 2);
+    let unregistered =
+        nodes[0].0.call::<Term>(nodes[2].0.name(), ("Elixir.NodeRegistry", "info"), (atom("self"),)).await;
+    assert!(matches!(unregistered, Err(CallError::Exited { .. })), "{unregistered:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_newer_rule_lets_nodes_share_a_name() {
+async fn with_node_rule_lets_nodes_share_a_name() {
     let nodes = mesh(&["a", "b"]).await;
     let registries: Vec<NodeRegistry> =
         nodes.iter().map(|(_, registry)| registry.clone().rule(Rule::WithNode)).collect();
@@ -107,7 +109,7 @@ async fn the_newer_rule_lets_nodes_share_a_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_goes_to_a_node_of_the_prefix() {
+async fn remote_calls_a_node_with_the_prefix() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let registry = &nodes[0].1;
     let none = registry.remote::<Term>("app", ("Elixir.Service", "whoami"), ()).await.unwrap_err();
@@ -118,21 +120,21 @@ async fn a_call_goes_to_a_node_of_the_prefix() {
         let call = registry.remote::<Term>("app", ("Elixir.Service", "whoami"), ()).choice(Choice::RoundRobin);
         seen.insert(call.await.unwrap().to_string());
     }
-    assert_eq!(seen, BTreeSet::from([":b".to_owned(), ":c".to_owned()]), "each in its turn");
+    assert_eq!(seen, BTreeSet::from([":b".to_owned(), ":c".to_owned()]), "round robin uses both nodes");
     let near = registry.choose("app", Choice::LeastLatency).await.unwrap();
     assert!(registry.nodes_with_prefix("app").contains(&near));
     let raised = registry.remote::<Term>("app", ("Elixir.Service", "fail"), ()).repeatable(2).await.unwrap_err();
-    assert!(matches!(raised, RemoteError::Call { source: CallError::Raised { .. }, .. }), "an error is an answer");
+    assert!(matches!(raised, RemoteError::Call { source: CallError::Raised { .. }, .. }), "raises are not retried");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeatable_call_goes_to_another_node() {
+async fn repeatable_call_retries_on_another_node() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let registry = &nodes[0].1;
     let tried = Arc::new(AtomicUsize::new(0));
     for (node, _) in &nodes[1..] {
         let tried = Arc::clone(&tried);
-        // The first that is called never answers.
+        // The first node to be called never replies.
         node.export(Module::new("Elixir.Service").function("slow", move || {
             let first = tried.fetch_add(1, Ordering::SeqCst) == 0;
             async move {
@@ -155,7 +157,7 @@ async fn a_repeatable_call_goes_to_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_call_goes_to_another_node() {
+async fn refused_call_retries_on_another_node() {
     let epmd = own_epmd();
     let ((a, registry), (b, other)) = (start("a", &epmd).await, start("b", &epmd).await);
     let mut limits = Limits::default();
@@ -173,10 +175,10 @@ async fn a_refused_call_goes_to_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_prefix_can_be_watched() {
+async fn watch_reports_added_and_removed_names() {
     let mut nodes = mesh(&["a", "b"]).await;
     let registry = nodes[0].1.clone();
-    let _here = registry.register("app_0").await.unwrap();
+    let _local = registry.register("app_0").await.unwrap();
     let mut watch = registry.watch("app");
     let (a, b): (NodeName, NodeName) = (nodes[0].0.name().clone(), nodes[1].0.name().clone());
     assert_eq!(watch.next().await, Some(Event::Added { name: "app_0".into(), node: a }));
@@ -189,7 +191,7 @@ async fn a_prefix_can_be_watched() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_entry_hears_that_it_is_lost() {
+async fn entry_is_lost_after_name_conflict() {
     let epmd = own_epmd();
     let (a, reg_a) = start("a", &epmd).await;
     let (b, reg_b) = start("b", &epmd).await;
@@ -197,15 +199,15 @@ async fn an_entry_hears_that_it_is_lost() {
     let mut lost = reg_b.register("app").await.unwrap();
     a.connect(b.name()).await.unwrap();
     tokio::time::timeout(Duration::from_secs(60), lost.lost()).await.unwrap();
-    until("b sees whose it is", || reg_b.node_with_name("app").as_ref() == Some(a.name())).await;
+    until("b sees that a holds the name", || reg_b.node_with_name("app").as_ref() == Some(a.name())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_exported_does_not_keep_the_node() {
+async fn exported_module_does_not_keep_node_alive() {
     let mut nodes = mesh(&["a", "b"]).await;
     let (a, (b, registry)) = (nodes.remove(0).0, nodes.remove(0));
     let name = b.name().clone();
     assert_eq!(a.call::<Term>(&name, ("Elixir.NodeRegistry", "all"), ()).await.unwrap(), Term::map([]));
     drop((b, registry));
-    until("a sees it go", || !a.is_connected(&name)).await;
+    until("b is disconnected from a", || !a.is_connected(&name)).await;
 }
