@@ -1,9 +1,9 @@
-# The images of the article's deployments: nothing but static programs, for a user who is not root.
+# Images for the example deployments. They contain only static binaries and run as a non-root user.
 #
-# `cargo xtask image` builds the programs, lays them beside this file and builds all targets; no registry is asked for
-# anything. Each image also has `beamline`, to look in from: docker exec app-a1 beamline nodes
+# `cargo xtask image` builds the binaries, copies them into the build context and builds all targets, without using
+# a registry. Each image includes `beamline` for inspecting the node: docker exec app-a1 beamline nodes
 
-# The image below the programs: none, since they are static.
+# Static binaries need no base image.
 ARG BASE=scratch
 
 FROM ${BASE} AS beamline
@@ -11,7 +11,7 @@ COPY passwd group /etc/
 COPY beamline /bin/
 ENV PATH=/bin HOME=/
 USER 65532:65532
-# The node, BEAMLINE_NODE, asked as a peer asks it, cookie included (BEAMLINE_COOKIE).
+# Pings BEAMLINE_NODE the way a peer would, which also checks BEAMLINE_COOKIE.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=3 CMD ["beamline", "ping"]
 CMD ["beamline", "--help"]
 
@@ -25,11 +25,11 @@ COPY app_b /bin/
 EXPOSE 4001 4369 9000
 CMD ["app_b", "--help"]
 
-# Notebooks in the browser, run at whatever node they are attached to. Who may enter must know BEAMLINE_PASSWORD.
+# The notebook server. Cells run on the node that a notebook is attached to. Signing in requires BEAMLINE_PASSWORD.
 FROM ${BASE} AS notebook
 COPY passwd group /etc/
 COPY beamline-with-web /bin/beamline
-# Theirs who runs it, so that a volume that is mounted here is too, and begins with what is in it.
+# Owned by the runtime user. A volume mounted here inherits that owner and the initial contents.
 COPY --chown=65532:65532 notebooks /notebooks
 ENV PATH=/bin HOME=/ BEAMLINE_LISTEN=0.0.0.0:8080
 USER 65532:65532

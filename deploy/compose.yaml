@@ -1,12 +1,12 @@
-# The article's cluster: three app_a, three app_b and the notebook, one cluster by gossip.
+# The cluster from docs/article.md: three app_a and three app_b nodes connected by gossip, plus a notebook server.
 #
 #   cargo xtask image                                   builds the images
 #   docker compose -f deploy/compose.yaml up            (or docker-compose)
-#   curl http://localhost:4001/                         lists the other five
-#   http://localhost:8080/notebooks                     has a notebook: the password is `securesecret`
+#   curl http://localhost:4001/                         lists the other five nodes
+#   http://localhost:8080/notebooks                     opens the notebooks; the password is `securesecret`
 #
-# Port 9000 of app-a1 and port 10000 of app-b1 are published for nodes of this host alone, which need neither epmd nor a port of
-# their own; so is the notebook's. With `127.0.0.1 app-a1.docker` in /etc/hosts:
+# The notebook's port and the distribution ports of app-a1 (9000) and app-b1 (10000) are published on localhost only.
+# A local node needs neither epmd nor a listening port to connect. With `127.0.0.1 app-a1.docker` in /etc/hosts:
 #
 #   beamline rpc app-a1@app-a1.docker 'AppA.hello()' --cookie secret --peer-port 9000
 
@@ -31,13 +31,13 @@ services:
       LIBCLUSTER_STRATEGY: gossip
       PORT: "4001"
       START_SERVER: "true"
-      # Not on the command line, where the list of processes shows it. BEAMLINE_NODE is whom the health check asks.
+      # A command-line cookie would be visible in the process list. The health check pings BEAMLINE_NODE.
       BEAMLINE_COOKIE: secret
       BEAMLINE_NODE: app-a1@app-a1.docker
       POSTFIX: "1"
     networks:
       cluster-network:
-        # A hostname is known to its own container only; the others find it by this.
+        # A hostname only resolves inside its own container. Other containers resolve this alias.
         aliases: [app-a1.docker]
 
   app-a2:
@@ -115,15 +115,15 @@ services:
       cluster-network:
         aliases: [app-b3.docker]
 
-  # Notebooks in the browser: http://localhost:8080/notebooks. There they are attached to a node that runs their cells, as
-  # app-a1@app-a1.docker; nodes with another cookie than this have theirs asked for.
+  # The notebook server: http://localhost:8080/notebooks. Attach a notebook to a node, such as app-a1@app-a1.docker,
+  # to run its cells there. If the node uses a different cookie, enter it in the browser.
   notebook:
     <<: *app
     image: notebook
     hostname: notebook.docker
     environment:
       BEAMLINE_COOKIE: secret
-      # Who has it may run code at the nodes; 12 characters are the least.
+      # At least 12 characters. Anyone who knows it can run code on the nodes.
       BEAMLINE_PASSWORD: securesecret
     ports:
       - "127.0.0.1:8080:8080"

@@ -1,4 +1,4 @@
-# The DNS strategy: the headless service has an address for each pod, and all nodes have the one base name.
+# The DNS strategy: the headless service lists each pod's address, and all nodes share one base name.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   replicas: 3
   selector:
-    # Of this workload alone. What both have in common, `cluster: beam`, is for the service.
+    # Select only this workload's pods. The shared label `cluster: beam` is for the service.
     matchLabels:
       component: app-a
   template:
@@ -15,16 +15,16 @@ spec:
         component: app-a
         cluster: beam
     spec:
-      # Nothing here asks the Kubernetes API.
+      # These pods do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # 2 s for preStop, then up to 5 s in which running calls finish.
+      # 2 s for preStop, then up to 5 s for running calls to finish.
       terminationGracePeriodSeconds: 10
       containers:
         - name: app-a
           image: app-a
           imagePullPolicy: Never
           command: [app_a]
-          # Without a fixed port nodes listen anywhere, which neither a port-forward nor a network policy can name.
+          # Fix the distribution port. A port-forward or a network policy cannot target a random one.
           args:
             - --name
             - $(BEAMLINE_NODE)
@@ -57,15 +57,15 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # The node's name, and whom `beamline ping` asks.
+            # The node's name, which is also the default target of `beamline ping`.
             - name: BEAMLINE_NODE
               value: cluster-app@$(POD_IP)
-          # For a moment after a pod is told to stop, its service still sends it requests. Needs Kubernetes 1.30.
+          # A service briefly keeps sending requests to a terminating pod. Requires Kubernetes 1.30.
           lifecycle:
             preStop:
               sleep:
                 seconds: 2
-          # Ready as soon as it answers, whomever it has met: a node that waited for others would keep them waiting.
+          # Readiness does not depend on peers. Otherwise the nodes would all wait for each other.
           readinessProbe:
             httpGet:
               path: /

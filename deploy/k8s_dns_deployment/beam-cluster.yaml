@@ -1,4 +1,4 @@
-# An A record for each pod: this is how the strategy finds them.
+# Provides an A record for each pod, which the strategy uses to find the nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,11 +7,11 @@ metadata:
     cluster: beam
 spec:
   clusterIP: None
-  # Pods that start together must find each other before they are ready, and those that are stopping finish their calls.
+  # Starting pods must find each other before they are ready, and terminating pods must finish their calls.
   publishNotReadyAddresses: true
   selector:
     cluster: beam
-  # The article's service has no ports, and so no SRV records.
+  # The article's service declares no ports, so it has no SRV records.
   ports:
     - name: epmd
       port: 4369

@@ -1,4 +1,4 @@
-# Gossip, and nodes named by the address of their pod.
+# The gossip strategy, with nodes named after their pod's IP address.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   replicas: 3
   selector:
-    # Of this workload alone. What both have in common, `cluster: beam`, is for the service.
+    # Select only this workload's pods. The shared label `cluster: beam` is for the service.
     matchLabels:
       component: app-b
   template:
@@ -15,21 +15,21 @@ spec:
         component: app-b
         cluster: beam
       annotations:
-        # Gossip is multicast, which the cluster's network must carry. A single node of minikube or kind does, and so do
-        # Weave, and Cilium with multicast on; Calico, Azure's and AWS's networks do not: take k8s_statefulset there.
-        # This says that it was looked at, so that `beamline k8s check` is silent.
+        # Gossip needs multicast. It works on single-node minikube or kind, Weave, and Cilium with multicast enabled.
+        # It does not work on Calico or on Azure and AWS networks; use k8s_statefulset there.
+        # This annotation marks the issue as reviewed, so `beamline k8s check` does not report it.
         beamline/checked: K16
     spec:
-      # Nothing here asks the Kubernetes API.
+      # These pods do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # 2 s for preStop, then up to 5 s in which running calls finish.
+      # 2 s for preStop, then up to 5 s for running calls to finish.
       terminationGracePeriodSeconds: 10
       containers:
         - name: app-b
           image: app-b
           imagePullPolicy: Never
           command: [app_b]
-          # Without a fixed port nodes listen anywhere, which neither a port-forward nor a network policy can name.
+          # Fix the distribution port. A port-forward or a network policy cannot target a random one.
           args:
             - --name
             - $(BEAMLINE_NODE)
@@ -62,15 +62,15 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # The node's name, and whom `beamline ping` asks.
+            # The node's name, which is also the default target of `beamline ping`.
             - name: BEAMLINE_NODE
               value: app-b@$(POD_IP)
-          # For a moment after a pod is told to stop, its service still sends it requests. Needs Kubernetes 1.30.
+          # A service briefly keeps sending requests to a terminating pod. Requires Kubernetes 1.30.
           lifecycle:
             preStop:
               sleep:
                 seconds: 2
-          # Ready as soon as it answers, whomever it has met: a node that waited for others would keep them waiting.
+          # Readiness does not depend on peers. Otherwise the nodes would all wait for each other.
           readinessProbe:
             httpGet:
               path: /

@@ -1,5 +1,5 @@
-# Notebooks in the browser: `kubectl port-forward service/notebook 8080`, then http://localhost:8080/notebooks. Another name
-# by which it is reached must be in BEAMLINE_ALLOW_HOST. What runs there can call whatever the nodes export.
+# Notebook server: run `kubectl port-forward service/notebook 8080`, then open http://localhost:8080/notebooks.
+# Add any other host name to BEAMLINE_ALLOW_HOST. Notebooks can call every function that the nodes export.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -23,7 +23,7 @@ spec:
             - name: http
               containerPort: 8080
           env:
-            # For nodes that have no cookie of their own, which is asked for in the browser.
+            # The default cookie. You can enter a different one for a node in the browser.
             - name: BEAMLINE_COOKIE
               valueFrom:
                 secretKeyRef:
@@ -47,7 +47,7 @@ spec:
               drop: [ALL]
             seccompProfile:
               type: RuntimeDefault
-          # Where what is written is kept, as long as the pod: a claim in place of this keeps it longer.
+          # Saved notebooks only last as long as the pod. Use a PersistentVolumeClaim to keep them.
           volumeMounts:
             - name: notebooks
               mountPath: /notebooks
@@ -63,7 +63,7 @@ spec:
         - name: notebooks
           emptyDir: {}
 ---
-# Who has it may run code at the nodes. Change it; 12 characters are the least.
+# Change this password (at least 12 characters). Anyone who knows it can run code on the nodes.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -76,7 +76,7 @@ kind: Service
 metadata:
   name: notebook
 spec:
-  # In the article a LoadBalancer: on a cloud that offers everybody a page on which code runs at the nodes.
+  # The article uses a LoadBalancer, which in a cloud publicly exposes a page that runs code on the nodes.
   type: ClusterIP
   selector:
     component: notebook

@@ -1,5 +1,5 @@
-# The cluster's cookie. Not on the command line, as in the article, where the list of processes shows it. Change it:
-# who has it may call whatever the nodes export.
+# The cluster's cookie. Change it: anyone who knows it can call every function that the nodes export.
+# The article passes it on the command line, where it is visible in the process list.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,5 +1,5 @@
-# The account of the pods, which may list pods. Its file is applied before those of the pods, since they need it: kubectl takes the
-# files of a folder by name. In the article the account is `default`, so that every pod of the namespace may.
+# A service account that can list pods. kubectl applies files in name order, so it exists before the pods need it.
+# The article uses the `default` account, which gives this permission to every pod in the namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,7 +10,7 @@ kind: Role
 metadata:
   name: read-pods-role
 rules:
-  # get and list, as in the article, are enough to ask every 5 s; by watch a new pod is known at once.
+  # The article's get and list are enough to poll every 5 s. With watch, new pods are found immediately.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
@@ -22,7 +22,7 @@ metadata:
 subjects:
   - kind: ServiceAccount
     name: beam-cluster
-    # A subject without a namespace is not taken.
+    # Kubernetes rejects this subject without a namespace.
     namespace: default
 roleRef:
   apiGroup: rbac.authorization.k8s.io

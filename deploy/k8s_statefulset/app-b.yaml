@@ -1,5 +1,5 @@
-# The Kubernetes strategy: the API tells the pods. All nodes have the one base name that the strategy knows.
-# In the article both sets select `cluster: beam`, so each takes the other's pods for its own.
+# The Kubernetes strategy: the API lists the pods. All nodes share the base name that the strategy expects.
+# In the article, both StatefulSets select `cluster: beam`, so each also matches the other's pods.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,10 +7,10 @@ metadata:
 spec:
   replicas: 3
   serviceName: beam-cluster
-  # All start at once; in order each would wait for the one before.
+  # Start all pods at once. By default, each would wait for the previous one.
   podManagementPolicy: Parallel
   selector:
-    # Of this workload alone. What both have in common, `cluster: beam`, is for the service.
+    # Select only this workload's pods. The shared label `cluster: beam` is for the service.
     matchLabels:
       component: app-b
   template:
@@ -19,16 +19,16 @@ spec:
         component: app-b
         cluster: beam
     spec:
-      # account.yaml lets it list the pods.
+      # account.yaml allows this account to list pods.
       serviceAccountName: beam-cluster
-      # 2 s for preStop, then up to 5 s in which running calls finish.
+      # 2 s for preStop, then up to 5 s for running calls to finish.
       terminationGracePeriodSeconds: 10
       containers:
         - name: app-b
           image: app-b
           imagePullPolicy: Never
           command: [app_b]
-          # Without a fixed port nodes listen anywhere, which neither a port-forward nor a network policy can name.
+          # Fix the distribution port. A port-forward or a network policy cannot target a random one.
           args:
             - --name
             - $(BEAMLINE_NODE)
@@ -61,15 +61,15 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # The node's name, and whom `beamline ping` asks.
+            # The node's name, which is also the default target of `beamline ping`.
             - name: BEAMLINE_NODE
               value: cluster-app@$(POD_NAME).beam-cluster.default.svc.cluster.local
-          # For a moment after a pod is told to stop, its service still sends it requests. Needs Kubernetes 1.30.
+          # A service briefly keeps sending requests to a terminating pod. Requires Kubernetes 1.30.
           lifecycle:
             preStop:
               sleep:
                 seconds: 2
-          # Ready as soon as it answers, whomever it has met: a node that waited for others would keep them waiting.
+          # Readiness does not depend on peers. Otherwise the nodes would all wait for each other.
           readinessProbe:
             httpGet:
               path: /

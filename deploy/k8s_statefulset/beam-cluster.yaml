@@ -1,4 +1,4 @@
-# The names of the pods: app-a-0.beam-cluster.default.svc.cluster.local and so on.
+# Gives each pod a DNS name, such as app-a-0.beam-cluster.default.svc.cluster.local.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,11 +7,11 @@ metadata:
     cluster: beam
 spec:
   clusterIP: None
-  # A name is needed as soon as its node is: others dial it, or it dials itself by it, before the pod is ready.
+  # A node's name must resolve before its pod is ready, because both its peers and the node itself dial it earlier.
   publishNotReadyAddresses: true
   selector:
     cluster: beam
-  # The article's service has no ports, and so no SRV records.
+  # The article's service declares no ports, so it has no SRV records.
   ports:
     - name: epmd
       port: 4369

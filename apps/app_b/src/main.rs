@@ -1,12 +1,12 @@
-//! app_b of the article: a node with one function, `AppB.hello/0`, and a page.
+//! The example application `app_b` from `docs/article.md`: a node that exports `AppB.hello/0` and serves a web page.
 //!
 //! ```sh
 //! LIBCLUSTER_STRATEGY=gossip START_SERVER=true app_b --name app_b@127.0.0.1 --cookie secret
 //! curl http://localhost:5001/
 //! ```
 //!
-//! Environment: `LIBCLUSTER_STRATEGY` (gossip, local_epmd, kubernetes, kubernetes.dns), `START_SERVER=true`, `PORT` (5001),
-//! `POSTFIX` (of the name in the registry).
+//! Environment: `LIBCLUSTER_STRATEGY` (gossip, local_epmd, kubernetes, kubernetes.dns), `START_SERVER=true`, `PORT`
+//! (default 5001), `POSTFIX` (the suffix of the registered name).
 
 use beamline::console::Shell;
 use beamline::flags::{NodeFlags, TopologyFlags};
@@ -15,7 +15,7 @@ use beamline::remsh::Remsh;
 use clap::Parser;
 use tracing::info;
 
-/// A node of the article's cluster: AppB.hello() answers :world
+/// An example node whose AppB.hello() returns :world
 #[derive(Parser)]
 #[command(version, after_help = article::ENVIRONMENT)]
 struct Arguments {
@@ -23,7 +23,7 @@ struct Arguments {
     node: NodeFlags,
     #[command(flatten)]
     topologies: TopologyFlags,
-    /// Open a prompt at this node; Ctrl-D ends both
+    /// Open a shell on this node; Ctrl-D closes the shell and stops the node
     #[arg(long)]
     shell: bool,
 }
@@ -31,13 +31,13 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> beamline::Result<()> {
     let Arguments { node: flags, topologies, shell } = Arguments::parse();
-    // The log would be in the midst of what is typed.
+    // Info logs would interrupt typing in the shell.
     article::log(if shell { "warn" } else { "info" });
     let topologies = topologies.read(&flags)?;
     info!("topologies: {topologies}");
 
     let hello = || async { Ok(atom("world")) };
-    let module = Module::new("Elixir.AppB").function("hello", hello).doc("Says :world, to show that it is there.");
+    let module = Module::new("Elixir.AppB").function("hello", hello).doc("Returns :world to show that the node is up.");
     let node = flags.builder()?.module(module).observer(true).start().await?;
     let _page = article::serve("AppB", 5001, &node).await?;
     let _cluster = Cluster::builder(&node, topologies).start().await?;

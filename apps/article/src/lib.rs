@@ -1,6 +1,6 @@
-//! What the article's applications share beside the cluster itself: their log, their page, their end.
+//! Code shared by the example applications: logging, the web page and shutdown.
 //!
-//! What a cluster takes is in their `main.rs`, each to be read as it stands.
+//! The clustering code stays in each application's `main.rs`, so that you can read it in one place.
 
 mod page;
 
@@ -16,19 +16,19 @@ use tracing_subscriber::EnvFilter;
 
 pub use page::Page;
 
-/// What the applications read from their environment, for their help.
+/// The `--help` section that lists the applications' environment variables.
 pub const ENVIRONMENT: &str = "\
 Environment:
-  START_SERVER=true      serve the page that greets and lists the other nodes
-  PORT=4001              on this port
+  START_SERVER=true      serve a web page that lists the connected nodes
+  PORT=4001              port of the web page
   POSTFIX=1              register as app_a_1 or app_b_1 [default: 8 random characters]
-  LIBCLUSTER_STRATEGY    how to find the others: local_epmd, gossip, kubernetes, kubernetes.dns
-  DNS_CLUSTER_QUERY      or by DNS: the name that has the addresses of all nodes";
+  LIBCLUSTER_STRATEGY    discovery strategy: local_epmd, gossip, kubernetes, kubernetes.dns
+  DNS_CLUSTER_QUERY      DNS name that resolves to all nodes, as an alternative to a strategy";
 
-/// How long calls may take to finish at the end. Docker kills a container 10 s after SIGTERM.
+/// How long running calls get to finish during shutdown. Docker kills a container 10 s after SIGTERM.
 const DRAIN_TIME: Duration = Duration::from_secs(5);
 
-/// Logs to stderr; `RUST_LOG` chooses what, else everything from that level on.
+/// Sets up logging to stderr at `level` and above, unless `RUST_LOG` sets another filter.
 pub fn log(level: &str) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(level));
     let colours = std::io::stderr().is_terminal();
@@ -36,7 +36,7 @@ pub fn log(level: &str) {
     log.with_writer(std::io::stderr).init();
 }
 
-/// `POSTFIX`, or 8 random characters of Base32.
+/// Returns `POSTFIX`, or 8 random Base32 characters if it is not set.
 pub fn postfix() -> String {
     env::var("POSTFIX").ok().filter(|postfix| !postfix.is_empty()).unwrap_or_else(|| {
         let mut bytes = [0; 5];
@@ -45,7 +45,8 @@ pub fn postfix() -> String {
     })
 }
 
-/// Serves the page of `module` if `START_SERVER` is `true`, on `PORT` or else `default_port`.
+/// Serves the web page for `module` if `START_SERVER` is `true`. Listens on `PORT`, or on `default_port` if that is not
+/// set.
 pub async fn serve(module: &'static str, default_port: u16, node: &Node) -> std::io::Result<Option<Page>> {
     if env::var("START_SERVER").as_deref() != Ok("true") {
         return Ok(None);
@@ -53,10 +54,10 @@ pub async fn serve(module: &'static str, default_port: u16, node: &Node) -> std:
     Page::serve(module, port(default_port)?, node).await.map(Some)
 }
 
-/// `PORT`, or else this one.
+/// Returns `PORT`, or `default_port` if it is not set.
 pub fn port(default_port: u16) -> std::io::Result<u16> {
     match env::var("PORT") {
-        Ok(port) => port.parse().map_err(|_| invalid(format!("PORT must be a port, not {port:?}"))),
+        Ok(port) => port.parse().map_err(|_| invalid(format!("PORT must be a port number, not {port:?}"))),
         Err(_) => Ok(default_port),
     }
 }
@@ -65,19 +66,21 @@ fn invalid(problem: String) -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidInput, problem)
 }
 
-/// Waits for Ctrl-C or SIGTERM. A node that has stopped by itself is an error, and so is a name that another node has too:
-/// the article's applications end then, and who started them starts them again.
+/// Waits for Ctrl-C or SIGTERM.
+///
+/// Fails if the node stops by itself or loses its registered name to another node. The application then exits, like the
+/// Elixir original, and relies on its supervisor to restart it.
 pub async fn told_to_stop(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let name = entry.name().clone();
-    let ended = tokio::select! {
+    let message = tokio::select! {
         biased;
         interrupted = tokio::signal::ctrl_c() => return interrupted,
         _ = terminate.recv() => return Ok(()),
         reason = node.stopped() => format!("the node has stopped: {reason}"),
-        () = entry.lost() => format!("another node has the name {name} too, and keeps it; choose another (POSTFIX)"),
+        () = entry.lost() => format!("lost the name {name} to another node; set POSTFIX to a unique value"),
     };
-    Err(std::io::Error::other(ended))
+    Err(std::io::Error::other(message))
 }
 
 /// Finishes running calls and stops the node. A second Ctrl-C or SIGTERM stops it at once.

@@ -1,5 +1,5 @@
-//! The page of an application: who it is, whom it sees, and who is registered. Bodies as the article's Elixir
-//! applications give them, byte for byte.
+//! The web page that shows a node's name, its peers and the registry. The response bodies match the original Elixir
+//! applications byte for byte.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tracing::{debug, info};
 
-/// A page that is served until this is dropped.
+/// A handle to the web server. Dropping it stops the server.
 #[derive(Debug)]
 pub struct Page {
     address: SocketAddr,
@@ -31,9 +31,9 @@ struct Shown {
 }
 
 impl Page {
-    /// Serves on all addresses of this machine.
+    /// Starts the server on all of this machine's addresses.
     pub(crate) async fn serve(module: &'static str, port: u16, node: &Node) -> io::Result<Page> {
-        // An address of the sixth version takes callers of the fourth too, where a machine has both.
+        // On a dual-stack machine, an IPv6 listener also accepts IPv4 clients.
         let listener = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
             Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
                 TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
@@ -41,21 +41,24 @@ impl Page {
             bound => bound,
         };
         let listener = listener.map_err(|error| {
-            io::Error::new(error.kind(), format!("cannot serve the page on port {port}: {error}; PORT chooses another"))
+            io::Error::new(
+                error.kind(),
+                format!("cannot serve the page on port {port}: {error}; set PORT to another port"),
+            )
         })?;
         let address = listener.local_addr()?;
-        info!("page on http://localhost:{}/", address.port());
-        // A browser that keeps its connection does not keep the node.
+        info!("serving the page on http://localhost:{}/", address.port());
+        // A weak handle, so that an open browser connection does not keep the node alive.
         let router = Router::new().fallback(answer).with_state(Shown { module, node: node.weak() });
         let server = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
-                debug!(%error, "the page has ended");
+                debug!(%error, "the web server has stopped");
             }
         });
         Ok(Page { address, server })
     }
 
-    /// Where it is served.
+    /// Returns the address that the server listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -70,7 +73,7 @@ impl Drop for Page {
 async fn answer(State(shown): State<Shown>, request: Request) -> Response {
     let (method, path) = (request.method(), request.uri().path());
     debug!("{method} {path}");
-    // HEAD is no GET here, as in the original.
+    // Like the original, this does not treat HEAD as GET.
     let (status, body) = match (method, path) {
         (&Method::GET, "/") => (StatusCode::OK, shown.greeting()),
         (&Method::GET, "/registry") => (StatusCode::OK, shown.registry()),
@@ -96,7 +99,7 @@ impl Shown {
     }
 }
 
-/// As the Elixir that the article's applications run on prints it.
+/// Formats a term like Elixir 1.14, which the original applications run on.
 fn inspect(term: &Term) -> String {
     Inspect::new(term).like(Elixir::V1_14).to_string()
 }
@@ -109,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    /// Head and body of the answer.
+    /// Sends a request and returns the response's head and body.
     async fn ask(page: &Page, line: &str) -> (String, String) {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, page.address().port())).await.unwrap();
         let request = format!("{line} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
@@ -121,7 +124,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_as_the_articles_applications() {
+    async fn responds_like_the_elixir_applications() {
         let node = Node::builder("app_a1@127.0.0.1").cookie("c").epmd(Epmd::None).start().await.unwrap();
         let page = Page::serve("AppA", 0, &node).await.unwrap();
         let (head, body) = ask(&page, "GET /").await;

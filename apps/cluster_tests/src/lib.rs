@@ -1,18 +1,18 @@
-//! What the tests of the article's cluster share: three nodes of each application, as the programs that they are.
+//! Shared set-up for the example cluster's tests: three nodes of each application, each in a separate OS process.
 //!
-//! `cargo build --bins` makes the programs; `cargo test -p cluster_tests` runs the tests.
+//! Build the programs with `cargo build --bins`, then run `cargo test -p cluster_tests`.
 
 use std::time::Duration;
 
 use beamline::testing::{Error, LocalCluster, Program};
 
-/// For what takes a moment on a machine with nothing else to do.
+/// A generous timeout for steps that only take a moment on an idle machine.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// `app_a1` to `app_a3` and `app_b1` to `app_b3`, connected. All are run with these arguments.
+/// Starts `app_a1` to `app_a3` and `app_b1` to `app_b3` with `arguments`, and waits until they are connected.
 ///
 /// # Errors
-/// One does not start, or they do not find each other.
+/// Fails if a node does not start or the nodes do not connect in time.
 pub async fn articles_cluster(arguments: &[&str]) -> Result<LocalCluster, Error> {
     let program = |name: &str| Program::new(name).args(arguments.iter().copied()).env("POSTFIX", "{number}");
     let builder = LocalCluster::builder().programs("app_a", 3, program("app_a")).programs("app_b", 3, program("app_b"));

@@ -1,5 +1,5 @@
-//! The article's test: six nodes that list each other and know each other's names in the registry, asked from outside. And
-//! what may happen to such a cluster: a node killed, paused, parted and back again.
+//! The test from the article: six nodes list each other and share a registry. Further tests kill, pause and partition
+//! nodes, and check that the cluster recovers.
 
 use std::collections::BTreeMap;
 
@@ -7,30 +7,30 @@ use beamline::prelude::*;
 use beamline::testing::{Error, LocalCluster};
 use cluster_tests::{DEADLINE, articles_cluster};
 
-/// Waits until each of these nodes has exactly these names in its registry.
-async fn wait_for_registry(cluster: &LocalCluster, asked: &[&str], there: &[&str]) -> Result<(), Error> {
-    let wanted: BTreeMap<String, Atom> = there
+/// Waits until the registry on each of `nodes` contains exactly the nodes in `registered`.
+async fn wait_for_registry(cluster: &LocalCluster, nodes: &[&str], registered: &[&str]) -> Result<(), Error> {
+    let expected: BTreeMap<String, Atom> = registered
         .iter()
         .map(|node| {
             let (app, number) = node.split_at(node.len() - 1);
             Ok((format!("{app}_{number}"), cluster.name(*node)?.to_atom()))
         })
         .collect::<Result<_, Error>>()?;
-    for node in asked {
-        let look = async || {
+    for node in nodes {
+        let check = async || {
             let all: BTreeMap<String, Atom> =
                 cluster.call(*node, ("Elixir.NodeRegistry", "all"), ()).await.map_err(|error| error.to_string())?;
-            if all == wanted { Ok(()) } else { Err(format!("{all:?}")) }
+            if all == expected { Ok(()) } else { Err(format!("{all:?}")) }
         };
-        cluster.wait_for(&format!("{node} has all names in its registry"), DEADLINE, look).await?;
+        cluster.wait_for(&format!("{node} has all names in its registry"), DEADLINE, check).await?;
     }
     Ok(())
 }
 
 const ALL: [&str; 6] = ["app_a1", "app_a2", "app_a3", "app_b1", "app_b2", "app_b3"];
 
-fn without(out: &str) -> Vec<&'static str> {
-    ALL.into_iter().filter(|node| *node != out).collect()
+fn without(excluded: &str) -> Vec<&'static str> {
+    ALL.into_iter().filter(|node| *node != excluded).collect()
 }
 
 #[tokio::test]
@@ -54,7 +54,7 @@ async fn six_nodes_list_each_other_and_share_a_registry() -> Result<(), Error> {
 }
 
 #[tokio::test]
-async fn a_node_that_is_killed_is_gone_and_comes_back() -> Result<(), Error> {
+async fn killed_node_leaves_and_rejoins() -> Result<(), Error> {
     let cluster = articles_cluster(&[]).await?;
     cluster.kill("app_a2").await?;
     cluster.wait_until_connected(DEADLINE).await?;
@@ -66,11 +66,11 @@ async fn a_node_that_is_killed_is_gone_and_comes_back() -> Result<(), Error> {
 }
 
 #[tokio::test]
-async fn a_node_that_is_paused_is_missed_and_comes_back() -> Result<(), Error> {
-    // Silence is noticed after a minute unless they are told otherwise.
+async fn paused_node_times_out_and_rejoins() -> Result<(), Error> {
+    // By default, it takes a minute to detect an unresponsive node.
     let cluster = articles_cluster(&["--erl", "-kernel net_ticktime 2"]).await?;
     cluster.pause("app_b3")?;
-    // Now the five list only each other.
+    // The other five nodes now list only each other.
     cluster.wait_until_connected(DEADLINE).await?;
     let left = without("app_b3");
     wait_for_registry(&cluster, &left, &left).await?;
@@ -80,7 +80,7 @@ async fn a_node_that_is_paused_is_missed_and_comes_back() -> Result<(), Error> {
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_parted_is_two_and_heals() -> Result<(), Error> {
+async fn partitioned_cluster_splits_and_heals() -> Result<(), Error> {
     let cluster = articles_cluster(&[]).await?;
     let (one, other) = (["app_a1", "app_b1"], ["app_a2", "app_a3", "app_b2", "app_b3"]);
     cluster.partition(one, other)?;
@@ -97,7 +97,7 @@ async fn a_cluster_that_is_parted_is_two_and_heals() -> Result<(), Error> {
 }
 
 #[tokio::test]
-async fn nothing_is_left_of_a_test_that_panics() -> Result<(), Error> {
+async fn panicking_test_leaves_no_processes() -> Result<(), Error> {
     let cluster = LocalCluster::programs("app_b", 2).await?;
     let cookie = cluster.cookie().to_owned();
     assert_eq!(processes_with(&cookie), 2);
@@ -105,14 +105,14 @@ async fn nothing_is_left_of_a_test_that_panics() -> Result<(), Error> {
     assert!(cluster.output(0)?.contains("topologies: "), "{:?}", cluster.output(0)?);
     let test = tokio::spawn(async move {
         let _cluster = cluster;
-        panic!("as a test does that fails");
+        panic!("simulated test failure");
     });
     assert!(test.await.is_err_and(|error| error.is_panic()));
     assert_eq!(processes_with(&cookie), 0);
     Ok(())
 }
 
-/// How many processes have this among their arguments.
+/// Counts the OS processes that have `argument` on their command line.
 fn processes_with(argument: &str) -> usize {
     let processes = std::fs::read_dir("/proc").expect("/proc").flatten();
     let lines = processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());

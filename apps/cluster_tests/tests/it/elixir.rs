@@ -1,5 +1,5 @@
-//! A cluster of nodes of this process and a real Elixir node, which the kit calls, parts, pauses, kills and starts again as it
-//! does its own.
+//! Tests a mix of in-process nodes and a real Elixir node. The test kit calls, partitions, pauses, kills and restarts
+//! both kinds in the same way.
 
 use beamline::node::NodeBuilder;
 use beamline::testing::{Error, LocalCluster, Program};
@@ -7,9 +7,10 @@ use cluster_tests::DEADLINE;
 use whole_clusters::Otp;
 
 #[test]
-fn an_elixir_node_is_a_program_like_any_other() {
-    Otp::Host.run("cluster_tests::elixir::an_elixir_node_is_a_program_like_any_other", |_| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+fn test_kit_controls_an_elixir_node() {
+    Otp::Host.run("cluster_tests::elixir::test_kit_controls_an_elixir_node", |_| {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime should start");
         runtime.block_on(test()).unwrap_or_else(|error| panic!("{error}"));
     });
 }
@@ -22,11 +23,11 @@ async fn test() -> Result<(), Error> {
     cluster.wait_until_connected(DEADLINE).await?;
     let sum: i64 = cluster.call("elixir1", ("Elixir.Enum", "sum"), (vec![1, 2, 3],)).await?;
     assert_eq!(sum, 6);
-    let said = async || {
+    let has_output = async || {
         let output = cluster.output("elixir1").map_err(|error| error.to_string())?;
         if output.contains("elixir1@127.0.0.1") { Ok(()) } else { Err(output) }
     };
-    cluster.wait_for("what it prints is kept", DEADLINE, said).await?;
+    cluster.wait_for("the Elixir node's output is captured", DEADLINE, has_output).await?;
 
     cluster.partition(["elixir1"], ["ours1", "ours2"])?;
     cluster.wait_until_lists("elixir1", [0usize; 0], DEADLINE).await?;
@@ -38,7 +39,7 @@ async fn test() -> Result<(), Error> {
     cluster.wait_until_connected(DEADLINE).await?;
     cluster.start_again("elixir1").await?;
     cluster.wait_until_connected(DEADLINE).await?;
-    // It misses ours by its own tick time.
+    // The Elixir node detects the pause using its own tick time.
     cluster.pause("ours1")?;
     cluster.wait_until_lists("elixir1", ["ours2"], DEADLINE).await?;
     cluster.resume("ours1")?;

@@ -1,4 +1,4 @@
-//! The tests of the article's cluster: one program, a module for each kind of node.
+//! Tests of the example cluster, built as one binary with a module for each kind of node.
 
 mod cluster;
 mod elixir;
