@@ -87,12 +87,6 @@ impl ClusterEvents {
     pub async fn next(&mut self) -> Option<ClusterEvent> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
-
-    /// The old name of [`next`](ClusterEvents::next).
-    #[deprecated(since = "0.2.0", note = "use `next`")]
-    pub async fn recv(&mut self) -> Option<ClusterEvent> {
-        self.next().await
-    }
 }
 
 impl Stream for ClusterEvents {

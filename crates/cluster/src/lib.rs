@@ -26,6 +26,7 @@
 
 pub mod config;
 pub mod connector;
+mod deprecated;
 mod error;
 mod events;
 pub mod metrics;
@@ -62,8 +63,8 @@ pub use strategy::{Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, 
 pub use topology::{DEFAULT_GRACE, DEFAULT_RESTART_DELAY, Topologies, Topology};
 
 use events::Publisher;
-use reconciler::{Reconciler, Shared};
-use strategy::again;
+use reconciler::{Reconciler, TopologyState};
+use strategy::supervisor;
 
 /// Runs the two tasks of a topology until the node leaves its cluster.
 async fn run_until(
@@ -87,7 +88,7 @@ async fn run_until(
 #[must_use = "discovery stops when the cluster is dropped"]
 pub struct Cluster {
     topologies: Topologies,
-    shared: Vec<Arc<Shared>>,
+    shared: Vec<Arc<TopologyState>>,
     publisher: Publisher,
     _tasks: JoinSet<()>,
 }
@@ -101,12 +102,6 @@ impl Cluster {
     /// Returns a builder with the given topologies.
     pub fn builder<C: Connector>(node: &C, topologies: Topologies) -> ClusterBuilder<C> {
         ClusterBuilder { node: node.clone(), topologies, publisher: Publisher::default() }
-    }
-
-    /// The old name of [`builder`](Cluster::builder).
-    #[deprecated(since = "0.2.0", note = "use `builder`")]
-    pub fn of<C: Connector>(node: &C, topologies: Topologies) -> ClusterBuilder<C> {
-        Self::builder(node, topologies)
     }
 
     /// Returns the running topologies.
@@ -175,14 +170,14 @@ impl<C: Connector> ClusterBuilder<C> {
         let mut tasks = JoinSet::new();
         let mut shared = Vec::new();
         for topology in topologies.iter() {
-            let state = Arc::new(Shared::new(topology.clone(), node.name().clone()));
+            let state = Arc::new(TopologyState::new(topology.clone(), node.name().clone()));
             let (reports, receiver) = Reports::new(node.name().clone(), epmd_port, state.clone());
             let strategy = topology.strategy().start(reports.clone()).map_err(|source| ClusterError::Strategy {
                 topology: topology.name().to_owned(),
                 source: source.into(),
             })?;
             let reconciler = Reconciler::new(state.clone(), all.clone(), node.clone(), publisher.clone());
-            let strategy = again::run(topology.clone(), reports, strategy);
+            let strategy = supervisor::run(topology.clone(), reports, strategy);
             tasks.spawn(run_until(node.leaving(), reconciler.run(receiver), strategy));
             shared.push(state);
         }

@@ -22,7 +22,7 @@ pub(crate) struct TopologyMetrics {
     connected: Gauge,
     pub(crate) answers_ok: Counter,
     pub(crate) answers_error: Counter,
-    pub(crate) sightings: Counter,
+    pub(crate) announcements: Counter,
     pub(crate) disconnects: Counter,
 }
 
@@ -39,19 +39,19 @@ impl TopologyMetrics {
             connected: gauge!("beamline_cluster_connected", &labels),
             answers_ok: answers("ok"),
             answers_error: answers("error"),
-            sightings: counter!("beamline_cluster_sightings_total", &labels),
+            announcements: counter!("beamline_cluster_sightings_total", &labels),
             disconnects: counter!("beamline_cluster_disconnects_total", &labels),
             node,
             topology,
         }
     }
 
-    pub(crate) fn peers(&self, wanted: usize, connected: usize) {
+    pub(crate) fn set_peer_counts(&self, wanted: usize, connected: usize) {
         self.wanted.set(wanted as f64);
         self.connected.set(connected as f64);
     }
 
-    pub(crate) fn dialed(&self, outcome: &'static str) {
+    pub(crate) fn record_dial(&self, outcome: &'static str) {
         let (node, topology) = (self.node.clone(), self.topology.clone());
         counter!("beamline_cluster_dials_total", "node" => node, "topology" => topology, "outcome" => outcome)
             .increment(1);

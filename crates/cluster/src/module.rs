@@ -7,14 +7,14 @@ use beamline_node::Module;
 use beamline_term::{Term, atom};
 
 use crate::{
-    reconciler::Shared,
+    reconciler::TopologyState,
     status::{PeerState, PeerStatus, TopologyStatus},
 };
 
 /// The name of the exported module whose `status/0` returns the cluster status.
 pub const MODULE: &str = "Elixir.Beamline.Cluster";
 
-pub(crate) fn module(all: Vec<Weak<Shared>>) -> Module {
+pub(crate) fn module(all: Vec<Weak<TopologyState>>) -> Module {
     Module::new(MODULE).function("status", move || {
         let status = Term::list(all.iter().filter_map(Weak::upgrade).map(|shared| topology(&shared.status())));
         async move { Ok(status) }

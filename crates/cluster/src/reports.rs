@@ -14,7 +14,7 @@ use beamline_proto::NodeName;
 use tokio::{sync::mpsc, time::sleep};
 use tracing::trace;
 
-use crate::reconciler::Shared;
+use crate::reconciler::TopologyState;
 
 /// The maximum number of queued reports.
 const BACKLOG: usize = 256;
@@ -23,12 +23,12 @@ const BACKLOG: usize = 256;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Answer {
     /// All nodes that belong to the cluster.
-    pub(crate) here: BTreeSet<NodeName>,
+    pub(crate) nodes: BTreeSet<NodeName>,
     /// Nodes that are shutting down. They may have work to finish, so they are neither dialed nor disconnected.
-    pub(crate) going: BTreeSet<NodeName>,
+    pub(crate) draining: BTreeSet<NodeName>,
     /// Whether another answer is certain to follow. If so, a missing node only counts as removed when that answer omits
     /// it too.
-    pub(crate) repeats: bool,
+    pub(crate) is_polled: bool,
     /// The addresses where nodes were found, including nodes that are not members.
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
 }
@@ -37,11 +37,11 @@ pub(crate) struct Answer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Report {
     Answer(Answer),
-    Sighting(NodeName, Option<IpAddr>),
+    Announcement(NodeName, Option<IpAddr>),
     Failed(Arc<str>),
     Foreign(Arc<str>),
     /// The strategy's future has completed. No more reports follow.
-    Ended,
+    Stopped,
 }
 
 /// The handle through which a strategy reports the nodes it finds. Connecting and disconnecting are left to the
@@ -50,12 +50,12 @@ pub(crate) enum Report {
 pub struct Reports {
     own: NodeName,
     epmd_port: u16,
-    shared: Arc<Shared>,
+    shared: Arc<TopologyState>,
     sender: mpsc::Sender<Report>,
 }
 
 impl Reports {
-    pub(crate) fn new(own: NodeName, epmd_port: u16, shared: Arc<Shared>) -> (Self, mpsc::Receiver<Report>) {
+    pub(crate) fn new(own: NodeName, epmd_port: u16, shared: Arc<TopologyState>) -> (Self, mpsc::Receiver<Report>) {
         let (sender, receiver) = mpsc::channel(BACKLOG);
         (Self { own, epmd_port, shared, sender }, receiver)
     }
@@ -78,7 +78,7 @@ impl Reports {
     /// Reports the complete list of nodes in the cluster. The list may include the local node. A node that was in an
     /// earlier answer but is missing from this one has left.
     pub async fn answer(&self, nodes: impl IntoIterator<Item = NodeName>) {
-        self.answer_with(Answer { here: nodes.into_iter().collect(), ..Answer::default() }).await;
+        self.answer_with(Answer { nodes: nodes.into_iter().collect(), ..Answer::default() }).await;
     }
 
     /// Reports the complete list like [`answer`](Reports::answer), with the address where each node was found.
@@ -87,12 +87,12 @@ impl Reports {
     /// a hint: the handshake still checks the name and the cookie.
     pub async fn answer_at(&self, nodes: impl IntoIterator<Item = (NodeName, IpAddr)>) {
         let addresses: BTreeMap<_, _> = nodes.into_iter().collect();
-        self.answer_with(Answer { here: addresses.keys().cloned().collect(), addresses, ..Answer::default() }).await;
+        self.answer_with(Answer { nodes: addresses.keys().cloned().collect(), addresses, ..Answer::default() }).await;
     }
 
     /// Reports an answer from a polling strategy, whose removals must be confirmed by the next answer.
-    pub(crate) async fn polled(&self, nodes: Vec<NodeName>) {
-        self.answer_with(Answer { here: nodes.into_iter().collect(), repeats: true, ..Answer::default() }).await;
+    pub(crate) async fn answer_polled(&self, nodes: Vec<NodeName>) {
+        self.answer_with(Answer { nodes: nodes.into_iter().collect(), is_polled: true, ..Answer::default() }).await;
     }
 
     pub(crate) async fn answer_with(&self, answer: Answer) {
@@ -103,25 +103,25 @@ impl Reports {
     ///
     /// Use this for announcements that repeat, because it drops the report if the queue is full. It also allows
     /// connecting to a restarted node, so do not call it for nodes that may still be starting.
-    pub fn sighting(&self, node: NodeName) {
-        self.sighted(node, None);
+    pub fn announce(&self, node: NodeName) {
+        self.try_announce(node, None);
     }
 
     /// Reports an announcement like [`announce`](Reports::announce), with the address it came from. See
     /// [`answer_at`](Reports::answer_at) for how the address is used.
-    pub fn sighting_at(&self, node: NodeName, address: IpAddr) {
-        self.sighted(node, Some(address));
+    pub fn announce_at(&self, node: NodeName, address: IpAddr) {
+        self.try_announce(node, Some(address));
     }
 
-    fn sighted(&self, node: NodeName, address: Option<IpAddr>) {
-        if self.sender.try_send(Report::Sighting(node, address)).is_err() {
+    fn try_announce(&self, node: NodeName, address: Option<IpAddr>) {
+        if self.sender.try_send(Report::Announcement(node, address)).is_err() {
             trace!("[libcluster:{}] dropped an announcement: the queue is full", self.topology());
         }
     }
 
     /// Reports that the strategy's future has completed.
-    pub(crate) async fn ended(&self) {
-        self.send(Report::Ended).await;
+    pub(crate) async fn stopped(&self) {
+        self.send(Report::Stopped).await;
     }
 
     /// Reports that the nodes could not be listed. The last answer stays in effect. Consecutive failures with the same
@@ -158,10 +158,10 @@ impl Reports {
     {
         loop {
             match query().await {
-                Ok(nodes) => self.polled(nodes).await,
+                Ok(nodes) => self.answer_polled(nodes).await,
                 Err(error) => self.failed(error).await,
             }
-            sleep(lasting(interval)).await;
+            sleep(clamp_interval(interval)).await;
         }
     }
 
@@ -172,6 +172,6 @@ impl Reports {
 }
 
 /// Clamps a configured polling interval. Zero would cause a busy loop, and a huge value would overflow the clock.
-pub(crate) fn lasting(interval: Duration) -> Duration {
+pub(crate) fn clamp_interval(interval: Duration) -> Duration {
     interval.clamp(Duration::from_millis(1), Duration::from_secs(365 * 24 * 3600))
 }

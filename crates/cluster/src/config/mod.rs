@@ -13,7 +13,7 @@
 //! config.hosts = ["app_a@10.0.0.1", "app_b@10.0.0.2"]
 //! prune = true                          # disconnect nodes that leave the list; the default depends on the strategy
 //! grace_period = 30000                  # ms before such a node is disconnected; default 10000
-//! restart_delay = 30000                 # ms before connecting to a restarted node; the default depends on the strategy
+//! restart_delay = 30000                 # ms before connecting to a restarted node; the strategy sets the default
 //! ```
 //!
 //! Each module under [`strategy`](crate::strategy) documents its strategy's keys. libcluster's `connect`, `disconnect`
@@ -42,7 +42,7 @@ pub use problem::{ConfigError, Problem};
 pub(crate) use section::Section;
 
 use crate::{DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology, strategy::BuiltIn};
-use section::Source;
+use section::SourceFile;
 
 /// The environment variable that selects a strategy.
 pub const STRATEGY_VARIABLE: &str = "LIBCLUSTER_STRATEGY";
@@ -107,12 +107,16 @@ impl fmt::Display for StrategyNotice {
                 );
             }
         };
-        write!(f, "{STRATEGY_VARIABLE}={problem} (running without discovery, valid values: {})", CHOICES.join(", "))
+        write!(
+            f,
+            "{STRATEGY_VARIABLE}={problem} (running without discovery, valid values: {})",
+            PRESET_NAMES.join(", ")
+        )
     }
 }
 
 /// The values of [`STRATEGY_VARIABLE`] that have a preset topology in this build.
-const CHOICES: &[&str] = &[
+const PRESET_NAMES: &[&str] = &[
     "gossip",
     "local_epmd",
     #[cfg(feature = "kubernetes")]
@@ -131,14 +135,14 @@ fn environment(name: &str) -> Option<OsString> {
 }
 
 /// Returns the preset topology for a strategy. Most presets match the applications in `docs/article.md`.
-fn without_file(short: &str, variables: Variables<'_>) -> Option<Topology> {
+fn preset(short: &str, variables: Variables<'_>) -> Option<Topology> {
     match short {
         #[cfg(feature = "dns")]
         "dns_cluster" => dns_cluster(variables),
         "gossip" => Some(Topology::new("gossip", Gossip::default())),
         "local_epmd" => Some(Topology::new("local_epmd", LocalEpmd::default())),
         #[cfg(feature = "kubernetes")]
-        "kubernetes" => Some(Topology::new("k8s", crate::Kubernetes::without_file())),
+        "kubernetes" => Some(Topology::new("k8s", crate::Kubernetes::preset())),
         #[cfg(feature = "dns")]
         "kubernetes.dns" => Some(Topology::new("k8s_dns", crate::KubernetesDns::new("cluster-app", "beam-cluster"))),
         _ => None,
@@ -171,7 +175,7 @@ impl Topologies {
             return Self::from_file(path).unwrap_or_else(Self::with_error);
         }
         if let Some(strategy) = variables(STRATEGY_VARIABLE) {
-            return Self::chosen(&strategy.to_string_lossy(), variables);
+            return Self::from_strategy_with(&strategy.to_string_lossy(), variables);
         }
         if default_file.is_file() {
             return Self::from_file(default_file).unwrap_or_else(Self::with_error);
@@ -189,22 +193,22 @@ impl Topologies {
 
     /// Returns the preset topology for a `LIBCLUSTER_STRATEGY` value, for example one given on the command line.
     /// `epmd_port` is used by `local_epmd`.
-    pub fn from_choice(strategy: &str, epmd_port: Option<u16>) -> Self {
-        let topologies = Self::chosen(strategy, &environment);
+    pub fn from_strategy(strategy: &str, epmd_port: Option<u16>) -> Self {
+        let topologies = Self::from_strategy_with(strategy, &environment);
         match epmd_port {
             Some(port) => topologies.with_epmd_port(port),
             None => topologies,
         }
     }
 
-    fn chosen(strategy: &str, variables: Variables<'_>) -> Self {
+    fn from_strategy_with(strategy: &str, variables: Variables<'_>) -> Self {
         let strategy = strategy.trim();
         let built_in = BuiltIn::named(strategy).map(|built_in| (built_in.short, built_in.read));
         match built_in {
             Some((_, Err(feature))) => {
                 Self::with_notice(StrategyNotice::NeedsFeature { strategy: strategy.to_owned(), feature })
             }
-            Some((short, Ok(_))) => match without_file(short, variables) {
+            Some((short, Ok(_))) => match preset(short, variables) {
                 Some(topology) => [topology].into_iter().collect(),
                 None => Self::with_notice(StrategyNotice::NeedsKeys { strategy: strategy.to_owned() }),
             },
@@ -237,7 +241,7 @@ impl Topologies {
     /// assert_eq!(error.to_string(), "beamline.toml:3:8: unknown key `prot`; did you mean `port`?");
     /// ```
     pub fn from_toml(text: &str, name: &str) -> Result<Self, ConfigError> {
-        let source = Source::new(text, name);
+        let source = SourceFile::new(text, name);
         let document = match DeTable::parse(text) {
             Ok(document) => document,
             Err(error) => {
@@ -250,7 +254,7 @@ impl Topologies {
         if let Some(mut topologies) = root.section("topologies") {
             for name in topologies.keys() {
                 if let Some(mut section) = topologies.section(&name) {
-                    list.extend(topology(&name, &mut section));
+                    list.extend(read_topology(&name, &mut section));
                     section.finish();
                 }
             }
@@ -265,9 +269,9 @@ impl Topologies {
     }
 }
 
-fn topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
+fn read_topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
     for key in ["connect", "disconnect", "list_nodes"] {
-        section.refuse(key, "is a function and cannot be set in a file; implement `Connector` in Rust instead");
+        section.reject(key, "is a function and cannot be set in a file; implement `Connector` in Rust instead");
     }
     let prune = section.boolean("prune");
     let grace = section.milliseconds("grace_period").unwrap_or(DEFAULT_GRACE);
@@ -292,7 +296,7 @@ fn topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
     let read = match built_in.read {
         Ok(read) => read,
         Err(feature) => {
-            section.wrong("strategy", &format!("{}: {}", built_in.module, needs_feature(feature)));
+            section.invalid("strategy", &format!("{}: {}", built_in.module, needs_feature(feature)));
             section.ignore("config");
             return None;
         }

@@ -7,18 +7,18 @@ use toml::de::{DeTable, DeValue};
 
 use super::Problem;
 use crate::{
-    reports::lasting,
+    reports::clamp_interval,
     strategy::{BUILT_IN, BuiltIn},
 };
 
 /// The text of a configuration file and the problems found in it so far.
-pub(super) struct Source<'t> {
+pub(super) struct SourceFile<'t> {
     text: &'t str,
     file: Arc<str>,
     problems: RefCell<Vec<Problem>>,
 }
 
-impl<'t> Source<'t> {
+impl<'t> SourceFile<'t> {
     pub(super) fn new(text: &'t str, file: &str) -> Self {
         Self { text, file: file.into(), problems: RefCell::default() }
     }
@@ -44,7 +44,7 @@ impl<'t> Source<'t> {
 
 /// A reader for one TOML table.
 pub(crate) struct Section<'s> {
-    source: &'s Source<'s>,
+    source: &'s SourceFile<'s>,
     table: Option<&'s DeTable<'s>>,
     /// The byte offset of the table, where missing keys are reported.
     at: usize,
@@ -52,7 +52,7 @@ pub(crate) struct Section<'s> {
 }
 
 impl<'s> Section<'s> {
-    pub(super) fn new(source: &'s Source<'s>, table: &'s DeTable<'s>, at: usize) -> Self {
+    pub(super) fn new(source: &'s SourceFile<'s>, table: &'s DeTable<'s>, at: usize) -> Self {
         Self { source, table: Some(table), at, known: Vec::new() }
     }
 
@@ -69,7 +69,7 @@ impl<'s> Section<'s> {
         match value.get_ref() {
             DeValue::Table(table) => Some(Section::new(self.source, table, at)),
             other => {
-                self.report(value.span().start, format!("`{key}` must be a table, not {}", kind(other)));
+                self.report(value.span().start, format!("`{key}` must be a table, not {}", type_name(other)));
                 None
             }
         }
@@ -91,7 +91,7 @@ impl<'s> Section<'s> {
         let (_, value) = self.get(key)?;
         let read = read(value.get_ref());
         if read.is_none() {
-            let found = shown(value.get_ref());
+            let found = describe(value.get_ref());
             self.report(value.span().start, format!("`{key}` must be {expected}, not {found}"));
         }
         read
@@ -105,9 +105,9 @@ impl<'s> Section<'s> {
         read: impl FnOnce(&DeValue<'_>) -> Option<T>,
     ) -> Option<T> {
         if self.get(key).is_none() {
-            let likely = self.nearest_unknown(key);
+            let misspelling = self.find_misspelling(key);
             // If the key is only misspelt, `finish` reports that instead, with a better location.
-            if likely.is_none() {
+            if misspelling.is_none() {
                 self.report(self.at, format!("missing key `{key}`: expected {expected}"));
             }
         }
@@ -127,7 +127,7 @@ impl<'s> Section<'s> {
     /// Reads a string or a list of strings, and parses each with `read`.
     #[cfg(feature = "dns")]
     pub(crate) fn list<T>(&mut self, key: &str, expected: &str, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
-        self.optional(key, expected, |value| texts(value, read))
+        self.optional(key, expected, |value| string_list(value, read))
     }
 
     /// Reads a required, non-empty [`list`](Self::list).
@@ -138,7 +138,7 @@ impl<'s> Section<'s> {
         expected: &str,
         read: impl Fn(&str) -> Option<T>,
     ) -> Option<Vec<T>> {
-        self.required(key, expected, |value| texts(value, read).filter(|list| !list.is_empty()))
+        self.required(key, expected, |value| string_list(value, read).filter(|list| !list.is_empty()))
     }
 
     /// Reads one of `words` and returns the value paired with it.
@@ -169,7 +169,7 @@ impl<'s> Section<'s> {
     /// wait.
     pub(crate) fn milliseconds(&mut self, key: &str) -> Option<Duration> {
         self.optional(key, "a duration in milliseconds", |value| match value {
-            DeValue::String(text) if text == "infinity" => Some(lasting(Duration::MAX)),
+            DeValue::String(text) if text == "infinity" => Some(clamp_interval(Duration::MAX)),
             other => integer(other).map(Duration::from_millis),
         })
     }
@@ -193,14 +193,14 @@ impl<'s> Section<'s> {
     }
 
     /// Reads a required list of node names and reports each invalid one.
-    pub(crate) fn names(&mut self, key: &str) -> Option<Vec<NodeName>> {
+    pub(crate) fn node_names(&mut self, key: &str) -> Option<Vec<NodeName>> {
         let expected = "a list of node names such as [\"app_a@127.0.0.1\"]";
         let (_, value) = self.get(key).or_else(|| {
             self.required(key, expected, |_| None::<()>);
             None
         })?;
         let DeValue::Array(list) = value.get_ref() else {
-            self.report(value.span().start, format!("`{key}` must be {expected}, not {}", shown(value.get_ref())));
+            self.report(value.span().start, format!("`{key}` must be {expected}, not {}", describe(value.get_ref())));
             return None;
         };
         let mut names = Vec::new();
@@ -212,7 +212,7 @@ impl<'s> Section<'s> {
                     self.report(item.span().start, error.to_string());
                 }
                 None => {
-                    let found = shown(item.get_ref());
+                    let found = describe(item.get_ref());
                     self.report(item.span().start, format!("`{key}` must contain node names, not {found}"));
                 }
             }
@@ -221,7 +221,7 @@ impl<'s> Section<'s> {
     }
 
     /// Reports `key` as unsupported if it is present.
-    pub(crate) fn refuse(&mut self, key: &str, reason: &str) {
+    pub(crate) fn reject(&mut self, key: &str, reason: &str) {
         if let Some((at, _)) = self.entry(key) {
             self.report(at, format!("`{key}` {reason}"));
             self.ignore(key);
@@ -234,7 +234,7 @@ impl<'s> Section<'s> {
     }
 
     /// Reports a value that has the right type but is still invalid.
-    pub(crate) fn wrong(&self, key: &str, text: &str) {
+    pub(crate) fn invalid(&self, key: &str, text: &str) {
         let at = self.entry(key).map_or(self.at, |(_, value)| value.span().start);
         self.report(at, text.to_owned());
     }
@@ -242,14 +242,14 @@ impl<'s> Section<'s> {
     /// Reports an unknown `strategy` value and suggests a similar name.
     pub(super) fn unknown_strategy(&self, name: &str) {
         let all = BUILT_IN.iter().flat_map(|built_in| [built_in.short, built_in.module]);
-        let text = match nearest(name, all) {
-            Some(near) => format!("unknown strategy {name:?}; did you mean {near:?}?"),
+        let text = match closest_match(name, all) {
+            Some(suggestion) => format!("unknown strategy {name:?}; did you mean {suggestion:?}?"),
             None => {
-                let all: Vec<_> = BuiltIn::present().collect();
+                let all: Vec<_> = BuiltIn::available().collect();
                 format!("unknown strategy {name:?}; use one of: {}", all.join(", "))
             }
         };
-        self.wrong("strategy", &text);
+        self.invalid("strategy", &text);
     }
 
     /// Reports every key that was never read.
@@ -259,8 +259,8 @@ impl<'s> Section<'s> {
             if self.known.iter().any(|known| known == name) {
                 continue;
             }
-            let text = match nearest(name, self.known.iter().map(String::as_str)) {
-                Some(near) => format!("unknown key `{name}`; did you mean `{near}`?"),
+            let text = match closest_match(name, self.known.iter().map(String::as_str)) {
+                Some(suggestion) => format!("unknown key `{name}`; did you mean `{suggestion}`?"),
                 None if self.known.is_empty() => format!("unknown key `{name}`: this table takes no keys"),
                 None => format!("unknown key `{name}`; use one of: {}", self.known.join(", ")),
             };
@@ -281,10 +281,10 @@ impl<'s> Section<'s> {
     }
 
     /// Finds an unread key that looks like a misspelling of `key`.
-    fn nearest_unknown(&self, key: &str) -> Option<&'s str> {
+    fn find_misspelling(&self, key: &str) -> Option<&'s str> {
         let table = self.table?;
         let unknown = table.keys().map(|found| -> &str { found.get_ref() });
-        nearest(key, unknown.filter(|found| !self.known.iter().any(|known| known == found)))
+        closest_match(key, unknown.filter(|found| !self.known.iter().any(|known| known == found)))
     }
 
     fn report(&self, at: usize, text: String) {
@@ -294,7 +294,7 @@ impl<'s> Section<'s> {
 }
 
 #[cfg(feature = "dns")]
-fn texts<T>(value: &DeValue<'_>, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
+fn string_list<T>(value: &DeValue<'_>, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
     match value {
         DeValue::String(text) => Some(vec![read(text)?]),
         DeValue::Array(list) => list.iter().map(|item| read(item.get_ref().as_str()?)).collect(),
@@ -307,7 +307,7 @@ fn integer(value: &DeValue<'_>) -> Option<u64> {
     u64::from_str_radix(integer.as_str(), integer.radix()).ok()
 }
 
-fn kind(value: &DeValue<'_>) -> &'static str {
+fn type_name(value: &DeValue<'_>) -> &'static str {
     match value {
         DeValue::String(_) => "a string",
         DeValue::Integer(_) => "an integer",
@@ -320,17 +320,17 @@ fn kind(value: &DeValue<'_>) -> &'static str {
 }
 
 /// Describes a value for an error message. Strings are never shown, because one may be a secret under the wrong key.
-fn shown(value: &DeValue<'_>) -> String {
+fn describe(value: &DeValue<'_>) -> String {
     match value {
         DeValue::Integer(number) => number.as_str().to_owned(),
         DeValue::Boolean(boolean) => boolean.to_string(),
-        other => kind(other).to_owned(),
+        other => type_name(other).to_owned(),
     }
 }
 
 /// Returns the name most similar to `name`, if it is close enough to suggest a typo.
-fn nearest<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
+fn closest_match<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
     let distance = |other: &str| strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase());
-    let (distance, near) = names.map(|other| (distance(other), other)).min_by_key(|(distance, _)| *distance)?;
-    (distance <= 1 + name.len().min(near.len()) / 4).then_some(near)
+    let (distance, suggestion) = names.map(|other| (distance(other), other)).min_by_key(|(distance, _)| *distance)?;
+    (distance <= 1 + name.len().min(suggestion.len()) / 4).then_some(suggestion)
 }

@@ -13,19 +13,19 @@ fn problems(text: &str) -> Vec<String> {
 
 #[test]
 fn strategy_variable_selects_a_preset() {
-    let gossip = Topologies::from_choice("gossip", None);
+    let gossip = Topologies::from_strategy("gossip", None);
     assert_eq!(gossip.to_string(), "[gossip: [strategy: Cluster.Strategy.Gossip]]");
-    assert_eq!(Topologies::from_choice(" Cluster.Strategy.Gossip ", None).to_string(), gossip.to_string());
-    let local_epmd = Topologies::from_choice("local_epmd", Some(5000));
+    assert_eq!(Topologies::from_strategy(" Cluster.Strategy.Gossip ", None).to_string(), gossip.to_string());
+    let local_epmd = Topologies::from_strategy("local_epmd", Some(5000));
     assert_eq!(local_epmd.epmd_port(), Some(5000));
     #[cfg(feature = "dns")]
     {
-        let dns = Topologies::from_choice("kubernetes.dns", None);
+        let dns = Topologies::from_strategy("kubernetes.dns", None);
         assert_eq!(dns.to_string(), "[k8s_dns: [strategy: Cluster.Strategy.Kubernetes.DNS]]");
         let strategy = format!("{:?}", dns.iter().next().unwrap().strategy());
         assert!(strategy.contains("\"cluster-app\"") && strategy.contains("\"beam-cluster\""), "{strategy}");
     }
-    let none = Topologies::from_choice("", None);
+    let none = Topologies::from_strategy("", None);
     assert!(none.is_empty() && none.notice().is_none());
 }
 
@@ -101,9 +101,9 @@ fn reads_dns_cluster_keys() {
 
 #[test]
 fn unusable_strategy_value_sets_a_notice() {
-    let unknown = Topologies::from_choice("gosip", None);
+    let unknown = Topologies::from_strategy("gosip", None);
     assert!(unknown.notice().is_some_and(|notice| notice.to_string().contains("gosip")));
-    let epmd = Topologies::from_choice("epmd", None).notice().unwrap().to_string();
+    let epmd = Topologies::from_strategy("epmd", None).notice().unwrap().to_string();
     assert!(epmd.contains("needs a configuration"), "{epmd}");
 }
 
@@ -111,7 +111,7 @@ fn unusable_strategy_value_sets_a_notice() {
 fn disabled_strategy_names_its_cargo_feature() {
     for (built_in, feature) in BUILT_IN.iter().filter_map(|built_in| Some((built_in, built_in.read.err()?))) {
         let text = format!("this strategy is not in this build; enable the cargo feature `{feature}`");
-        let chosen = Topologies::from_choice(built_in.short, None);
+        let chosen = Topologies::from_strategy(built_in.short, None);
         let notice = chosen.notice().unwrap().to_string();
         assert!(chosen.is_empty() && notice.contains(&text), "{notice}");
         let file = format!("[topologies.a]\nstrategy = {:?}\nconfig.mode = \"ip\"", built_in.short);

@@ -4,15 +4,15 @@
 //! connects and disconnects, by these rules:
 //!
 //! - It dials every wanted node that is not connected. Dials run concurrently, one at a time per node, with a jittered
-//!   backoff from [`FIRST_PAUSE`] to [`LONGEST_PAUSE`]. A lost connection is redialed even if the answer has not
+//!   backoff from [`INITIAL_BACKOFF`] to [`MAX_BACKOFF`]. A lost connection is redialed even if the answer has not
 //!   changed.
 //! - It disconnects a node only if a successful answer has dropped it, the topology's grace period has expired, and no
 //!   other topology wants the node or still has a grace period running for it. With a polling strategy, the next answer
 //!   must omit the node too. A failed query changes nothing. Nodes that were connected by other means are left alone.
 //! - A single datagram can forge an announcement, so the work that announcements cause is limited to [`MAX_DIALS`]
-//!   concurrent dials, a sustained rate of [`DIALS_PER_SECOND`], and [`MAX_STRANGERS`] tracked names. Repeating an
-//!   announcement does not shorten the backoff. A node that has been connected stays wanted until [`KEEP`] after it was
-//!   last seen.
+//!   concurrent dials, a sustained rate of [`DIALS_PER_SECOND`], and [`MAX_UNVERIFIED_PEERS`] tracked names. Repeating
+//!   an announcement does not shorten the backoff. A node that has been connected stays wanted until
+//!   [`RECONNECT_WINDOW`] after it was last seen.
 //! - It does not connect to a restarted node before that node's application is running. Otherwise `global` would
 //!   connect the whole cluster to it, and calls would fail with `undef`. The handshake reveals the restart, and the
 //!   dial stops there. The node is connected when it dials us, when it [announces](crate::Reports::announce) itself
@@ -24,12 +24,13 @@
 //!   ([`Node::wait_until_resolvable`](beamline_node::Node::wait_until_resolvable)), and skips names that lead back to
 //!   this node.
 //!
-//! This module owns the tasks, the clock and the logging. The rules are in `core` and `peer`, and the rate limits are
-//! in `pace`.
+//! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, and the rate limits
+//! are in `backoff`.
 
-mod core;
-mod pace;
+mod backoff;
+mod deprecated;
 mod peer;
+mod planner;
 mod snapshot;
 
 use std::{
@@ -48,10 +49,11 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-pub use self::core::{KEEP, MAX_DIALS, MAX_STRANGERS};
-pub use self::pace::{BURST, DIALS_PER_SECOND, FIRST_PAUSE, FOREIGN_PAUSE, LONGEST_PAUSE};
+pub use self::backoff::{BURST, COOKIE_MISMATCH_BACKOFF, DIALS_PER_SECOND, INITIAL_BACKOFF, MAX_BACKOFF};
+pub use self::deprecated::*;
+pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 
-use self::core::{Action, Core, Failure, FailureKind, Incarnation, News, Pruning};
+use self::planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning};
 use crate::{
     Connector, Topology,
     events::{ClusterEvent, Publisher},
@@ -62,9 +64,9 @@ use crate::{
 
 /// The state of a topology, written by its reconciler and read by status queries.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct TopologyState {
     pub(crate) topology: Topology,
-    begin: Instant,
+    started_at: Instant,
     state: Mutex<State>,
     /// Notified when a dial fails.
     pub(crate) unreachable: Notify,
@@ -75,19 +77,19 @@ const MAX_REJECTED: usize = 8;
 
 #[derive(Debug)]
 struct State {
-    core: Core,
+    planner: Planner,
     answer: Option<LastAnswer>,
     error: Option<LastError>,
     rejected: Vec<LastError>,
-    heard: Option<Instant>,
+    last_announcement: Option<Instant>,
 }
 
-impl Shared {
+impl TopologyState {
     pub(crate) fn new(topology: Topology, own: NodeName) -> Self {
         let pruning = Pruning { enabled: topology.prunes(), grace: topology.grace_period() };
-        let core = Core::new(own, pruning, topology.effective_restart_delay(), rand::random());
-        let state = State { core, answer: None, error: None, rejected: Vec::new(), heard: None };
-        Self { topology, begin: Instant::now(), state: Mutex::new(state), unreachable: Notify::new() }
+        let planner = Planner::new(own, pruning, topology.effective_restart_delay(), rand::random());
+        let state = State { planner, answer: None, error: None, rejected: Vec::new(), last_announcement: None };
+        Self { topology, started_at: Instant::now(), state: Mutex::new(state), unreachable: Notify::new() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -95,31 +97,31 @@ impl Shared {
     }
 
     fn now(&self) -> Duration {
-        self.begin.elapsed()
+        self.started_at.elapsed()
     }
 }
 
-type Dial<E> = (NodeName, Result<(), E>);
-type Cut<E> = (NodeName, Result<bool, E>);
+type DialOutcome<E> = (NodeName, Result<(), E>);
+type DisconnectOutcome<E> = (NodeName, Result<bool, E>);
 
 /// The task that manages one topology's connections.
 pub(crate) struct Reconciler<C: Connector> {
-    shared: Arc<Shared>,
+    shared: Arc<TopologyState>,
     /// All topologies of the cluster, including this one.
-    all: Arc<OnceLock<Vec<Arc<Shared>>>>,
+    all: Arc<OnceLock<Vec<Arc<TopologyState>>>>,
     connector: C,
     name: Arc<str>,
-    dials: JoinSet<Dial<C::Error>>,
-    names_of_dials: HashMap<Id, NodeName>,
-    cuts: JoinSet<Cut<C::Error>>,
+    dials: JoinSet<DialOutcome<C::Error>>,
+    dial_targets: HashMap<Id, NodeName>,
+    disconnects: JoinSet<DisconnectOutcome<C::Error>>,
     metrics: TopologyMetrics,
     publisher: Publisher,
 }
 
 impl<C: Connector> Reconciler<C> {
     pub(crate) fn new(
-        shared: Arc<Shared>,
-        all: Arc<OnceLock<Vec<Arc<Shared>>>>,
+        shared: Arc<TopologyState>,
+        all: Arc<OnceLock<Vec<Arc<TopologyState>>>>,
         connector: C,
         publisher: Publisher,
     ) -> Self {
@@ -131,8 +133,8 @@ impl<C: Connector> Reconciler<C> {
             connector,
             name,
             dials: JoinSet::new(),
-            names_of_dials: HashMap::new(),
-            cuts: JoinSet::new(),
+            dial_targets: HashMap::new(),
+            disconnects: JoinSet::new(),
             publisher,
         }
     }
@@ -141,12 +143,12 @@ impl<C: Connector> Reconciler<C> {
     pub(crate) async fn run(mut self, mut reports: mpsc::Receiver<Report>) {
         let mut listening = true;
         let mut changes = Box::pin(self.connector.changes());
-        let mut next = self.act();
+        let mut next = self.poll();
         loop {
             let needs_poll = tokio::select! {
                 report = reports.recv(), if listening => match report {
-                    Some(Report::Sighting(node, address)) => self.sighting(&node, address),
-                    Some(report) => self.report(report),
+                    Some(Report::Announcement(node, address)) => self.on_announcement(&node, address),
+                    Some(report) => self.on_report(report),
                     // The cluster is being dropped, or the strategy has stopped.
                     None => {
                         listening = false;
@@ -155,20 +157,20 @@ impl<C: Connector> Reconciler<C> {
                 },
                 Some(joined) = self.dials.join_next_with_id() => {
                     let joined = joined.map_err(|panicked| panicked.id());
-                    self.dialed(joined)
+                    self.on_dial_result(joined)
                 }
-                Some(joined) = self.cuts.join_next() => match joined {
-                    Ok((node, result)) => self.disconnected(node, result),
+                Some(joined) = self.disconnects.join_next() => match joined {
+                    Ok((node, result)) => self.on_disconnect_result(node, result),
                     Err(_) => false,
                 },
                 () = &mut changes => {
                     changes = Box::pin(self.connector.changes());
                     true
                 }
-                () = until(next) => true,
+                () = sleep_until_deadline(next) => true,
             };
             if needs_poll {
-                next = self.act();
+                next = self.poll();
             }
         }
     }
@@ -178,7 +180,7 @@ impl<C: Connector> Reconciler<C> {
     }
 
     /// Handles an announcement. Like the other handlers, returns whether all peers need to be polled.
-    fn sighting(&mut self, node: &NodeName, address: Option<IpAddr>) -> bool {
+    fn on_announcement(&mut self, node: &NodeName, address: Option<IpAddr>) -> bool {
         if let Some(address) = address {
             self.connector.add_address_hint(node, address);
         }
@@ -186,14 +188,14 @@ impl<C: Connector> Reconciler<C> {
         let (action, skipped) = {
             let now = self.shared.now();
             let mut state = self.shared.lock();
-            state.heard = Some(Instant::now());
-            let is_new = state.core.said(now, node, is_connected);
-            (state.core.act_on(now, node, is_new), state.core.skipped())
+            state.last_announcement = Some(Instant::now());
+            let is_new = state.planner.on_announcement(now, node, is_connected);
+            (state.planner.poll_peer(now, node, is_new), state.planner.take_skipped())
         };
         self.report_skipped(skipped);
-        self.metrics.sightings.increment(1);
+        self.metrics.announcements.increment(1);
         if let Some(action) = action {
-            self.carry_out(action);
+            self.execute(action);
         }
         false
     }
@@ -211,7 +213,7 @@ impl<C: Connector> Reconciler<C> {
         }
     }
 
-    fn report(&mut self, report: Report) -> bool {
+    fn on_report(&mut self, report: Report) -> bool {
         match report {
             Report::Answer(answer) => {
                 let now = self.shared.now();
@@ -219,9 +221,9 @@ impl<C: Connector> Reconciler<C> {
                 let (discovered, skipped) = {
                     let mut state = self.shared.lock();
                     state.answer =
-                        Some(LastAnswer { nodes: answer.here.iter().cloned().collect(), at: Instant::now() });
+                        Some(LastAnswer { nodes: answer.nodes.iter().cloned().collect(), at: Instant::now() });
                     state.error = None;
-                    (state.core.answer(now, &answer), state.core.skipped())
+                    (state.planner.on_answer(now, &answer), state.planner.take_skipped())
                 };
                 self.report_skipped(skipped);
                 self.metrics.answers_ok.increment(1);
@@ -259,31 +261,32 @@ impl<C: Connector> Reconciler<C> {
                 self.publish(|topology| ClusterEvent::Foreign { topology, what });
                 false
             }
-            Report::Ended => {
+            Report::Stopped => {
                 warn!("[libcluster:{}] the strategy has stopped, so its last node list stays in effect", self.name);
                 false
             }
-            Report::Sighting(node, address) => self.sighting(&node, address),
+            Report::Announcement(node, address) => self.on_announcement(&node, address),
         }
     }
 
     /// Carries out all due actions and returns when to poll next.
-    fn act(&mut self) -> Option<Instant> {
+    fn poll(&mut self) -> Option<Instant> {
         let now = self.shared.now();
         let (actions, next) = {
             let mut state = self.shared.lock();
             let connector = &self.connector;
-            let actions = state.core.act(now, |node| connector.is_connected(node), |node| connector.is_hidden(node));
-            let (wanted, connected) = state.core.figures();
-            self.metrics.peers(wanted, connected);
-            (actions, state.core.next(now))
+            let actions =
+                state.planner.poll(now, |node| connector.is_connected(node), |node| connector.is_hidden(node));
+            let (wanted, connected) = state.planner.peer_counts();
+            self.metrics.set_peer_counts(wanted, connected);
+            (actions, state.planner.next_deadline(now))
         };
-        actions.into_iter().for_each(|action| self.carry_out(action));
+        actions.into_iter().for_each(|action| self.execute(action));
         // A deadline that overflows the clock never expires.
-        next.and_then(|next| self.shared.begin.checked_add(next))
+        next.and_then(|next| self.shared.started_at.checked_add(next))
     }
 
-    fn carry_out(&mut self, action: Action) {
+    fn execute(&mut self, action: Action) {
         match action {
             Action::Dial(node, incarnation) => {
                 let (connector, name) = (self.connector.clone(), node.clone());
@@ -295,12 +298,12 @@ impl<C: Connector> Reconciler<C> {
                     };
                     (name, result)
                 });
-                self.names_of_dials.insert(dial.id(), node);
+                self.dial_targets.insert(dial.id(), node);
             }
             Action::Disconnect(node) => {
                 let all = self.all.get().map_or(&[][..], Vec::as_slice);
-                let still_wants_node = |other: &&Arc<Shared>| {
-                    !Arc::ptr_eq(other, &self.shared) && other.lock().core.holds(other.now(), &node)
+                let still_wants_node = |other: &&Arc<TopologyState>| {
+                    !Arc::ptr_eq(other, &self.shared) && other.lock().planner.wants_connected(other.now(), &node)
                 };
                 if let Some(other) = all.iter().find(still_wants_node) {
                     debug!(
@@ -308,16 +311,16 @@ impl<C: Connector> Reconciler<C> {
                         self.name,
                         other.topology.name()
                     );
-                    self.shared.lock().core.forget(&node);
+                    self.shared.lock().planner.forget(&node);
                     return;
                 }
                 let connector = self.connector.clone();
-                self.cuts.spawn(async move {
+                self.disconnects.spawn(async move {
                     let result = connector.disconnect(&node).await;
                     (node, result)
                 });
             }
-            Action::Came { node, is_new } => {
+            Action::Connected { node, is_new } => {
                 if is_new {
                     self.publish(|topology| ClusterEvent::Discovered { topology, node: node.clone() });
                 }
@@ -330,60 +333,60 @@ impl<C: Connector> Reconciler<C> {
         }
     }
 
-    fn dialed(&mut self, joined: Result<(Id, Dial<C::Error>), Id>) -> bool {
+    fn on_dial_result(&mut self, joined: Result<(Id, DialOutcome<C::Error>), Id>) -> bool {
         let (id, dial) = match joined {
             Ok((id, dial)) => (id, Some(dial)),
             Err(id) => (id, None),
         };
-        let Some(node) = self.names_of_dials.remove(&id) else { return false };
+        let Some(node) = self.dial_targets.remove(&id) else { return false };
         let result = match dial {
             Some((_, Ok(()))) => Ok(()),
             Some((_, Err(error))) => {
                 let kind = match C::new_creation(&error) {
                     Some(creation) => FailureKind::Restarted(creation),
-                    None if C::is_own_name(&error) => FailureKind::Itself,
+                    None if C::is_own_name(&error) => FailureKind::OwnAlias,
                     None if C::is_foreign(&error) => FailureKind::Foreign,
                     None => FailureKind::Unreachable,
                 };
-                Err(Failure { reason: ErrorChain(&error).to_string().into(), code: C::code(&error), kind })
+                Err(DialFailure { reason: ErrorChain(&error).to_string().into(), code: C::code(&error), kind })
             }
             // Treat a panic as a failure, or the peer would stay in the dialing state forever.
             None => {
                 let kind = FailureKind::Unreachable;
-                Err(Failure { reason: "the connector panicked".into(), code: "panic", kind })
+                Err(DialFailure { reason: "the connector panicked".into(), code: "panic", kind })
             }
         };
         let is_connected = self.connector.is_connected(&node);
-        let news = self.shared.lock().core.dialed(self.shared.now(), &node, result.clone(), is_connected);
-        self.metrics.dialed(result.as_ref().map_or_else(|failure| failure.code, |()| "ok"));
+        let class = self.shared.lock().planner.on_dial_result(self.shared.now(), &node, result.clone(), is_connected);
+        self.metrics.record_dial(result.as_ref().map_or_else(|failure| failure.code, |()| "ok"));
         match result {
             Ok(()) => info!("[libcluster:{}] connected to {node:?}", self.name),
             // Both sides dialed at the same moment, and the peer's connection won.
             Err(_) if is_connected => {}
-            Err(Failure { kind: FailureKind::Itself, .. }) => {
+            Err(DialFailure { kind: FailureKind::OwnAlias, .. }) => {
                 debug!("[libcluster:{}] {node:?} is an alias of this node", self.name);
             }
-            Err(Failure { kind: FailureKind::Restarted(_), .. }) => {
-                if news == News::Restarted {
+            Err(DialFailure { kind: FailureKind::Restarted(_), .. }) => {
+                if class == FailureClass::Restarted {
                     info!("[libcluster:{}] {node:?} has restarted, waiting for its application to start", self.name);
                 }
             }
-            Err(Failure { reason, code, .. }) => {
-                match news {
-                    News::Fresh | News::Rumour { others: 0 } => {
+            Err(DialFailure { reason, code, .. }) => {
+                match class {
+                    FailureClass::New | FailureClass::Sampled { suppressed: 0 } => {
                         warn!("[libcluster:{}] unable to connect to {node:?}: {reason}", self.name);
                     }
-                    News::Rumour { others } => warn!(
-                        "[libcluster:{}] unable to connect to {node:?}: {reason} ({others} more failed dials to \
+                    FailureClass::Sampled { suppressed } => warn!(
+                        "[libcluster:{}] unable to connect to {node:?}: {reason} ({suppressed} more failed dials to \
                          announced nodes were not logged)",
                         self.name
                     ),
-                    News::Stale | News::Quiet | News::Restarted => {
+                    FailureClass::Expected | FailureClass::Suppressed | FailureClass::Restarted => {
                         debug!("[libcluster:{}] unable to connect to {node:?}: {reason}", self.name);
                     }
                 }
                 self.shared.unreachable.notify_one();
-                if news != News::Quiet {
+                if class != FailureClass::Suppressed {
                     self.publish(|topology| ClusterEvent::Unreachable { topology, node, code, reason });
                 }
             }
@@ -391,7 +394,7 @@ impl<C: Connector> Reconciler<C> {
         true
     }
 
-    fn disconnected(&mut self, node: NodeName, result: Result<bool, C::Error>) -> bool {
+    fn on_disconnect_result(&mut self, node: NodeName, result: Result<bool, C::Error>) -> bool {
         match result {
             Ok(true) => {
                 info!("[libcluster:{}] disconnected from {node:?}", self.name);
@@ -409,7 +412,7 @@ impl<C: Connector> Reconciler<C> {
     }
 }
 
-async fn until(time: Option<Instant>) {
+async fn sleep_until_deadline(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
         None => std::future::pending().await,

@@ -4,25 +4,25 @@ use std::{mem, time::Duration};
 
 use beamline_proto::{Creation, NodeName};
 
-use super::core::{Action, Failure, Incarnation};
+use super::planner::{Action, DialFailure, Incarnation};
 
 /// The reason a topology tracks a node, which decides whether the node is dialed or disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum Membership {
     /// The node is in the latest answer.
     Listed,
     /// The node has announced itself and needs a dial.
-    Said,
+    Announced,
     /// The node announced itself, but the dial failed. It is not dialed again until its next announcement.
-    Heard,
+    Dormant,
     /// The node announced itself and has connected, which proves that it belongs to the cluster.
-    Met,
+    Verified,
     /// The node is shutting down. It is neither dialed nor disconnected.
-    Going,
+    Draining,
     /// An answer dropped the node. It is disconnected once `at` has passed and the removal is confirmed.
-    Leaving { at: Duration, sure: bool },
-    /// A disconnect was started. It is repeated at `again` if the node is still connected.
-    Cut { again: Duration },
+    Leaving { at: Duration, confirmed: bool },
+    /// A disconnect was started. It is repeated at `retry_at` if the node is still connected.
+    Disconnecting { retry_at: Duration },
 }
 
 /// A new incarnation of a node that we were connected to.
@@ -35,12 +35,12 @@ pub(super) struct Restart {
 
 #[derive(Debug)]
 pub(super) struct Peer {
-    pub(super) wanted: Wanted,
+    pub(super) membership: Membership,
     /// When the node last announced itself or was connected, whichever is later.
-    pub(super) said: Duration,
+    pub(super) last_seen: Duration,
     pub(super) up: bool,
-    pub(super) since: Duration,
-    pub(super) lost: Option<Duration>,
+    pub(super) connected_at: Duration,
+    pub(super) lost_at: Option<Duration>,
     /// The node's new incarnation, if that is not connected yet.
     pub(super) restart: Option<Restart>,
     /// Whether the node has announced itself since both its last connection and its last dial.
@@ -48,43 +48,43 @@ pub(super) struct Peer {
     /// Whether the node is hidden. `None` until that has been checked for the current connection.
     pub(super) hidden: Option<bool>,
     pub(super) dialing: bool,
-    pub(super) due: Duration,
+    pub(super) dial_at: Duration,
     /// The backoff after the last failed dial.
-    pub(super) pause: Duration,
+    pub(super) backoff: Duration,
     /// The backoff after the last short-lived connection.
-    pub(super) rest: Duration,
-    pub(super) failure: Option<Failure>,
+    pub(super) flap_backoff: Duration,
+    pub(super) failure: Option<DialFailure>,
     /// The code of the last failure that was reported.
-    pub(super) told: Option<&'static str>,
-    pub(super) told_of: bool,
-    pub(super) told_up: bool,
+    pub(super) reported_code: Option<&'static str>,
+    pub(super) discovery_reported: bool,
+    pub(super) connection_reported: bool,
 }
 
 impl Peer {
-    pub(super) fn new(wanted: Wanted, now: Duration) -> Self {
+    pub(super) fn new(membership: Membership, now: Duration) -> Self {
         Self {
-            wanted,
-            said: now,
+            membership,
+            last_seen: now,
             up: false,
-            since: now,
-            lost: None,
+            connected_at: now,
+            lost_at: None,
             restart: None,
             announced: false,
             hidden: None,
             dialing: false,
-            due: now,
-            pause: Duration::ZERO,
-            rest: Duration::ZERO,
+            dial_at: now,
+            backoff: Duration::ZERO,
+            flap_backoff: Duration::ZERO,
             failure: None,
-            told: None,
-            told_of: false,
-            told_up: false,
+            reported_code: None,
+            discovery_reported: false,
+            connection_reported: false,
         }
     }
 
     /// Marks the peer as being dialed and returns the incarnations to accept. A restarted node is accepted if it has
     /// announced itself or has been listed for `restart_delay`.
-    pub(super) fn dial(&mut self, now: Duration, restart_delay: Duration) -> Incarnation {
+    pub(super) fn start_dial(&mut self, now: Duration, restart_delay: Duration) -> Incarnation {
         self.dialing = true;
         if mem::take(&mut self.announced) {
             return Incarnation::Any;
@@ -94,41 +94,44 @@ impl Peer {
     }
 
     /// Returns the action that reports the current connection, once per connection.
-    pub(super) fn came(&mut self, name: &NodeName) -> Option<Action> {
-        let is_unreported = self.up && !mem::replace(&mut self.told_up, self.up);
-        is_unreported.then(|| Action::Came { node: name.clone(), is_new: !mem::replace(&mut self.told_of, true) })
+    pub(super) fn report_connected(&mut self, name: &NodeName) -> Option<Action> {
+        let is_unreported = self.up && !mem::replace(&mut self.connection_reported, self.up);
+        is_unreported.then(|| Action::Connected {
+            node: name.clone(),
+            is_new: !mem::replace(&mut self.discovery_reported, true),
+        })
     }
 
     /// Returns whether the node has announced itself but has not connected yet.
-    pub(super) fn is_stranger(&self) -> bool {
-        matches!(self.wanted, Wanted::Said | Wanted::Heard) && !self.up
+    pub(super) fn is_unverified(&self) -> bool {
+        matches!(self.membership, Membership::Announced | Membership::Dormant) && !self.up
     }
 
     /// Returns whether the node should be dialed once its backoff expires.
-    pub(super) fn is_owed(&self) -> bool {
-        !self.up && matches!(self.wanted, Wanted::Listed | Wanted::Said | Wanted::Met)
+    pub(super) fn needs_dial(&self) -> bool {
+        !self.up && matches!(self.membership, Membership::Listed | Membership::Announced | Membership::Verified)
     }
 
-    pub(super) fn set_up(&mut self, now: Duration) {
+    pub(super) fn mark_connected(&mut self, now: Duration) {
         if !self.up {
-            self.since = now;
+            self.connected_at = now;
         }
-        (self.up, self.said, self.failure, self.told) = (true, now, None, None);
+        (self.up, self.last_seen, self.failure, self.reported_code) = (true, now, None, None);
         (self.restart, self.announced) = (None, false);
-        if matches!(self.wanted, Wanted::Said | Wanted::Heard) {
-            self.wanted = Wanted::Met;
+        if matches!(self.membership, Membership::Announced | Membership::Dormant) {
+            self.membership = Membership::Verified;
         }
     }
 
     /// Returns when the node will be disconnected, if that is scheduled.
-    pub(super) fn leaves_at(&self) -> Option<Duration> {
-        match self.wanted {
-            Wanted::Leaving { at, .. } | Wanted::Cut { again: at } => Some(at),
+    pub(super) fn disconnect_at(&self) -> Option<Duration> {
+        match self.membership {
+            Membership::Leaving { at, .. } | Membership::Disconnecting { retry_at: at } => Some(at),
             _ => None,
         }
     }
 
     pub(super) fn is_listed(&self) -> bool {
-        self.wanted == Wanted::Listed
+        self.membership == Membership::Listed
     }
 }

@@ -2,26 +2,26 @@
 
 use tokio::time::Instant;
 
-use super::Shared;
+use super::TopologyState;
 use crate::status::{PeerState, PeerStatus, TopologyStatus};
 
-impl Shared {
+impl TopologyState {
     pub(crate) fn status(&self) -> TopologyStatus {
         let state = self.lock();
         let elapsed = self.now();
         let mut peers: Vec<PeerStatus> = state
-            .core
+            .planner
             .peers
             .iter()
             .map(|(node, peer)| PeerStatus {
                 node: node.clone(),
-                state: match peer.leaves_at() {
+                state: match peer.disconnect_at() {
                     Some(at) => PeerState::Leaving { disconnect_in: at.saturating_sub(elapsed) },
                     None if peer.up && peer.hidden == Some(true) => PeerState::ConnectedHidden,
                     None if peer.up => PeerState::Connected,
-                    None if peer.is_stranger() => PeerState::Heard,
+                    None if peer.is_unverified() => PeerState::Heard,
                     None if peer.dialing => PeerState::Connecting,
-                    None if peer.is_owed() => PeerState::Waiting { retry_in: peer.due.saturating_sub(elapsed) },
+                    None if peer.needs_dial() => PeerState::Waiting { retry_in: peer.dial_at.saturating_sub(elapsed) },
                     None => PeerState::Heard,
                 },
                 last_failure: peer.failure.as_ref().map(|failure| failure.reason.clone()),
@@ -37,7 +37,7 @@ impl Shared {
             last_answer: state.answer.as_ref().map(|answer| (answer.nodes.clone(), now - answer.at)),
             last_error: state.error.as_ref().map(|error| (error.reason.clone(), now - error.at)),
             rejected: state.rejected.iter().map(|kind| (kind.reason.clone(), now - kind.at)).collect(),
-            last_sighting: state.heard.map(|at| now - at),
+            last_sighting: state.last_announcement.map(|at| now - at),
             peers,
         }
     }

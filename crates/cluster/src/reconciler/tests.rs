@@ -6,7 +6,7 @@ use beamline_proto::Creation;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{
-    core::{Action, Core, Failure, FailureKind, Incarnation, News, Pruning},
+    planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning},
     *,
 };
 use crate::{Reports, reports::Answer};
@@ -23,45 +23,45 @@ fn names(alive: &[&str]) -> BTreeSet<NodeName> {
     alive.iter().map(|alive| name(&format!("{alive}@there"))).collect()
 }
 
-fn refused() -> Failure {
-    Failure { reason: "refused".into(), code: "BL401", kind: FailureKind::Unreachable }
+fn refused() -> DialFailure {
+    DialFailure { reason: "refused".into(), code: "BL401", kind: FailureKind::Unreachable }
 }
 
-fn foreign() -> Failure {
-    Failure { reason: "the cookies differ".into(), code: "BL501", kind: FailureKind::Foreign }
+fn cookie_mismatch() -> DialFailure {
+    DialFailure { reason: "the cookies differ".into(), code: "BL501", kind: FailureKind::Foreign }
 }
 
-fn restarted(creation: u32) -> Failure {
+fn restarted(creation: u32) -> DialFailure {
     let kind = FailureKind::Restarted(Creation::new(creation));
-    Failure { reason: "it has restarted".into(), code: "BL605", kind }
+    DialFailure { reason: "it has restarted".into(), code: "BL605", kind }
 }
 
-fn itself() -> Failure {
-    Failure { reason: "it is this node".into(), code: "BL101", kind: FailureKind::Itself }
+fn own_alias() -> DialFailure {
+    DialFailure { reason: "it is this node".into(), code: "BL101", kind: FailureKind::OwnAlias }
 }
 
 /// A planner with a simulated clock and simulated connections.
-struct World {
-    core: Core,
+struct Simulation {
+    planner: Planner,
     now: Duration,
     up: BTreeSet<NodeName>,
     dialing: Vec<NodeName>,
     /// The incarnations that the latest dial accepts.
     incarnation: Option<Incarnation>,
     disconnected: Vec<NodeName>,
-    came: Vec<NodeName>,
+    reported_connected: Vec<NodeName>,
 }
 
-impl World {
+impl Simulation {
     fn new(prune: bool) -> Self {
         Self {
-            core: Core::new(name("me@here"), Pruning { enabled: prune, grace: GRACE }, RESTART_DELAY, 1),
+            planner: Planner::new(name("me@here"), Pruning { enabled: prune, grace: GRACE }, RESTART_DELAY, 1),
             now: Duration::ZERO,
             up: BTreeSet::new(),
             dialing: Vec::new(),
             incarnation: None,
             disconnected: Vec::new(),
-            came: Vec::new(),
+            reported_connected: Vec::new(),
         }
     }
 
@@ -69,30 +69,30 @@ impl World {
         self.answer_with(alive, &[])
     }
 
-    fn answer_with(&mut self, alive: &[&str], going: &[&str]) -> usize {
-        self.take_answer(&Answer { here: names(alive), going: names(going), ..Answer::default() })
+    fn answer_with(&mut self, alive: &[&str], draining: &[&str]) -> usize {
+        self.apply_answer(&Answer { nodes: names(alive), draining: names(draining), ..Answer::default() })
     }
 
-    fn take_answer(&mut self, answer: &Answer) -> usize {
-        let discovered = self.core.answer(self.now, answer).len();
-        self.act();
+    fn apply_answer(&mut self, answer: &Answer) -> usize {
+        let discovered = self.planner.on_answer(self.now, answer).len();
+        self.poll();
         discovered
     }
 
-    fn said(&mut self, node: &str) {
+    fn announce(&mut self, node: &str) {
         let node = name(node);
-        let is_new = self.core.said(self.now, &node, self.up.contains(&node));
-        let action = self.core.act_on(self.now, &node, is_new);
-        self.take(action);
+        let is_new = self.planner.on_announcement(self.now, &node, self.up.contains(&node));
+        let action = self.planner.poll_peer(self.now, &node, is_new);
+        self.apply(action);
     }
 
     /// Polls the planner and returns the nodes whose connection was lost.
-    fn act(&mut self) -> Vec<NodeName> {
-        let actions = self.core.act(self.now, |node| self.up.contains(node), |_| false);
-        self.take(actions)
+    fn poll(&mut self) -> Vec<NodeName> {
+        let actions = self.planner.poll(self.now, |node| self.up.contains(node), |_| false);
+        self.apply(actions)
     }
 
-    fn take(&mut self, actions: impl IntoIterator<Item = Action>) -> Vec<NodeName> {
+    fn apply(&mut self, actions: impl IntoIterator<Item = Action>) -> Vec<NodeName> {
         let mut lost = Vec::new();
         for action in actions {
             match action {
@@ -106,35 +106,35 @@ impl World {
                     self.disconnected.push(node);
                 }
                 Action::Lost(node) => lost.push(node),
-                Action::Came { node, .. } => self.came.push(node),
+                Action::Connected { node, .. } => self.reported_connected.push(node),
             }
         }
         lost
     }
 
     /// Finishes all running dials with `result`.
-    fn end_dials(&mut self, result: Result<(), Failure>) -> Vec<News> {
+    fn finish_dials(&mut self, result: Result<(), DialFailure>) -> Vec<FailureClass> {
         let ended: Vec<_> = self.dialing.drain(..).collect();
-        let mut news = Vec::new();
+        let mut classes = Vec::new();
         for node in ended {
             if result.is_ok() {
                 self.up.insert(node.clone());
             }
-            news.push(self.core.dialed(self.now, &node, result.clone(), self.up.contains(&node)));
+            classes.push(self.planner.on_dial_result(self.now, &node, result.clone(), self.up.contains(&node)));
         }
-        self.act();
-        news
+        self.poll();
+        classes
     }
 
     /// Advances the clock by `time`, polling at each of the planner's deadlines. Stops early if a dial is running.
-    fn pass(&mut self, time: Duration) -> Vec<NodeName> {
+    fn advance(&mut self, time: Duration) -> Vec<NodeName> {
         let end = self.now + time;
-        let mut lost = self.act();
-        while let Some(next) = self.core.next(self.now).filter(|next| *next <= end) {
+        let mut lost = self.poll();
+        while let Some(next) = self.planner.next_deadline(self.now).filter(|next| *next <= end) {
             // Work that is due but blocked must not cause a busy loop.
-            assert!(next > self.now, "{:?}", self.core);
+            assert!(next > self.now, "{:?}", self.planner);
             self.now = next;
-            lost.extend(self.act());
+            lost.extend(self.poll());
             if !self.dialing.is_empty() {
                 return lost;
             }
@@ -146,499 +146,506 @@ impl World {
 
 #[test]
 fn dials_all_listed_nodes_at_once_except_itself() {
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     let mut answer = names(&["a", "b", "c"]);
     answer.insert(name("me@here"));
-    assert_eq!(world.core.answer(world.now, &Answer { here: answer, ..Answer::default() }).len(), 3);
-    world.act();
-    assert_eq!(world.dialing.len(), 3);
-    assert_eq!(world.answer(&["a", "b", "c"]), 0, "no node is new");
-    assert_eq!(world.dialing.len(), 3);
-    world.end_dials(Ok(()));
-    assert_eq!(world.core.next(world.now), None, "nothing to do");
-    assert_eq!(world.core.figures(), (3, 3));
+    assert_eq!(sim.planner.on_answer(sim.now, &Answer { nodes: answer, ..Answer::default() }).len(), 3);
+    sim.poll();
+    assert_eq!(sim.dialing.len(), 3);
+    assert_eq!(sim.answer(&["a", "b", "c"]), 0, "no node is new");
+    assert_eq!(sim.dialing.len(), 3);
+    sim.finish_dials(Ok(()));
+    assert_eq!(sim.planner.next_deadline(sim.now), None, "nothing to do");
+    assert_eq!(sim.planner.peer_counts(), (3, 3));
 }
 
 #[test]
 fn backoff_grows_with_jitter() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
     let mut pauses = Vec::new();
     for _ in 0..7 {
-        let before = world.now;
-        world.end_dials(Err(refused()));
-        world.pass(Duration::from_secs(20));
-        pauses.push((world.now - before).as_millis());
+        let before = sim.now;
+        sim.finish_dials(Err(refused()));
+        sim.advance(Duration::from_secs(20));
+        pauses.push((sim.now - before).as_millis());
     }
     let longest = [500, 1000, 2000, 4000, 8000, 8000, 8000];
     assert!(pauses.iter().zip(longest).all(|(pause, longest)| (longest / 2..=longest).contains(pause)), "{pauses:?}");
     assert!(pauses[5] != pauses[6], "{pauses:?}");
-    world.end_dials(Ok(()));
+    sim.finish_dials(Ok(()));
     // A successful connection resets the backoff.
-    world.up.clear();
-    world.pass(MS * 600);
-    world.end_dials(Err(refused()));
-    let before = world.now;
-    world.pass(Duration::from_secs(20));
-    assert!(world.now - before <= FIRST_PAUSE);
+    sim.up.clear();
+    sim.advance(MS * 600);
+    sim.finish_dials(Err(refused()));
+    let before = sim.now;
+    sim.advance(Duration::from_secs(20));
+    assert!(sim.now - before <= INITIAL_BACKOFF);
 }
 
 #[test]
 fn backoff_grows_when_connections_keep_dropping() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
     let mut lose_and_dial = |after: Duration| {
-        world.end_dials(Ok(()));
-        world.now += after;
-        world.up.clear();
-        let before = world.now;
-        world.pass(Duration::from_secs(20));
-        (world.now - before).as_millis()
+        sim.finish_dials(Ok(()));
+        sim.now += after;
+        sim.up.clear();
+        let before = sim.now;
+        sim.advance(Duration::from_secs(20));
+        (sim.now - before).as_millis()
     };
     let pauses = [(); 9].map(|()| lose_and_dial(MS));
     let longest = [600, 600, 600, 1200, 2400, 4800, 8000, 8000, 8000];
     assert!(pauses.iter().zip(longest).all(|(pause, longest)| (longest / 2..=longest).contains(pause)), "{pauses:?}");
-    assert!(lose_and_dial(LONGEST_PAUSE) <= 600, "a stable connection resets the backoff");
+    assert!(lose_and_dial(MAX_BACKOFF) <= 600, "a stable connection resets the backoff");
 }
 
 #[test]
 fn redials_lost_connection_without_a_new_answer() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    world.end_dials(Ok(()));
-    world.now += Duration::from_secs(1000);
-    world.up.clear();
-    assert_eq!(world.pass(MS * 600), [name("a@there")]);
-    assert_eq!(world.dialing, [name("a@there")]);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    sim.finish_dials(Ok(()));
+    sim.now += Duration::from_secs(1000);
+    sim.up.clear();
+    assert_eq!(sim.advance(MS * 600), [name("a@there")]);
+    assert_eq!(sim.dialing, [name("a@there")]);
 }
 
 #[test]
 fn disconnects_only_removed_nodes_after_grace_period() {
-    let mut world = World::new(true);
-    world.up.insert(name("other@there"));
-    world.answer(&["a", "b"]);
-    world.end_dials(Ok(()));
-    world.answer(&["a"]);
-    world.pass(GRACE - MS);
-    assert!(world.disconnected.is_empty());
-    assert!(world.core.holds(world.now, &name("b@there")) && world.core.holds(world.now, &name("a@there")));
-    world.pass(MS);
-    assert_eq!(world.disconnected, [name("b@there")]);
-    assert!(!world.core.holds(world.now, &name("b@there")));
-    world.pass(GRACE * 2);
-    assert_eq!(world.up, BTreeSet::from([name("a@there"), name("other@there")]));
-    assert!(!world.core.peers.contains_key(&name("b@there")), "the peer is forgotten");
+    let mut sim = Simulation::new(true);
+    sim.up.insert(name("other@there"));
+    sim.answer(&["a", "b"]);
+    sim.finish_dials(Ok(()));
+    sim.answer(&["a"]);
+    sim.advance(GRACE - MS);
+    assert!(sim.disconnected.is_empty());
+    assert!(
+        sim.planner.wants_connected(sim.now, &name("b@there"))
+            && sim.planner.wants_connected(sim.now, &name("a@there"))
+    );
+    sim.advance(MS);
+    assert_eq!(sim.disconnected, [name("b@there")]);
+    assert!(!sim.planner.wants_connected(sim.now, &name("b@there")));
+    sim.advance(GRACE * 2);
+    assert_eq!(sim.up, BTreeSet::from([name("a@there"), name("other@there")]));
+    assert!(!sim.planner.peers.contains_key(&name("b@there")), "the peer is forgotten");
 }
 
 #[test]
 fn polled_removal_needs_a_second_answer() {
-    let mut world = World::new(true);
-    let answer = |alive: &[&str]| Answer { here: names(alive), repeats: true, ..Answer::default() };
-    world.take_answer(&answer(&["a", "b"]));
-    world.end_dials(Ok(()));
-    world.take_answer(&answer(&["a"]));
-    world.pass(GRACE * 3);
-    world.take_answer(&answer(&["a", "b"]));
-    world.pass(GRACE * 3);
-    assert!(world.disconnected.is_empty(), "one omission must not disconnect a node");
-    world.take_answer(&answer(&["a"]));
-    world.pass(GRACE / 2);
-    world.take_answer(&answer(&["a"]));
-    world.pass(GRACE / 2 - MS);
-    assert!(world.disconnected.is_empty());
-    world.pass(MS);
-    assert_eq!(world.disconnected, [name("b@there")]);
+    let mut sim = Simulation::new(true);
+    let answer = |alive: &[&str]| Answer { nodes: names(alive), is_polled: true, ..Answer::default() };
+    sim.apply_answer(&answer(&["a", "b"]));
+    sim.finish_dials(Ok(()));
+    sim.apply_answer(&answer(&["a"]));
+    sim.advance(GRACE * 3);
+    sim.apply_answer(&answer(&["a", "b"]));
+    sim.advance(GRACE * 3);
+    assert!(sim.disconnected.is_empty(), "one omission must not disconnect a node");
+    sim.apply_answer(&answer(&["a"]));
+    sim.advance(GRACE / 2);
+    sim.apply_answer(&answer(&["a"]));
+    sim.advance(GRACE / 2 - MS);
+    assert!(sim.disconnected.is_empty());
+    sim.advance(MS);
+    assert_eq!(sim.disconnected, [name("b@there")]);
 }
 
 #[test]
 fn draining_node_is_neither_disconnected_nor_dialed() {
-    let mut world = World::new(true);
-    world.answer(&["a", "b", "c"]);
-    world.end_dials(Ok(()));
-    world.answer_with(&["a"], &["b", "c", "stranger"]);
-    world.pass(GRACE * 2);
-    world.up.remove(&name("c@there"));
-    world.pass(GRACE * 2);
-    assert!(world.disconnected.is_empty() && world.dialing.is_empty(), "{:?}", world.core);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a", "b", "c"]);
+    sim.finish_dials(Ok(()));
+    sim.answer_with(&["a"], &["b", "c", "stranger"]);
+    sim.advance(GRACE * 2);
+    sim.up.remove(&name("c@there"));
+    sim.advance(GRACE * 2);
+    assert!(sim.disconnected.is_empty() && sim.dialing.is_empty(), "{:?}", sim.planner);
     // The node should have stopped by now, but it is still connected.
-    world.answer(&["a"]);
-    world.pass(GRACE);
-    assert_eq!(world.disconnected, [name("b@there")]);
+    sim.answer(&["a"]);
+    sim.advance(GRACE);
+    assert_eq!(sim.disconnected, [name("b@there")]);
 }
 
 #[test]
 fn node_relisted_within_grace_period_stays_connected() {
-    let mut world = World::new(true);
-    world.answer(&["a", "b"]);
-    world.end_dials(Ok(()));
-    world.answer(&[]);
-    world.pass(GRACE / 2);
-    world.answer(&["a", "b"]);
-    world.pass(GRACE * 2);
-    assert!(world.disconnected.is_empty());
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a", "b"]);
+    sim.finish_dials(Ok(()));
+    sim.answer(&[]);
+    sim.advance(GRACE / 2);
+    sim.answer(&["a", "b"]);
+    sim.advance(GRACE * 2);
+    assert!(sim.disconnected.is_empty());
 }
 
 #[test]
 fn removed_node_is_not_redialed() {
-    let mut world = World::new(true);
-    world.answer(&["a", "b"]);
-    world.end_dials(Ok(()));
-    world.answer(&["a"]);
-    world.up.remove(&name("b@there"));
-    assert!(world.pass(GRACE).is_empty());
-    assert!(world.dialing.is_empty());
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a", "b"]);
+    sim.finish_dials(Ok(()));
+    sim.answer(&["a"]);
+    sim.up.remove(&name("b@there"));
+    assert!(sim.advance(GRACE).is_empty());
+    assert!(sim.dialing.is_empty());
 }
 
 #[test]
 fn without_pruning_removed_node_is_neither_disconnected_nor_redialed() {
-    let mut world = World::new(false);
-    world.answer(&["a", "b"]);
-    world.end_dials(Ok(()));
-    world.answer(&["a"]);
-    world.pass(GRACE * 3);
-    assert!(world.disconnected.is_empty());
-    world.up.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.dialing, [name("a@there")]);
+    let mut sim = Simulation::new(false);
+    sim.answer(&["a", "b"]);
+    sim.finish_dials(Ok(()));
+    sim.answer(&["a"]);
+    sim.advance(GRACE * 3);
+    assert!(sim.disconnected.is_empty());
+    sim.up.clear();
+    sim.advance(Duration::from_secs(1));
+    assert_eq!(sim.dialing, [name("a@there")]);
 }
 
 #[test]
 fn node_removed_during_dial_is_disconnected() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    world.answer(&[]);
-    world.end_dials(Ok(()));
-    world.pass(GRACE);
-    assert_eq!(world.disconnected, [name("a@there")]);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    sim.answer(&[]);
+    sim.finish_dials(Ok(()));
+    sim.advance(GRACE);
+    assert_eq!(sim.disconnected, [name("a@there")]);
 }
 
 #[test]
 fn retries_failed_disconnect() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    world.end_dials(Ok(()));
-    world.answer(&[]);
-    world.pass(GRACE);
-    world.up.insert(name("a@there"));
-    world.pass(FIRST_PAUSE * 2);
-    assert_eq!(world.disconnected.len(), 2);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    sim.finish_dials(Ok(()));
+    sim.answer(&[]);
+    sim.advance(GRACE);
+    sim.up.insert(name("a@there"));
+    sim.advance(INITIAL_BACKOFF * 2);
+    assert_eq!(sim.disconnected.len(), 2);
 }
 
 #[test]
 fn repeated_announcements_cause_one_dial() {
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     for _ in 0..100 {
-        world.said("a@there");
-        world.said("me@here");
+        sim.announce("a@there");
+        sim.announce("me@here");
     }
-    assert_eq!(world.dialing, [name("a@there")]);
-    world.end_dials(Err(refused()));
+    assert_eq!(sim.dialing, [name("a@there")]);
+    sim.finish_dials(Err(refused()));
     // Without another announcement, the node is not dialed again.
-    world.pass(Duration::from_secs(100));
-    assert!(world.dialing.is_empty());
+    sim.advance(Duration::from_secs(100));
+    assert!(sim.dialing.is_empty());
     for _ in 0..100 {
-        world.said("a@there");
+        sim.announce("a@there");
     }
-    assert_eq!(world.dialing.len(), 1);
+    assert_eq!(sim.dialing.len(), 1);
     // Announcements replayed during the backoff have no effect.
-    world.end_dials(Err(refused()));
+    sim.finish_dials(Err(refused()));
     for _ in 0..249 {
-        world.now += MS;
-        world.said("a@there");
+        sim.now += MS;
+        sim.announce("a@there");
     }
-    assert!(world.dialing.is_empty());
+    assert!(sim.dialing.is_empty());
 }
 
 #[test]
 fn verified_node_is_redialed_within_reconnect_window() {
-    let mut world = World::new(true);
-    world.said("a@there");
-    world.end_dials(Ok(()));
-    world.said("b@there");
-    world.end_dials(Err(refused()));
-    world.now += Duration::from_secs(1000);
-    world.up.clear();
-    let begin = world.now;
-    world.pass(MS * 600);
+    let mut sim = Simulation::new(true);
+    sim.announce("a@there");
+    sim.finish_dials(Ok(()));
+    sim.announce("b@there");
+    sim.finish_dials(Err(refused()));
+    sim.now += Duration::from_secs(1000);
+    sim.up.clear();
+    let started_at = sim.now;
+    sim.advance(MS * 600);
     let mut dials = 0;
-    while !world.dialing.is_empty() {
-        assert_eq!(world.dialing, [name("a@there")]);
+    while !sim.dialing.is_empty() {
+        assert_eq!(sim.dialing, [name("a@there")]);
         dials += 1;
-        world.end_dials(Err(refused()));
-        world.pass(LONGEST_PAUSE);
+        sim.finish_dials(Err(refused()));
+        sim.advance(MAX_BACKOFF);
     }
     assert!(dials > 8, "{dials}");
-    assert!(world.now - begin < KEEP + LONGEST_PAUSE * 2);
-    assert!(!world.core.peers.contains_key(&name("a@there")), "the peer is forgotten");
+    assert!(sim.now - started_at < RECONNECT_WINDOW + MAX_BACKOFF * 2);
+    assert!(!sim.planner.peers.contains_key(&name("a@there")), "the peer is forgotten");
 }
 
 #[test]
 fn reports_cookie_mismatch_once_per_foreign_cluster_and_listed_node() {
-    let mut world = World::new(true);
-    world.said("x@there");
-    assert_eq!(world.end_dials(Err(foreign())), [News::Fresh]);
-    world.said("y@there");
-    assert_eq!(world.end_dials(Err(foreign())), [News::Quiet]);
-    world.now += FIRST_PAUSE;
-    world.said("x@there");
-    assert_eq!(world.end_dials(Err(foreign())), [News::Quiet]);
-    world.now += FOREIGN_PAUSE / 2 - MS;
-    world.said("x@there");
-    assert!(world.dialing.is_empty());
-    world.now += FOREIGN_PAUSE;
-    world.said("x@there");
-    assert_eq!(world.end_dials(Err(foreign())), [News::Quiet]);
-    world.answer(&["a", "b"]);
-    assert_eq!(world.end_dials(Err(foreign())), [News::Fresh, News::Fresh]);
-    world.now += FIRST_PAUSE;
-    world.act();
-    assert_eq!(world.end_dials(Err(foreign())), [News::Stale, News::Stale]);
+    let mut sim = Simulation::new(true);
+    sim.announce("x@there");
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::New]);
+    sim.announce("y@there");
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::Suppressed]);
+    sim.now += INITIAL_BACKOFF;
+    sim.announce("x@there");
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::Suppressed]);
+    sim.now += COOKIE_MISMATCH_BACKOFF / 2 - MS;
+    sim.announce("x@there");
+    assert!(sim.dialing.is_empty());
+    sim.now += COOKIE_MISMATCH_BACKOFF;
+    sim.announce("x@there");
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::Suppressed]);
+    sim.answer(&["a", "b"]);
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::New, FailureClass::New]);
+    sim.now += INITIAL_BACKOFF;
+    sim.poll();
+    assert_eq!(sim.finish_dials(Err(cookie_mismatch())), [FailureClass::Expected, FailureClass::Expected]);
     // A different error is reported again.
-    world.now += FOREIGN_PAUSE;
-    world.act();
-    assert_eq!(world.end_dials(Err(refused())), [News::Fresh, News::Fresh]);
+    sim.now += COOKIE_MISMATCH_BACKOFF;
+    sim.poll();
+    assert_eq!(sim.finish_dials(Err(refused())), [FailureClass::New, FailureClass::New]);
 }
 
 #[test]
 fn retries_soon_after_a_single_cookie_mismatch() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
     // A node that stops during the handshake also looks like a cookie mismatch.
-    world.end_dials(Err(foreign()));
-    world.pass(FIRST_PAUSE);
-    assert_eq!(world.dialing, [name("a@there")]);
-    world.end_dials(Err(foreign()));
-    world.pass(FOREIGN_PAUSE / 2 - MS);
-    assert!(world.dialing.is_empty(), "a second mismatch starts the long backoff");
+    sim.finish_dials(Err(cookie_mismatch()));
+    sim.advance(INITIAL_BACKOFF);
+    assert_eq!(sim.dialing, [name("a@there")]);
+    sim.finish_dials(Err(cookie_mismatch()));
+    sim.advance(COOKIE_MISMATCH_BACKOFF / 2 - MS);
+    assert!(sim.dialing.is_empty(), "a second mismatch starts the long backoff");
 }
 
 /// Connects to a node, drops the connection, and advances to the first redial.
-fn lose(world: &mut World) {
-    world.end_dials(Ok(()));
-    world.now += Duration::from_secs(1000);
-    world.up.clear();
-    world.pass(MS * 600);
-    assert_eq!(world.dialing, [name("a@there")], "a lost connection is redialed promptly");
-    assert_eq!(world.incarnation, Some(Incarnation::Known(None)));
+fn lose_connection(sim: &mut Simulation) {
+    sim.finish_dials(Ok(()));
+    sim.now += Duration::from_secs(1000);
+    sim.up.clear();
+    sim.advance(MS * 600);
+    assert_eq!(sim.dialing, [name("a@there")], "a lost connection is redialed promptly");
+    assert_eq!(sim.incarnation, Some(Incarnation::Known(None)));
 }
 
 #[test]
 fn dials_restarted_node_after_restart_delay() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    lose(&mut world);
-    assert_eq!(world.end_dials(Err(restarted(2))), [News::Restarted]);
-    world.pass(RESTART_DELAY / 2);
-    assert!(world.dialing.is_empty());
-    world.answer(&["a"]);
-    world.pass(RESTART_DELAY / 2 - MS);
-    assert!(world.dialing.is_empty(), "another answer changes nothing");
-    world.pass(MS);
-    assert_eq!(world.dialing, [name("a@there")]);
-    assert_eq!(world.incarnation, Some(Incarnation::Known(Some(Creation::new(2)))));
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    lose_connection(&mut sim);
+    assert_eq!(sim.finish_dials(Err(restarted(2))), [FailureClass::Restarted]);
+    sim.advance(RESTART_DELAY / 2);
+    assert!(sim.dialing.is_empty());
+    sim.answer(&["a"]);
+    sim.advance(RESTART_DELAY / 2 - MS);
+    assert!(sim.dialing.is_empty(), "another answer changes nothing");
+    sim.advance(MS);
+    assert_eq!(sim.dialing, [name("a@there")]);
+    assert_eq!(sim.incarnation, Some(Incarnation::Known(Some(Creation::new(2)))));
     // The node has restarted a second time, so the delay starts over.
-    assert_eq!(world.end_dials(Err(restarted(3))), [News::Restarted]);
-    world.pass(RESTART_DELAY - MS);
-    assert!(world.dialing.is_empty());
-    world.pass(MS);
-    assert_eq!(world.incarnation, Some(Incarnation::Known(Some(Creation::new(3)))));
-    world.end_dials(Ok(()));
-    assert_eq!(world.core.figures(), (1, 1));
+    assert_eq!(sim.finish_dials(Err(restarted(3))), [FailureClass::Restarted]);
+    sim.advance(RESTART_DELAY - MS);
+    assert!(sim.dialing.is_empty());
+    sim.advance(MS);
+    assert_eq!(sim.incarnation, Some(Incarnation::Known(Some(Creation::new(3)))));
+    sim.finish_dials(Ok(()));
+    assert_eq!(sim.planner.peer_counts(), (1, 1));
 }
 
 #[test]
 fn restarted_node_is_dialed_when_it_announces_itself() {
     for is_listed in [true, false] {
-        let mut world = World::new(true);
+        let mut sim = Simulation::new(true);
         if is_listed {
-            world.answer(&["a"]);
+            sim.answer(&["a"]);
         } else {
-            world.said("a@there");
+            sim.announce("a@there");
         }
-        lose(&mut world);
-        assert_eq!(world.end_dials(Err(restarted(2))), [News::Restarted]);
-        world.pass(Duration::from_secs(20));
-        assert!(world.dialing.is_empty());
-        world.said("a@there");
-        assert_eq!(world.dialing, [name("a@there")]);
-        assert_eq!(world.incarnation, Some(Incarnation::Any));
+        lose_connection(&mut sim);
+        assert_eq!(sim.finish_dials(Err(restarted(2))), [FailureClass::Restarted]);
+        sim.advance(Duration::from_secs(20));
+        assert!(sim.dialing.is_empty());
+        sim.announce("a@there");
+        assert_eq!(sim.dialing, [name("a@there")]);
+        assert_eq!(sim.incarnation, Some(Incarnation::Any));
         // An announcement only covers one dial, because the node may stop again.
-        world.end_dials(Err(refused()));
-        world.pass(FIRST_PAUSE);
+        sim.finish_dials(Err(refused()));
+        sim.advance(INITIAL_BACKOFF);
         if is_listed {
-            assert_eq!(world.incarnation, Some(Incarnation::Known(None)));
+            assert_eq!(sim.incarnation, Some(Incarnation::Known(None)));
         } else {
-            assert!(world.dialing.is_empty());
+            assert!(sim.dialing.is_empty());
         }
     }
 }
 
 #[test]
 fn announcement_from_before_the_loss_does_not_admit_a_restarted_node() {
-    let mut world = World::new(true);
-    world.said("a@there");
-    world.end_dials(Ok(()));
-    world.now += Duration::from_secs(1000);
-    world.up.clear();
-    world.act();
-    world.now += MS;
-    world.said("a@there");
-    world.pass(MS * 600);
-    assert_eq!(world.incarnation, Some(Incarnation::Known(None)));
+    let mut sim = Simulation::new(true);
+    sim.announce("a@there");
+    sim.finish_dials(Ok(()));
+    sim.now += Duration::from_secs(1000);
+    sim.up.clear();
+    sim.poll();
+    sim.now += MS;
+    sim.announce("a@there");
+    sim.advance(MS * 600);
+    assert_eq!(sim.incarnation, Some(Incarnation::Known(None)));
 }
 
 #[test]
 fn accepts_incoming_connection_from_restarted_node() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    lose(&mut world);
-    world.end_dials(Err(restarted(2)));
-    world.up.insert(name("a@there"));
-    world.act();
-    assert_eq!(world.came, [name("a@there"), name("a@there")]);
-    assert_eq!(world.core.next(world.now), None);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    lose_connection(&mut sim);
+    sim.finish_dials(Err(restarted(2)));
+    sim.up.insert(name("a@there"));
+    sim.poll();
+    assert_eq!(sim.reported_connected, [name("a@there"), name("a@there")]);
+    assert_eq!(sim.planner.next_deadline(sim.now), None);
 }
 
 #[test]
 fn alias_of_local_node_is_dialed_only_once() {
-    let mut world = World::new(true);
-    world.answer(&["a"]);
-    assert_eq!(world.end_dials(Err(itself())), [News::Quiet]);
-    world.answer(&["a"]);
-    world.said("a@there");
-    world.pass(Duration::from_secs(100));
-    assert!(world.dialing.is_empty());
-    assert_eq!(world.core.figures(), (0, 0));
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    assert_eq!(sim.finish_dials(Err(own_alias())), [FailureClass::Suppressed]);
+    sim.answer(&["a"]);
+    sim.announce("a@there");
+    sim.advance(Duration::from_secs(100));
+    assert!(sim.dialing.is_empty());
+    assert_eq!(sim.planner.peer_counts(), (0, 0));
 }
 
 #[test]
 fn long_names_are_skipped_by_short_named_node() {
-    let mut world = World::new(true);
-    let here = BTreeSet::from([name("a@there"), name("b@10.0.0.1"), name("c@host.example")]);
-    world.take_answer(&Answer { here, ..Answer::default() });
-    world.said("d@fd00::1");
-    assert_eq!(world.dialing, [name("a@there")]);
-    assert_eq!(world.core.skipped(), Some(name("b@10.0.0.1")));
-    assert_eq!(world.core.skipped(), None, "the mismatch is only reported once");
+    let mut sim = Simulation::new(true);
+    let nodes = BTreeSet::from([name("a@there"), name("b@10.0.0.1"), name("c@host.example")]);
+    sim.apply_answer(&Answer { nodes, ..Answer::default() });
+    sim.announce("d@fd00::1");
+    assert_eq!(sim.dialing, [name("a@there")]);
+    assert_eq!(sim.planner.take_skipped(), Some(name("b@10.0.0.1")));
+    assert_eq!(sim.planner.take_skipped(), None, "the mismatch is only reported once");
 }
 
 #[test]
 fn stopped_node_is_only_reported_if_it_stays_listed() {
-    let mut world = World::new(true);
-    world.answer(&["listed"]);
-    world.said("met@there");
-    world.end_dials(Ok(()));
-    world.now += Duration::from_secs(1000);
-    world.up.clear();
-    let (begin, mut news) = (world.now, Vec::new());
-    while world.now < begin + KEEP * 2 {
-        world.pass(LONGEST_PAUSE);
-        let dialed = world.dialing.clone();
-        news.extend(
-            dialed.into_iter().zip(world.end_dials(Err(refused()))).map(|(node, news)| (world.now - begin, node, news)),
+    let mut sim = Simulation::new(true);
+    sim.answer(&["listed"]);
+    sim.announce("met@there");
+    sim.finish_dials(Ok(()));
+    sim.now += Duration::from_secs(1000);
+    sim.up.clear();
+    let (started_at, mut failures) = (sim.now, Vec::new());
+    while sim.now < started_at + RECONNECT_WINDOW * 2 {
+        sim.advance(MAX_BACKOFF);
+        let dialed = sim.dialing.clone();
+        failures.extend(
+            dialed
+                .into_iter()
+                .zip(sim.finish_dials(Err(refused())))
+                .map(|(node, class)| (sim.now - started_at, node, class)),
         );
     }
     // A listed node is expected to be running, so its absence is eventually reported.
-    let reported: Vec<_> = news.iter().filter(|(_, _, news)| *news != News::Stale).collect();
+    let reported: Vec<_> = failures.iter().filter(|(_, _, class)| *class != FailureClass::Expected).collect();
     assert!(
-        matches!(&reported[..], [(after, node, News::Fresh)] if *after >= KEEP && *node == name("listed@there")),
-        "{news:?}"
+        matches!(&reported[..], [(after, node, FailureClass::New)] if *after >= RECONNECT_WINDOW && *node == name("listed@there")),
+        "{failures:?}"
     );
 }
 
 #[test]
 fn reports_incoming_connections() {
-    let mut world = World::new(true);
-    world.answer(&["a", "b"]);
-    world.end_dials(Err(refused()));
-    world.up.insert(name("a@there"));
-    world.act();
-    assert_eq!(world.came, [name("a@there")]);
-    world.up.insert(name("heard@there"));
-    world.said("heard@there");
-    world.said("heard@there");
-    world.act();
-    assert_eq!(world.came, [name("a@there"), name("heard@there")]);
-    world.up.clear();
-    assert_eq!(world.act().len(), 2);
-    world.up.insert(name("a@there"));
-    world.act();
-    assert_eq!(world.came.len(), 3);
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a", "b"]);
+    sim.finish_dials(Err(refused()));
+    sim.up.insert(name("a@there"));
+    sim.poll();
+    assert_eq!(sim.reported_connected, [name("a@there")]);
+    sim.up.insert(name("announced@there"));
+    sim.announce("announced@there");
+    sim.announce("announced@there");
+    sim.poll();
+    assert_eq!(sim.reported_connected, [name("a@there"), name("announced@there")]);
+    sim.up.clear();
+    assert_eq!(sim.poll().len(), 2);
+    sim.up.insert(name("a@there"));
+    sim.poll();
+    assert_eq!(sim.reported_connected.len(), 3);
 }
 
 #[test]
 fn reports_one_unverified_node_failure_per_minute() {
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     let mut reported = Vec::new();
     for second in 0..120 {
         for number in 0..2 {
-            world.said(&format!("n{second}-{number}@nowhere"));
+            sim.announce(&format!("n{second}-{number}@nowhere"));
         }
-        reported.extend(world.end_dials(Err(refused())).into_iter().filter(|news| *news != News::Quiet));
-        world.now += Duration::from_secs(1);
+        reported
+            .extend(sim.finish_dials(Err(refused())).into_iter().filter(|class| *class != FailureClass::Suppressed));
+        sim.now += Duration::from_secs(1);
     }
-    assert_eq!(reported, [News::Rumour { others: 0 }, News::Rumour { others: 119 }]);
+    assert_eq!(reported, [FailureClass::Sampled { suppressed: 0 }, FailureClass::Sampled { suppressed: 119 }]);
     // A real node that keeps announcing itself is still reported, once.
     let mut reported = 0;
     for _ in 0..20 {
-        world.said("real@there");
-        reported += world.end_dials(Err(refused())).iter().filter(|news| **news != News::Quiet).count();
-        world.now += Duration::from_secs(20);
+        sim.announce("real@there");
+        reported += sim.finish_dials(Err(refused())).iter().filter(|class| **class != FailureClass::Suppressed).count();
+        sim.now += Duration::from_secs(20);
     }
     assert_eq!(reported, 1);
 }
 
 #[test]
 fn forged_announcements_cause_bounded_work() {
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     for i in 0..10_000 {
-        world.said(&format!("n{i}@nowhere"));
+        sim.announce(&format!("n{i}@nowhere"));
     }
-    assert_eq!(world.dialing.len(), MAX_DIALS);
-    assert_eq!(world.core.peers.len(), MAX_DIALS);
+    assert_eq!(sim.dialing.len(), MAX_DIALS);
+    assert_eq!(sim.planner.peers.len(), MAX_DIALS);
 
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     let mut dials = 0;
     let seconds = 20;
     for i in 0..seconds * 1000 {
-        world.said(&format!("n{i}@nowhere"));
-        dials += world.dialing.len() as u32;
-        world.end_dials(Err(refused()));
-        world.now += MS;
+        sim.announce(&format!("n{i}@nowhere"));
+        dials += sim.dialing.len() as u32;
+        sim.finish_dials(Err(refused()));
+        sim.now += MS;
     }
     assert!(dials <= BURST + seconds * DIALS_PER_SECOND + 1, "{dials}");
-    assert!(world.core.peers.len() <= MAX_STRANGERS);
+    assert!(sim.planner.peers.len() <= MAX_UNVERIFIED_PEERS);
     // A real node is still dialed, and is not evicted afterwards.
-    world.now += Duration::from_secs(1);
-    world.said("a@there");
-    assert_eq!(world.dialing, [name("a@there")]);
-    world.end_dials(Ok(()));
+    sim.now += Duration::from_secs(1);
+    sim.announce("a@there");
+    assert_eq!(sim.dialing, [name("a@there")]);
+    sim.finish_dials(Ok(()));
     for i in 0..20_000 {
-        world.now += MS;
-        world.said(&format!("m{i}@nowhere"));
-        world.end_dials(Err(refused()));
+        sim.now += MS;
+        sim.announce(&format!("m{i}@nowhere"));
+        sim.finish_dials(Err(refused()));
     }
-    assert!(world.core.peers.contains_key(&name("a@there")));
+    assert!(sim.planner.peers.contains_key(&name("a@there")));
 }
 
 #[test]
 fn large_answer_is_fully_dialed_within_budget() {
-    let mut world = World::new(true);
+    let mut sim = Simulation::new(true);
     let all: Vec<String> = (0..1000).map(|i| format!("n{i}")).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
-    world.answer(&all);
-    assert_eq!(world.dialing.len(), MAX_DIALS);
+    sim.answer(&all);
+    assert_eq!(sim.dialing.len(), MAX_DIALS);
     // While all dials are pending there is no deadline, so the reconciler sleeps.
-    world.now += Duration::from_secs(5);
-    world.act();
-    assert_eq!((world.dialing.len(), world.core.next(world.now)), (MAX_DIALS, None));
-    let begin = world.now;
-    while world.up.len() < 1000 {
-        assert!(!world.dialing.is_empty() || world.core.next(world.now).is_some());
-        world.end_dials(Ok(()));
-        world.pass(Duration::from_secs(1));
+    sim.now += Duration::from_secs(5);
+    sim.poll();
+    assert_eq!((sim.dialing.len(), sim.planner.next_deadline(sim.now)), (MAX_DIALS, None));
+    let started_at = sim.now;
+    while sim.up.len() < 1000 {
+        assert!(!sim.dialing.is_empty() || sim.planner.next_deadline(sim.now).is_some());
+        sim.finish_dials(Ok(()));
+        sim.advance(Duration::from_secs(1));
     }
-    let took = world.now - begin;
+    let took = sim.now - started_at;
     assert!(took < Duration::from_secs(1000 / u64::from(DIALS_PER_SECOND) + 2), "{took:?}");
 }
 
@@ -651,58 +658,58 @@ fn large_answer_is_fully_dialed_within_budget() {
 fn invariants_hold_in_random_simulation() {
     for seed in 0..300 {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut world = World::new(true);
+        let mut sim = Simulation::new(true);
         let all = ["a", "b", "c", "d", "e", "f", "g", "h"];
         let mut last_listed: HashMap<NodeName, Duration> = HashMap::new();
         let mut listed = BTreeSet::new();
         for _ in 0..400 {
-            world.now += MS * random.random_range(0..3000);
+            sim.now += MS * random.random_range(0..3000);
             match random.random_range(0..6) {
                 0 => {
                     let answer: Vec<&str> = all.iter().copied().filter(|_| random.random_bool(0.7)).collect();
                     listed = names(&answer);
-                    world.answer(&answer);
+                    sim.answer(&answer);
                 }
-                1 => world.said(&format!("{}@there", all.choose(&mut random).unwrap())),
+                1 => sim.announce(&format!("{}@there", all.choose(&mut random).unwrap())),
                 2 => {
                     let node = name(&format!("{}@there", all.choose(&mut random).unwrap()));
-                    world.up.remove(&node);
+                    sim.up.remove(&node);
                 }
                 3 => {
                     // An incoming connection.
                     let node = name(&format!("{}@there", all.choose(&mut random).unwrap()));
-                    world.up.insert(node);
+                    sim.up.insert(node);
                 }
                 _ => {
                     let result = if random.random_bool(0.5) { Ok(()) } else { Err(refused()) };
-                    world.end_dials(result);
+                    sim.finish_dials(result);
                 }
             }
             for node in &listed {
-                last_listed.insert(node.clone(), world.now);
+                last_listed.insert(node.clone(), sim.now);
             }
-            world.act();
-            for node in world.disconnected.drain(..) {
-                let since = world.now - last_listed[&node];
+            sim.poll();
+            for node in sim.disconnected.drain(..) {
+                let since = sim.now - last_listed[&node];
                 assert!(!listed.contains(&node) && since >= GRACE, "seed {seed}: {node} after {since:?}");
             }
         }
         for _ in 0..200 {
-            world.end_dials(Ok(()));
-            world.pass(Duration::from_secs(1));
+            sim.finish_dials(Ok(()));
+            sim.advance(Duration::from_secs(1));
         }
-        assert!(listed.is_subset(&world.up), "seed {seed}");
-        let left: Vec<_> = world.up.iter().filter(|node| !world.core.holds(world.now, node)).collect();
-        let known = left.iter().filter(|node| world.core.peers.contains_key(node));
+        assert!(listed.is_subset(&sim.up), "seed {seed}");
+        let left: Vec<_> = sim.up.iter().filter(|node| !sim.planner.wants_connected(sim.now, node)).collect();
+        let known = left.iter().filter(|node| sim.planner.peers.contains_key(node));
         assert_eq!(known.count(), 0, "seed {seed}: {left:?}");
     }
 }
 
 /// A connector whose dials never complete.
 #[derive(Clone)]
-struct Alone(NodeName);
+struct PendingConnector(NodeName);
 
-impl Connector for Alone {
+impl Connector for PendingConnector {
     type Error = std::convert::Infallible;
 
     fn name(&self) -> &NodeName {
@@ -746,9 +753,9 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
     // A thread-local subscriber is enough, because the whole test runs on this thread.
     let _subscribed = tracing::subscriber::set_default(subscriber);
     let own = name("me@here");
-    let shared = Arc::new(Shared::new(Topology::new("ours", crate::Epmd::default()), own.clone()));
+    let shared = Arc::new(TopologyState::new(Topology::new("ours", crate::Epmd::default()), own.clone()));
     let (reports, receiver) = Reports::new(own.clone(), 4369, shared.clone());
-    let reconciler = Reconciler::new(shared, Arc::default(), Alone(own), Publisher::default());
+    let reconciler = Reconciler::new(shared, Arc::default(), PendingConnector(own), Publisher::default());
     let running = tokio::spawn(reconciler.run(receiver));
     strategy(&reports).await;
     drop(reports);
@@ -762,7 +769,7 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
 #[tokio::test(start_paused = true)]
 async fn logs_stopped_strategy_but_not_shutdown() {
     assert_eq!(log_of(async |_| ()).await, "");
-    let log = log_of(async |reports| reports.ended().await).await;
+    let log = log_of(async |reports| reports.stopped().await).await;
     assert!(log.contains("[libcluster:ours] the strategy has stopped"), "{log}");
 }
 
@@ -770,7 +777,7 @@ async fn logs_stopped_strategy_but_not_shutdown() {
 async fn skipped_names_are_logged_once() {
     let log = log_of(async |reports| {
         reports.answer([name("a@10.0.0.1"), name("b@10.0.0.2")]).await;
-        reports.sighting(name("c@10.0.0.3"));
+        reports.announce(name("c@10.0.0.3"));
     });
     let log = log.await;
     assert_eq!(log.matches("skipping").count(), 1, "{log}");

@@ -44,12 +44,12 @@ use tokio::time::sleep_until;
 
 #[cfg(doc)]
 use super::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
-use crate::{Reports, config::Section, reports::lasting};
+use crate::{Reports, config::Section, reports::clamp_interval};
 
 /// The default polling interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 
-const PORT: u16 = 53;
+const DEFAULT_DNS_PORT: u16 = 53;
 
 /// An error from looking up nodes in DNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,27 +116,31 @@ impl std::error::Error for LookupError {
 /// An error for a value that is not valid as the part of a node name before the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid `{key}` {value:?}: expected the part of a node name before the @, such as \"app\"")]
-pub struct BaseError {
+pub struct BasenameError {
     /// The configuration key.
     pub key: &'static str,
     /// The invalid value.
     pub value: String,
 }
 
-pub(super) fn check_base(key: &'static str, base: &str) -> Result<(), BaseError> {
+/// The old name of [`BasenameError`].
+#[deprecated(since = "0.2.0", note = "use `BasenameError`")]
+pub type BaseError = BasenameError;
+
+pub(super) fn check_basename(key: &'static str, base: &str) -> Result<(), BasenameError> {
     match name(base, "127.0.0.1") {
         Some(_) => Ok(()),
-        None => Err(BaseError { key, value: base.to_owned() }),
+        None => Err(BasenameError { key, value: base.to_owned() }),
     }
 }
 
 /// Reads a required key that holds the part of a node name before the `@`.
-pub(super) fn read_base(section: &mut Section<'_>, key: &'static str) -> Option<String> {
+pub(super) fn read_basename(section: &mut Section<'_>, key: &'static str) -> Option<String> {
     let base = section.required_string(key, "a string such as \"app\"")?;
-    match check_base(key, &base) {
+    match check_basename(key, &base) {
         Ok(()) => Some(base),
         Err(error) => {
-            section.wrong(key, &error.to_string());
+            section.invalid(key, &error.to_string());
             None
         }
     }
@@ -144,9 +148,9 @@ pub(super) fn read_base(section: &mut Section<'_>, key: &'static str) -> Option<
 
 /// Reads `nameserver` and `deadline`.
 pub(super) fn read_servers(section: &mut Section<'_>, options: &mut DnsOptions) {
-    section.refuse("resolver", "is a function and cannot be set in a file; implement `Strategy` in Rust instead");
+    section.reject("resolver", "is a function and cannot be set in a file; implement `Strategy` in Rust instead");
     let expected = "one or more server addresses such as \"10.96.0.10\" or \"127.0.0.1:5353\"";
-    options.nameservers = section.list("nameserver", expected, server).unwrap_or_default();
+    options.nameservers = section.list("nameserver", expected, parse_server).unwrap_or_default();
     options.deadline = section.deadline().unwrap_or(options.deadline);
 }
 
@@ -162,12 +166,12 @@ pub(super) fn read_family(section: &mut Section<'_>) -> Option<Family> {
     section.choice("family", &[("inet", Family::V4), ("inet6", Family::V6)])
 }
 
-fn server(text: &str) -> Option<SocketAddr> {
-    text.parse().ok().or_else(|| Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, PORT)))
+fn parse_server(text: &str) -> Option<SocketAddr> {
+    text.parse().ok().or_else(|| Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, DEFAULT_DNS_PORT)))
 }
 
 /// Creates a client that caches answers for their TTL, up to [`Dns::LONGEST`].
-pub(super) fn client(options: &DnsOptions) -> Dns {
+pub(super) fn caching_client(options: &DnsOptions) -> Dns {
     let mut options = options.clone();
     options.cache = true;
     Dns::new(options)
@@ -200,7 +204,7 @@ impl AddressLookup {
     }
 
     /// Returns the node name `base@address` for each current address.
-    pub(super) async fn nodes(&self, base: &str) -> Result<Names, LookupError> {
+    pub(super) async fn nodes(&self, base: &str) -> Result<ResolvedNodes, LookupError> {
         let answer = self.addresses().await.map(|answer| {
             let hosts = answer.records.iter().map(|address| erlang_address(*address)).collect();
             Answer::new(hosts, answer.expires)
@@ -227,7 +231,11 @@ pub(super) fn name(base: &str, host: &str) -> Option<NodeName> {
 }
 
 /// Converts the hosts in a DNS answer to node names.
-pub(super) fn names(service: &str, base: &str, answer: Result<Answer<String>, DnsError>) -> Result<Names, LookupError> {
+pub(super) fn names(
+    service: &str,
+    base: &str,
+    answer: Result<Answer<String>, DnsError>,
+) -> Result<ResolvedNodes, LookupError> {
     let failed = |source| LookupError::Failed { service: service.to_owned(), source: Box::new(source) };
     let answer = answer.map_err(failed)?;
     let hosts = answer.records;
@@ -235,31 +243,31 @@ pub(super) fn names(service: &str, base: &str, answer: Result<Answer<String>, Dn
     if nodes.is_empty() {
         return Err(LookupError::NoNames { service: service.to_owned(), hosts });
     }
-    Ok(Names { nodes, expires: answer.expires })
+    Ok(ResolvedNodes { nodes, expires: answer.expires })
 }
 
 /// The nodes that a lookup found, and the time when its answer expires.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Names {
+pub(super) struct ResolvedNodes {
     pub(super) nodes: Vec<NodeName>,
     expires: Instant,
 }
 
 /// Returns when to poll next: after the interval or when the answer expires, whichever is later.
-fn next(now: Instant, interval: Duration, expires: Option<Instant>) -> Instant {
-    let interval = now + lasting(interval);
+fn next_poll(now: Instant, interval: Duration, expires: Option<Instant>) -> Instant {
+    let interval = now + clamp_interval(interval);
     expires.map_or(interval, |expires| interval.max(expires))
 }
 
 /// Calls `query` in an endless loop and reports each result.
 pub(super) async fn poll<F>(reports: &Reports, interval: Duration, mut query: impl FnMut() -> F)
 where
-    F: Future<Output = Result<Names, LookupError>>,
+    F: Future<Output = Result<ResolvedNodes, LookupError>>,
 {
     loop {
         let expires = match query().await {
             Ok(names) => {
-                reports.polled(names.nodes).await;
+                reports.answer_polled(names.nodes).await;
                 Some(names.expires)
             }
             Err(error) => {
@@ -267,7 +275,7 @@ where
                 None
             }
         };
-        sleep_until(next(Instant::now(), interval, expires).into()).await;
+        sleep_until(next_poll(Instant::now(), interval, expires).into()).await;
     }
 }
 
@@ -318,11 +326,11 @@ mod tests {
     fn next_poll_waits_for_interval_and_ttl() {
         let now = Instant::now();
         let seconds = Duration::from_secs;
-        assert_eq!(next(now, seconds(5), None), now + seconds(5));
-        assert_eq!(next(now, seconds(5), Some(now + seconds(2))), now + seconds(5));
-        assert_eq!(next(now, seconds(5), Some(now + seconds(30))), now + seconds(30));
-        assert!(next(now, Duration::ZERO, Some(now)) > now);
-        assert!(next(now, Duration::MAX, None) > now + seconds(1 << 20));
+        assert_eq!(next_poll(now, seconds(5), None), now + seconds(5));
+        assert_eq!(next_poll(now, seconds(5), Some(now + seconds(2))), now + seconds(5));
+        assert_eq!(next_poll(now, seconds(5), Some(now + seconds(30))), now + seconds(30));
+        assert!(next_poll(now, Duration::ZERO, Some(now)) > now);
+        assert!(next_poll(now, Duration::MAX, None) > now + seconds(1 << 20));
     }
 
     #[test]
@@ -335,7 +343,7 @@ mod tests {
             ("dns.example.org", None),
             ("127.0.0.1:99999", None),
         ] {
-            assert_eq!(server(text), expected.map(|address| address.parse().unwrap()), "{text}");
+            assert_eq!(parse_server(text), expected.map(|address| address.parse().unwrap()), "{text}");
         }
     }
 

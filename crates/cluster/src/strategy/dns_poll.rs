@@ -69,7 +69,7 @@ impl DnsPoll {
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let query = section.required_string("query", "a string such as \"my-app.internal\"");
-        let node_basename = dns::read_base(section, "node_basename");
+        let node_basename = dns::read_basename(section, "node_basename");
         let mut config = Self::new("", "");
         config.polling_interval = section.milliseconds("polling_interval").unwrap_or(dns::DEFAULT_INTERVAL);
         config.family = dns::read_family(section);
@@ -85,7 +85,7 @@ impl Strategy for DnsPoll {
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        dns::check_base("node_basename", &self.node_basename)?;
+        dns::check_basename("node_basename", &self.node_basename)?;
         let config = self.clone();
         let lookup = dns::AddressLookup::new(Dns::new(self.options.clone()), &self.query, self.family);
         Ok(Box::pin(async move {

@@ -39,7 +39,7 @@ impl Epmd {
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
-        let hosts = section.names("hosts");
+        let hosts = section.node_names("hosts");
         section.milliseconds("timeout");
         Some(Arc::new(Self { hosts: hosts? }))
     }

@@ -37,9 +37,9 @@ use beamline_proto::NodeName;
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers};
 use crate::{Reports, config::Section};
 
-const FILE: &str = ".hosts.erlang";
+const FILE_NAME: &str = ".hosts.erlang";
 
-const MAX_FILE: u64 = 1 << 20;
+const MAX_FILE_SIZE: u64 = 1 << 20;
 
 /// The `erlang_hosts` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,13 +106,13 @@ impl ErlangHosts {
         let path = match &self.path {
             Some(path) => path.clone(),
             None => {
-                let home = env::var_os("HOME").map(|home| Path::new(&home).join(FILE));
-                let places = [Some(PathBuf::from(FILE)), home];
-                places.into_iter().flatten().find(|path| path.is_file()).ok_or(HostsError::NotFound)?
+                let home = env::var_os("HOME").map(|home| Path::new(&home).join(FILE_NAME));
+                let candidates = [Some(PathBuf::from(FILE_NAME)), home];
+                candidates.into_iter().flatten().find(|path| path.is_file()).ok_or(HostsError::NotFound)?
             }
         };
         let read = || {
-            if std::fs::metadata(&path)?.len() > MAX_FILE {
+            if std::fs::metadata(&path)?.len() > MAX_FILE_SIZE {
                 return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is larger than 1 MiB"));
             }
             std::fs::read_to_string(&path)
@@ -133,9 +133,9 @@ impl Strategy for ErlangHosts {
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         let config = self.clone();
         Ok(Box::pin(async move {
-            let mut known = LastAnswers::default();
+            let mut last_answers = LastAnswers::default();
             loop {
-                match round(&config, reports.epmd_port(), &mut known).await {
+                match poll(&config, reports.epmd_port(), &mut last_answers).await {
                     Ok(nodes) => reports.answer(nodes).await,
                     Err(error) => reports.failed_with(&error).await,
                 }
@@ -153,18 +153,18 @@ impl Strategy for ErlangHosts {
     }
 }
 
-async fn round(
+async fn poll(
     config: &ErlangHosts,
     port: u16,
-    known: &mut LastAnswers<String, Vec<NodeName>>,
+    last_answers: &mut LastAnswers<String, Vec<NodeName>>,
 ) -> Result<Vec<NodeName>, HostsError> {
     let hosts = config.hosts()?.into_iter().collect();
     let query =
         |host: String| async move { names_on(&host, port).await.map_err(|error| ErrorChain(&error).to_string()) };
-    if !known.refresh(&hosts, config.deadline, query).await && !hosts.is_empty() {
+    if !last_answers.refresh(&hosts, config.deadline, query).await && !hosts.is_empty() {
         return Err(HostsError::Silent { hosts: hosts.into_iter().collect() });
     }
-    Ok(known.iter().flat_map(|(_, nodes)| nodes).cloned().collect())
+    Ok(last_answers.iter().flat_map(|(_, nodes)| nodes).cloned().collect())
 }
 
 async fn names_on(host: &str, port: u16) -> io::Result<Vec<NodeName>> {
@@ -255,8 +255,8 @@ mod tests {
         let path = folder.path().join("hosts");
         std::fs::write(&path, "'127.0.0.1'.\n").unwrap();
         let config = ErlangHosts { path: Some(path), deadline: Duration::from_millis(20), ..ErlangHosts::default() };
-        let (port, mut known) = (silent.local_addr().unwrap().port(), LastAnswers::default());
-        let result = tokio::time::timeout(Duration::from_secs(4), round(&config, port, &mut known)).await;
+        let (port, mut last_answers) = (silent.local_addr().unwrap().port(), LastAnswers::default());
+        let result = tokio::time::timeout(Duration::from_secs(4), poll(&config, port, &mut last_answers)).await;
         assert!(matches!(result, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]));
     }
 }

@@ -57,10 +57,10 @@ use tracing::{debug, trace, warn};
 use super::{Running, StartFailure, Strategy};
 use crate::{Reports, config::Section};
 
-const MAX_PAUSE: Duration = Duration::from_millis(5000);
+const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
 
 /// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
-const EARLY_GAP: Duration = Duration::from_secs(1);
+const EARLY_HEARTBEAT_GAP: Duration = Duration::from_secs(1);
 
 /// The number of datagrams to read before yielding to other tasks.
 const BATCH: usize = 64;
@@ -148,7 +148,7 @@ impl Gossip {
         match config.check() {
             Ok(()) => Some(Arc::new(config)),
             Err((key, reason)) => {
-                section.wrong(key, &reason);
+                section.invalid(key, &reason);
                 None
             }
         }
@@ -167,26 +167,26 @@ impl Gossip {
     }
 
     /// Returns warnings about settings that only partly work or are misleading.
-    fn doubts(&self, own: &NodeName) -> Vec<String> {
-        let mut doubts = Vec::new();
+    fn warnings(&self, own: &NodeName) -> Vec<String> {
+        let mut warnings = Vec::new();
         if !self.if_addr.is_unspecified() && self.if_addr != self.multicast_addr {
-            doubts.push(format!(
+            warnings.push(format!(
                 "`if_addr` is {}, and most systems deliver no heartbeats to that address, so this node can be found \
                  but cannot find others; remove `if_addr` and select the interface with `multicast_if`",
                 self.if_addr
             ));
         }
         if self.broadcast_only && self.multicast_addr.is_multicast() {
-            doubts.push(format!(
+            warnings.push(format!(
                 "`broadcast_only` is set, so this node does not receive heartbeats sent to the multicast group {}; \
                  set `multicast_addr` to the network's broadcast address, such as \"255.255.255.255\"",
                 self.multicast_addr
             ));
         }
         if self.secret.is_some() && Secret::new(b"").decode(&self.packet(own)).is_ok() {
-            doubts.push("`secret` is empty, which is easy to guess; set a real secret or remove the key".to_owned());
+            warnings.push("`secret` is empty, which is easy to guess; set a real secret or remove the key".to_owned());
         }
-        doubts
+        warnings
     }
 
     /// Opens the socket with libcluster's options. Nodes on one host share the port through `SO_REUSEADDR` on Linux,
@@ -263,8 +263,8 @@ impl Gossip {
     ///
     /// # Errors
     /// Fails if the socket cannot be opened or the multicast group cannot be joined.
-    pub fn overhear(&self) -> Result<Overhearing, GossipError> {
-        Ok(Overhearing { socket: self.open()?, config: self.clone() })
+    pub fn listen(&self) -> Result<HeartbeatStream, GossipError> {
+        Ok(HeartbeatStream { socket: self.open()?, config: self.clone() })
     }
 
     fn packet(&self, own: &NodeName) -> Vec<u8> {
@@ -274,7 +274,7 @@ impl Gossip {
         }
     }
 
-    fn heard(&self, packet: &[u8]) -> Result<NodeName, Refused> {
+    fn decode(&self, packet: &[u8]) -> Result<NodeName, Refused> {
         match &self.secret {
             Some(secret) => secret.decode(packet),
             None => gossip::hear(packet),
@@ -282,14 +282,18 @@ impl Gossip {
     }
 }
 
-/// A receiver of gossip heartbeats, returned by [`Gossip::overhear`].
+/// A receiver of gossip heartbeats, returned by [`Gossip::listen`].
 #[derive(Debug)]
-pub struct Overhearing {
+pub struct HeartbeatStream {
     config: Gossip,
     socket: UdpSocket,
 }
 
-impl Overhearing {
+/// The old name of [`HeartbeatStream`].
+#[deprecated(since = "0.2.0", note = "use `HeartbeatStream`")]
+pub type Overhearing = HeartbeatStream;
+
+impl HeartbeatStream {
     /// Waits for the next datagram. Returns its source address, and either the announced node or the reason it was
     /// rejected.
     ///
@@ -298,7 +302,7 @@ impl Overhearing {
     pub async fn next(&self) -> io::Result<(SocketAddr, Result<NodeName, Refused>)> {
         let mut packet = [0; gossip::MAX_PACKET + 1];
         let (length, from) = self.socket.recv_from(&mut packet).await?;
-        Ok((from, self.config.heard(&packet[..length])))
+        Ok((from, self.config.decode(&packet[..length])))
     }
 }
 
@@ -309,8 +313,8 @@ impl Strategy for Gossip {
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         self.check().map_err(|(key, reason)| GossipError::Setting { key, reason })?;
-        for doubt in self.doubts(reports.own_name()) {
-            warn!("[libcluster:{}] {doubt}", reports.topology());
+        for warning in self.warnings(reports.own_name()) {
+            warn!("[libcluster:{}] {warning}", reports.topology());
         }
         let socket = self.open()?;
         Ok(Box::pin(run(self.clone(), socket, reports)))
@@ -321,7 +325,8 @@ impl Strategy for Gossip {
 async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
     let topology = reports.topology().to_owned();
-    let mut listener = Listener { config: &config, reports: &reports, plain_told: false, secret_told: false };
+    let mut listener =
+        Listener { config: &config, reports: &reports, plaintext_reported: false, secret_mismatch_reported: false };
     let mut packet = [0; gossip::MAX_PACKET + 1];
     let mut next = Instant::now();
     let mut last: Option<Instant> = None;
@@ -335,7 +340,7 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
                 }
                 let now = Instant::now();
                 last = Some(now);
-                next = now + MAX_PAUSE.mul_f64(rand::random_range(0.0002..=1.0));
+                next = now + MAX_HEARTBEAT_INTERVAL.mul_f64(rand::random_range(0.0002..=1.0));
             }
             readable = socket.readable() => {
                 let result = match readable {
@@ -351,7 +356,7 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
             }
             () = reports.unreachable() => {
                 // The peer we failed to dial may be able to dial us, so send the next heartbeat early.
-                let soonest = last.map_or_else(Instant::now, |last| last + EARLY_GAP);
+                let soonest = last.map_or_else(Instant::now, |last| last + EARLY_HEARTBEAT_GAP);
                 next = next.min(soonest.max(Instant::now()));
             }
         }
@@ -362,8 +367,8 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
 struct Listener<'a> {
     config: &'a Gossip,
     reports: &'a Reports,
-    plain_told: bool,
-    secret_told: bool,
+    plaintext_reported: bool,
+    secret_mismatch_reported: bool,
 }
 
 impl Listener<'_> {
@@ -375,22 +380,22 @@ impl Listener<'_> {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(error) => return Err(error),
             };
-            match self.config.heard(&packet[..length]) {
+            match self.config.decode(&packet[..length]) {
                 // An Elixir node without distribution also sends heartbeats, under a name that cannot be dialed.
                 Ok(node) if node == *self.reports.own_name() || node.as_str() == "nonode@nohost" => {}
                 Ok(node) => {
                     trace!("[libcluster:{}] received heartbeat from {node}", self.reports.topology());
-                    self.reports.sighting_at(node, from.ip());
+                    self.reports.announce_at(node, from.ip());
                 }
-                Err(Refused::Plain) if !std::mem::replace(&mut self.plain_told, true) => {
+                Err(Refused::Plain) if !std::mem::replace(&mut self.plaintext_reported, true) => {
                     let reason = format!("heartbeats without encryption from {from}; check that node's `secret`");
                     self.reports.foreign(reason).await;
                 }
-                Err(Refused::Encrypted) if !std::mem::replace(&mut self.secret_told, true) => {
-                    let reason = format!("datagrams from {from} look encrypted; check if that node has a `secret`");
+                Err(Refused::Encrypted) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
+                    let reason = format!("traffic from {from} looks encrypted; check if that node has a `secret`");
                     self.reports.foreign(reason).await;
                 }
-                Err(Refused::OtherSecret) if !std::mem::replace(&mut self.secret_told, true) => {
+                Err(Refused::OtherSecret) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
                     let reason = format!("decryption failed: {from} uses a different `secret` or is sending junk");
                     self.reports.foreign(reason).await;
                 }
@@ -431,16 +436,16 @@ mod tests {
     #[test]
     fn warns_about_misleading_settings() {
         let own = "a@b".parse().unwrap();
-        let doubts = |change: fn(&mut Gossip)| {
+        let warnings = |change: fn(&mut Gossip)| {
             let mut gossip = Gossip::default();
             change(&mut gossip);
-            gossip.doubts(&own).join(" ")
+            gossip.warnings(&own).join(" ")
         };
-        assert_eq!(doubts(|_| {}), "");
-        assert_eq!(doubts(|gossip| gossip.if_addr = gossip.multicast_addr), "");
-        assert_eq!(doubts(|gossip| gossip.secret = Some(Secret::new(b"s"))), "");
-        assert!(doubts(|gossip| gossip.if_addr = Ipv4Addr::new(192, 168, 1, 7)).starts_with("`if_addr` "));
-        assert!(doubts(|gossip| gossip.broadcast_only = true).starts_with("`broadcast_only` "));
-        assert!(doubts(|gossip| gossip.secret = Some(Secret::new(b""))).starts_with("`secret` "));
+        assert_eq!(warnings(|_| {}), "");
+        assert_eq!(warnings(|gossip| gossip.if_addr = gossip.multicast_addr), "");
+        assert_eq!(warnings(|gossip| gossip.secret = Some(Secret::new(b"s"))), "");
+        assert!(warnings(|gossip| gossip.if_addr = Ipv4Addr::new(192, 168, 1, 7)).starts_with("`if_addr` "));
+        assert!(warnings(|gossip| gossip.broadcast_only = true).starts_with("`broadcast_only` "));
+        assert!(warnings(|gossip| gossip.secret = Some(Secret::new(b""))).starts_with("`secret` "));
     }
 }

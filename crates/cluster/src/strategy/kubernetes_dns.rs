@@ -65,7 +65,7 @@ impl KubernetesDns {
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let service = section.required_string("service", "a string such as \"beam-cluster\"");
-        let application_name = dns::read_base(section, "application_name");
+        let application_name = dns::read_basename(section, "application_name");
         let mut config = Self::new("", "");
         config.polling_interval = section.milliseconds("polling_interval").unwrap_or(dns::DEFAULT_INTERVAL);
         config.family = dns::read_family(section);
@@ -81,9 +81,9 @@ impl Strategy for KubernetesDns {
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        dns::check_base("application_name", &self.application_name)?;
+        dns::check_basename("application_name", &self.application_name)?;
         let config = self.clone();
-        let lookup = dns::AddressLookup::new(dns::client(&self.options), &self.service, self.family);
+        let lookup = dns::AddressLookup::new(dns::caching_client(&self.options), &self.service, self.family);
         Ok(Box::pin(async move {
             let query = async || lookup.nodes(&config.application_name).await;
             dns::poll(&reports, config.polling_interval, query).await;

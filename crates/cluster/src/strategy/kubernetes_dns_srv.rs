@@ -37,7 +37,7 @@ use crate::{Reports, config::Section};
 /// The environment variable that overrides the cluster domain.
 pub const DOMAIN_VARIABLE: &str = "CLUSTER_DOMAIN";
 
-const DOMAIN: &str = "cluster.local.";
+const DEFAULT_DOMAIN: &str = "cluster.local.";
 
 /// The `kubernetes.dns_srv` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl KubernetesDnsSrv {
             application_name: application_name.into(),
             service: service.into(),
             namespace: namespace.into(),
-            cluster_domain: domain.unwrap_or_else(|| DOMAIN.to_owned()),
+            cluster_domain: domain.unwrap_or_else(|| DEFAULT_DOMAIN.to_owned()),
             polling_interval: dns::DEFAULT_INTERVAL,
             options: DnsOptions::default(),
         }
@@ -77,7 +77,7 @@ impl KubernetesDnsSrv {
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let service = section.required_string("service", "a string such as \"beam-cluster\"");
         let namespace = section.required_string("namespace", "a string such as \"default\"");
-        let application_name = dns::read_base(section, "application_name");
+        let application_name = dns::read_basename(section, "application_name");
         let mut config = Self::new("", "", "");
         config.polling_interval = section.milliseconds("polling_interval").unwrap_or(dns::DEFAULT_INTERVAL);
         dns::read_servers(section, &mut config.options);
@@ -97,8 +97,8 @@ impl Strategy for KubernetesDnsSrv {
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        dns::check_base("application_name", &self.application_name)?;
-        let (config, client, record) = (self.clone(), dns::client(&self.options), self.record());
+        dns::check_basename("application_name", &self.application_name)?;
+        let (config, client, record) = (self.clone(), dns::caching_client(&self.options), self.record());
         Ok(Box::pin(async move {
             let query = async || dns::names(&config.service, &config.application_name, client.targets(&record).await);
             dns::poll(&reports, config.polling_interval, query).await;

@@ -36,7 +36,6 @@
 //!
 //! [`kubernetes`] requires the cargo feature `kubernetes`, and the DNS strategies require `dns`.
 
-pub(crate) mod again;
 #[cfg(feature = "dns")]
 pub mod dns;
 #[cfg(feature = "dns")]
@@ -54,6 +53,7 @@ pub mod kubernetes_dns;
 pub mod kubernetes_dns_srv;
 mod last_answers;
 pub mod local_epmd;
+pub(crate) mod supervisor;
 
 use std::{any::Any, error::Error, fmt, pin::Pin, sync::Arc, time::Duration};
 
@@ -120,7 +120,7 @@ pub trait Strategy: Any + fmt::Debug + Send + Sync {
 const SHORT_RESTART_DELAY: Duration = Duration::from_secs(10);
 
 /// A function that builds a strategy from its `config` table.
-type Read = fn(&mut Section<'_>) -> Option<Arc<dyn Strategy>>;
+type ConfigReader = fn(&mut Section<'_>) -> Option<Arc<dyn Strategy>>;
 
 /// A strategy that a configuration can refer to by name.
 pub(crate) struct BuiltIn {
@@ -129,10 +129,10 @@ pub(crate) struct BuiltIn {
     /// The Elixir module.
     pub(crate) module: &'static str,
     /// The configuration reader, or the missing cargo feature if the strategy is not in this build.
-    pub(crate) read: Result<Read, &'static str>,
+    pub(crate) read: Result<ConfigReader, &'static str>,
 }
 
-const fn built_in(short: &'static str, module: &'static str, read: Result<Read, &'static str>) -> BuiltIn {
+const fn built_in(short: &'static str, module: &'static str, read: Result<ConfigReader, &'static str>) -> BuiltIn {
     BuiltIn { short, module, read }
 }
 
@@ -140,7 +140,7 @@ const fn built_in(short: &'static str, module: &'static str, read: Result<Read, 
 macro_rules! with_feature {
     ($feature:literal, $strategy:path) => {{
         #[cfg(feature = $feature)]
-        let read = Ok(<$strategy>::read as Read);
+        let read = Ok(<$strategy>::read as ConfigReader);
         #[cfg(not(feature = $feature))]
         let read = Err($feature);
         read
@@ -168,7 +168,7 @@ impl BuiltIn {
     }
 
     /// Returns the short names of the strategies in this build.
-    pub(crate) fn present() -> impl Iterator<Item = &'static str> {
+    pub(crate) fn available() -> impl Iterator<Item = &'static str> {
         BUILT_IN.iter().filter(|built_in| built_in.read.is_ok()).map(|built_in| built_in.short)
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::{
     name_server::{A, AAAA, FORMERR, NOTIMP, NXDOMAIN, NameServer, REFUSED, Reply, SERVFAIL},
-    strategies::Fake,
+    strategies::FakeNode,
 };
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -39,7 +39,7 @@ async fn caches_answers_for_at_most_30_seconds() {
         let left = answer.expires - Instant::now();
         assert!(left > Duration::from_secs(20) && left <= Dns::LONGEST, "{left:?}");
     }
-    assert_eq!(server.asked().len(), 1);
+    assert_eq!(server.questions().len(), 1);
 }
 
 #[tokio::test]
@@ -91,7 +91,7 @@ async fn uses_next_name_server_only_after_failure() {
     // NXDOMAIN is a valid answer, so the second server is not tried.
     *reply.lock().unwrap() = Reply::Error(NXDOMAIN);
     assert_eq!(query().await, Err(DnsReason::NxDomain));
-    assert_eq!(second.asked(), []);
+    assert_eq!(second.questions(), []);
     for failure in [Reply::Error(SERVFAIL), Reply::Error(REFUSED), Reply::Silence] {
         *reply.lock().unwrap() = failure;
         assert_eq!(query().await.unwrap(), ["10.0.0.2"]);
@@ -105,7 +105,7 @@ async fn queries_have_edns_unless_the_server_rejects_it() {
     let modern = NameServer::start(|_| Reply::addresses(&["10.0.0.1"])).await;
     let dns = Dns::new(NameServer::options(&[&modern]));
     assert_eq!(addresses(&dns, "app.", Some(Family::V4)).await.unwrap(), ["10.0.0.1"]);
-    assert!(modern.asked().iter().all(|question| question.has_edns), "{:?}", modern.asked());
+    assert!(modern.questions().iter().all(|question| question.has_edns), "{:?}", modern.questions());
 
     let old = NameServer::start(|question| match question.has_edns {
         true => Reply::Error(FORMERR),
@@ -140,7 +140,7 @@ async fn dns_poll_keeps_the_known_addresses_of_a_family_whose_query_fails() {
         _ => Reply::addresses(&["10.0.0.1", "fd00::1"]),
     });
     let server = server.await;
-    let node = Fake::new("a@127.0.0.1");
+    let node = FakeNode::new("a@127.0.0.1");
     let mut strategy = DnsPoll::new("b", "app.");
     (strategy.options, strategy.polling_interval) = (NameServer::options(&[&server]), Duration::from_millis(20));
     let cluster =
@@ -153,15 +153,15 @@ async fn dns_poll_keeps_the_known_addresses_of_a_family_whose_query_fails() {
 #[tokio::test]
 async fn dns_poll_ignores_ttl() {
     let server = NameServer::start(|_| Reply::addresses(&["10.0.0.1"])).await;
-    let node = Fake::new("a@127.0.0.1");
+    let node = FakeNode::new("a@127.0.0.1");
     let mut strategy = DnsPoll::new("a", "tasks.app");
     (strategy.options, strategy.family) = (NameServer::options(&[&server]), Some(Family::V4));
     strategy.polling_interval = Duration::from_millis(20);
     let topology = Topology::new("docker", strategy);
     let _cluster = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap();
     let begin = Instant::now();
-    while server.asked().len() < 3 {
-        assert!(begin.elapsed() < DEADLINE, "{:?}", server.asked());
+    while server.questions().len() < 3 {
+        assert!(begin.elapsed() < DEADLINE, "{:?}", server.questions());
         sleep(Duration::from_millis(5)).await;
     }
 }
@@ -202,5 +202,5 @@ async fn does_not_fall_back_to_wildcard_search_domain() {
     // domain.
     *reply.lock().unwrap() = Reply::Error(NXDOMAIN);
     assert_eq!(answer().await.unwrap_err().reason, DnsReason::NxDomain);
-    assert!(server.asked().iter().all(|question| question.name == full_name), "{:?}", server.asked());
+    assert!(server.questions().iter().all(|question| question.name == full_name), "{:?}", server.questions());
 }

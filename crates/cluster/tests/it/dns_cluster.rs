@@ -15,18 +15,18 @@ use tokio::{
 
 use crate::{
     name_server::{A, AAAA, NXDOMAIN, NameServer, REFUSED, Reply, SRV},
-    strategies::Fake,
+    strategies::FakeNode,
 };
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Mock epmds on several addresses, all using the same port.
-struct Epmds {
+struct MockEpmds {
     port: u16,
     names: Vec<Arc<Mutex<Option<String>>>>,
 }
 
-impl Epmds {
+impl MockEpmds {
     async fn start(hosts: &[&str]) -> Self {
         for _ in 0..100 {
             let first = TcpListener::bind((hosts[0], 0)).await.unwrap();
@@ -74,7 +74,7 @@ fn config(query: &str, server: &NameServer, port: u16) -> DnsCluster {
     config
 }
 
-async fn start(node: &Fake, config: DnsCluster) -> Cluster {
+async fn start(node: &FakeNode, config: DnsCluster) -> Cluster {
     Cluster::builder(node, Topologies::new()).topology(Topology::new("dns", config)).start().await.unwrap()
 }
 
@@ -99,7 +99,7 @@ async fn wait_for_nodes(cluster: &Cluster, expected: &[&str]) {
 
 #[tokio::test]
 async fn finds_nodes_with_any_name_through_all_record_types() {
-    let epmds = Epmds::start(&["127.0.10.1", "127.0.10.2", "::1"]).await;
+    let epmds = MockEpmds::start(&["127.0.10.1", "127.0.10.2", "::1"]).await;
     epmds.set(0, Some(&["shop-01", "rpc-1f3a-shop-01"]));
     epmds.set(1, Some(&["billing", "worker"]));
     epmds.set(2, Some(&["shop-01"]));
@@ -109,7 +109,7 @@ async fn finds_nodes_with_any_name_through_all_record_types() {
         ("two.internal.", A) => Reply::addresses(&["127.0.10.2"]),
         _ => Reply::Error(NXDOMAIN),
     });
-    let node = Fake::new("prices@127.0.10.9");
+    let node = FakeNode::new("prices@127.0.10.9");
     let cluster = start(&node, config("app.internal", &server.await, epmds.port)).await;
     let both = ["billing@127.0.10.2", "shop-01@127.0.10.1", "shop-01@::1", "worker@127.0.10.2"];
     wait_for_nodes(&cluster, &both).await;
@@ -128,7 +128,7 @@ async fn finds_nodes_with_any_name_through_all_record_types() {
 
 #[tokio::test]
 async fn keeps_nodes_when_an_epmd_or_query_fails() {
-    let epmds = Epmds::start(&["127.0.11.1", "127.0.11.2"]).await;
+    let epmds = MockEpmds::start(&["127.0.11.1", "127.0.11.2"]).await;
     epmds.set(0, Some(&["a"]));
     epmds.set(1, Some(&["b"]));
     let is_failing = Arc::new(Mutex::new(false));
@@ -140,7 +140,7 @@ async fn keeps_nodes_when_an_epmd_or_query_fails() {
     });
     let mut config = config("one.internal", &server.await, epmds.port);
     config.queries.push("two.internal".to_owned());
-    let cluster = start(&Fake::new("c@127.0.11.3"), config).await;
+    let cluster = start(&FakeNode::new("c@127.0.11.3"), config).await;
     wait_for_nodes(&cluster, &["a@127.0.11.1", "b@127.0.11.2"]).await;
     *is_failing.lock().unwrap() = true;
     epmds.set(1, None);
@@ -154,7 +154,7 @@ async fn keeps_nodes_when_an_epmd_or_query_fails() {
 
 #[tokio::test]
 async fn only_the_selected_nodes_are_found() {
-    let epmds = Epmds::start(&["127.0.12.1"]).await;
+    let epmds = MockEpmds::start(&["127.0.12.1"]).await;
     epmds.set(0, Some(&["shop-web", "shop-job", "billing-web"]));
     let server = NameServer::start(|_| Reply::addresses(&["127.0.12.1"])).await;
     for (selection, expected) in [
@@ -163,7 +163,7 @@ async fn only_the_selected_nodes_are_found() {
     ] {
         let mut config = config("app.internal", &server, epmds.port);
         config.nodes = selection;
-        wait_for_nodes(&start(&Fake::new("a@127.0.12.2"), config).await, expected).await;
+        wait_for_nodes(&start(&FakeNode::new("a@127.0.12.2"), config).await, expected).await;
     }
 }
 
@@ -173,7 +173,7 @@ async fn basename_needs_no_epmd() {
     let server = NameServer::start(move |_| Reply::Addresses(addresses.to_vec())).await;
     let mut config = config("app.internal", &server, 1);
     config.nodes = NodeSelection::Basename("shop".to_owned());
-    let cluster = start(&Fake::new("a@127.0.13.2"), config).await;
+    let cluster = start(&FakeNode::new("a@127.0.13.2"), config).await;
     // Addresses use Erlang's formatting.
     wait_for_nodes(&cluster, &["shop@127.0.13.1", "shop@::10.0.0.1", "shop@fdaa:0:1::2"]).await;
 }

@@ -25,36 +25,36 @@ use tokio::{
 };
 
 /// The mock server's response to one request.
-enum Answer {
-    Whole(u16, Value),
+enum MockResponse {
+    Json(u16, Value),
     /// Watch events, after which the response either stays open or ends.
     Watch {
         lines: Vec<Value>,
-        stays: bool,
+        stays_open: bool,
     },
 }
 
-fn error(code: u16, message: &str) -> Answer {
-    Answer::Whole(code, json!({"kind": "Status", "message": message, "code": code}))
+fn error(code: u16, message: &str) -> MockResponse {
+    MockResponse::Json(code, json!({"kind": "Status", "message": message, "code": code}))
 }
 
 /// An API server with scripted responses.
-struct Api {
+struct MockApi {
     port: u16,
-    asked: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
     folder: tempfile::TempDir,
 }
 
-impl Api {
-    async fn start(answer: impl FnMut(&str) -> Answer + Send + 'static) -> Self {
+impl MockApi {
+    async fn start(response: impl FnMut(&str) -> MockResponse + Send + 'static) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let asked: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (log, answer) = (asked.clone(), Arc::new(Mutex::new(answer)));
+        let requests: Arc<Mutex<Vec<String>>> = Arc::default();
+        let (log, response) = (requests.clone(), Arc::new(Mutex::new(response)));
         tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                tokio::spawn(serve(stream, log.clone(), answer.clone()));
+                tokio::spawn(serve(stream, log.clone(), response.clone()));
             }
         });
         let folder = tempfile::tempdir().unwrap();
@@ -65,15 +65,15 @@ impl Api {
             "contexts": [{"name": "c", "context": {"cluster": "c", "namespace": "default"}}]
         });
         std::fs::write(folder.path().join("config"), kubeconfig.to_string()).unwrap();
-        Self { port, asked, folder }
+        Self { port, requests, folder }
     }
 
-    fn asked(&self) -> Vec<String> {
-        self.asked.lock().unwrap().clone()
+    fn requests(&self) -> Vec<String> {
+        self.requests.lock().unwrap().clone()
     }
 
     /// Configures a shell script as the credential plugin.
-    fn tokens_by(&self, script: &str) {
+    fn set_credential_plugin(&self, script: &str) {
         let path = self.folder.path().join("config");
         let mut config: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
         let exec = json!({
@@ -94,7 +94,11 @@ impl Api {
     }
 }
 
-async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<String>>>, answer: Arc<Mutex<impl FnMut(&str) -> Answer>>) {
+async fn serve(
+    stream: TcpStream,
+    log: Arc<Mutex<Vec<String>>>,
+    response: Arc<Mutex<impl FnMut(&str) -> MockResponse>>,
+) {
     let mut stream = BufReader::new(stream);
     loop {
         let mut head = Vec::new();
@@ -107,24 +111,24 @@ async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<String>>>, answer: Arc<Mute
         let head = String::from_utf8(head).unwrap();
         let path = head.split(' ').nth(1).unwrap().to_owned();
         log.lock().unwrap().push(path.clone());
-        let answer = (answer.lock().unwrap())(&path);
-        match answer {
-            Answer::Whole(code, body) => {
+        let response = (response.lock().unwrap())(&path);
+        match response {
+            MockResponse::Json(code, body) => {
                 let body = body.to_string();
                 let text = format!("HTTP/1.1 {code} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 stream.get_mut().write_all(text.as_bytes()).await.unwrap();
             }
-            Answer::Watch { lines, stays } => {
+            MockResponse::Watch { lines, stays_open } => {
                 let mut text = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n".to_owned();
                 for line in lines {
                     let line = format!("{line}\n");
                     text += &format!("{:x}\r\n{line}\r\n", line.len());
                 }
-                if !stays {
+                if !stays_open {
                     text += "0\r\n\r\n";
                 }
                 stream.get_mut().write_all(text.as_bytes()).await.unwrap();
-                if stays {
+                if stays_open {
                     // Wait for the client to close the connection.
                     let _ = stream.read_until(b'\n', &mut Vec::new()).await;
                     return;
@@ -136,12 +140,12 @@ async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<String>>>, answer: Arc<Mute
 
 /// A connector whose dials always succeed.
 #[derive(Clone)]
-struct Fake {
+struct FakeNode {
     name: NodeName,
     connected: Arc<Mutex<BTreeSet<NodeName>>>,
 }
 
-impl Fake {
+impl FakeNode {
     fn new(name: &str) -> Self {
         Self { name: name.parse().unwrap(), connected: Arc::default() }
     }
@@ -157,7 +161,7 @@ impl Fake {
         (builder.start().await.unwrap(), events)
     }
 
-    async fn until_list(&self, expected: &[&str]) {
+    async fn wait_for_connections(&self, expected: &[&str]) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.list() != expected {
             assert!(Instant::now() < deadline, "timed out: connected to {:?}, expected {expected:?}", self.list());
@@ -166,7 +170,7 @@ impl Fake {
     }
 }
 
-impl Connector for Fake {
+impl Connector for FakeNode {
     type Error = Infallible;
 
     fn name(&self) -> &NodeName {
@@ -191,7 +195,7 @@ impl Connector for Fake {
     }
 }
 
-async fn kept(events: &mut ClusterEvents) -> String {
+async fn next_failure(events: &mut ClusterEvents) -> String {
     loop {
         match timeout(Duration::from_secs(60), events.next()).await.expect("timed out waiting for an event") {
             Some(ClusterEvent::AnswerKept { reason, .. }) => return reason.to_string(),
@@ -210,8 +214,11 @@ fn pod(name: &str, address: &str, version: u32) -> Value {
     })
 }
 
-fn pods(version: u32, pods: &[Value]) -> Answer {
-    Answer::Whole(200, json!({"kind": "PodList", "metadata": {"resourceVersion": version.to_string()}, "items": pods}))
+fn pods(version: u32, pods: &[Value]) -> MockResponse {
+    MockResponse::Json(
+        200,
+        json!({"kind": "PodList", "metadata": {"resourceVersion": version.to_string()}, "items": pods}),
+    )
 }
 
 fn event(kind: &str, object: Value) -> Value {
@@ -223,14 +230,14 @@ async fn reads_v1_endpoint_slices() {
     let groups: Value = serde_json::from_str(include_str!("../answers/discovery.json")).unwrap();
     let slices: Value = serde_json::from_str(include_str!("../answers/endpointslices_v1.json")).unwrap();
     let changed: Value = serde_json::from_str(include_str!("../answers/endpointslice_v1_changed.json")).unwrap();
-    let api = Api::start(move |path| match path.split('?').next().unwrap() {
-        "/apis/discovery.k8s.io" => Answer::Whole(200, groups.clone()),
-        _ if path.contains("watch=true") => Answer::Watch { lines: vec![changed.clone()], stays: true },
-        "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices" => Answer::Whole(200, slices.clone()),
+    let api = MockApi::start(move |path| match path.split('?').next().unwrap() {
+        "/apis/discovery.k8s.io" => MockResponse::Json(200, groups.clone()),
+        _ if path.contains("watch=true") => MockResponse::Watch { lines: vec![changed.clone()], stays_open: true },
+        "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices" => MockResponse::Json(200, slices.clone()),
         other => panic!("unexpected request for {other}"),
     })
     .await;
-    let node = Fake::new("app@10.244.1.9");
+    let node = FakeNode::new("app@10.244.1.9");
     let mut strategy = api.strategy(Lookup::EndpointSlices);
     strategy.mode = Mode::Hostname;
     strategy.service_name = Some("beam-cluster".to_owned());
@@ -245,14 +252,14 @@ async fn reads_v1_endpoint_slices() {
         }
     }
     assert_eq!(discovered, ["app-a-0", "app-a-1", "app-a-4"].map(name).into());
-    node.until_list(&["app-a-0", "app-a-1", "app-a-4"].map(name).each_ref().map(String::as_str)).await;
+    node.wait_for_connections(&["app-a-0", "app-a-1", "app-a-4"].map(name).each_ref().map(String::as_str)).await;
     let selector = "labelSelector=cluster%3Dbeam";
     let list = format!("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?{selector}");
-    assert_eq!(api.asked()[..2], ["/apis/discovery.k8s.io".to_owned(), list]);
+    assert_eq!(api.requests()[..2], ["/apis/discovery.k8s.io".to_owned(), list]);
     assert!(
-        api.asked()[2].contains("resourceVersion=4711&") && api.asked()[2].ends_with(selector),
+        api.requests()[2].contains("resourceVersion=4711&") && api.requests()[2].ends_with(selector),
         "{:?}",
-        api.asked()
+        api.requests()
     );
 }
 
@@ -261,7 +268,7 @@ async fn relists_after_410_event_or_status() {
     let gone = json!({"kind": "Status", "message": "too old resource version: 1 (9)", "code": 410});
     let mut lists = 0;
     let mut watches = 0;
-    let api = Api::start(move |path| {
+    let api = MockApi::start(move |path| {
         if !path.contains("watch=true") {
             lists += 1;
             let addresses = (1..=lists).map(|i| pod(&format!("p{i}"), &format!("10.0.0.{i}"), i));
@@ -271,66 +278,70 @@ async fn relists_after_410_event_or_status() {
         match watches {
             1 => {
                 assert!(path.contains("resourceVersion=10&"), "{path}");
-                Answer::Watch { lines: vec![event("ERROR", gone.clone())], stays: true }
+                MockResponse::Watch { lines: vec![event("ERROR", gone.clone())], stays_open: true }
             }
             2 => {
                 assert!(path.contains("resourceVersion=20&"), "{path}");
                 error(410, "too old resource version")
             }
-            _ => Answer::Watch { lines: vec![event("DELETED", pod("p2", "10.0.0.2", 31))], stays: true },
+            _ => MockResponse::Watch { lines: vec![event("DELETED", pod("p2", "10.0.0.2", 31))], stays_open: true },
         }
     })
     .await;
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, _events) = node.start(api.strategy(Lookup::Pods)).await;
-    node.until_list(&["app@10.0.0.1", "app@10.0.0.3"]).await;
+    node.wait_for_connections(&["app@10.0.0.1", "app@10.0.0.3"]).await;
 }
 
 #[tokio::test]
 async fn watch_resumes_from_last_version() {
     let mut watches = 0;
-    let api = Api::start(move |path| {
+    let api = MockApi::start(move |path| {
         if !path.contains("watch=true") {
             return pods(10, &[pod("p1", "10.0.0.1", 1)]);
         }
         watches += 1;
         let bookmark = json!({"kind": "Pod", "metadata": {"resourceVersion": "50"}});
         match watches {
-            1 => Answer::Watch {
+            1 => MockResponse::Watch {
                 lines: vec![event("ADDED", pod("p2", "10.0.0.2", 20)), event("BOOKMARK", bookmark)],
-                stays: false,
+                stays_open: false,
             },
-            _ => Answer::Watch { lines: vec![event("MODIFIED", pod("p1", "10.0.0.3", 51))], stays: true },
+            _ => MockResponse::Watch { lines: vec![event("MODIFIED", pod("p1", "10.0.0.3", 51))], stays_open: true },
         }
     })
     .await;
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, _events) = node.start(api.strategy(Lookup::Pods)).await;
-    node.until_list(&["app@10.0.0.2", "app@10.0.0.3"]).await;
-    let asked = api.asked();
-    assert_eq!(asked.len(), 3, "{asked:?}");
-    assert!(asked[2].contains("resourceVersion=50&"), "{asked:?}");
+    node.wait_for_connections(&["app@10.0.0.2", "app@10.0.0.3"]).await;
+    let requests = api.requests();
+    assert_eq!(requests.len(), 3, "{requests:?}");
+    assert!(requests[2].contains("resourceVersion=50&"), "{requests:?}");
 }
 
 #[tokio::test]
 async fn polls_and_retries_without_watch_permission() {
     let mut lists = 0;
-    let api = Api::start(move |path| {
+    let api = MockApi::start(move |path| {
         if path.contains("watch=true") {
             let allowed = lists > 15;
             let lines = vec![event("ADDED", pod("late", "10.0.0.99", 99))];
-            return if allowed { Answer::Watch { lines, stays: true } } else { error(403, "cannot watch resource") };
+            return if allowed {
+                MockResponse::Watch { lines, stays_open: true }
+            } else {
+                error(403, "cannot watch resource")
+            };
         }
         lists += 1;
         pods(lists, &[pod("p", &format!("10.0.0.{}", lists.min(5)), lists)])
     })
     .await;
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
-    node.until_list(&["app@10.0.0.5"]).await;
-    node.until_list(&["app@10.0.0.5", "app@10.0.0.99"]).await;
+    node.wait_for_connections(&["app@10.0.0.5"]).await;
+    node.wait_for_connections(&["app@10.0.0.5", "app@10.0.0.99"]).await;
     let watches: Vec<_> =
-        api.asked().iter().enumerate().filter(|(_, path)| path.contains("watch")).map(|(at, _)| at).collect();
+        api.requests().iter().enumerate().filter(|(_, path)| path.contains("watch")).map(|(at, _)| at).collect();
     assert_eq!(watches, [1, 3, 6, 11, 20]);
     // Falling back to polling is not reported as a failure.
     while let Ok(Some(event)) = timeout(Duration::from_millis(50), events.next()).await {
@@ -342,15 +353,15 @@ async fn polls_and_retries_without_watch_permission() {
 async fn api_errors_are_reported_once_and_keep_connections() {
     let broken: Arc<Mutex<Option<u16>>> = Arc::default();
     let status = broken.clone();
-    let api = Api::start(move |path| match *status.lock().unwrap() {
+    let api = MockApi::start(move |path| match *status.lock().unwrap() {
         Some(code) => error(code, &format!("message of {code}")),
         None if path.contains("watch=true") => error(403, "no"),
         None => pods(1, &[pod("p", "10.0.0.1", 1)]),
     })
     .await;
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
-    node.until_list(&["app@10.0.0.1"]).await;
+    node.wait_for_connections(&["app@10.0.0.1"]).await;
     let server = format!("http://127.0.0.1:{}", api.port);
     for (code, expected) in [
         (
@@ -364,13 +375,13 @@ async fn api_errors_are_reported_once_and_keep_connections() {
         (404, "cannot query kubernetes (404 Not Found): message of 404".to_owned()),
         (500, "cannot query kubernetes (500 Internal Server Error): message of 500".to_owned()),
     ] {
-        let before = api.asked().len();
+        let before = api.requests().len();
         *broken.lock().unwrap() = Some(code);
-        let reason = kept(&mut events).await;
+        let reason = next_failure(&mut events).await;
         assert!(reason.starts_with(&expected), "{reason}");
         // Further failed requests produce no more events.
         let deadline = Instant::now() + Duration::from_secs(20);
-        while api.asked().len() < before + 10 {
+        while api.requests().len() < before + 10 {
             assert!(Instant::now() < deadline);
             sleep(Duration::from_millis(5)).await;
         }
@@ -385,33 +396,33 @@ async fn api_errors_are_reported_once_and_keep_connections() {
 async fn empty_list_checks_whether_namespace_exists() {
     let exists: Arc<Mutex<bool>> = Arc::default();
     let state = exists.clone();
-    let api = Api::start(move |path| match path {
+    let api = MockApi::start(move |path| match path {
         "/api/v1/namespaces/default" if *state.lock().unwrap() => error(403, "cannot get resource \"namespaces\""),
         "/api/v1/namespaces/default" => error(404, "namespaces \"default\" not found"),
         _ if path.contains("watch=true") => error(403, "no"),
         _ => pods(1, &[]),
     })
     .await;
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
-    assert_eq!(kept(&mut events).await, "the namespace \"default\" does not exist in this Kubernetes cluster");
+    assert_eq!(next_failure(&mut events).await, "the namespace \"default\" does not exist in this Kubernetes cluster");
     *exists.lock().unwrap() = true;
-    let reason = kept(&mut events).await;
+    let reason = next_failure(&mut events).await;
     assert_eq!(reason, "no pods in the namespace \"default\" match kubernetes_selector \"cluster=beam\"");
 }
 
 #[tokio::test]
 async fn reports_server_without_endpoint_slices() {
-    let api = Api::start(|_| error(404, "the server could not find the requested resource")).await;
-    let node = Fake::new("app@10.0.0.9");
+    let api = MockApi::start(|_| error(404, "the server could not find the requested resource")).await;
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::EndpointSlices)).await;
-    let reason = kept(&mut events).await;
+    let reason = next_failure(&mut events).await;
     assert!(reason.starts_with("this Kubernetes API does not support endpointslices; set "), "{reason}");
 }
 
 #[tokio::test]
 async fn errors_omit_credential_plugin_input_and_output() {
-    let api = Api::start(|_| pods(1, &[])).await;
+    let api = MockApi::start(|_| pods(1, &[])).await;
     // Building the client runs the plugin twice. The token has expired, so the request runs it a third time, which
     // fails.
     let credential = json!({
@@ -419,31 +430,31 @@ async fn errors_omit_credential_plugin_input_and_output() {
         "status": {"token": "hunter2", "expirationTimestamp": "2020-01-01T00:00:00Z"}
     });
     let runs = api.folder.path().join("runs");
-    api.tokens_by(&format!(
+    api.set_credential_plugin(&format!(
         "echo >>{runs:?}; if [ $(wc -l <{runs:?}) -gt 2 ]; then echo $SECRET; echo $SECRET >&2; exit 3; fi; echo '{credential}'"
     ));
-    let node = Fake::new("app@10.0.0.9");
+    let node = FakeNode::new("app@10.0.0.9");
     let (_cluster, mut events) = node.start(api.strategy(Lookup::Pods)).await;
     for expected in ["request to kubernetes failed!: ", "cannot access the Kubernetes API with this kubeconfig: "] {
-        let reason = kept(&mut events).await;
+        let reason = next_failure(&mut events).await;
         assert!(reason.starts_with(expected) && reason.ends_with(": sh failed with exit status: 3"), "{reason}");
     }
-    assert!(api.asked().is_empty());
+    assert!(api.requests().is_empty());
 }
 
 #[tokio::test]
 async fn hanging_credential_plugin_is_reported_and_not_restarted() {
-    let api = Api::start(|path| if path.contains("watch=true") { error(403, "no") } else { pods(1, &[]) }).await;
+    let api = MockApi::start(|path| if path.contains("watch=true") { error(403, "no") } else { pods(1, &[]) }).await;
     let (runs, release) = (api.folder.path().join("runs"), api.folder.path().join("on"));
-    api.tokens_by(&format!("echo >>{runs:?}; while ! [ -e {release:?} ]; do sleep 0.05; done; exit 3"));
-    let node = Fake::new("app@10.0.0.9");
+    api.set_credential_plugin(&format!("echo >>{runs:?}; while ! [ -e {release:?} ]; do sleep 0.05; done; exit 3"));
+    let node = FakeNode::new("app@10.0.0.9");
     let mut strategy = api.strategy(Lookup::Pods);
     strategy.deadline = Duration::from_millis(200);
     let (_cluster, mut events) = node.start(strategy).await;
-    let reason = kept(&mut events).await;
+    let reason = next_failure(&mut events).await;
     assert!(reason.starts_with("cannot load the Kubernetes credentials: timed out after 0.2 s"), "{reason}");
     sleep(Duration::from_millis(600)).await;
     assert_eq!(std::fs::read(&runs).unwrap().len(), 1);
     std::fs::write(release, "").unwrap();
-    assert!(kept(&mut events).await.ends_with(": sh failed with exit status: 3"));
+    assert!(next_failure(&mut events).await.ends_with(": sh failed with exit status: 3"));
 }

@@ -48,7 +48,7 @@ impl Reply {
 
 pub(crate) struct NameServer {
     address: SocketAddr,
-    asked: Arc<Mutex<Vec<Question>>>,
+    questions: Arc<Mutex<Vec<Question>>>,
 }
 
 impl NameServer {
@@ -56,8 +56,8 @@ impl NameServer {
     pub(crate) async fn start(mut reply: impl FnMut(&Question) -> Reply + Send + 'static) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = socket.local_addr().unwrap();
-        let asked: Arc<Mutex<Vec<Question>>> = Arc::default();
-        let log = asked.clone();
+        let questions: Arc<Mutex<Vec<Question>>> = Arc::default();
+        let log = questions.clone();
         tokio::spawn(async move {
             let mut packet = [0; 4096];
             loop {
@@ -70,11 +70,11 @@ impl NameServer {
                 }
             }
         });
-        Self { address, asked }
+        Self { address, questions }
     }
 
-    pub(crate) fn asked(&self) -> Vec<Question> {
-        self.asked.lock().unwrap().clone()
+    pub(crate) fn questions(&self) -> Vec<Question> {
+        self.questions.lock().unwrap().clone()
     }
 
     /// Returns options that use only `servers`, with no search domains.

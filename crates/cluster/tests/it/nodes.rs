@@ -25,7 +25,7 @@ async fn node(name: &str, epmd: &Server) -> Node {
     Node::builder(name).cookie("c").epmd(epmd).start().await.unwrap()
 }
 
-async fn six(epmd: &Server, topology: &Topology) -> Vec<(Node, Cluster)> {
+async fn start_six_nodes(epmd: &Server, topology: &Topology) -> Vec<(Node, Cluster)> {
     let mut started = Vec::new();
     for i in 1..=6 {
         let node = node(&format!("n{i}@127.0.0.1"), epmd).await;
@@ -36,7 +36,7 @@ async fn six(epmd: &Server, topology: &Topology) -> Vec<(Node, Cluster)> {
     started
 }
 
-async fn until_whole(nodes: &[(Node, Cluster)], within: Duration) {
+async fn wait_for_full_mesh(nodes: &[(Node, Cluster)], within: Duration) {
     let (mut took, mut last) = (Duration::ZERO, Instant::now());
     while !nodes.iter().all(|(node, _)| node.list().len() == nodes.len() - 1) {
         let lists: Vec<_> = nodes.iter().map(|(node, _)| node.list()).collect();
@@ -55,8 +55,8 @@ async fn six_nodes_connect_by_gossip_within_half_a_second() {
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
     gossip.multicast_addr = Ipv4Addr::new(239, 255, 77, 2);
     let epmd = epmd().await;
-    let nodes = six(&epmd, &Topology::new("gossip", gossip)).await;
-    until_whole(&nodes, Duration::from_millis(500)).await;
+    let nodes = start_six_nodes(&epmd, &Topology::new("gossip", gossip)).await;
+    wait_for_full_mesh(&nodes, Duration::from_millis(500)).await;
     let peer = nodes[5].0.name().clone();
     nodes[0].0.ping(&peer).await.unwrap();
 }
@@ -66,8 +66,8 @@ async fn six_nodes_connect_by_epmd() {
     let epmd = epmd().await;
     let mut local_epmd = LocalEpmd::default();
     local_epmd.port = Some(epmd.port());
-    let nodes = six(&epmd, &Topology::new("local_epmd", local_epmd)).await;
-    until_whole(&nodes, Duration::from_secs(5)).await;
+    let nodes = start_six_nodes(&epmd, &Topology::new("local_epmd", local_epmd)).await;
+    wait_for_full_mesh(&nodes, Duration::from_secs(5)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,14 +78,14 @@ async fn reconnects_within_a_second_and_rejects_wrong_cookie() {
     gossip.multicast_addr = Ipv4Addr::new(239, 255, 77, 4);
     let epmd = epmd().await;
     let topology = Topology::new("gossip", gossip);
-    let nodes = six(&epmd, &topology).await;
-    until_whole(&nodes, Duration::from_secs(5)).await;
+    let nodes = start_six_nodes(&epmd, &topology).await;
+    wait_for_full_mesh(&nodes, Duration::from_secs(5)).await;
     for round in 0..3 {
         let peer = nodes[round + 1].0.name().clone();
         let events = &mut nodes[0].0.events();
         assert!(nodes[0].0.disconnect(&peer));
         while !matches!(events.next().await, Some(NodeEvent::Down { .. })) {}
-        until_whole(&nodes, Duration::from_secs(1)).await;
+        wait_for_full_mesh(&nodes, Duration::from_secs(1)).await;
     }
     let address = Epmd::External(Client::local(epmd.port()).address());
     let outsider = Node::builder("stranger@127.0.0.1").cookie("another").epmd(address).start().await.unwrap();
@@ -106,7 +106,7 @@ async fn reconnects_within_a_second_and_rejects_wrong_cookie() {
 }
 
 /// Waits until the topology's peers satisfy `condition`.
-async fn until_peers(cluster: &Cluster, what: &str, condition: impl Fn(&[PeerStatus]) -> bool) {
+async fn wait_for_peers(cluster: &Cluster, what: &str, condition: impl Fn(&[PeerStatus]) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let peers = cluster.status().topologies[0].peers.clone();
@@ -127,17 +127,17 @@ async fn restarted_node_is_connected_after_delay_or_when_it_dials() {
         let peer = theirs.name().clone();
         let topology = Topology::new("fixed", beamline_cluster::Epmd::new([peer.clone()])).restart_delay(delay);
         let cluster = Cluster::builder(&ours, [topology].into_iter().collect()).start().await.unwrap();
-        until_peers(&cluster, "the peer is connected", is_connected).await;
+        wait_for_peers(&cluster, "the peer is connected", is_connected).await;
         theirs.stop().await;
         let theirs = node("theirs@127.0.0.1", &epmd).await;
         let has_restarted =
             |peer: &PeerStatus| peer.last_failure.as_ref().is_some_and(|reason| reason.contains("BL605"));
         if delay == Duration::MAX {
-            until_peers(&cluster, "the restart is detected", |peers| peers.iter().any(has_restarted)).await;
+            wait_for_peers(&cluster, "the restart is detected", |peers| peers.iter().any(has_restarted)).await;
             assert!(theirs.list().is_empty());
             theirs.connect(ours.name()).await.unwrap();
         }
-        until_peers(&cluster, "the peer is reconnected", is_connected).await;
+        wait_for_peers(&cluster, "the peer is reconnected", is_connected).await;
         assert_eq!(theirs.list(), [ours.name().clone()]);
         ours.stop().await;
         theirs.stop().await;
@@ -157,7 +157,7 @@ async fn node_listed_by_its_own_address_reports_no_failure() {
     let mut events = builder.events();
     let cluster = builder.start().await.unwrap();
     assert!(matches!(events.next().await, Some(ClusterEvent::Discovered { .. })));
-    until_peers(&cluster, "the alias is recognised", <[PeerStatus]>::is_empty).await;
+    wait_for_peers(&cluster, "the alias is recognised", <[PeerStatus]>::is_empty).await;
     drop(cluster);
     assert_eq!(events.next().await, None, "no dial was reported as failed");
 }

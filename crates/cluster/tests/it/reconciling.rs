@@ -19,9 +19,9 @@ use tokio::{sync::watch, time::Instant};
 
 /// A strategy that reports each result the test sends it.
 #[derive(Debug)]
-struct Told(watch::Receiver<Result<Vec<NodeName>, String>>);
+struct Scripted(watch::Receiver<Result<Vec<NodeName>, String>>);
 
-impl Strategy for Told {
+impl Strategy for Scripted {
     fn name(&self) -> &str {
         "Scripted"
     }
@@ -43,9 +43,9 @@ impl Strategy for Told {
 
 /// A strategy that panics in its first run and in its second start, and then works.
 #[derive(Debug, Default)]
-struct Shaky(AtomicU32);
+struct Flaky(AtomicU32);
 
-impl Strategy for Shaky {
+impl Strategy for Flaky {
     fn name(&self) -> &str {
         "Flaky"
     }
@@ -63,7 +63,7 @@ impl Strategy for Shaky {
 
 /// A connector whose dials hang or are refused for selected nodes.
 #[derive(Clone)]
-struct Net {
+struct FakeNetwork {
     name: NodeName,
     connected: watch::Sender<BTreeSet<NodeName>>,
     refusing: Arc<Mutex<BTreeSet<NodeName>>>,
@@ -73,7 +73,7 @@ struct Net {
 #[error("refused")]
 struct Refused;
 
-impl Connector for Net {
+impl Connector for FakeNetwork {
     type Error = Refused;
 
     fn name(&self) -> &NodeName {
@@ -113,20 +113,23 @@ impl Connector for Net {
     }
 }
 
-fn net() -> Net {
-    Net { name: "me@here".parse().unwrap(), connected: watch::Sender::default(), refusing: Arc::default() }
+fn net() -> FakeNetwork {
+    FakeNetwork { name: "me@here".parse().unwrap(), connected: watch::Sender::default(), refusing: Arc::default() }
 }
 
 fn names(names: &[&str]) -> Vec<NodeName> {
     names.iter().map(|name| name.parse().unwrap()).collect()
 }
 
-fn told(name: &str) -> (watch::Sender<Result<Vec<NodeName>, String>>, Topology) {
+fn scripted(name: &str) -> (watch::Sender<Result<Vec<NodeName>, String>>, Topology) {
     let (sender, receiver) = watch::channel(Ok(vec![]));
-    (sender, Topology::new(name, Told(receiver)))
+    (sender, Topology::new(name, Scripted(receiver)))
 }
 
-fn builder(net: &Net, topologies: impl IntoIterator<Item = Topology>) -> (ClusterBuilder<Net>, ClusterEvents) {
+fn builder(
+    net: &FakeNetwork,
+    topologies: impl IntoIterator<Item = Topology>,
+) -> (ClusterBuilder<FakeNetwork>, ClusterEvents) {
     let builder = Cluster::builder(net, topologies.into_iter().collect::<Topologies>());
     let events = builder.events();
     (builder, events)
@@ -155,7 +158,7 @@ fn node_of(event: ClusterEvent) -> (&'static str, String) {
 #[tokio::test(start_paused = true)]
 async fn error_keeps_last_answer_and_hanging_dial_blocks_no_other() {
     let net = net();
-    let (results, topology) = told("ours");
+    let (results, topology) = scripted("ours");
     let (builder, mut events) = builder(&net, [topology]);
     results.send(Ok(names(&["hanging@h", "a@h"]))).unwrap();
     let cluster = builder.start().await.unwrap();
@@ -180,8 +183,8 @@ async fn error_keeps_last_answer_and_hanging_dial_blocks_no_other() {
 async fn disconnects_after_grace_period_unless_another_topology_lists_the_node() {
     let net = net();
     net.connected.send_modify(|connected| connected.extend(names(&["other@h"])));
-    let (first_results, first) = told("first");
-    let (second_results, second) = told("second");
+    let (first_results, first) = scripted("first");
+    let (second_results, second) = scripted("second");
     let grace = Duration::from_secs(7);
     let (builder, mut events) = builder(&net, [first.grace(grace), second.grace(grace)]);
     first_results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
@@ -212,7 +215,7 @@ async fn disconnects_after_grace_period_unless_another_topology_lists_the_node()
 #[tokio::test(start_paused = true)]
 async fn longer_grace_period_wins() {
     let net = net();
-    let ((short_results, short), (long_results, long)) = (told("short"), told("long"));
+    let ((short_results, short), (long_results, long)) = (scripted("short"), scripted("long"));
     let seconds = Duration::from_secs;
     let (builder, mut events) = builder(&net, [short.grace(seconds(1)), long.grace(seconds(30))]);
     for results in [&short_results, &long_results] {
@@ -230,7 +233,7 @@ async fn longer_grace_period_wins() {
 
 #[tokio::test(start_paused = true)]
 async fn infinite_grace_period_never_disconnects() {
-    let (net, (results, topology)) = (net(), told("one"));
+    let (net, (results, topology)) = (net(), scripted("one"));
     let (builder, mut events) = builder(&net, [topology.grace(Duration::MAX)]);
     let cluster = builder.start().await.unwrap();
     results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
@@ -250,7 +253,7 @@ async fn infinite_grace_period_never_disconnects() {
 #[tokio::test(start_paused = true)]
 async fn never_disconnects_without_prune() {
     let net = net();
-    let (results, topology) = told("ours");
+    let (results, topology) = scripted("ours");
     let (builder, mut events) = builder(&net, [topology.prune(false)]);
     results.send(Ok(names(&["a@h"]))).unwrap();
     let _cluster = builder.start().await.unwrap();
@@ -264,7 +267,7 @@ async fn never_disconnects_without_prune() {
 async fn last_answer_outlives_the_strategy() {
     let net = net();
     net.refusing.lock().unwrap().extend(names(&["a@h"]));
-    let (results, topology) = told("ours");
+    let (results, topology) = scripted("ours");
     let (builder, mut events) = builder(&net, [topology]);
     results.send(Ok(names(&["a@h"]))).unwrap();
     let cluster = builder.start().await.unwrap();
@@ -281,7 +284,7 @@ async fn last_answer_outlives_the_strategy() {
 #[tokio::test(start_paused = true)]
 async fn restarts_panicking_strategy_with_backoff() {
     let (net, begin) = (net(), Instant::now());
-    let (builder, mut events) = builder(&net, [Topology::new("ours", Shaky::default())]);
+    let (builder, mut events) = builder(&net, [Topology::new("ours", Flaky::default())]);
     let _cluster = builder.start().await.unwrap();
     assert!(matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if reason.contains("panicked")));
     assert_eq!(node_of(next(&mut events).await), ("connected", "a@h".to_owned()));
@@ -290,8 +293,8 @@ async fn restarts_panicking_strategy_with_backoff() {
 
 #[tokio::test(start_paused = true)]
 async fn rejects_duplicate_topology_names() {
-    let (_first, first) = told("ours");
-    let (_second, second) = told("ours");
+    let (_first, first) = scripted("ours");
+    let (_second, second) = scripted("ours");
     let error = builder(&net(), [first, second]).0.start().await.unwrap_err();
     assert_eq!(error.to_string(), "two topologies are named \"ours\"; rename one of them");
 }
@@ -303,7 +306,7 @@ async fn records_metrics() {
     let _guard = metrics::set_default_local_recorder(&recorder);
     let net = net();
     net.refusing.lock().unwrap().extend(names(&["b@h"]));
-    let (results, topology) = told("ours");
+    let (results, topology) = scripted("ours");
     let (builder, mut events) = builder(&net, [topology]);
     results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
     let _cluster = builder.start().await.unwrap();

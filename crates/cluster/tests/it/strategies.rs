@@ -19,14 +19,14 @@ use tokio::time::{Instant, sleep};
 
 /// A connector whose dials always succeed.
 #[derive(Clone)]
-pub(crate) struct Fake {
+pub(crate) struct FakeNode {
     name: NodeName,
     dialed: Arc<Mutex<Vec<NodeName>>>,
     /// The address hints received from discovery.
     hints: Arc<Mutex<Vec<(String, IpAddr)>>>,
 }
 
-impl Fake {
+impl FakeNode {
     pub(crate) fn new(name: &str) -> Self {
         Self { name: name.parse().unwrap(), dialed: Arc::default(), hints: Arc::default() }
     }
@@ -36,7 +36,7 @@ impl Fake {
     }
 }
 
-impl Connector for Fake {
+impl Connector for FakeNode {
     type Error = Infallible;
 
     fn name(&self) -> &NodeName {
@@ -78,7 +78,7 @@ fn on_loopback(port: u16) -> Gossip {
     gossip
 }
 
-async fn start(node: &Fake, topology: Topology) -> Cluster {
+async fn start(node: &FakeNode, topology: Topology) -> Cluster {
     Cluster::builder(node, Topologies::new()).topology(topology).start().await.unwrap()
 }
 
@@ -104,7 +104,7 @@ fn neighbour(config: &Gossip) -> std::net::UdpSocket {
 #[tokio::test]
 async fn heartbeats_of_nodes_without_distribution_are_ignored() {
     let config = on_loopback(free_udp_port());
-    let node = Fake::new("me@here");
+    let node = FakeNode::new("me@here");
     let _cluster = start(&node, Topology::new("gossip", config.clone())).await;
     let socket = neighbour(&config);
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
@@ -120,7 +120,7 @@ async fn heartbeats_of_nodes_without_distribution_are_ignored() {
 #[tokio::test]
 async fn six_nodes_find_each_other_with_first_heartbeats() {
     let config = on_loopback(free_udp_port());
-    let nodes: Vec<_> = (1..=6).map(|i| Fake::new(&format!("n{i}@127.0.0.1"))).collect();
+    let nodes: Vec<_> = (1..=6).map(|i| FakeNode::new(&format!("n{i}@127.0.0.1"))).collect();
     let mut clusters = Vec::new();
     for node in &nodes {
         clusters.push(start(node, Topology::new("gossip", config.clone())).await);
@@ -135,7 +135,7 @@ async fn six_nodes_find_each_other_with_first_heartbeats() {
 async fn shares_port_and_sends_first_heartbeat_immediately() {
     let config = on_loopback(free_udp_port());
     let neighbour = neighbour(&config);
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let begin = Instant::now();
     let cluster = start(&node, Topology::new("gossip", config.clone())).await;
     let mut events = cluster.events();
@@ -164,7 +164,7 @@ async fn shares_port_and_sends_first_heartbeat_immediately() {
 async fn survives_a_hundred_thousand_junk_datagrams() {
     let config = on_loopback(free_udp_port());
     let neighbour = neighbour(&config);
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let _cluster = start(&node, Topology::new("gossip", config.clone())).await;
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
     let flood = neighbour.try_clone().unwrap();
@@ -193,7 +193,7 @@ async fn survives_a_hundred_thousand_junk_datagrams() {
 #[tokio::test]
 async fn dropping_the_cluster_closes_its_socket() {
     let config = on_loopback(free_udp_port());
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let cluster = start(&node, Topology::new("gossip", config.clone())).await;
     drop(cluster);
     // An exclusive bind only succeeds once the gossip socket is closed.
@@ -220,7 +220,7 @@ async fn local_epmd_finds_existing_and_later_nodes() {
     let port = server.port();
     let _me = registered(port, "me").await;
     let _early = registered(port, "early").await;
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let mut local_epmd = LocalEpmd::default();
     local_epmd.port = Some(port);
     local_epmd.polling_interval = Duration::from_millis(20);
@@ -234,7 +234,7 @@ async fn local_epmd_finds_existing_and_later_nodes() {
 #[tokio::test]
 async fn local_epmd_waits_for_epmd_to_start() {
     let port = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let mut local_epmd = LocalEpmd::default();
     local_epmd.port = Some(port);
     local_epmd.polling_interval = Duration::from_millis(20);
@@ -253,7 +253,7 @@ async fn accepts_only_heartbeats_with_the_same_secret() {
     let mut secret = config.clone();
     secret.secret = Some(Secret::new(b"somepassword"));
     let neighbour = neighbour(&config);
-    let node = Fake::new("me@here");
+    let node = FakeNode::new("me@here");
     let builder = Cluster::builder(&node, Topologies::new()).topology(Topology::new("gossip", secret));
     let mut events = builder.events();
     let _cluster = builder.start().await.unwrap();
@@ -293,7 +293,7 @@ async fn nodes_with_a_secret_and_broadcast_find_each_other() {
     config.multicast_if = None;
     // The broadcast address of loopback's network.
     config.multicast_addr = Ipv4Addr::new(127, 255, 255, 255);
-    let (a, b) = (Fake::new("a@h"), Fake::new("b@h"));
+    let (a, b) = (FakeNode::new("a@h"), FakeNode::new("b@h"));
     let _a = start(&a, Topology::new("gossip", config.clone())).await;
     let _b = start(&b, Topology::new("gossip", config)).await;
     until("either node to dial the other", || a.dialed().contains("b@h") || b.dialed().contains("a@h")).await;
@@ -303,7 +303,7 @@ async fn nodes_with_a_secret_and_broadcast_find_each_other() {
 async fn non_local_multicast_interface_is_an_error() {
     let mut config = on_loopback(free_udp_port());
     config.multicast_if = Some(Ipv4Addr::new(192, 0, 2, 1));
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let topology = Topology::new("lan", config);
     let error = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap_err();
     let error = ErrorChain(&error).to_string();
@@ -321,7 +321,7 @@ async fn erlang_hosts_rereads_its_file() {
     let port = server.port();
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(".hosts.erlang");
-    let node = Fake::new("me@127.0.0.1");
+    let node = FakeNode::new("me@127.0.0.1");
     let mut config = ErlangHosts::default();
     config.timeout = Duration::from_millis(20);
     config.path = Some(path.clone());

@@ -61,7 +61,7 @@ use super::{
     dns::{self, LookupError},
     last_answers::LastAnswers,
 };
-use crate::{Reports, config::Section, reports::lasting};
+use crate::{Reports, config::Section, reports::clamp_interval};
 
 const EPMD_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -163,16 +163,16 @@ impl Strategy for DnsCluster {
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         if let NodeSelection::Basename(base) = &self.nodes {
-            dns::check_base("node_basename", base)?;
+            dns::check_basename("node_basename", base)?;
         }
         let mut poller = Poller::new(self.clone(), &reports);
         Ok(Box::pin(async move {
-            let mut ticks = interval(lasting(poller.config.interval));
+            let mut ticks = interval(clamp_interval(poller.config.interval));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
                 match poller.poll().await {
-                    Ok(nodes) => reports.polled(nodes).await,
+                    Ok(nodes) => reports.answer_polled(nodes).await,
                     Err(error) => reports.failed_with(&error).await,
                 }
             }

@@ -16,7 +16,7 @@ use crate::strategy::{
 };
 
 /// How long to wait for SRV records once addresses have been found. Some servers never answer SRV queries.
-const SRV_LIMIT: Duration = Duration::from_secs(2);
+const SRV_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of SRV targets to resolve. Each one needs a separate lookup.
 const MAX_TARGETS: usize = 1024;
@@ -112,7 +112,7 @@ impl Query {
         let client = Dns::new(config.options.clone());
         let services = ServiceLookup {
             dns: client.clone(),
-            hosts_dns: dns::client(&config.options),
+            hosts_dns: dns::caching_client(&config.options),
             family,
             hosts: LastAnswers::default(),
         };
@@ -133,7 +133,7 @@ impl Query {
     /// Refreshes the addresses. If no record type yields a result, this fails and keeps all previous addresses. If the
     /// query for only one type fails, that type keeps its previous addresses.
     async fn poll(&mut self) -> Result<(), DnsError> {
-        let (by_host, by_service) = self.ask().await;
+        let (by_host, by_service) = self.lookup().await;
         match (by_host, by_service) {
             (Some(Err(error)), None | Some(Err(_))) | (None, Some(Err(error))) => Err(error),
             (by_host, by_service) => {
@@ -146,7 +146,7 @@ impl Query {
 
     /// Runs the A/AAAA lookup and the SRV lookup concurrently. A result is `None` if its lookup is disabled or too
     /// slow.
-    async fn ask(&mut self) -> (Option<Addresses>, Option<Addresses>) {
+    async fn lookup(&mut self) -> (Option<Addresses>, Option<Addresses>) {
         let by_host = async {
             match &self.addresses {
                 Some(lookup) => Some(lookup.addresses().await.map(|answer| answer.records)),
@@ -163,7 +163,7 @@ impl Query {
         tokio::select! {
             found = &mut by_host => {
                 let services = match found {
-                    Some(Ok(_)) => timeout(SRV_LIMIT, by_service).await.unwrap_or(None),
+                    Some(Ok(_)) => timeout(SRV_TIMEOUT, by_service).await.unwrap_or(None),
                     _ => by_service.await,
                 };
                 (found, services)

@@ -29,14 +29,14 @@ impl NodeSelection {
         let set: Vec<_> =
             keys.into_iter().zip([&prefix, &pattern, &base]).filter(|(_, value)| value.is_some()).collect();
         if let [(first, _), (second, _), ..] = set.as_slice() {
-            section.wrong(second, &format!("`{second}` cannot be set together with `{first}`"));
+            section.invalid(second, &format!("`{second}` cannot be set together with `{first}`"));
         }
         match (prefix, pattern, base) {
             (Some(prefix), ..) => Self::Prefix(prefix),
             (_, Some(pattern), _) => Self::Pattern(pattern),
             (.., Some(base)) => {
-                if let Err(error) = dns::check_base("node_basename", &base) {
-                    section.wrong("node_basename", &error.to_string());
+                if let Err(error) = dns::check_basename("node_basename", &base) {
+                    section.invalid("node_basename", &error.to_string());
                 }
                 Self::Basename(base)
             }

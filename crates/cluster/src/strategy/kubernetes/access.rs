@@ -28,14 +28,14 @@ use rustls::{
 };
 use tower::ServiceBuilder;
 
-use super::{Kubernetes, KubernetesError, error::cause};
+use super::{Kubernetes, KubernetesError, error::root_cause};
 
 /// The idle time before the first TCP keepalive probe, and the interval between the three probes.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// The contents of the credential files. This does not implement `Debug`, because it holds a token.
 #[derive(PartialEq, Eq)]
-pub(super) enum Files {
+pub(super) enum CredentialFiles {
     ServiceAccount {
         token_path: PathBuf,
         token: String,
@@ -62,22 +62,22 @@ pub(super) struct Session {
 
 impl Session {
     /// Describes a failed request without revealing secrets.
-    pub(super) fn told(&self, error: &kube::Error) -> String {
-        told(error, self.program.as_deref())
+    pub(super) fn describe_error(&self, error: &kube::Error) -> String {
+        describe_error(error, self.program.as_deref())
     }
 }
 
-impl Files {
-    pub(super) fn read(config: &Kubernetes) -> Result<Files, KubernetesError> {
+impl CredentialFiles {
+    pub(super) fn read(config: &Kubernetes) -> Result<CredentialFiles, KubernetesError> {
         let folder = &config.service_account_path;
         let token_path = folder.join("token");
         if config.kubeconfig.is_none() && (config.master.is_some() || token_path.is_file()) {
             let authority_path = folder.join("ca.crt");
-            return Ok(Files::ServiceAccount {
-                token: text(&token_path)?,
+            return Ok(CredentialFiles::ServiceAccount {
+                token: read_trimmed(&token_path)?,
                 authority: read(&authority_path)?,
                 // Manually assembled service account directories can lack this file.
-                namespace: text(&folder.join("namespace")).ok().filter(|namespace| !namespace.is_empty()),
+                namespace: read_trimmed(&folder.join("namespace")).ok().filter(|namespace| !namespace.is_empty()),
                 token_path,
                 authority_path,
             });
@@ -90,14 +90,14 @@ impl Files {
             return Err(KubernetesError::NoAccess { token: token_path });
         }
         let contents = paths.iter().map(|path| read(path)).collect::<Result<_, _>>()?;
-        Ok(Files::Kubeconfig { paths, contents })
+        Ok(CredentialFiles::Kubeconfig { paths, contents })
     }
 
     /// Builds the client. This blocks, because a kubeconfig can run a credential plugin to get the token.
     pub(super) fn open(&self, config: &Kubernetes) -> Result<Session, KubernetesError> {
         let (mut access, credentials) = match self {
-            Files::ServiceAccount { token_path, token, authority_path, authority, .. } => {
-                let server = server(config, env::var("CLUSTER_DOMAIN").ok(), pods_server())?;
+            CredentialFiles::ServiceAccount { token_path, token, authority_path, authority, .. } => {
+                let server = server(config, env::var("CLUSTER_DOMAIN").ok(), in_cluster_server())?;
                 let authorities: Vec<_> =
                     CertificateDer::pem_slice_iter(authority).collect::<Result<_, _>>().unwrap_or_default();
                 if authorities.is_empty() {
@@ -108,18 +108,18 @@ impl Files {
                 access.auth_info.token = Some(token.clone().into());
                 (access, format!("the token in {token_path:?}"))
             }
-            Files::Kubeconfig { paths, .. } => {
+            CredentialFiles::Kubeconfig { paths, .. } => {
                 (from_kubeconfig(paths)?, format!("the credentials in the kubeconfig {:?}", paths[0]))
             }
         };
-        let server = shown(&access.cluster_url);
-        verified(&access, &server)?;
+        let server = display_address(&access.cluster_url);
+        require_verified_server(&access, &server)?;
         access.connect_timeout = Some(config.deadline / 3);
         let program = program(&access.auth_info);
         let client = client(&access, program.as_deref())?;
         let default_namespace = match self {
-            Files::ServiceAccount { namespace, .. } => namespace.clone(),
-            Files::Kubeconfig { .. } => Some(access.default_namespace.clone()),
+            CredentialFiles::ServiceAccount { namespace, .. } => namespace.clone(),
+            CredentialFiles::Kubeconfig { .. } => Some(access.default_namespace.clone()),
         };
         let namespace = config.namespace.clone().or(default_namespace).unwrap_or_else(|| "default".to_owned());
         Ok(Session { client, server, namespace, credentials, program })
@@ -130,7 +130,7 @@ fn read(path: &Path) -> Result<Vec<u8>, KubernetesError> {
     fs::read(path).map_err(|source| KubernetesError::File { path: path.to_owned(), source })
 }
 
-fn text(path: &Path) -> Result<String, KubernetesError> {
+fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
     let text = fs::read_to_string(path).map_err(|source| KubernetesError::File { path: path.to_owned(), source })?;
     Ok(text.trim().to_owned())
 }
@@ -151,7 +151,7 @@ fn from_kubeconfig(paths: &[PathBuf]) -> Result<Config, KubernetesError> {
         reason: match error {
             // The parser's message quotes the input, which may contain a token.
             KubeconfigError::Parse(_) => "invalid YAML".to_owned(),
-            other => cause(&other),
+            other => root_cause(&other),
         },
     };
     let merge = |all: Kubeconfig, path: &PathBuf| all.merge(Kubeconfig::read_from(path)?);
@@ -163,7 +163,7 @@ fn from_kubeconfig(paths: &[PathBuf]) -> Result<Config, KubernetesError> {
 }
 
 /// Rejects configurations that would send credentials to an unverified server.
-fn verified(access: &Config, server: &str) -> Result<(), KubernetesError> {
+fn require_verified_server(access: &Config, server: &str) -> Result<(), KubernetesError> {
     if access.accept_invalid_certs {
         return Err(KubernetesError::Unverified { server: server.to_owned() });
     }
@@ -190,7 +190,7 @@ fn client(access: &Config, program: Option<&str>) -> Result<Client, KubernetesEr
     tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_keepalive_interval(Some(KEEPALIVE));
     tcp.set_keepalive_retries(Some(3));
-    let to_error = |error: kube::Error| KubernetesError::Kubeconfig { reason: told(&error, program) };
+    let to_error = |error: kube::Error| KubernetesError::Kubeconfig { reason: describe_error(&error, program) };
     let connector = access.rustls_https_connector_with_connector(tcp).map_err(to_error)?;
     let service = ServiceBuilder::new()
         .layer(access.base_uri_layer())
@@ -210,7 +210,7 @@ fn program(auth: &AuthInfo) -> Option<String> {
 }
 
 /// Describes the root cause of an error, without the credential plugin's input or output.
-fn told(error: &kube::Error, program: Option<&str>) -> String {
+fn describe_error(error: &kube::Error, program: Option<&str>) -> String {
     let plugin = program.unwrap_or("the credential plugin");
     let mut next: Option<&(dyn Error + 'static)> = Some(error);
     while let Some(error) = next {
@@ -222,18 +222,18 @@ fn told(error: &kube::Error, program: Option<&str>) -> String {
             _ => next = error.source(),
         }
     }
-    cause(error)
+    root_cause(error)
 }
 
 /// Formats the server's address without any user name or password.
-fn shown(server: &Uri) -> String {
+fn display_address(server: &Uri) -> String {
     let authority = server.authority().map_or("", |authority| authority.as_str());
     let host = authority.rsplit('@').next().unwrap_or_default();
     format!("{}://{host}", server.scheme_str().unwrap_or("https"))
 }
 
 /// Returns the API address that Kubernetes sets in every pod's environment.
-fn pods_server() -> Option<String> {
+fn in_cluster_server() -> Option<String> {
     let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
     let host = variable("KUBERNETES_SERVICE_HOST")?;
     let host = if host.contains(':') { format!("[{host}]") } else { host };
@@ -241,16 +241,20 @@ fn pods_server() -> Option<String> {
 }
 
 /// Derives the API address from `kubernetes_master`, like libcluster.
-fn server(config: &Kubernetes, domain: Option<String>, pods_server: Option<String>) -> Result<Uri, KubernetesError> {
-    let master = match (&config.master, pods_server) {
+fn server(
+    config: &Kubernetes,
+    domain: Option<String>,
+    in_cluster_server: Option<String>,
+) -> Result<Uri, KubernetesError> {
+    let master = match (&config.master, in_cluster_server) {
         (Some(master), _) => master.strip_prefix("https://").unwrap_or(master).trim_end_matches('/'),
-        (None, Some(server)) => return parsed(&server),
+        (None, Some(server)) => return parse_https_uri(&server),
         (None, None) => "kubernetes.default.svc",
     };
     let domain = domain.unwrap_or_else(|| format!("{}.local", config.cluster_name));
     let domain = domain.trim_matches('.');
     if master.parse::<IpAddr>().is_ok_and(|address| address.is_ipv6()) {
-        return parsed(&format!("[{master}]"));
+        return parse_https_uri(&format!("[{master}]"));
     }
     let (host, port) = match master.rsplit_once(':') {
         Some((host, port)) if !port.contains(']') => (host, format!(":{port}")),
@@ -258,13 +262,13 @@ fn server(config: &Kubernetes, domain: Option<String>, pods_server: Option<Strin
     };
     let is_address = host.starts_with('[') || host.parse::<IpAddr>().is_ok();
     match host.strip_suffix('.') {
-        Some(absolute) => parsed(&format!("{absolute}{port}")),
-        None if is_address || host.ends_with(domain) => parsed(&format!("{host}{port}")),
-        None => parsed(&format!("{host}.{domain}{port}")),
+        Some(absolute) => parse_https_uri(&format!("{absolute}{port}")),
+        None if is_address || host.ends_with(domain) => parse_https_uri(&format!("{host}{port}")),
+        None => parse_https_uri(&format!("{host}.{domain}{port}")),
     }
 }
 
-fn parsed(host: &str) -> Result<Uri, KubernetesError> {
+fn parse_https_uri(host: &str) -> Result<Uri, KubernetesError> {
     let server = format!("https://{host}");
     server.parse().map_err(|_| KubernetesError::Address { server })
 }
@@ -306,14 +310,14 @@ mod tests {
 
     #[test]
     fn rejects_unverified_servers() {
-        assert!(verified(&access("https://api:6443"), "").is_ok());
-        assert!(verified(&access("http://127.0.0.1:8001"), "").is_ok());
-        assert!(verified(&access("http://[::1]:8001"), "").is_ok());
-        let plain = verified(&access("http://10.0.0.1:8001"), "http://10.0.0.1:8001");
+        assert!(require_verified_server(&access("https://api:6443"), "").is_ok());
+        assert!(require_verified_server(&access("http://127.0.0.1:8001"), "").is_ok());
+        assert!(require_verified_server(&access("http://[::1]:8001"), "").is_ok());
+        let plain = require_verified_server(&access("http://10.0.0.1:8001"), "http://10.0.0.1:8001");
         assert!(matches!(plain, Err(KubernetesError::Plain { .. })));
         let mut insecure = access("https://api:6443");
         insecure.accept_invalid_certs = true;
-        assert!(matches!(verified(&insecure, ""), Err(KubernetesError::Unverified { .. })));
+        assert!(matches!(require_verified_server(&insecure, ""), Err(KubernetesError::Unverified { .. })));
     }
 
     #[test]
@@ -322,16 +326,16 @@ mod tests {
         let mut config = Kubernetes::new("app", "");
         config.service_account_path = folder.path().to_owned();
         fs::write(folder.path().join("token"), "hunter2\n").unwrap();
-        let error = Files::read(&config).err().unwrap();
+        let error = CredentialFiles::read(&config).err().unwrap();
         assert!(matches!(&error, KubernetesError::File { path, .. } if path.ends_with("ca.crt")), "{error}");
         fs::write(folder.path().join("ca.crt"), "none").unwrap();
-        let files = Files::read(&config).ok().unwrap();
+        let files = CredentialFiles::read(&config).ok().unwrap();
         let error = files.open(&config).err().unwrap();
         assert!(matches!(error, KubernetesError::NoCertificate { .. }), "{error}");
     }
 
     #[test]
     fn displayed_address_omits_credentials() {
-        assert_eq!(shown(&"https://user:hunter2@api:6443/path".parse().unwrap()), "https://api:6443");
+        assert_eq!(display_address(&"https://user:hunter2@api:6443/path".parse().unwrap()), "https://api:6443");
     }
 }

@@ -13,41 +13,41 @@ use tokio::{
 
 use super::{
     Kubernetes, KubernetesError, Lookup,
-    access::{Files, Session},
-    error::cause,
+    access::{CredentialFiles, Session},
+    error::root_cause,
     objects::List,
-    stream::{Event, Lines, Status},
+    stream::{Event, EventDecoder, Status},
 };
 
 /// The time after which the server closes a watch. Reopening it detects a server that has silently disappeared.
-const WATCH: Duration = Duration::from_secs(120);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The size limit for a list response, enough for roughly ten thousand pods.
-const MAX_LIST: usize = 256 << 20;
+const MAX_LIST_SIZE: usize = 256 << 20;
 
 /// The size limit for all other responses.
-const MAX_ANSWER: usize = 1 << 20;
+const MAX_RESPONSE_SIZE: usize = 1 << 20;
 
 /// An API client that follows changes to the credential files.
 pub(super) struct Api {
     config: Kubernetes,
-    files: Option<Files>,
+    files: Option<CredentialFiles>,
     session: Option<Arc<Session>>,
     /// The credential load in progress. It is kept so that a credential plugin that hangs is not started a second time.
-    reading: Option<Reading>,
+    load_task: Option<LoadTask>,
     /// The server and namespace of the latest request.
-    place: Option<(String, String)>,
+    target: Option<(String, String)>,
     /// The server's EndpointSlice API version, once it is known.
-    slices: Option<String>,
+    slice_version: Option<String>,
 }
 
-type Reading = JoinHandle<Result<(Files, Arc<Session>), KubernetesError>>;
+type LoadTask = JoinHandle<Result<(CredentialFiles, Arc<Session>), KubernetesError>>;
 
 /// An open watch request.
 pub(super) struct Watch {
     body: Body,
-    lines: Lines,
-    until: Instant,
+    decoder: EventDecoder,
+    deadline: Instant,
 }
 
 #[derive(Deserialize)]
@@ -62,15 +62,15 @@ struct GroupVersion {
 
 impl Api {
     pub(super) fn new(config: Kubernetes) -> Self {
-        Self { config, files: None, session: None, reading: None, place: None, slices: None }
+        Self { config, files: None, session: None, load_task: None, target: None, slice_version: None }
     }
 
     /// Reloads the credential files. Returns whether the server or the namespace has changed.
     pub(super) async fn refresh(&mut self) -> Result<bool, KubernetesError> {
-        let reading = self.reading.get_or_insert_with(|| {
+        let load_task = self.load_task.get_or_insert_with(|| {
             let (config, before, session) = (self.config.clone(), self.files.take(), self.session.take());
             spawn_blocking(move || {
-                let files = Files::read(&config)?;
+                let files = CredentialFiles::read(&config)?;
                 match session {
                     Some(session) if before.as_ref() == Some(&files) => Ok((files, session)),
                     _ => files.open(&config).map(|session| (files, Arc::new(session))),
@@ -78,80 +78,81 @@ impl Api {
             })
         });
         let after = self.config.deadline;
-        let read = timeout(after, reading).await.map_err(|_| KubernetesError::NoCredentials { after })?;
-        self.reading = None;
+        let read = timeout(after, load_task).await.map_err(|_| KubernetesError::NoCredentials { after })?;
+        self.load_task = None;
         let (files, session) = match read {
             Ok(read) => read?,
             // The task is only cancelled when the program is shutting down.
             Err(_) => std::future::pending().await,
         };
-        let place = Some((session.server.clone(), session.namespace.clone()));
-        let has_changed = self.place != place;
+        let target = Some((session.server.clone(), session.namespace.clone()));
+        let has_changed = self.target != target;
         if has_changed {
-            self.slices = None;
+            self.slice_version = None;
         }
-        (self.files, self.session, self.place) = (Some(files), Some(session), place);
+        (self.files, self.session, self.target) = (Some(files), Some(session), target);
         Ok(has_changed)
     }
 
     /// Drops the client, so that the next refresh builds a new one.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset_client(&mut self) {
         self.session = None;
     }
 
     pub(super) fn namespace(&self) -> &str {
-        self.place.as_ref().map_or("", |(_, namespace)| namespace)
+        self.target.as_ref().map_or("", |(_, namespace)| namespace)
     }
 
     /// Lists the objects that match the selector.
     pub(super) async fn list(&mut self) -> Result<List, KubernetesError> {
         let cached = if self.config.use_cached_resources { "resourceVersion=0&" } else { "" };
-        let path = format!("{}?{cached}labelSelector={}", self.resource().await?, encoded(&self.config.selector));
-        let list = self.get(&path, MAX_LIST).await;
+        let path =
+            format!("{}?{cached}labelSelector={}", self.resource().await?, percent_encode(&self.config.selector));
+        let list = self.get(&path, MAX_LIST_SIZE).await;
         if let Err(KubernetesError::Status { code: 404, .. }) = list {
             // The server may have been upgraded to a newer API version.
-            self.slices = None;
+            self.slice_version = None;
         }
         list
     }
 
     /// Starts watching for changes after resource version `version`.
     pub(super) async fn watch(&mut self, version: &str) -> Result<Watch, KubernetesError> {
-        let seconds = WATCH.mul_f64(rand::random_range(0.9..1.1));
+        let seconds = WATCH_TIMEOUT.mul_f64(rand::random_range(0.9..1.1));
         let path = format!(
             "{}?watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}&labelSelector={}",
             self.resource().await?,
             seconds.as_secs(),
-            encoded(version),
-            encoded(&self.config.selector)
+            percent_encode(version),
+            percent_encode(&self.config.selector)
         );
-        let body = self.within(self.ask(&path)).await?.into_body();
-        Ok(Watch { body, lines: Lines::default(), until: Instant::now() + seconds + self.config.deadline })
+        let body = self.with_timeout(self.send(&path)).await?.into_body();
+        Ok(Watch { body, decoder: EventDecoder::default(), deadline: Instant::now() + seconds + self.config.deadline })
     }
 
     /// Returns whether the namespace is known not to exist. Listing a missing namespace returns an empty list, not an
     /// error.
     pub(super) async fn lacks_namespace(&self) -> bool {
-        let path = format!("/api/v1/namespaces/{}", encoded(self.namespace()));
-        let found: Result<serde_json::Value, _> = self.get(&path, MAX_ANSWER).await;
+        let path = format!("/api/v1/namespaces/{}", percent_encode(self.namespace()));
+        let found: Result<serde_json::Value, _> = self.get(&path, MAX_RESPONSE_SIZE).await;
         matches!(found, Err(KubernetesError::Status { code: 404, .. }))
     }
 
     async fn resource(&mut self) -> Result<String, KubernetesError> {
         let group = match self.config.ip_lookup_mode {
-            Lookup::EndpointSlices => format!("/apis/discovery.k8s.io/{}", self.slices().await?),
+            Lookup::EndpointSlices => format!("/apis/discovery.k8s.io/{}", self.slice_version().await?),
             Lookup::Endpoints | Lookup::Pods => "/api/v1".to_owned(),
         };
-        let namespace = encoded(self.namespace());
-        Ok(format!("{group}/namespaces/{namespace}/{}", what(self.config.ip_lookup_mode)))
+        let namespace = percent_encode(self.namespace());
+        Ok(format!("{group}/namespaces/{namespace}/{}", resource_name(self.config.ip_lookup_mode)))
     }
 
     /// Returns the EndpointSlice API version: `v1` since Kubernetes 1.21, and `v1beta1` before that.
-    async fn slices(&mut self) -> Result<String, KubernetesError> {
-        if let Some(version) = &self.slices {
+    async fn slice_version(&mut self) -> Result<String, KubernetesError> {
+        if let Some(version) = &self.slice_version {
             return Ok(version.clone());
         }
-        let group: Result<Group, _> = self.get("/apis/discovery.k8s.io", MAX_ANSWER).await;
+        let group: Result<Group, _> = self.get("/apis/discovery.k8s.io", MAX_RESPONSE_SIZE).await;
         let version = match group {
             Ok(group) => {
                 let has = |version: &str| group.versions.iter().any(|one| one.version == version);
@@ -163,30 +164,31 @@ impl Api {
             Err(KubernetesError::Forbidden { .. }) => "v1",
             Err(other) => return Err(other),
         };
-        self.slices = Some(version.to_owned());
+        self.slice_version = Some(version.to_owned());
         Ok(version.to_owned())
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str, limit: usize) -> Result<T, KubernetesError> {
         let request = async {
-            let body = self.ask(path).await?.into_body();
-            self.whole(body, limit).await
+            let body = self.send(path).await?.into_body();
+            self.read_body(body, limit).await
         };
-        let response = self.within(request).await?;
+        let response = self.with_timeout(request).await?;
         serde_json::from_slice(&response).map_err(|error| self.unreadable(path, error.to_string()))
     }
 
     /// Sends a GET request. A non-success status becomes an error.
-    async fn ask(&self, path: &str) -> Result<Response<Body>, KubernetesError> {
+    async fn send(&self, path: &str) -> Result<Response<Body>, KubernetesError> {
         let session = self.session()?;
         let request = Request::get(path).header("accept", "application/json").body(Body::empty());
         let request = request.map_err(|error| self.unreadable(path, error.to_string()))?;
-        let response = session.client.send(request).await.map_err(|error| self.unreachable(session.told(&error)))?;
+        let response =
+            session.client.send(request).await.map_err(|error| self.unreachable(session.describe_error(&error)))?;
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
-        let body = self.whole(response.into_body(), MAX_ANSWER).await.unwrap_or_default();
+        let body = self.read_body(response.into_body(), MAX_RESPONSE_SIZE).await.unwrap_or_default();
         let details: Status = serde_json::from_slice(&body).unwrap_or_default();
         Err(match status {
             StatusCode::UNAUTHORIZED => KubernetesError::Unauthorized {
@@ -200,14 +202,17 @@ impl Api {
         })
     }
 
-    async fn whole(&self, body: Body, limit: usize) -> Result<Vec<u8>, KubernetesError> {
+    async fn read_body(&self, body: Body, limit: usize) -> Result<Vec<u8>, KubernetesError> {
         match Limited::new(body, limit).collect().await {
             Ok(body) => Ok(body.to_bytes().into()),
-            Err(error) => Err(self.unreachable(cause(&*error))),
+            Err(error) => Err(self.unreachable(root_cause(&*error))),
         }
     }
 
-    async fn within<T>(&self, request: impl Future<Output = Result<T, KubernetesError>>) -> Result<T, KubernetesError> {
+    async fn with_timeout<T>(
+        &self,
+        request: impl Future<Output = Result<T, KubernetesError>>,
+    ) -> Result<T, KubernetesError> {
         let deadline = self.config.deadline;
         match timeout(deadline, request).await {
             Ok(response) => response,
@@ -221,7 +226,7 @@ impl Api {
     }
 
     fn server(&self) -> String {
-        self.place.as_ref().map(|(server, _)| server.clone()).unwrap_or_default()
+        self.target.as_ref().map(|(server, _)| server.clone()).unwrap_or_default()
     }
 
     fn unreachable(&self, reason: String) -> KubernetesError {
@@ -240,14 +245,14 @@ impl Watch {
     /// # Errors
     /// Fails if the events cannot be parsed.
     pub(super) async fn next(&mut self) -> Option<Result<Vec<Event>, String>> {
-        let frame = timeout_at(self.until, self.body.frame()).await.ok()??;
+        let frame = timeout_at(self.deadline, self.body.frame()).await.ok()??;
         // A broken connection is treated like a normal close.
         let data = frame.ok()?.into_data().unwrap_or_default();
-        Some(self.lines.push(&data))
+        Some(self.decoder.push(&data))
     }
 }
 
-pub(super) fn what(lookup: Lookup) -> &'static str {
+pub(super) fn resource_name(lookup: Lookup) -> &'static str {
     match lookup {
         Lookup::Endpoints => "endpoints",
         Lookup::Pods => "pods",
@@ -256,7 +261,7 @@ pub(super) fn what(lookup: Lookup) -> &'static str {
 }
 
 /// Percent-encodes `text` according to RFC 3986.
-fn encoded(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
         match byte {
@@ -273,7 +278,7 @@ mod tests {
 
     #[test]
     fn selectors_are_encoded() {
-        assert_eq!(encoded("cluster=beam,tier in (a, b)"), "cluster%3Dbeam%2Ctier%20in%20%28a%2C%20b%29");
-        assert_eq!(encoded("a-b.c_d~e/ü"), "a-b.c_d~e%2F%C3%BC");
+        assert_eq!(percent_encode("cluster=beam,tier in (a, b)"), "cluster%3Dbeam%2Ctier%20in%20%28a%2C%20b%29");
+        assert_eq!(percent_encode("a-b.c_d~e/ü"), "a-b.c_d~e%2F%C3%BC");
     }
 }

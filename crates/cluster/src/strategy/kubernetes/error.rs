@@ -158,7 +158,7 @@ impl KubernetesError {
 }
 
 /// Returns the message of the innermost error. The outer ones add no useful detail.
-pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
+pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut last = error;
     while let Some(source) = last.source() {
         last = source;

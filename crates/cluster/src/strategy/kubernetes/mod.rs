@@ -87,13 +87,13 @@
 
 mod access;
 mod api;
-mod course;
 mod error;
-mod known;
+mod member_index;
 mod names;
 mod objects;
 mod run;
 mod stream;
+mod watch_state;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
@@ -193,7 +193,7 @@ impl Kubernetes {
     }
 
     /// Returns the preset for `LIBCLUSTER_STRATEGY=kubernetes`.
-    pub(crate) fn without_file() -> Self {
+    pub(crate) fn preset() -> Self {
         Self {
             mode: Mode::Hostname,
             ip_lookup_mode: Lookup::Pods,
@@ -207,8 +207,8 @@ impl Kubernetes {
     /// # Errors
     /// Returns the error that a running node would log, for example if the API is unreachable, permission is denied, or
     /// the selector matches nothing.
-    pub async fn ask(&self, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
-        run::ask(self, own).await
+    pub async fn list_nodes(&self, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
+        run::list_nodes(self, own).await
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
@@ -245,7 +245,7 @@ impl Kubernetes {
             ..default
         };
         if basename.is_some() && !names::is_basename(&config.node_basename) {
-            section.wrong(
+            section.invalid(
                 "kubernetes_node_basename",
                 "invalid base name: expected the part of a node name before the `@`",
             );

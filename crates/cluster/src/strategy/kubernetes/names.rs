@@ -35,7 +35,7 @@ fn dashed(address: IpAddr) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::strategy::kubernetes::objects::State;
+    use crate::strategy::kubernetes::objects::PodState;
 
     fn member(address: &str, hostname: Option<&str>) -> Member {
         Member {
@@ -43,13 +43,13 @@ mod tests {
             hostname: hostname.map(str::to_owned),
             namespace: "ns".to_owned(),
             uid: String::new(),
-            state: State::Ready,
+            state: PodState::Ready,
         }
     }
 
     #[test]
     fn builds_names_in_each_mode() {
-        let mut config = Kubernetes::without_file();
+        let mut config = Kubernetes::preset();
         let mut name_in = |mode, member: &Member| {
             config.mode = mode;
             name(&config, member).map(|name| name.to_string())

@@ -18,22 +18,22 @@ pub(super) struct Member {
     pub(super) namespace: String,
     /// Distinguishes the pod from a replacement with the same name.
     pub(super) uid: String,
-    pub(super) state: State,
+    pub(super) state: PodState,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum PodState {
     Ready,
     Unready,
     /// The pod is being deleted.
-    Leaving,
+    Terminating,
 }
 
 /// A list response.
 #[derive(Debug, Deserialize)]
 pub(super) struct List {
     pub(super) metadata: Metadata,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub(super) items: Vec<Object>,
 }
 
@@ -42,14 +42,14 @@ pub(super) struct List {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Object {
     pub(super) metadata: Metadata,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     spec: Spec,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     status: Status,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     subsets: Vec<Subset>,
     address_type: String,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     endpoints: Vec<Endpoint>,
 }
 
@@ -75,7 +75,7 @@ struct Status {
     phase: String,
     #[serde(rename = "podIP")]
     pod_ip: Option<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     conditions: Vec<Condition>,
 }
 
@@ -90,9 +90,9 @@ struct Condition {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Subset {
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     addresses: Vec<Address>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     not_ready_addresses: Vec<Address>,
 }
 
@@ -101,7 +101,7 @@ struct Subset {
 struct Address {
     ip: String,
     hostname: Option<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     target_ref: Reference,
 }
 
@@ -115,12 +115,12 @@ struct Reference {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Endpoint {
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     addresses: Vec<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     conditions: Conditions,
     hostname: Option<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     target_ref: Reference,
 }
 
@@ -132,11 +132,11 @@ struct Conditions {
     terminating: Option<bool>,
 }
 
-fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
+fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-fn filled(text: Option<&String>) -> Option<String> {
+fn non_empty(text: Option<&String>) -> Option<String> {
     text.filter(|text| !text.is_empty()).cloned()
 }
 
@@ -154,8 +154,8 @@ impl Object {
                 };
                 let both = |subset: &Subset| {
                     [
-                        members_of(State::Ready, &subset.addresses),
-                        members_of(State::Unready, &subset.not_ready_addresses),
+                        members_of(PodState::Ready, &subset.addresses),
+                        members_of(PodState::Unready, &subset.not_ready_addresses),
                     ]
                     .concat()
                 };
@@ -168,11 +168,11 @@ impl Object {
     fn pod(&self) -> Option<Member> {
         let ready = |condition: &Condition| condition.kind == "Ready" && condition.status == "True";
         let state = if self.metadata.deletion_timestamp.is_some() {
-            State::Leaving
+            PodState::Terminating
         } else if self.status.conditions.iter().any(ready) {
-            State::Ready
+            PodState::Ready
         } else {
-            State::Unready
+            PodState::Unready
         };
         // A pod keeps its address after it has stopped.
         let address = self.status.pod_ip.as_ref().filter(|_| self.status.phase == "Running")?;
@@ -182,9 +182,9 @@ impl Object {
     fn endpoint(&self, endpoint: &Endpoint) -> Option<Member> {
         // With `publishNotReadyAddresses`, every endpoint is marked ready, but `terminating` is still accurate.
         let state = match endpoint.conditions {
-            Conditions { terminating: Some(true), .. } => State::Leaving,
-            Conditions { ready: Some(false), .. } => State::Unready,
-            Conditions { .. } => State::Ready,
+            Conditions { terminating: Some(true), .. } => PodState::Terminating,
+            Conditions { ready: Some(false), .. } => PodState::Unready,
+            Conditions { .. } => PodState::Ready,
         };
         // All addresses belong to the same pod, and consumers use the first. FQDN slices describe services outside the
         // cluster, so they are skipped.
@@ -198,12 +198,12 @@ impl Object {
         address: &str,
         hostname: Option<&String>,
         target: Option<&Reference>,
-        state: State,
+        state: PodState,
     ) -> Option<Member> {
         Some(Member {
             address: address.parse().ok()?,
-            hostname: filled(hostname),
-            namespace: filled(target.and_then(|target| target.namespace.as_ref()))
+            hostname: non_empty(hostname),
+            namespace: non_empty(target.and_then(|target| target.namespace.as_ref()))
                 .unwrap_or_else(|| self.metadata.namespace.clone()),
             uid: target.map_or(&self.metadata.uid, |target| &target.uid).clone(),
             state,
@@ -220,7 +220,7 @@ mod tests {
     fn members(lookup: Lookup, object: serde_json::Value) -> Vec<(String, Option<String>, String)> {
         let object: Object = serde_json::from_value(object).unwrap();
         let plain = |member: Member| (member.address.to_string(), member.hostname, member.namespace);
-        object.members(lookup).into_iter().filter(|member| member.state == State::Ready).map(plain).collect()
+        object.members(lookup).into_iter().filter(|member| member.state == PodState::Ready).map(plain).collect()
     }
 
     fn pod(phase: &str, ready: &str) -> serde_json::Value {
@@ -253,7 +253,7 @@ mod tests {
         draining["metadata"]["deletionTimestamp"] = json!("2026-11-26T06:53:45Z");
         assert_eq!(members(Lookup::Pods, draining.clone()), []);
         let draining: Object = serde_json::from_value(draining).unwrap();
-        assert_eq!(draining.members(Lookup::Pods)[0].state, State::Leaving);
+        assert_eq!(draining.members(Lookup::Pods)[0].state, PodState::Terminating);
         let mut without_address = pod("Running", "True");
         without_address["status"].as_object_mut().unwrap().remove("podIP");
         assert_eq!(members(Lookup::Pods, without_address), []);
@@ -281,7 +281,7 @@ mod tests {
         ];
         assert_eq!(members(Lookup::Endpoints, object.clone()), expected);
         let object: Object = serde_json::from_value(object).unwrap();
-        let unready = object.members(Lookup::Endpoints).into_iter().filter(|member| member.state == State::Unready);
+        let unready = object.members(Lookup::Endpoints).into_iter().filter(|member| member.state == PodState::Unready);
         assert_eq!(unready.map(|member| member.address.to_string()).collect::<Vec<_>>(), ["10.0.0.3", "10.0.0.4"]);
         assert_eq!(members(Lookup::Endpoints, json!({"metadata": {"name": "none"}})), []);
         assert_eq!(members(Lookup::Endpoints, json!({"metadata": {"name": "none"}, "subsets": null})), []);

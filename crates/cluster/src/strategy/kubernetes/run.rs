@@ -9,32 +9,32 @@ use tracing::{debug, info};
 
 use super::{
     Kubernetes, KubernetesError,
-    api::{Api, what},
-    course::{Course, End, Step},
-    known::Known,
+    api::{Api, resource_name},
+    member_index::MemberIndex,
     stream::Event,
+    watch_state::{Step, WatchEnd, WatchState},
 };
 use crate::Reports;
 
 pub(super) async fn run(config: Kubernetes, reports: Reports) {
-    let mut run = Run {
+    let mut watcher = Watcher {
         api: Api::new(config.clone()),
-        known: Known::new(config.clone(), reports.own_name().clone()),
-        course: Course::new(config.polling_interval),
-        anybody: false,
-        told_of_polling: false,
+        index: MemberIndex::new(config.clone(), reports.own_name().clone()),
+        watch_state: WatchState::new(config.polling_interval),
+        has_matched: false,
+        polling_logged: false,
         config,
         reports,
     };
     loop {
-        let pause = run.step().await;
+        let pause = watcher.step().await;
         // Jitter keeps the nodes from all sending requests at the same moment.
         sleep(pause.mul_f64(rand::random_range(0.9..1.1))).await;
     }
 }
 
 /// Lists the nodes once, without watching.
-pub(super) async fn ask(config: &Kubernetes, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
+pub(super) async fn list_nodes(config: &Kubernetes, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
     let mut api = Api::new(config.clone());
     api.refresh().await?;
     let list = api.list().await?;
@@ -43,36 +43,36 @@ pub(super) async fn ask(config: &Kubernetes, own: &NodeName) -> Result<BTreeSet<
         return Err(match api.lacks_namespace().await {
             true => KubernetesError::NoNamespace { namespace },
             false => {
-                let what = what(config.ip_lookup_mode);
+                let what = resource_name(config.ip_lookup_mode);
                 KubernetesError::NobodySelected { what, namespace, selector: config.selector.clone() }
             }
         });
     }
-    let mut known = Known::new(config.clone(), own.clone());
-    known.list(&list.items);
-    Ok(known.answer()?.here)
+    let mut index = MemberIndex::new(config.clone(), own.clone());
+    index.replace_all(&list.items);
+    Ok(index.answer()?.nodes)
 }
 
-struct Run {
+struct Watcher {
     config: Kubernetes,
     reports: Reports,
     api: Api,
-    known: Known,
-    course: Course,
+    index: MemberIndex,
+    watch_state: WatchState,
     /// Whether the selector has ever matched an object.
-    anybody: bool,
-    told_of_polling: bool,
+    has_matched: bool,
+    polling_logged: bool,
 }
 
-impl Run {
+impl Watcher {
     /// Runs one list or one watch, and returns the delay before the next.
     async fn step(&mut self) -> Duration {
         match self.api.refresh().await {
-            Ok(true) => self.course.start_over(),
+            Ok(true) => self.watch_state.reset(),
             Ok(false) => {}
             Err(error) => return self.failed(error).await,
         }
-        match self.course.step() {
+        match self.watch_state.step() {
             Step::List => self.list().await,
             Step::Watch(version) => self.watch(&version).await,
         }
@@ -87,26 +87,26 @@ impl Run {
             let namespace = self.api.namespace().to_owned();
             return self.failed(KubernetesError::NoNamespace { namespace }).await;
         }
-        self.known.list(&list.items);
-        self.say().await;
-        self.course.listed(list.metadata.resource_version)
+        self.index.replace_all(&list.items);
+        self.report_members().await;
+        self.watch_state.on_list(list.metadata.resource_version)
     }
 
     async fn watch(&mut self, version: &str) -> Duration {
         let opened = Instant::now();
         let mut watch = match self.api.watch(version).await {
             Ok(watch) => watch,
-            Err(error) => return self.not_watched(error).await,
+            Err(error) => return self.on_watch_error(error).await,
         };
         // The API works again, so clear any earlier failure. The watch delivers the changes that were missed.
-        self.say().await;
-        let mut useful = false;
+        self.report_members().await;
+        let mut had_changes = false;
         let end = loop {
             let events = match watch.next().await {
-                None => break End::Closed { lasted: opened.elapsed(), useful },
+                None => break WatchEnd::Closed { duration: opened.elapsed(), had_changes },
                 Some(Err(reason)) => {
                     debug!("[libcluster:{}] cannot parse a watch event: {reason}", self.reports.topology());
-                    break End::Disturbed;
+                    break WatchEnd::InvalidResponse;
                 }
                 Some(Ok(events)) => events,
             };
@@ -115,90 +115,91 @@ impl Run {
             for event in events {
                 match event {
                     Event::Changed(object) => {
-                        self.known.changed(&object);
-                        self.course.seen(&object.metadata.resource_version);
+                        self.index.upsert(&object);
+                        self.watch_state.advance_to(&object.metadata.resource_version);
                         changed = true;
                     }
-                    Event::Gone(object) => {
-                        self.known.gone(&object);
-                        self.course.seen(&object.metadata.resource_version);
+                    Event::Deleted(object) => {
+                        self.index.remove(&object);
+                        self.watch_state.advance_to(&object.metadata.resource_version);
                         changed = true;
                     }
-                    Event::Bookmark(object) => self.course.seen(&object.metadata.resource_version),
-                    Event::Error { code: 410, .. } => outcome = Some(End::Gone),
+                    Event::Bookmark(object) => self.watch_state.advance_to(&object.metadata.resource_version),
+                    Event::Error { code: 410, .. } => outcome = Some(WatchEnd::Gone),
                     Event::Error { code, message } => {
                         debug!("[libcluster:{}] a watch ended with {code}: {message}", self.reports.topology());
-                        outcome = Some(if matches!(code, 429 | 500..) { End::Busy } else { End::Disturbed });
+                        outcome =
+                            Some(if matches!(code, 429 | 500..) { WatchEnd::Busy } else { WatchEnd::InvalidResponse });
                     }
                     Event::Other => {}
                 }
             }
             if changed {
-                useful = true;
-                self.say().await;
+                had_changes = true;
+                self.report_members().await;
             }
             if let Some(end) = outcome {
                 break end;
             }
         };
         debug!("[libcluster:{}] watch ended: {end:?}", self.reports.topology());
-        let pause = self.course.watched(&end);
-        self.polls(&"watches close immediately");
+        let pause = self.watch_state.on_watch_end(&end);
+        self.log_polling(&"watches close immediately");
         pause
     }
 
     /// Handles a watch that could not be opened.
-    async fn not_watched(&mut self, error: KubernetesError) -> Duration {
+    async fn on_watch_error(&mut self, error: KubernetesError) -> Duration {
         let end = match &error {
-            KubernetesError::Status { code: 410, .. } => End::Gone,
-            error if error.is_busy() => End::Busy,
-            KubernetesError::Answer { .. } => End::Disturbed,
-            KubernetesError::Forbidden { .. } | KubernetesError::Status { .. } => End::Refused,
-            _ => End::Unreachable,
+            KubernetesError::Status { code: 410, .. } => WatchEnd::Gone,
+            error if error.is_busy() => WatchEnd::Busy,
+            KubernetesError::Answer { .. } => WatchEnd::InvalidResponse,
+            KubernetesError::Forbidden { .. } | KubernetesError::Status { .. } => WatchEnd::Refused,
+            _ => WatchEnd::Unreachable,
         };
         match end {
-            End::Unreachable => return self.failed(error).await,
+            WatchEnd::Unreachable => return self.failed(error).await,
             _ => debug!("[libcluster:{}] cannot watch: {}", self.reports.topology(), ErrorChain(&error)),
         }
-        let pause = self.course.watched(&end);
-        self.polls(&ErrorChain(&error));
+        let pause = self.watch_state.on_watch_end(&end);
+        self.log_polling(&ErrorChain(&error));
         pause
     }
 
     /// Logs, once, that the strategy has fallen back to polling.
-    fn polls(&mut self, reason: &dyn Display) {
-        let polls = self.course.polls();
-        if polls && !mem::replace(&mut self.told_of_polling, polls) {
+    fn log_polling(&mut self, reason: &dyn Display) {
+        let is_polling = self.watch_state.is_polling();
+        if is_polling && !mem::replace(&mut self.polling_logged, is_polling) {
             info!(
                 "[libcluster:{}] cannot watch {}, polling every {} ms instead: {reason}",
                 self.reports.topology(),
-                what(self.config.ip_lookup_mode),
+                resource_name(self.config.ip_lookup_mode),
                 self.config.polling_interval.as_millis()
             );
         }
-        self.told_of_polling = polls;
+        self.polling_logged = is_polling;
     }
 
     async fn failed(&mut self, error: KubernetesError) -> Duration {
         // The certificate or the token can change even if the credential files do not.
-        self.api.forget();
+        self.api.reset_client();
         let busy = error.is_busy();
         self.reports.failed_with(&error).await;
-        self.course.failed(busy)
+        self.watch_state.failed(busy)
     }
 
     /// Reports the current members to the reconciler.
-    async fn say(&mut self) {
-        self.anybody |= !self.known.is_empty();
-        if !self.anybody {
+    async fn report_members(&mut self) {
+        self.has_matched |= !self.index.is_empty();
+        if !self.has_matched {
             let error = KubernetesError::NobodySelected {
-                what: what(self.config.ip_lookup_mode),
+                what: resource_name(self.config.ip_lookup_mode),
                 namespace: self.api.namespace().to_owned(),
                 selector: self.config.selector.clone(),
             };
             return self.reports.failed_with(&error).await;
         }
-        match self.known.answer() {
+        match self.index.answer() {
             Ok(answer) => self.reports.answer_with(answer).await,
             Err(error) => self.reports.failed_with(&error).await,
         }

@@ -14,7 +14,7 @@ pub(super) enum Event {
     /// An object was added or modified.
     Changed(Object),
     /// An object was deleted.
-    Gone(Object),
+    Deleted(Object),
     /// Nothing has changed up to this resource version.
     Bookmark(Object),
     /// The watch has failed.
@@ -24,7 +24,7 @@ pub(super) enum Event {
 }
 
 #[derive(Deserialize)]
-struct Line<'l> {
+struct RawEvent<'l> {
     #[serde(rename = "type")]
     kind: String,
     #[serde(borrow)]
@@ -41,11 +41,11 @@ pub(super) struct Status {
 
 impl Event {
     fn parse(line: &[u8]) -> Result<Event, String> {
-        let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+        let line: RawEvent<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
         let object = || serde_json::from_str(line.object.get()).map_err(|error| error.to_string());
         Ok(match &*line.kind {
             "ADDED" | "MODIFIED" => Event::Changed(object()?),
-            "DELETED" => Event::Gone(object()?),
+            "DELETED" => Event::Deleted(object()?),
             "BOOKMARK" => Event::Bookmark(object()?),
             "ERROR" => {
                 let status: Status = serde_json::from_str(line.object.get()).unwrap_or_default();
@@ -58,11 +58,11 @@ impl Event {
 
 /// A decoder that reassembles lines from body chunks.
 #[derive(Debug, Default)]
-pub(super) struct Lines {
-    begun: Vec<u8>,
+pub(super) struct EventDecoder {
+    partial_line: Vec<u8>,
 }
 
-impl Lines {
+impl EventDecoder {
     /// Adds a chunk and returns the events of all lines that it completes.
     ///
     /// # Errors
@@ -71,22 +71,22 @@ impl Lines {
         let mut events = Vec::new();
         let mut rest = chunk;
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-            self.begin(&rest[..end])?;
+            self.append(&rest[..end])?;
             rest = &rest[end + 1..];
-            let line = std::mem::take(&mut self.begun);
+            let line = std::mem::take(&mut self.partial_line);
             if !line.trim_ascii().is_empty() {
                 events.push(Event::parse(&line)?);
             }
         }
-        self.begin(rest)?;
+        self.append(rest)?;
         Ok(events)
     }
 
-    fn begin(&mut self, part: &[u8]) -> Result<(), String> {
-        if self.begun.len() + part.len() > MAX_LINE {
+    fn append(&mut self, part: &[u8]) -> Result<(), String> {
+        if self.partial_line.len() + part.len() > MAX_LINE {
             return Err(format!("a line exceeds {} MiB", MAX_LINE >> 20));
         }
-        self.begun.extend_from_slice(part);
+        self.partial_line.extend_from_slice(part);
         Ok(())
     }
 }
@@ -115,7 +115,7 @@ mod tests {
     fn describe(event: &Event) -> String {
         match event {
             Event::Changed(object) => format!("changed {}", object.metadata.resource_version),
-            Event::Gone(object) => format!("gone {}", object.metadata.resource_version),
+            Event::Deleted(object) => format!("gone {}", object.metadata.resource_version),
             Event::Bookmark(object) => format!("bookmark {}", object.metadata.resource_version),
             Event::Error { code, message } => format!("error {code} {message}"),
             Event::Other => "other".to_owned(),
@@ -128,9 +128,9 @@ mod tests {
             let mut cuts = cuts;
             cuts.sort_unstable();
             cuts.push(RECORDED.len());
-            let (mut lines, mut events, mut from) = (Lines::default(), Vec::new(), 0);
+            let (mut decoder, mut events, mut from) = (EventDecoder::default(), Vec::new(), 0);
             for cut in cuts {
-                events.extend(lines.push(&RECORDED.as_bytes()[from..cut]).unwrap());
+                events.extend(decoder.push(&RECORDED.as_bytes()[from..cut]).unwrap());
                 from = cut;
             }
             let events: Vec<_> = events.iter().map(describe).collect();
@@ -142,19 +142,19 @@ mod tests {
 
         #[test]
         fn arbitrary_bytes_never_panic(chunks in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..60), 0..8)) {
-            let mut lines = Lines::default();
+            let mut decoder = EventDecoder::default();
             for chunk in chunks {
-                let _ = lines.push(&chunk);
+                let _ = decoder.push(&chunk);
             }
         }
     }
 
     #[test]
     fn rejects_oversized_and_invalid_lines() {
-        let mut lines = Lines::default();
+        let mut decoder = EventDecoder::default();
         let chunk = vec![b' '; 1 << 20];
-        assert!((0..8).all(|_| lines.push(&chunk).is_ok()));
-        assert!(lines.push(b" ").is_err());
-        assert!(Lines::default().push(b"junk\n").is_err());
+        assert!((0..8).all(|_| decoder.push(&chunk).is_ok()));
+        assert!(decoder.push(b" ").is_err());
+        assert!(EventDecoder::default().push(b"junk\n").is_err());
     }
 }

@@ -13,7 +13,7 @@ fn problems(text: &str) -> Vec<String> {
 
 #[test]
 fn preset_matches_the_articles_topology() {
-    let topologies = Topologies::from_choice("kubernetes", None);
+    let topologies = Topologies::from_strategy("kubernetes", None);
     assert_eq!(topologies.to_string(), "[k8s: [strategy: Cluster.Strategy.Kubernetes]]");
     let strategy = format!("{:?}", topologies.iter().next().unwrap().strategy());
     let text = r#"

@@ -11,9 +11,9 @@ use super::{Running, StartFailure};
 use crate::{Reports, Topology};
 
 /// The delay before the first restart. It doubles with each further restart.
-const FIRST: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The longest delay. A strategy that ran for longer than this resets the backoff.
-const LONGEST: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 type Attempt = Pin<Box<dyn Future<Output = Result<(), StartFailure>> + Send>>;
 
@@ -23,24 +23,24 @@ pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) 
         running.await;
         Ok(())
     });
-    let mut pause = FIRST;
+    let mut backoff = INITIAL_BACKOFF;
     loop {
-        let begin = Instant::now();
+        let started_at = Instant::now();
         // A separate task contains the panic, and the `JoinSet` aborts that task if this one is cancelled.
         let mut task = JoinSet::new();
         task.spawn(attempt);
         match task.join_next().await {
             Some(Ok(Err(error))) => reports.failed_with(&*error).await,
             Some(Err(error)) if error.is_panic() => reports.failed("the strategy panicked and will be restarted").await,
-            Some(Ok(Ok(()))) => return reports.ended().await,
+            Some(Ok(Ok(()))) => return reports.stopped().await,
             // The program is shutting down.
             _ => return,
         }
-        if begin.elapsed() > LONGEST {
-            pause = FIRST;
+        if started_at.elapsed() > MAX_BACKOFF {
+            backoff = INITIAL_BACKOFF;
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
         let (topology, reports) = (topology.clone(), reports.clone());
         attempt = Box::pin(async move {
             topology.strategy().start(reports)?.await;

@@ -12,8 +12,8 @@ use beamline_proto::{Creation, NodeName};
 use rand::{SeedableRng, rngs::StdRng};
 
 use super::{
-    pace::{Budget, FIRST_PAUSE, FOREIGN_PAUSE, LONGEST_PAUSE, jittered, longer},
-    peer::{Peer, Restart, Wanted},
+    backoff::{COOKIE_MISMATCH_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF, jittered, next_backoff},
+    peer::{Membership, Peer, Restart},
 };
 use crate::reports::Answer;
 
@@ -21,12 +21,12 @@ use crate::reports::Answer;
 pub const MAX_DIALS: usize = 64;
 /// The maximum number of tracked nodes that have announced themselves but never connected. At the limit, the least
 /// recently announced node is forgotten.
-pub const MAX_STRANGERS: usize = 1024;
+pub const MAX_UNVERIFIED_PEERS: usize = 1024;
 /// How long a previously connected node is redialed after it stops announcing itself.
-pub const KEEP: Duration = Duration::from_secs(60);
+pub const RECONNECT_WINDOW: Duration = Duration::from_secs(60);
 /// The longest delay before redialing after a stable connection is lost. Both sides notice the loss at the same moment,
 /// and `global` may still be notifying the other nodes. A node that reconnects during that time is disconnected again.
-const LOST_PAUSE: Duration = Duration::from_millis(600);
+const RECONNECT_DELAY: Duration = Duration::from_millis(600);
 /// An announcement that arrives this soon after a connection was lost may come from the node's previous incarnation.
 const LATE_ANNOUNCEMENT: Duration = Duration::from_millis(250);
 /// The maximum number of remembered aliases of the local node's name.
@@ -55,7 +55,7 @@ pub(crate) enum Action {
     Dial(NodeName, Incarnation),
     Disconnect(NodeName),
     /// Report a new connection, regardless of which side dialed.
-    Came {
+    Connected {
         node: NodeName,
         /// Whether the node still has to be reported as discovered.
         is_new: bool,
@@ -65,7 +65,7 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct DialFailure {
     pub(crate) reason: Arc<str>,
     pub(crate) code: &'static str,
     pub(crate) kind: FailureKind,
@@ -79,30 +79,30 @@ pub(crate) enum FailureKind {
     /// The node has restarted with this creation, which the dial did not accept.
     Restarted(Creation),
     /// The name is an alias of the local node.
-    Itself,
+    OwnAlias,
 }
 
 /// A classification of a failed dial that decides how it is logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum FailureClass {
     /// The first failure of this kind.
-    Fresh,
+    New,
     /// A repeated or expected failure.
-    Stale,
+    Expected,
     /// The first failure in a while for an unverified node. `suppressed` counts those left out since the previous one.
-    Rumour { others: u32 },
+    Sampled { suppressed: u32 },
     /// A failure that is not reported. Announcements are easy to forge and must not flood the log.
-    Quiet,
+    Suppressed,
     /// The node has restarted, and connecting is delayed until its application is running.
     Restarted,
 }
 
 /// The minimum time between two reported failures for unverified nodes.
-const RUMOURS: Duration = Duration::from_secs(60);
+const FAILURE_SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The state machine that tracks one topology's peers.
 #[derive(Debug)]
-pub(crate) struct Core {
+pub(crate) struct Planner {
     own: NodeName,
     /// Other names that a dial has shown to refer to the local node.
     aliases: HashSet<NodeName>,
@@ -110,34 +110,34 @@ pub(crate) struct Core {
     /// How long a restarted node must be listed before it is dialed.
     restart_delay: Duration,
     /// The first node skipped for a long/short name mismatch, and whether it has been reported.
-    other_name_kind: Option<(NodeName, bool)>,
+    name_kind_mismatch: Option<(NodeName, bool)>,
     pub(super) peers: HashMap<NodeName, Peer>,
-    strangers: usize,
-    running: usize,
-    budget: Budget,
+    unverified: usize,
+    active_dials: usize,
+    budget: DialBudget,
     random: StdRng,
-    told_of_foreigners: bool,
+    foreign_cluster_reported: bool,
     /// The earliest time to report another failure for an unverified node.
-    next_rumour: Duration,
-    untold: u32,
+    next_sample_at: Duration,
+    suppressed_failures: u32,
 }
 
-impl Core {
+impl Planner {
     pub(crate) fn new(own: NodeName, pruning: Pruning, restart_delay: Duration, seed: u64) -> Self {
         Self {
             own,
             aliases: HashSet::new(),
             pruning,
             restart_delay,
-            other_name_kind: None,
+            name_kind_mismatch: None,
             peers: HashMap::new(),
-            strangers: 0,
-            running: 0,
-            budget: Budget::new(),
+            unverified: 0,
+            active_dials: 0,
+            budget: DialBudget::new(),
             random: StdRng::seed_from_u64(seed),
-            told_of_foreigners: false,
-            next_rumour: Duration::ZERO,
-            untold: 0,
+            foreign_cluster_reported: false,
+            next_sample_at: Duration::ZERO,
+            suppressed_failures: 0,
         }
     }
 
@@ -148,37 +148,37 @@ impl Core {
             return false;
         }
         let is_same_kind = name.is_long() == self.own.is_long();
-        if !is_same_kind && self.other_name_kind.is_none() {
-            self.other_name_kind = Some((name.clone(), false));
+        if !is_same_kind && self.name_kind_mismatch.is_none() {
+            self.name_kind_mismatch = Some((name.clone(), false));
         }
         is_same_kind
     }
 
     /// Returns the first node that was skipped for a long/short name mismatch. Later calls return `None`.
-    pub(crate) fn skipped(&mut self) -> Option<NodeName> {
-        let (name, is_reported) = self.other_name_kind.as_mut()?;
+    pub(crate) fn take_skipped(&mut self) -> Option<NodeName> {
+        let (name, is_reported) = self.name_kind_mismatch.as_mut()?;
         (!mem::replace(is_reported, true)).then(|| name.clone())
     }
 
     /// Applies a complete node list from the strategy and returns the newly discovered nodes.
-    pub(crate) fn answer(&mut self, now: Duration, answer: &Answer) -> Vec<NodeName> {
+    pub(crate) fn on_answer(&mut self, now: Duration, answer: &Answer) -> Vec<NodeName> {
         let mut discovered = Vec::new();
-        for name in &answer.here {
+        for name in &answer.nodes {
             if !self.is_peer(name) {
                 continue;
             }
             match self.peers.get_mut(name) {
                 Some(peer) => {
-                    if matches!(peer.wanted, Wanted::Said | Wanted::Heard) {
-                        peer.due = now;
+                    if matches!(peer.membership, Membership::Announced | Membership::Dormant) {
+                        peer.dial_at = now;
                     }
-                    peer.wanted = Wanted::Listed;
-                    if !mem::replace(&mut peer.told_of, true) {
+                    peer.membership = Membership::Listed;
+                    if !mem::replace(&mut peer.discovery_reported, true) {
                         discovered.push(name.clone());
                     }
                 }
                 None => {
-                    let peer = Peer { told_of: true, ..Peer::new(Wanted::Listed, now) };
+                    let peer = Peer { discovery_reported: true, ..Peer::new(Membership::Listed, now) };
                     self.peers.insert(name.clone(), peer);
                     discovered.push(name.clone());
                 }
@@ -186,56 +186,56 @@ impl Core {
         }
         let pruning = self.pruning;
         self.peers.retain(|name, peer| {
-            peer.wanted = match peer.wanted {
-                _ if answer.here.contains(name) => return true,
-                Wanted::Said | Wanted::Heard | Wanted::Met => return true,
-                _ if answer.going.contains(name) => Wanted::Going,
-                Wanted::Listed | Wanted::Going => {
-                    Wanted::Leaving { at: now.saturating_add(pruning.grace), sure: !answer.repeats }
+            peer.membership = match peer.membership {
+                _ if answer.nodes.contains(name) => return true,
+                Membership::Announced | Membership::Dormant | Membership::Verified => return true,
+                _ if answer.draining.contains(name) => Membership::Draining,
+                Membership::Listed | Membership::Draining => {
+                    Membership::Leaving { at: now.saturating_add(pruning.grace), confirmed: !answer.is_polled }
                 }
-                Wanted::Leaving { at, .. } => Wanted::Leaving { at, sure: true },
-                Wanted::Cut { again } => Wanted::Cut { again },
+                Membership::Leaving { at, .. } => Membership::Leaving { at, confirmed: true },
+                Membership::Disconnecting { retry_at } => Membership::Disconnecting { retry_at },
             };
             // Keep the entry until its dial has finished.
-            pruning.enabled || peer.dialing || peer.leaves_at().is_none()
+            pruning.enabled || peer.dialing || peer.disconnect_at().is_none()
         });
-        self.count_strangers();
+        self.count_unverified();
         discovered
     }
 
-    /// Records an announcement, which may be forged, and returns whether the node is new. Call [`Core::act_on`] next.
+    /// Records a possibly forged announcement and returns whether the node is new. Call [`Planner::poll_peer`] next.
     ///
     /// A restarted node announces itself when it is ready, so the next dial accepts any incarnation.
-    pub(crate) fn said(&mut self, now: Duration, name: &NodeName, is_connected: bool) -> bool {
+    pub(crate) fn on_announcement(&mut self, now: Duration, name: &NodeName, is_connected: bool) -> bool {
         if !self.is_peer(name) {
             return false;
         }
         if let Some(peer) = self.peers.get_mut(name) {
-            peer.said = now;
-            if peer.lost.is_none_or(|lost| now >= lost + LATE_ANNOUNCEMENT) {
+            peer.last_seen = now;
+            if peer.lost_at.is_none_or(|lost| now >= lost + LATE_ANNOUNCEMENT) {
                 peer.announced = !is_connected;
                 if peer.announced && peer.restart.is_some() {
-                    peer.due = peer.due.min(now);
+                    peer.dial_at = peer.dial_at.min(now);
                 }
             }
             if is_connected && !peer.up {
-                peer.set_up(now);
-                self.count_strangers();
-            } else if peer.wanted == Wanted::Heard && now >= peer.due {
-                peer.wanted = Wanted::Said;
+                peer.mark_connected(now);
+                self.count_unverified();
+            } else if peer.membership == Membership::Dormant && now >= peer.dial_at {
+                peer.membership = Membership::Announced;
             }
             return false;
         }
         // Drop a name that cannot be dialed right now. The node will announce itself again.
-        if !is_connected && self.running >= MAX_DIALS {
+        if !is_connected && self.active_dials >= MAX_DIALS {
             return false;
         }
-        let mut peer = Peer { announced: true, ..Peer::new(Wanted::Said, now) };
+        let mut peer = Peer { announced: true, ..Peer::new(Membership::Announced, now) };
         if is_connected {
-            peer.set_up(now);
-        } else if self.budget.spend(now) {
-            self.make_room();
-            self.strangers += 1;
+            peer.mark_connected(now);
+        } else if self.budget.try_acquire(now) {
+            self.evict_if_full();
+            self.unverified += 1;
         } else {
             return false;
         }
@@ -244,23 +244,23 @@ impl Core {
     }
 
     /// Returns the action to take for a node that has just announced itself.
-    pub(crate) fn act_on(&mut self, now: Duration, name: &NodeName, is_new: bool) -> Option<Action> {
+    pub(crate) fn poll_peer(&mut self, now: Duration, name: &NodeName, is_new: bool) -> Option<Action> {
         let peer = self.peers.get_mut(name)?;
-        if let Some(action) = peer.came(name) {
+        if let Some(action) = peer.report_connected(name) {
             return Some(action);
         }
-        let is_due = peer.is_owed() && !peer.dialing && peer.due <= now && self.running < MAX_DIALS;
+        let is_due = peer.needs_dial() && !peer.dialing && peer.dial_at <= now && self.active_dials < MAX_DIALS;
         // A new node was already charged to the budget when it was recorded.
-        if !is_due || !(is_new || self.budget.spend(now)) {
+        if !is_due || !(is_new || self.budget.try_acquire(now)) {
             return None;
         }
-        self.running += 1;
-        Some(Action::Dial(name.clone(), peer.dial(now, self.restart_delay)))
+        self.active_dials += 1;
+        Some(Action::Dial(name.clone(), peer.start_dial(now, self.restart_delay)))
     }
 
     /// Checks all peers for opened and lost connections, due dials and expired grace periods. Returns the resulting
     /// actions.
-    pub(crate) fn act(
+    pub(crate) fn poll(
         &mut self,
         now: Duration,
         is_connected: impl Fn(&NodeName) -> bool,
@@ -271,67 +271,76 @@ impl Core {
         self.peers.retain(|name, peer| {
             let up = is_connected(name);
             if up && !peer.up {
-                peer.set_up(now);
+                peer.mark_connected(now);
             } else if peer.up && !up {
                 (peer.up, peer.hidden) = (false, None);
                 // Two nodes with the same name can displace each other forever, so back off if connections keep
                 // dropping. The first few losses add no delay.
-                let was_stable = now.saturating_sub(peer.since) >= LONGEST_PAUSE;
-                peer.rest =
-                    if was_stable { Duration::ZERO } else { (peer.rest * 2).clamp(LOST_PAUSE / 4, LONGEST_PAUSE) };
-                peer.pause = Duration::ZERO;
-                peer.due = now + jittered(&mut self.random, peer.rest.max(LOST_PAUSE));
-                peer.said = now;
-                (peer.lost, peer.announced, peer.restart) = (Some(now), false, None);
-                if mem::take(&mut peer.told_up) && peer.is_owed() {
+                let was_stable = now.saturating_sub(peer.connected_at) >= MAX_BACKOFF;
+                peer.flap_backoff = if was_stable {
+                    Duration::ZERO
+                } else {
+                    (peer.flap_backoff * 2).clamp(RECONNECT_DELAY / 4, MAX_BACKOFF)
+                };
+                peer.backoff = Duration::ZERO;
+                peer.dial_at = now + jittered(&mut self.random, peer.flap_backoff.max(RECONNECT_DELAY));
+                peer.last_seen = now;
+                (peer.lost_at, peer.announced, peer.restart) = (Some(now), false, None);
+                if mem::take(&mut peer.connection_reported) && peer.needs_dial() {
                     actions.push(Action::Lost(name.clone()));
                 }
             }
-            actions.extend(peer.came(name));
+            actions.extend(peer.report_connected(name));
             if up && peer.hidden.is_none() {
                 peer.hidden = Some(is_hidden(name));
             }
             if peer.dialing {
                 return true;
             }
-            match peer.wanted {
-                Wanted::Leaving { .. } | Wanted::Cut { .. } if !up || !pruning => return false,
-                Wanted::Going if !up => return false,
-                Wanted::Leaving { at, sure: true } | Wanted::Cut { again: at } if at <= now => {
+            match peer.membership {
+                Membership::Leaving { .. } | Membership::Disconnecting { .. } if !up || !pruning => return false,
+                Membership::Draining if !up => return false,
+                Membership::Leaving { at, confirmed: true } | Membership::Disconnecting { retry_at: at }
+                    if at <= now =>
+                {
                     actions.push(Action::Disconnect(name.clone()));
-                    peer.wanted = Wanted::Cut { again: now + FIRST_PAUSE * 2 };
+                    peer.membership = Membership::Disconnecting { retry_at: now + INITIAL_BACKOFF * 2 };
                 }
-                Wanted::Met | Wanted::Heard if !up && now >= peer.due.max(peer.said + KEEP) => return false,
+                Membership::Verified | Membership::Dormant
+                    if !up && now >= peer.dial_at.max(peer.last_seen + RECONNECT_WINDOW) =>
+                {
+                    return false;
+                }
                 _ => {}
             }
             true
         });
         // Dial the longest-waiting peers first, so that unresponsive nodes cannot starve the rest.
-        let due = self.peers.iter_mut().filter(|(_, peer)| peer.is_owed() && !peer.dialing && peer.due <= now);
+        let due = self.peers.iter_mut().filter(|(_, peer)| peer.needs_dial() && !peer.dialing && peer.dial_at <= now);
         let mut due: Vec<_> = due.collect();
-        due.sort_unstable_by_key(|(name, peer)| (peer.due, *name));
+        due.sort_unstable_by_key(|(name, peer)| (peer.dial_at, *name));
         for (name, peer) in due {
-            if self.running >= MAX_DIALS || !self.budget.spend(now) {
+            if self.active_dials >= MAX_DIALS || !self.budget.try_acquire(now) {
                 break;
             }
-            self.running += 1;
-            actions.push(Action::Dial(name.clone(), peer.dial(now, self.restart_delay)));
+            self.active_dials += 1;
+            actions.push(Action::Dial(name.clone(), peer.start_dial(now, self.restart_delay)));
         }
-        self.count_strangers();
+        self.count_unverified();
         actions
     }
 
-    /// Returns when [`Core::act`] must next be called if nothing else happens first.
-    pub(crate) fn next(&self, now: Duration) -> Option<Duration> {
-        let deadline_of = |peer: &Peer| match peer.wanted {
+    /// Returns when [`Planner::poll`] must next be called if nothing else happens first.
+    pub(crate) fn next_deadline(&self, now: Duration) -> Option<Duration> {
+        let deadline_of = |peer: &Peer| match peer.membership {
             _ if peer.dialing => None,
             // At the concurrency limit, the next finished dial triggers a poll. At the rate limit, wait for the budget.
-            _ if peer.is_owed() && peer.due <= now && self.running >= MAX_DIALS => None,
-            _ if peer.is_owed() && peer.due <= now => Some(self.budget.next().max(now)),
-            _ if peer.is_owed() => Some(peer.due),
-            Wanted::Leaving { at, sure: true } | Wanted::Cut { again: at } => Some(at),
+            _ if peer.needs_dial() && peer.dial_at <= now && self.active_dials >= MAX_DIALS => None,
+            _ if peer.needs_dial() && peer.dial_at <= now => Some(self.budget.next_token().max(now)),
+            _ if peer.needs_dial() => Some(peer.dial_at),
+            Membership::Leaving { at, confirmed: true } | Membership::Disconnecting { retry_at: at } => Some(at),
             // The entry expires at this time.
-            Wanted::Heard if !peer.up => Some(peer.due.max(peer.said + KEEP)),
+            Membership::Dormant if !peer.up => Some(peer.dial_at.max(peer.last_seen + RECONNECT_WINDOW)),
             _ => None,
         };
         self.peers.values().filter_map(deadline_of).min()
@@ -339,42 +348,42 @@ impl Core {
 
     /// Records the result of a dial. `is_connected` can be true after a failure if another connection to the node is
     /// open.
-    pub(crate) fn dialed(
+    pub(crate) fn on_dial_result(
         &mut self,
         now: Duration,
         name: &NodeName,
-        result: Result<(), Failure>,
+        result: Result<(), DialFailure>,
         is_connected: bool,
-    ) -> News {
-        self.running = self.running.saturating_sub(1);
-        let Some(peer) = self.peers.get_mut(name) else { return News::Stale };
+    ) -> FailureClass {
+        self.active_dials = self.active_dials.saturating_sub(1);
+        let Some(peer) = self.peers.get_mut(name) else { return FailureClass::Expected };
         peer.dialing = false;
-        let mut news = News::Stale;
+        let mut class = FailureClass::Expected;
         match result {
-            Err(Failure { kind: FailureKind::Itself, .. }) if !is_connected => {
+            Err(DialFailure { kind: FailureKind::OwnAlias, .. }) if !is_connected => {
                 self.peers.remove(name);
                 if self.aliases.len() < MAX_ALIASES {
                     self.aliases.insert(name.clone());
                 }
-                news = News::Quiet;
+                class = FailureClass::Suppressed;
             }
-            Err(Failure { kind: FailureKind::Restarted(creation), reason, code }) if !is_connected => {
+            Err(DialFailure { kind: FailureKind::Restarted(creation), reason, code }) if !is_connected => {
                 let restart = peer.restart.filter(|restart| restart.creation == creation);
                 if restart.is_none() {
-                    news = News::Restarted;
+                    class = FailureClass::Restarted;
                 }
                 let restart = restart.unwrap_or(Restart { creation, seen: now });
-                (peer.restart, peer.pause) = (Some(restart), Duration::ZERO);
-                peer.failure = Some(Failure { kind: FailureKind::Restarted(creation), reason, code });
+                (peer.restart, peer.backoff) = (Some(restart), Duration::ZERO);
+                peer.failure = Some(DialFailure { kind: FailureKind::Restarted(creation), reason, code });
                 if peer.is_listed() {
-                    peer.due = if peer.announced { now } else { restart.seen.saturating_add(self.restart_delay) };
+                    peer.dial_at = if peer.announced { now } else { restart.seen.saturating_add(self.restart_delay) };
                 } else {
                     // An unlisted node is only known to be ready once it announces itself.
-                    (peer.wanted, peer.due) = (Wanted::Heard, now);
+                    (peer.membership, peer.dial_at) = (Membership::Dormant, now);
                 }
             }
             Err(failure) if !is_connected => {
-                let is_unverified = matches!(peer.wanted, Wanted::Said | Wanted::Heard);
+                let is_unverified = matches!(peer.membership, Membership::Announced | Membership::Dormant);
                 // A node that stops or is overloaded during the handshake also looks like a cookie mismatch, so require
                 // two in a row.
                 let cookie_mismatch = failure.kind == FailureKind::Foreign;
@@ -382,46 +391,49 @@ impl Core {
                     cookie_mismatch && peer.failure.as_ref().is_some_and(|last| last.kind == FailureKind::Foreign);
                 // A previously connected node has most likely just stopped, which is normal.
                 let has_stopped = !cookie_mismatch
-                    && (peer.wanted == Wanted::Met || peer.lost.is_some_and(|lost| now < lost.saturating_add(KEEP)));
-                peer.pause = if is_foreign { FOREIGN_PAUSE } else { longer(peer.pause) };
-                peer.due = now + jittered(&mut self.random, peer.pause);
-                if peer.wanted == Wanted::Said {
-                    peer.wanted = Wanted::Heard;
+                    && (peer.membership == Membership::Verified
+                        || peer.lost_at.is_some_and(|lost| now < lost.saturating_add(RECONNECT_WINDOW)));
+                peer.backoff = if is_foreign { COOKIE_MISMATCH_BACKOFF } else { next_backoff(peer.backoff) };
+                peer.dial_at = now + jittered(&mut self.random, peer.backoff);
+                if peer.membership == Membership::Announced {
+                    peer.membership = Membership::Dormant;
                 }
-                let is_reported = peer.told == Some(failure.code);
-                news = match is_unverified {
-                    false if is_reported || has_stopped => News::Stale,
-                    false => News::Fresh,
-                    true if is_reported => News::Quiet,
+                let is_reported = peer.reported_code == Some(failure.code);
+                class = match is_unverified {
+                    false if is_reported || has_stopped => FailureClass::Expected,
+                    false => FailureClass::New,
+                    true if is_reported => FailureClass::Suppressed,
                     // Another cluster shares this network. Report only one of its nodes.
-                    true if cookie_mismatch && mem::replace(&mut self.told_of_foreigners, true) => News::Quiet,
-                    true if cookie_mismatch => News::Fresh,
-                    true if now < self.next_rumour => {
-                        self.untold = self.untold.saturating_add(1);
-                        News::Quiet
+                    true if cookie_mismatch && mem::replace(&mut self.foreign_cluster_reported, true) => {
+                        FailureClass::Suppressed
+                    }
+                    true if cookie_mismatch => FailureClass::New,
+                    true if now < self.next_sample_at => {
+                        self.suppressed_failures = self.suppressed_failures.saturating_add(1);
+                        FailureClass::Suppressed
                     }
                     true => {
-                        self.next_rumour = now + RUMOURS;
-                        News::Rumour { others: mem::take(&mut self.untold) }
+                        self.next_sample_at = now + FAILURE_SAMPLE_INTERVAL;
+                        FailureClass::Sampled { suppressed: mem::take(&mut self.suppressed_failures) }
                     }
                 };
-                if news != News::Quiet && !has_stopped {
-                    peer.told = Some(failure.code);
+                if class != FailureClass::Suppressed && !has_stopped {
+                    peer.reported_code = Some(failure.code);
                 }
                 peer.failure = Some(failure);
             }
-            _ => peer.set_up(now),
+            _ => peer.mark_connected(now),
         }
-        self.count_strangers();
-        news
+        self.count_unverified();
+        class
     }
 
     /// Returns whether this topology wants `name` to stay connected. A removed node counts until its grace period
     /// expires.
-    pub(crate) fn holds(&self, now: Duration, name: &NodeName) -> bool {
-        self.peers.get(name).is_some_and(|peer| match peer.wanted {
-            Wanted::Leaving { at, sure } => self.pruning.enabled && (at > now || !sure),
-            Wanted::Cut { .. } => false,
+    pub(crate) fn wants_connected(&self, now: Duration, name: &NodeName) -> bool {
+        self.peers.get(name).is_some_and(|peer| match peer.membership {
+            Membership::Leaving { at, confirmed } => self.pruning.enabled && (at > now || !confirmed),
+            Membership::Disconnecting { .. } => false,
             _ => true,
         })
     }
@@ -432,23 +444,23 @@ impl Core {
     }
 
     /// Returns the number of wanted nodes and how many of them are connected.
-    pub(crate) fn figures(&self) -> (usize, usize) {
-        let wanted = self.peers.values().filter(|peer| peer.is_listed() || peer.wanted == Wanted::Met);
+    pub(crate) fn peer_counts(&self) -> (usize, usize) {
+        let wanted = self.peers.values().filter(|peer| peer.is_listed() || peer.membership == Membership::Verified);
         wanted.fold((0, 0), |(all, up), peer| (all + 1, up + usize::from(peer.up)))
     }
 
-    fn count_strangers(&mut self) {
-        self.strangers = self.peers.values().filter(|peer| peer.is_stranger()).count();
+    fn count_unverified(&mut self) {
+        self.unverified = self.peers.values().filter(|peer| peer.is_unverified()).count();
     }
 
-    fn make_room(&mut self) {
-        if self.strangers < MAX_STRANGERS {
+    fn evict_if_full(&mut self) {
+        if self.unverified < MAX_UNVERIFIED_PEERS {
             return;
         }
-        let idle = self.peers.iter().filter(|(_, peer)| peer.is_stranger() && !peer.dialing);
-        if let Some(oldest) = idle.min_by_key(|(_, peer)| peer.said).map(|(name, _)| name.clone()) {
+        let idle = self.peers.iter().filter(|(_, peer)| peer.is_unverified() && !peer.dialing);
+        if let Some(oldest) = idle.min_by_key(|(_, peer)| peer.last_seen).map(|(name, _)| name.clone()) {
             self.peers.remove(&oldest);
-            self.strangers -= 1;
+            self.unverified -= 1;
         }
     }
 }

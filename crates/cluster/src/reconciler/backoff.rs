@@ -1,0 +1,54 @@
+//! Limits on dialing: a backoff for each peer, and a rate limit for the whole topology.
+
+use std::time::Duration;
+
+use rand::{RngExt, rngs::StdRng};
+
+/// The backoff after the first failed dial to a node. It doubles with each further failure.
+pub const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
+/// The upper limit of the exponential backoff.
+pub const MAX_BACKOFF: Duration = Duration::from_secs(8);
+/// The backoff after two cookie mismatches in a row, which mean that the node belongs to another cluster.
+pub const COOKIE_MISMATCH_BACKOFF: Duration = Duration::from_secs(60);
+/// The number of dials that can start in a burst before [`DIALS_PER_SECOND`] applies.
+pub const BURST: u32 = 128;
+/// The sustained rate at which a topology can start dials.
+pub const DIALS_PER_SECOND: u32 = 64;
+
+pub(super) fn next_backoff(backoff: Duration) -> Duration {
+    (backoff * 2).clamp(INITIAL_BACKOFF, MAX_BACKOFF)
+}
+
+/// Returns 50% to 100% of `backoff`, so that nodes that lose a connection at the same moment do not redial together.
+pub(super) fn jittered(random: &mut StdRng, backoff: Duration) -> Duration {
+    backoff.mul_f64(random.random_range(0.5..=1.0))
+}
+
+/// A token bucket that limits the dial rate. Times are measured from the start of the topology.
+#[derive(Debug)]
+pub(super) struct DialBudget {
+    tokens: f64,
+    updated_at: Duration,
+}
+
+impl DialBudget {
+    pub(super) fn new() -> Self {
+        Self { tokens: f64::from(BURST), updated_at: Duration::ZERO }
+    }
+
+    pub(super) fn try_acquire(&mut self, now: Duration) -> bool {
+        let earned = now.saturating_sub(self.updated_at).as_secs_f64() * f64::from(DIALS_PER_SECOND);
+        self.tokens = (self.tokens + earned).min(f64::from(BURST));
+        self.updated_at = now;
+        let enough = self.tokens >= 1.0;
+        if enough {
+            self.tokens -= 1.0;
+        }
+        enough
+    }
+
+    /// Returns when the next token is available.
+    pub(super) fn next_token(&self) -> Duration {
+        self.updated_at + Duration::from_secs(1) / DIALS_PER_SECOND
+    }
+}
