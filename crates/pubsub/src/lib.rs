@@ -27,9 +27,11 @@
 //! a struct becomes a map with atom keys. As in Phoenix, messages only reach connected nodes. Presence is not
 //! supported.
 
+mod deprecated;
 mod pool;
 mod pubsub;
 mod topics;
 
-pub use pubsub::{Broadcast, Builder, PubSub, PubSubError};
+pub use deprecated::*;
+pub use pubsub::{Broadcast, PubSub, PubSubBuilder, PubSubError};
 pub use topics::Subscription;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::pool::{CloseAtEnd, group, keep};
+use crate::pool::{CloseGuard, group, supervise};
 use crate::topics::Topics;
 
 /// The scope in which the adapter's processes find each other.
@@ -27,11 +27,11 @@ const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 #[derive(Debug, Clone)]
 #[must_use = "the node leaves the PubSub when the last handle is dropped"]
 pub struct PubSub {
-    inner: Arc<Inner>,
+    inner: Arc<PubSubState>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Inner {
+pub(crate) struct PubSubState {
     pub(crate) node: Node,
     pub(crate) scope: Pg,
     /// The groups to broadcast to. Each has a local worker registered under the group's name.
@@ -41,7 +41,7 @@ pub(crate) struct Inner {
     topics: Arc<Topics>,
 }
 
-impl Drop for Inner {
+impl Drop for PubSubState {
     fn drop(&mut self) {
         for process in self.processes().iter() {
             self.node.exit(process, atom("kill"));
@@ -49,7 +49,7 @@ impl Drop for Inner {
     }
 }
 
-impl Inner {
+impl PubSubState {
     pub(crate) fn processes(&self) -> MutexGuard<'_, Vec<Pid>> {
         self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -147,24 +147,24 @@ pub enum PubSubError {
 
 /// A builder for a [`PubSub`].
 #[derive(Debug)]
-pub struct Builder {
+pub struct PubSubBuilder {
     node: Node,
     name: String,
     adapter: Option<String>,
     pool_size: usize,
 }
 
-impl Builder {
+impl PubSubBuilder {
     /// Sets the adapter's name, which must match the `adapter_name` option on Elixir nodes. As in Phoenix, it defaults
     /// to the PubSub's name followed by `.Adapter`.
-    pub fn adapter(mut self, name: impl Into<String>) -> Builder {
+    pub fn adapter(mut self, name: impl Into<String>) -> PubSubBuilder {
         self.adapter = Some(name.into());
         self
     }
 
     /// Sets the number of processes that receive broadcasts, like Phoenix's `pool_size` option. Defaults to 1. The pool
     /// grows automatically if another node has a larger one.
-    pub fn pool_size(mut self, count: usize) -> Builder {
+    pub fn pool_size(mut self, count: usize) -> PubSubBuilder {
         self.pool_size = count.max(1);
         self
     }
@@ -174,27 +174,27 @@ impl Builder {
     /// # Errors
     /// Fails if a process name is too long or is already registered on this node.
     pub async fn start(self) -> Result<PubSub, PubSubError> {
-        let adapter = elixir(&self.adapter.unwrap_or_else(|| format!("{}.Adapter", self.name)));
+        let adapter = elixir_module_name(&self.adapter.unwrap_or_else(|| format!("{}.Adapter", self.name)));
         let groups: Vec<Atom> = (1..=self.pool_size).map(|number| group(&adapter, number)).collect::<Result<_, _>>()?;
         let scope = self.node.pg(SCOPE)?;
         scope.stay_while_draining();
         let topics = Arc::new(Topics::new());
-        let close_guard = Arc::new(CloseAtEnd(Arc::clone(&topics)));
-        let inner = Arc::new(Inner { node: self.node, scope, groups, processes: Mutex::default(), topics });
+        let close_guard = Arc::new(CloseGuard(Arc::clone(&topics)));
+        let inner = Arc::new(PubSubState { node: self.node, scope, groups, processes: Mutex::default(), topics });
         let mut workers = Vec::new();
         for group in &inner.groups {
-            workers.push((group.clone(), inner.begin(group, Arc::clone(&close_guard)).await?));
+            workers.push((group.clone(), inner.start_worker(group, Arc::clone(&close_guard)).await?));
         }
         let weak = Arc::downgrade(&inner);
         let scope = inner.scope.clone();
-        let supervisor = inner.node.spawn(|me| keep(me, weak, scope, workers, close_guard));
+        let supervisor = inner.node.spawn(|me| supervise(me, weak, scope, workers, close_guard));
         inner.processes().push(supervisor);
         Ok(PubSub { inner })
     }
 }
 
 /// Converts an Elixir alias to its atom text, so `MyApp.PubSub` becomes `Elixir.MyApp.PubSub`.
-fn elixir(name: &str) -> String {
+fn elixir_module_name(name: &str) -> String {
     match name.starts_with("Elixir.") || !name.starts_with(|first: char| first.is_ascii_uppercase()) {
         true => name.to_owned(),
         false => format!("Elixir.{name}"),
@@ -205,14 +205,14 @@ impl PubSub {
     /// Starts a PubSub with Phoenix's default options. `name` is the name used in Elixir, such as `MyApp.PubSub`.
     ///
     /// # Errors
-    /// See [`Builder::start`].
+    /// See [`PubSubBuilder::start`].
     pub async fn new(node: &Node, name: impl Into<String>) -> Result<PubSub, PubSubError> {
         PubSub::builder(node, name).start().await
     }
 
     /// Returns a builder for a PubSub with custom options.
-    pub fn builder(node: &Node, name: impl Into<String>) -> Builder {
-        Builder { node: node.clone(), name: name.into(), adapter: None, pool_size: 1 }
+    pub fn builder(node: &Node, name: impl Into<String>) -> PubSubBuilder {
+        PubSubBuilder { node: node.clone(), name: name.into(), adapter: None, pool_size: 1 }
     }
 
     /// Sends a message to all subscribers of a topic, on this node and on every connected node.
@@ -223,7 +223,7 @@ impl PubSub {
     /// # Errors
     /// Fails if the message cannot be serialised or is too large.
     pub async fn broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
-        self.broadcast_by(topic, message, &DISPATCHER).await
+        self.broadcast_with_dispatcher(topic, message, &DISPATCHER).await
     }
 
     /// Sends a message like [`broadcast`](PubSub::broadcast), with a custom dispatcher. Elixir nodes deliver the
@@ -231,20 +231,20 @@ impl PubSub {
     ///
     /// # Errors
     /// See [`broadcast`](PubSub::broadcast).
-    pub async fn broadcast_by(
+    pub async fn broadcast_with_dispatcher(
         &self,
         topic: &str,
         message: &impl Serialize,
         dispatcher: &Atom,
     ) -> Result<(), PubSubError> {
-        let message = forward(topic, message, dispatcher)?;
+        let message = forward_to_local(topic, message, dispatcher)?;
         self.deliver(&message);
-        let sent = join_all(self.others(topic).iter().map(|pid| self.send(pid, &message))).await;
+        let sent = join_all(self.remote_workers(topic).iter().map(|pid| self.send(pid, &message))).await;
         sent.into_iter().collect()
     }
 
     /// Returns the worker on each remote node that receives broadcasts for `topic`.
-    fn others(&self, topic: &str) -> Vec<Pid> {
+    fn remote_workers(&self, topic: &str) -> Vec<Pid> {
         let members = |group: &Atom| self.inner.scope.members(&group.clone().into());
         let mut workers = members(self.group(topic)).remote().to_vec();
         // A node with a smaller pool may be missing from this group, but it is always in the first.
@@ -280,12 +280,12 @@ impl PubSub {
         topic: &str,
         message: &impl Serialize,
     ) -> Result<(), PubSubError> {
-        let message = forward(topic, message, &DISPATCHER)?;
+        let message = forward_to_local(topic, message, &DISPATCHER)?;
         if node == self.inner.node.name() {
             self.deliver(&message);
             return Ok(());
         }
-        match self.others(topic).iter().find(|pid| pid.node() == node.as_atom()) {
+        match self.remote_workers(topic).iter().find(|pid| pid.node() == node.as_atom()) {
             Some(pid) => Ok(self.inner.node.send(pid, &message).await?),
             // The node's workers are not known yet. If it runs this PubSub, its first worker is registered under this
             // name.
@@ -298,7 +298,7 @@ impl PubSub {
     /// # Errors
     /// Fails if the message cannot be serialised.
     pub fn local_broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
-        self.deliver(&forward(topic, message, &DISPATCHER)?);
+        self.deliver(&forward_to_local(topic, message, &DISPATCHER)?);
         Ok(())
     }
 
@@ -307,7 +307,7 @@ impl PubSub {
     }
 
     /// Returns the number of topics that have subscribers on this node.
-    pub fn topics(&self) -> usize {
+    pub fn topic_count(&self) -> usize {
         self.inner.topics.count()
     }
 
@@ -327,7 +327,7 @@ impl PubSub {
     }
 }
 
-fn forward(topic: &str, message: &impl Serialize, dispatcher: &Atom) -> Result<Term, PubSubError> {
+fn forward_to_local(topic: &str, message: &impl Serialize, dispatcher: &Atom) -> Result<Term, PubSubError> {
     let message = beamline_term::serde::to_term(message)?;
     Ok(Term::from((atom("forward_to_local"), Binary::from(topic), message, dispatcher.clone())))
 }
@@ -338,9 +338,9 @@ mod tests {
 
     #[test]
     fn converts_aliases_to_elixir_module_names() {
-        assert_eq!(elixir("MyApp.PubSub"), "Elixir.MyApp.PubSub");
-        assert_eq!(elixir("Elixir.MyApp.PubSub"), "Elixir.MyApp.PubSub");
-        assert_eq!(elixir("my_pubsub"), "my_pubsub");
+        assert_eq!(elixir_module_name("MyApp.PubSub"), "Elixir.MyApp.PubSub");
+        assert_eq!(elixir_module_name("Elixir.MyApp.PubSub"), "Elixir.MyApp.PubSub");
+        assert_eq!(elixir_module_name("my_pubsub"), "my_pubsub");
     }
 
     #[test]
@@ -350,7 +350,7 @@ mod tests {
             beamline_term::codec::encode::term(&mut encoded, &term);
             Broadcast::parse(&encoded.into())
         };
-        let valid = parse(forward("t", &("a", 1), &DISPATCHER).expect("a term")).expect("a broadcast");
+        let valid = parse(forward_to_local("t", &("a", 1), &DISPATCHER).expect("a term")).expect("a broadcast");
         assert_eq!((valid.topic(), valid.decode::<(String, i64)>().expect("a pair")), ("t", ("a".to_owned(), 1)));
         assert_eq!(valid.dispatcher(), &DISPATCHER.into());
         for invalid in [

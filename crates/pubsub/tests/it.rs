@@ -12,7 +12,7 @@ use beamline_pubsub::{PubSub, PubSubError, Subscription};
 use common::{own_epmd, until};
 use tokio::time::timeout;
 
-async fn pair() -> (Node, Node) {
+async fn connected_pair() -> (Node, Node) {
     let epmd = own_epmd();
     let start =
         |name: &'static str| Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).start();
@@ -21,13 +21,13 @@ async fn pair() -> (Node, Node) {
     (a, b)
 }
 
-async fn heard(subscription: &mut Subscription) -> String {
+async fn next_message(subscription: &mut Subscription) -> String {
     let next = timeout(Duration::from_secs(60), subscription.next()).await.unwrap().unwrap();
     next.term().unwrap().to_string()
 }
 
 /// Waits until each node sees the other's worker in `group`.
-async fn meet(a: &Node, b: &Node, group: &'static str) {
+async fn wait_for_workers(a: &Node, b: &Node, group: &'static str) {
     let group = beamline_term::atom(group).into();
     let sees = |node: &Node| !node.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().is_empty();
     until("both nodes see the other's worker", || sees(a) && sees(b)).await;
@@ -35,27 +35,27 @@ async fn meet(a: &Node, b: &Node, group: &'static str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn broadcast_reaches_all_nodes_in_order() {
-    let (a, b) = pair().await;
+    let (a, b) = connected_pair().await;
     let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
-    meet(&a, &b, "Elixir.App.PubSub.Adapter").await;
+    wait_for_workers(&a, &b, "Elixir.App.PubSub.Adapter").await;
     let (mut local_sub, mut remote_sub, mut other) =
         (local.subscribe("t"), remote.subscribe("t"), remote.subscribe("other"));
     for number in 0..100 {
         local.broadcast("t", &("n", number)).await.unwrap();
     }
     for number in 0..100 {
-        assert_eq!(heard(&mut local_sub).await, format!("{{\"n\", {number}}}"));
-        assert_eq!(heard(&mut remote_sub).await, format!("{{\"n\", {number}}}"));
+        assert_eq!(next_message(&mut local_sub).await, format!("{{\"n\", {number}}}"));
+        assert_eq!(next_message(&mut remote_sub).await, format!("{{\"n\", {number}}}"));
     }
     local.direct_broadcast(b.name(), "t", &"direct").await.unwrap();
     local.local_broadcast("t", &"local").unwrap();
     local.broadcast("other", &1).await.unwrap();
-    assert_eq!(heard(&mut remote_sub).await, "\"direct\"");
-    assert_eq!(heard(&mut local_sub).await, "\"local\"");
-    assert_eq!(heard(&mut other).await, "1");
-    assert_eq!(remote.topics(), 2);
+    assert_eq!(next_message(&mut remote_sub).await, "\"direct\"");
+    assert_eq!(next_message(&mut local_sub).await, "\"local\"");
+    assert_eq!(next_message(&mut other).await, "1");
+    assert_eq!(remote.topic_count(), 2);
     drop((remote_sub, other));
-    assert_eq!(remote.topics(), 0, "a topic is removed with its last subscriber");
+    assert_eq!(remote.topic_count(), 0, "a topic is removed with its last subscriber");
     drop(local);
     assert!(a.whereis("Elixir.App.PubSub.Adapter").is_some(), "a subscription keeps the PubSub running");
     a.stop().await;
@@ -64,7 +64,7 @@ async fn broadcast_reaches_all_nodes_in_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarts_killed_worker() {
-    let (a, b) = pair().await;
+    let (a, b) = connected_pair().await;
     let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
     let mut remote_sub = remote.subscribe("t");
     let worker = b.whereis("Elixir.App.PubSub.Adapter").unwrap();
@@ -76,18 +76,18 @@ async fn restarts_killed_worker() {
     let is_known = || scope.members(&group).remote().iter().any(|pid| *pid != worker);
     until("the peer sees the new worker", is_known).await;
     local.broadcast("t", &1).await.unwrap();
-    assert_eq!(heard(&mut remote_sub).await, "1");
+    assert_eq!(next_message(&mut remote_sub).await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_subscriber_drops_and_counts_oldest_messages() {
-    let (a, _b) = pair().await;
+    let (a, _b) = connected_pair().await;
     let pubsub = PubSub::new(&a, "App.PubSub").await.unwrap();
     let mut slow = pubsub.subscribe("t");
     for number in 0..1500 {
         pubsub.local_broadcast("t", &number).unwrap();
     }
-    assert_eq!(heard(&mut slow).await, "476");
+    assert_eq!(next_message(&mut slow).await, "476");
     assert_eq!(slow.missed(), 476);
 
     // Large messages hit the byte limit, but the newest one is always kept.
@@ -102,19 +102,19 @@ async fn slow_subscriber_drops_and_counts_oldest_messages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pool_uses_phoenix_process_names() {
-    let (a, b) = pair().await;
+    let (a, b) = connected_pair().await;
     let pool = |node: &Node| PubSub::builder(node, "App").adapter("bus").pool_size(3).start();
     let (local, remote) = (pool(&a).await.unwrap(), pool(&b).await.unwrap());
     for name in ["bus", "bus_2", "bus_3"] {
         assert!(a.whereis(name).is_some(), "{name}");
-        meet(&a, &b, name).await;
+        wait_for_workers(&a, &b, name).await;
     }
     let mut remote_sub: Vec<Subscription> = (0..20).map(|topic| remote.subscribe(topic.to_string())).collect();
     for topic in 0..20 {
         local.broadcast(&topic.to_string(), &topic).await.unwrap();
     }
     for (topic, subscription) in remote_sub.iter_mut().enumerate() {
-        assert_eq!(heard(subscription).await, topic.to_string());
+        assert_eq!(next_message(subscription).await, topic.to_string());
     }
     assert!(matches!(pool(&a).await, Err(PubSubError::Taken { .. })));
     drop(local);
@@ -126,7 +126,7 @@ async fn pool_uses_phoenix_process_names() {
 async fn stalled_node_does_not_delay_other_nodes() {
     let (a, b, gates) = common::gates::apart().await;
     let (local, _stalled) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
-    meet(&a, &b, "Elixir.App.Adapter").await;
+    wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
     let c = Node::builder("c@127.0.0.1").cookie("secret").epmd(Epmd::None).peer_port(a.port().unwrap());
     let c = c.connect_all(false).start().await.unwrap();
     c.connect(a.name()).await.unwrap();
@@ -151,9 +151,9 @@ async fn stalled_node_does_not_delay_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn broadcast_skips_disconnected_node_without_dialing() {
-    let (a, b) = pair().await;
+    let (a, b) = connected_pair().await;
     let (local, _remote) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
-    meet(&a, &b, "Elixir.App.Adapter").await;
+    wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
     assert!(a.disconnect(b.name()));
     local.broadcast("t", &1).await.unwrap();
     assert!(!a.is_connected(b.name()));
@@ -161,11 +161,11 @@ async fn broadcast_skips_disconnected_node_without_dialing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pools_of_different_sizes_interoperate() {
-    let (a, b) = pair().await;
+    let (a, b) = connected_pair().await;
     let small = PubSub::new(&a, "App").await.unwrap();
     let large = PubSub::builder(&b, "App").pool_size(4).start().await.unwrap();
     until("the small pool has grown", || a.whereis("Elixir.App.Adapter_4").is_some()).await;
-    meet(&a, &b, "Elixir.App.Adapter_4").await;
+    wait_for_workers(&a, &b, "Elixir.App.Adapter_4").await;
     // Simulate an Elixir pool, which does not grow and only joins the first group.
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let fixed = a.spawn(|mut me| async move {
@@ -182,7 +182,10 @@ async fn pools_of_different_sizes_interoperate() {
         let topic = topic.to_string();
         let (mut local_sub, mut remote_sub) = (small.subscribe(&topic), large.subscribe(&topic));
         large.broadcast(&topic, &1).await.unwrap();
-        assert_eq!((heard(&mut local_sub).await, heard(&mut remote_sub).await), ("1".to_owned(), "1".to_owned()));
+        assert_eq!(
+            (next_message(&mut local_sub).await, next_message(&mut remote_sub).await),
+            ("1".to_owned(), "1".to_owned())
+        );
         other.broadcast(&topic, &2).await.unwrap();
         let message = timeout(Duration::from_secs(60), receiver.recv()).await.unwrap().unwrap();
         assert!(message.contains(&format!("\"{topic}\"")), "{message}");
