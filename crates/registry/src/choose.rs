@@ -12,10 +12,10 @@ use tokio::time::{Instant, timeout};
 use crate::NodeRegistry;
 
 /// How long a latency measurement is cached.
-const FRESH: Duration = Duration::from_secs(10);
+const LATENCY_TTL: Duration = Duration::from_secs(10);
 
 /// A node that does not reply to a ping within this time ranks behind all nodes that do.
-const SLOWEST: Duration = Duration::from_secs(1);
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A policy for picking one of several nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -32,7 +32,7 @@ pub enum Choice {
 }
 
 /// The maximum number of prefixes whose round-robin position is remembered.
-const PREFIXES: usize = 1024;
+const MAX_PREFIXES: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Chooser {
@@ -44,11 +44,11 @@ pub(crate) struct Chooser {
 impl Chooser {
     fn turn(&self, prefix: &str) -> usize {
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        if turns.len() >= PREFIXES && !turns.contains_key(prefix) {
+        if turns.len() >= MAX_PREFIXES && !turns.contains_key(prefix) {
             turns.clear();
         }
         // Start at a random position, so that prefixes that are only used once do not all pick the first node.
-        let turn = turns.entry(prefix.to_owned()).or_insert_with(|| rand::random_range(0..PREFIXES));
+        let turn = turns.entry(prefix.to_owned()).or_insert_with(|| rand::random_range(0..MAX_PREFIXES));
         *turn = turn.wrapping_add(1);
         *turn
     }
@@ -80,7 +80,7 @@ impl NodeRegistry {
             Choice::LeastLatency => {
                 self.measure(&nodes).await;
                 let latencies = self.chooser.latencies.lock().unwrap_or_else(PoisonError::into_inner);
-                nodes.sort_by_key(|node| latencies.get(node).map_or(SLOWEST, |(latency, _)| *latency));
+                nodes.sort_by_key(|node| latencies.get(node).map_or(PING_TIMEOUT, |(latency, _)| *latency));
             }
         }
         nodes
@@ -92,7 +92,7 @@ impl NodeRegistry {
         let unmeasured: Vec<NodeName> = {
             let mut latencies = self.chooser.latencies.lock().unwrap_or_else(PoisonError::into_inner);
             // Expiry also removes nodes that have left the cluster.
-            latencies.retain(|_, (_, at)| *at + FRESH > now);
+            latencies.retain(|_, (_, at)| *at + LATENCY_TTL > now);
             nodes.iter().filter(|node| !latencies.contains_key(*node)).cloned().collect()
         };
         let mut pings = JoinSet::new();
@@ -100,8 +100,8 @@ impl NodeRegistry {
             let node = self.node.clone();
             pings.spawn(async move {
                 let start = Instant::now();
-                let reply = timeout(SLOWEST, node.ping(&peer)).await;
-                let latency = if matches!(reply, Ok(Ok(()))) { start.elapsed() } else { SLOWEST };
+                let reply = timeout(PING_TIMEOUT, node.ping(&peer)).await;
+                let latency = if matches!(reply, Ok(Ok(()))) { start.elapsed() } else { PING_TIMEOUT };
                 (peer, latency)
             });
         }

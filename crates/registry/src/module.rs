@@ -27,7 +27,7 @@ impl NodeRegistry {
         let module = Module::new("Elixir.NodeRegistry")
             .function("all", with!(own, |own| Ok(own.as_map())))
             .function("list", with!(own, |own| Ok(own.as_map())))
-            .function("info", with!(own, |own, target: Atom| own.answer_info(&target).await))
+            .function("info", with!(own, |own, target: Atom| own.handle_info(&target).await))
             .function("node_with_name", with!(own, |own, name: Term| Ok(node_or_nil(own.node_with_name(name)))))
             .function(
                 "nodes_with_prefix",
@@ -43,26 +43,26 @@ impl NodeRegistry {
         self.node.export(module);
     }
 
-    async fn answer_info(&self, target: &Atom) -> Result<Term, Raise> {
+    async fn handle_info(&self, target: &Atom) -> Result<Term, Raise> {
         match target.as_str() {
-            "self" => self.info().map(|info| info.to_term()).ok_or_else(no_process),
-            "all" => Ok(Term::list(self.info_of_all().await.into_iter().map(|(_, reply)| term_of(reply)))),
+            "self" => self.info().map(|info| info.to_term()).ok_or_else(noproc_exit),
+            "all" => Ok(Term::list(self.info_of_all().await.into_iter().map(|(_, reply)| to_rpc_result(reply)))),
             _ => {
                 let node = NodeName::from_atom(target).map_err(|_| Raise::error(atom("badarg")))?;
-                Ok(term_of(self.info_of(&node).await))
+                Ok(to_rpc_result(self.info_of(&node).await))
             }
         }
     }
 }
 
 /// Returns the exit that `GenServer.call(NodeRegistry, :info)` raises when nothing is registered.
-fn no_process() -> Raise {
+fn noproc_exit() -> Raise {
     let call: Term = (atom("Elixir.GenServer"), atom("call"), Term::list([atom("Elixir.NodeRegistry").into()])).into();
     Raise::exit(Term::from((atom("noproc"), call)))
 }
 
 /// Converts a reply to the value that `rpc:call` would return to the Elixir library.
-fn term_of(reply: Result<Option<crate::Info>, CallError>) -> Term {
+fn to_rpc_result(reply: Result<Option<crate::Info>, CallError>) -> Term {
     let reason: Term = match reply {
         Ok(Some(info)) => return info.to_term(),
         Ok(None) => (atom("EXIT"), atom("noproc")).into(),

@@ -25,7 +25,7 @@ pub struct Remote<T> {
     choice: Choice,
     tries: usize,
     timeout: Option<Duration>,
-    answer: PhantomData<fn() -> T>,
+    reply: PhantomData<fn() -> T>,
 }
 
 impl<T> std::fmt::Debug for Remote<T> {
@@ -51,7 +51,7 @@ impl NodeRegistry {
             choice: Choice::default(),
             tries: 1,
             timeout: None,
-            answer: PhantomData,
+            reply: PhantomData,
         }
     }
 }
@@ -102,7 +102,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for Remote<T> {
                 }
                 match call.await {
                     Ok(value) => return Ok(value),
-                    Err(error) if is_of_the_way(&error) => {
+                    Err(error) if is_node_failure(&error) => {
                         if !matches!(error, CallError::Refused { .. }) {
                             tries -= 1;
                         }
@@ -124,7 +124,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for Remote<T> {
 }
 
 /// Returns whether the error was caused by the node or the connection, and not by the function.
-fn is_of_the_way(error: &CallError) -> bool {
+fn is_node_failure(error: &CallError) -> bool {
     matches!(
         error,
         CallError::Connect(_)
