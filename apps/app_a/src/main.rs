@@ -50,7 +50,7 @@ async fn main() -> beamline::Result<()> {
     if shell {
         Shell::new().run(&node).await?;
     } else {
-        article::told_to_stop(&node, &mut entry).await?;
+        article::wait_for_shutdown(&node, &mut entry).await?;
         article::drain(&node).await?;
     }
     node.stop().await;

@@ -70,7 +70,7 @@ fn invalid(problem: String) -> std::io::Error {
 ///
 /// Fails if the node stops by itself or loses its registered name to another node. The application then exits, like the
 /// Elixir original, and relies on its supervisor to restart it.
-pub async fn told_to_stop(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
+pub async fn wait_for_shutdown(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let name = entry.name().clone();
     let message = tokio::select! {
@@ -91,4 +91,10 @@ pub async fn drain(node: &Node) -> std::io::Result<()> {
         interrupted = tokio::signal::ctrl_c() => interrupted,
         _ = terminate.recv() => Ok(()),
     }
+}
+
+/// The old name of [`wait_for_shutdown`].
+#[deprecated(since = "0.2.0", note = "use `wait_for_shutdown`")]
+pub async fn told_to_stop(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
+    wait_for_shutdown(node, entry).await
 }

@@ -25,7 +25,7 @@ pub struct Page {
 }
 
 #[derive(Clone)]
-struct Shown {
+struct PageState {
     module: &'static str,
     node: Node,
 }
@@ -49,7 +49,7 @@ impl Page {
         let address = listener.local_addr()?;
         info!("serving the page on http://localhost:{}/", address.port());
         // A weak handle, so that an open browser connection does not keep the node alive.
-        let router = Router::new().fallback(answer).with_state(Shown { module, node: node.weak() });
+        let router = Router::new().fallback(respond).with_state(PageState { module, node: node.weak() });
         let server = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
                 debug!(%error, "the web server has stopped");
@@ -70,13 +70,13 @@ impl Drop for Page {
     }
 }
 
-async fn answer(State(shown): State<Shown>, request: Request) -> Response {
+async fn respond(State(state): State<PageState>, request: Request) -> Response {
     let (method, path) = (request.method(), request.uri().path());
     debug!("{method} {path}");
     // Like the original, this does not treat HEAD as GET.
     let (status, body) = match (method, path) {
-        (&Method::GET, "/") => (StatusCode::OK, shown.greeting()),
-        (&Method::GET, "/registry") => (StatusCode::OK, shown.registry()),
+        (&Method::GET, "/") => (StatusCode::OK, state.greeting()),
+        (&Method::GET, "/registry") => (StatusCode::OK, state.registry()),
         (&Method::GET, "/favicon.ico") => (StatusCode::OK, "sorry, no icon".to_owned()),
         _ => (StatusCode::NOT_FOUND, "NOT FOUND".to_owned()),
     };
@@ -88,7 +88,7 @@ async fn answer(State(shown): State<Shown>, request: Request) -> Response {
     response
 }
 
-impl Shown {
+impl PageState {
     fn greeting(&self) -> String {
         let others = Term::list(self.node.list().iter().map(Term::from));
         format!("Hey from {} {:?}! Node.list: {}", self.module, self.node.name(), inspect(&others))
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     /// Sends a request and returns the response's head and body.
-    async fn ask(page: &Page, line: &str) -> (String, String) {
+    async fn fetch(page: &Page, line: &str) -> (String, String) {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, page.address().port())).await.unwrap();
         let request = format!("{line} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
@@ -127,19 +127,19 @@ mod tests {
     async fn responds_like_the_elixir_applications() {
         let node = Node::builder("app_a1@127.0.0.1").cookie("c").epmd(Epmd::None).start().await.unwrap();
         let page = Page::serve("AppA", 0, &node).await.unwrap();
-        let (head, body) = ask(&page, "GET /").await;
+        let (head, body) = fetch(&page, "GET /").await;
         assert_eq!(body, "Hey from AppA :\"app_a1@127.0.0.1\"! Node.list: []");
         assert!(head.starts_with("HTTP/1.1 200 "), "{head}");
         assert!(head.contains("cache-control: max-age=0, private, must-revalidate"), "{head}");
         assert!(!head.contains("content-type"), "{head}");
-        assert_eq!(ask(&page, "GET /registry").await.1, "%{}");
-        assert_eq!(ask(&page, "GET /favicon.ico").await.1, "sorry, no icon");
+        assert_eq!(fetch(&page, "GET /registry").await.1, "%{}");
+        assert_eq!(fetch(&page, "GET /favicon.ico").await.1, "sorry, no icon");
         for line in ["POST /", "GET /other", "DELETE /registry"] {
-            let (head, body) = ask(&page, line).await;
+            let (head, body) = fetch(&page, line).await;
             assert!(head.starts_with("HTTP/1.1 404 "), "{head}");
             assert_eq!(body, "NOT FOUND");
         }
-        assert!(ask(&page, "HEAD /").await.0.starts_with("HTTP/1.1 404 "));
+        assert!(fetch(&page, "HEAD /").await.0.starts_with("HTTP/1.1 404 "));
         node.stop().await;
     }
 }

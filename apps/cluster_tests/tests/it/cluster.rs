@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use beamline::node::ErrorChain;
 use beamline::prelude::*;
 use beamline::testing::{Error, LocalCluster};
 use cluster_tests::{DEADLINE, articles_cluster};
@@ -18,8 +19,10 @@ async fn wait_for_registry(cluster: &LocalCluster, nodes: &[&str], registered: &
         .collect::<Result<_, Error>>()?;
     for node in nodes {
         let check = async || {
-            let all: BTreeMap<String, Atom> =
-                cluster.call(*node, ("Elixir.NodeRegistry", "all"), ()).await.map_err(|error| error.to_string())?;
+            let all: BTreeMap<String, Atom> = cluster
+                .call(*node, ("Elixir.NodeRegistry", "all"), ())
+                .await
+                .map_err(|error| ErrorChain(&error).to_string())?;
             if all == expected { Ok(()) } else { Err(format!("{all:?}")) }
         };
         cluster.wait_for(&format!("{node} has all names in its registry"), DEADLINE, check).await?;

@@ -1,7 +1,7 @@
 //! Tests a mix of in-process nodes and a real Elixir node. The test kit calls, partitions, pauses, kills and restarts
 //! both kinds in the same way.
 
-use beamline::node::NodeBuilder;
+use beamline::node::{ErrorChain, NodeBuilder};
 use beamline::testing::{Error, LocalCluster, Program};
 use cluster_tests::DEADLINE;
 use whole_clusters::Otp;
@@ -11,7 +11,7 @@ fn test_kit_controls_an_elixir_node() {
     Otp::Host.run("cluster_tests::elixir::test_kit_controls_an_elixir_node", |_| {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime should start");
-        runtime.block_on(test()).unwrap_or_else(|error| panic!("{error}"));
+        runtime.block_on(test()).unwrap_or_else(|error| panic!("{}", ErrorChain(&error)));
     });
 }
 
@@ -24,7 +24,7 @@ async fn test() -> Result<(), Error> {
     let sum: i64 = cluster.call("elixir1", ("Elixir.Enum", "sum"), (vec![1, 2, 3],)).await?;
     assert_eq!(sum, 6);
     let has_output = async || {
-        let output = cluster.output("elixir1").map_err(|error| error.to_string())?;
+        let output = cluster.output("elixir1").map_err(|error| ErrorChain(&error).to_string())?;
         if output.contains("elixir1@127.0.0.1") { Ok(()) } else { Err(output) }
     };
     cluster.wait_for("the Elixir node's output is captured", DEADLINE, has_output).await?;
