@@ -1,7 +1,7 @@
-//! The codes: one for each thing that can be wrong, the same in reports, in logs and in [`Cause::code`](beamline_node::Cause).
+//! Diagnostic codes. Reports, logs and [`Cause::code`](beamline_node::Cause) use the same code for the same problem.
 //!
-//! A code stays what it is from release to release. The first digit is the part of the way: 1 what is set up here, 2 names,
-//! 3 epmd, 4 the network, 5 the handshake, 6 the cluster. The texts of each are under `code/`.
+//! Codes are stable across releases. The first digit is the category: 1 local setup, 2 names, 3 epmd, 4 the network, 5
+//! the handshake, 6 the cluster.
 
 mod network;
 mod nodes;
@@ -11,18 +11,18 @@ use std::fmt::Write;
 
 use crate::Rung;
 
-/// How much something matters.
+/// The severity of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Weight {
-    /// Nodes stay apart.
+    /// The problem prevents nodes from connecting.
     Error,
-    /// They meet, or may; but it is not as it should be.
+    /// Nodes may still connect, but the problem deserves attention.
     Warning,
 }
 
 impl Weight {
-    /// `error` or `warning`.
+    /// Returns `"error"` or `"warning"`.
     pub const fn name(self) -> &'static str {
         match self {
             Weight::Error => "error",
@@ -31,21 +31,21 @@ impl Weight {
     }
 }
 
-/// A thing that can be wrong.
+/// A diagnostic code and its documentation.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Code {
-    /// `BL501`.
+    /// The identifier, such as `BL501`.
     pub id: &'static str,
-    /// Where on the ladder it shows.
+    /// The check that detects the problem.
     pub rung: Rung,
-    /// How much it matters.
+    /// The default severity.
     pub weight: Weight,
-    /// It in a few words.
+    /// A short summary of the problem.
     pub title: &'static str,
-    /// What it means, and where it comes from.
+    /// An explanation of the problem and its usual causes.
     pub meaning: &'static str,
-    /// What to do about it.
+    /// Advice on how to fix the problem.
     pub cure: &'static str,
 }
 
@@ -58,27 +58,27 @@ const fn warning(id: &'static str, rung: Rung, title: &'static str, meaning: &'s
 }
 
 impl Code {
-    /// For a cause that has come since: its text is all that is known of it.
+    /// The fallback for a cause whose code is not in the catalogue.
     pub(crate) const UNKNOWN: Code =
-        error("BL000", Rung::Handshake, "something else", "See the text of the report.", "See the text of the report.");
+        error("BL000", Rung::Handshake, "unknown problem", "See the report for details.", "Follow the report.");
 
-    /// All, in the order of their numbers.
+    /// Returns all codes in numerical order.
     pub fn all() -> impl Iterator<Item = &'static Code> {
         setup::CODES.iter().chain(network::CODES).chain(nodes::CODES)
     }
 
-    /// The one of this id, however it is written.
+    /// Looks up a code by its identifier, ignoring case and surrounding whitespace.
     pub fn get(id: &str) -> Option<&'static Code> {
         Code::all().find(|code| code.id.eq_ignore_ascii_case(id.trim()))
     }
 
-    /// The text of `--explain`.
+    /// Returns the text that `beamline doctor --explain` prints.
     pub fn explain(&self) -> String {
         let (id, title, rung, weight) = (self.id, self.title, self.rung.name(), self.weight.name());
         format!("{id}  {title}  ({rung}, {weight})\n\n{}\n\nWhat to do: {}\n", self.meaning, self.cure)
     }
 
-    /// All of them as the page of the documentation has them.
+    /// Renders all codes as Markdown, as they appear in `docs/doctor.md`.
     pub fn markdown() -> String {
         let mut text = String::new();
         for rung in Rung::ALL {
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_in_order_and_say_something() {
+    fn codes_are_sorted_and_documented() {
         let ids: Vec<_> = Code::all().map(|code| code.id).collect();
         assert!(ids.is_sorted_by(|one, other| one < other), "{ids:?}");
         for code in Code::all() {
@@ -117,12 +117,12 @@ mod tests {
     }
 
     #[test]
-    fn every_cause_has_one() {
+    fn every_cause_has_a_code() {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let io = |kind: io::ErrorKind| Arc::new(io::Error::from(kind));
         let refused = |kind| EpmdError::Unreachable { address, source: io(kind) };
         let name = || "a@b".parse().unwrap();
-        let late = |step| Cause::TimedOut { step, after: Duration::ZERO };
+        let timed_out = |step| Cause::TimedOut { step, after: Duration::ZERO };
         for cause in [
             Cause::NotResolvable { host: "h".to_owned(), source: io(io::ErrorKind::NotFound) },
             Cause::EpmdUnreachable(refused(io::ErrorKind::ConnectionRefused)),
@@ -130,11 +130,11 @@ mod tests {
             Cause::EpmdUnreachable(EpmdError::Closed { address }),
             Cause::NotRegistered { registered: Vec::new() },
             Cause::PortRefused { address, source: io(io::ErrorKind::ConnectionRefused) },
-            late(Step::Resolving),
-            late(Step::Epmd),
-            late(Step::Connecting),
-            late(Step::Transport),
-            late(Step::Handshake),
+            timed_out(Step::Resolving),
+            timed_out(Step::Epmd),
+            timed_out(Step::Connecting),
+            timed_out(Step::Transport),
+            timed_out(Step::Handshake),
             Cause::NameClash,
             Cause::OtherName { found: "x".to_owned() },
             Cause::NameKind { found: name() },
@@ -153,11 +153,11 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_them_all() {
+    fn docs_list_every_code() {
         let page = include_str!("../../../docs/doctor.md");
         assert!(
             page.contains(&Code::markdown()),
-            "docs/doctor.md is not what Code::markdown() gives:\n{}",
+            "docs/doctor.md is out of date; replace its list of codes with:\n{}",
             Code::markdown()
         );
     }

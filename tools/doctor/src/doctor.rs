@@ -1,4 +1,4 @@
-//! The ladder: one rung after another, with the time that is left; a rung that fails skips those that need it.
+//! Runs the checks in order under one deadline. When a check fails, the checks that depend on it are skipped.
 
 use std::collections::HashMap;
 
@@ -9,24 +9,24 @@ use crate::Options;
 use crate::report::{Checked, Examination, State};
 use crate::rung::{self, Outcome, Rung, Visit};
 
-/// Examines nodes.
+/// A diagnostic client that finds out why a node is unreachable or does not join its cluster.
 #[derive(Debug, Clone)]
 pub struct Doctor {
     options: Options,
 }
 
 impl Doctor {
-    /// One that looks by these.
+    /// Creates a doctor with the given options.
     pub fn new(options: Options) -> Doctor {
         Doctor { options }
     }
 
-    /// Looks at a node. Ends within [`Options::timeout`].
+    /// Runs the selected checks against a node. Returns within [`Options::timeout`].
     pub async fn examine(&self, node: &NodeName) -> Examination {
         let mut visit = Visit::new(&self.options, node);
         let deadline = visit.begin + self.options.timeout;
         let selection = &self.options.selection;
-        // Heartbeats come seldom, so somebody listens from the start.
+        // Heartbeats are seconds apart, so start listening before the other checks run.
         let ear = selection.wants(Rung::Strategy).then(|| rung::strategy::Ear::open(&self.options));
         let mut states: HashMap<Rung, State> = HashMap::new();
         let mut rungs = Vec::new();
@@ -42,7 +42,7 @@ impl Doctor {
                 None => match timeout_at(deadline, climb(rung, &mut visit, ear.as_ref())).await {
                     Err(_) => (State::Unfinished, Outcome::default()),
                     Ok(outcome) if outcome.is_fatal() => (State::Failed, outcome),
-                    // The first rung says so, if it was asked for.
+                    // No cookie was found. The config check reports that, if it is selected.
                     Ok(outcome) if outcome.empty && rung == Rung::Cookie => (State::Skipped(Rung::Config), outcome),
                     Ok(outcome) if outcome.empty => (State::Empty, outcome),
                     Ok(outcome) => (State::Passed, outcome),

@@ -1,8 +1,8 @@
-//! Why a node cannot be reached, or does not join: the ladder of checks behind `beamline doctor`, as a library.
+//! Diagnoses why a node is unreachable or does not join its cluster. This is `beamline doctor` as a library.
 //!
-//! Each [`Rung`] looks at one thing on the way from here to a node: what is set up here, the name, DNS, epmd, the port, the
-//! handshake, the cookie, then what the node's peers and its discovery say. A rung that fails skips those that need it. What
-//! is wrong is a [`Finding`] with a [`Code`] that stays the same from release to release, what was seen, and what to do.
+//! Each [`Rung`] tests one thing: the local configuration, the node name, DNS, epmd, the TCP port, the handshake, the
+//! cookie, the connections between nodes, and discovery. When a check fails, the checks that depend on it are skipped.
+//! Each problem is reported as a [`Finding`] with a stable [`Code`], evidence and suggested fixes.
 //!
 //! ```no_run
 //! # async fn example() {
@@ -10,16 +10,18 @@
 //!
 //! let cookie = Source::new("the variable BEAMLINE_COOKIE", "secret".into());
 //! let doctor = Doctor::new(Options::new(Cookies::from(cookie)));
-//! let report = doctor.examine(&"app@db1".parse().expect("a name")).await;
+//! let report = doctor.examine(&"app@db1".parse().expect("valid node name")).await;
 //! for finding in report.findings() {
 //!     println!("{} {}", finding.code.id, finding.what);
 //! }
 //! # }
 //! ```
 //!
-//! [`report`], [`code`](mod@code) and [`render`] are plain data and text; the files under `rung` do the I/O, with the parts of
-//! `beamline-node` and with a deadline for each step. The doctor is never a member: it visits as a guest, or, hidden, under
-//! the name that it is given. It shows no cookie, only its length and a few digits of its hash.
+//! The [`report`], [`code`](mod@code) and [`render`] modules do no I/O. The checks use the same networking code as a
+//! node, with a timeout for every step.
+//!
+//! The doctor never joins the cluster. It connects as a guest (a hidden node with a dynamic name), or as a hidden node
+//! with a name that you choose. Reports never contain a cookie, only its length and the first digits of its hash.
 
 pub mod code;
 mod doctor;

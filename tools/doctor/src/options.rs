@@ -1,4 +1,4 @@
-//! What the doctor is told: by the program that runs it, which reads flags, files and the environment.
+//! The doctor's settings. The caller collects them from flags, files and the environment.
 
 use std::time::Duration;
 
@@ -11,26 +11,26 @@ use crate::Selection;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Source {
-    /// The place, in words: `the variable BEAMLINE_COOKIE`, `/home/me/.erlang.cookie`.
+    /// A description of the source, such as `the variable BEAMLINE_COOKIE` or `/home/me/.erlang.cookie`.
     pub place: String,
-    /// What is there.
+    /// The cookie.
     pub cookie: Cookie,
-    /// Whether others on this machine can see it, as on a command line.
+    /// Whether other users on this machine can see the cookie, for example on a command line.
     pub in_the_open: bool,
 }
 
 impl Source {
-    /// The cookie of this place.
+    /// Creates a source from its description and its cookie.
     pub fn new(place: impl Into<String>, cookie: Cookie) -> Source {
         Source { place: place.into(), cookie, in_the_open: false }
     }
 
-    /// The same, where others can see it.
+    /// Marks the cookie as visible to other users.
     pub fn in_the_open(self) -> Source {
         Source { in_the_open: true, ..self }
     }
 
-    /// It as a report may show it: where it is from, its length, six digits of its hash.
+    /// Describes the cookie without revealing it: its source, its length and six digits of its hash.
     pub fn shown(&self) -> String {
         let (length, hash) = (self.cookie.len(), self.cookie.fingerprint());
         let plural = if length == 1 { "" } else { "s" };
@@ -38,17 +38,17 @@ impl Source {
     }
 }
 
-/// The cookies of this machine.
+/// The cookies found on this machine.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Cookies {
-    /// The one that counts.
+    /// The cookie to connect with.
     pub used: Option<Source>,
-    /// Whether that one was asked for by name. What other places have is then of no matter, unless it is rejected.
+    /// Whether the user chose that cookie explicitly. If so, the others only matter when the node rejects it.
     pub chosen: bool,
-    /// Why there is none, or why the one that would count is refused.
+    /// The reason why the preferred cookie source could not be used.
     pub refused: Option<String>,
-    /// Those of places that come later, which do not count.
+    /// The cookies from sources with lower precedence.
     pub ignored: Vec<Source>,
 }
 
@@ -58,32 +58,32 @@ impl From<Source> for Cookies {
     }
 }
 
-/// How to look.
+/// The settings of a [`Doctor`](crate::Doctor).
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// The cookies.
+    /// The cookies found on this machine.
     pub cookies: Cookies,
-    /// As which node to look: it is visited under this name, hidden, in place of that of a guest. Default none.
+    /// The name of the hidden node that the doctor connects as. By default it connects as a guest.
     pub own: Option<NodeName>,
-    /// The port of epmd. Default 4369.
+    /// The epmd port. Defaults to 4369.
     pub epmd_port: u16,
-    /// Every node listens on this port, and no epmd is asked. Default none.
+    /// A fixed port that every node listens on. If set, epmd is skipped.
     pub peer_port: Option<u16>,
-    /// How the nodes of this machine find each other. Default not at all.
+    /// The discovery configuration to check. Empty by default.
     pub topologies: Topologies,
-    /// Nodes that are meant to be of one cluster: each must be connected with the others. Default none.
+    /// Nodes that must all be connected to each other. Empty by default.
     pub together: Vec<NodeName>,
-    /// What is wrong with the file that has them. Default nothing.
+    /// The error from loading the topology file, if loading failed.
     pub wrong_topologies: Option<String>,
-    /// How long everything may take, for each node. A step has a quarter of it. Default 20 s.
+    /// The total time limit for each node. A single step may take a quarter of it. Defaults to 20 seconds.
     pub timeout: Duration,
-    /// Which checks are wanted. Default all.
+    /// The checks to run. Defaults to all.
     pub selection: Selection,
 }
 
 impl Options {
-    /// The usual, with these cookies.
+    /// Creates the default options with the given cookies.
     pub fn new(cookies: Cookies) -> Options {
         Options {
             cookies,
@@ -98,7 +98,7 @@ impl Options {
         }
     }
 
-    /// How long one step may take.
+    /// Returns the timeout for a single step.
     pub(crate) fn step(&self) -> Duration {
         self.timeout / 4
     }

@@ -1,4 +1,4 @@
-//! What an examination found. Plain data, for programs; [`render`](crate::render) makes text of it.
+//! The results of an examination as plain data. Use [`render`](crate::render) to format them.
 
 use std::time::Duration;
 
@@ -6,63 +6,63 @@ use beamline_node::NodeName;
 
 use crate::{Code, Rung, Weight};
 
-/// All that was found out about one node.
+/// The results of all checks against one node.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Examination {
-    /// The node.
+    /// The node that was checked.
     pub node: NodeName,
-    /// As whom it was looked at, if not as a guest.
+    /// The name that the doctor connected with, or `None` if it connected as a guest.
     pub own: Option<NodeName>,
-    /// One rung after another. Those that were not asked for are left out.
+    /// The results of the selected checks, in the order they ran.
     pub rungs: Vec<Checked>,
 }
 
-/// One rung, and how it went.
+/// The result of one check.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Checked {
-    /// Which.
+    /// The check that this result belongs to.
     pub rung: Rung,
-    /// How it went.
+    /// Whether the check passed, failed or did not run.
     pub state: State,
-    /// What is wrong, if something is.
+    /// The problems that the check found.
     pub findings: Vec<Finding>,
-    /// What was seen, one line each.
+    /// Details for verbose output, one line each.
     pub facts: Vec<String>,
-    /// How long it took.
+    /// The duration of the check.
     pub took: Duration,
 }
 
-/// How a rung went.
+/// The status of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
-    /// It was looked at, and has no errors; maybe warnings.
+    /// The check found no errors. It may have found warnings.
     Passed,
-    /// It has an error.
+    /// The check found an error.
     Failed,
-    /// It was not looked at, since this rung failed.
+    /// The check did not run because the given check failed.
     Skipped(Rung),
-    /// There was nothing to look at.
+    /// There was nothing to check.
     Empty,
-    /// The time was over before it ended.
+    /// The time limit expired before the check finished.
     Unfinished,
 }
 
-/// Something that is wrong.
+/// A problem that a check found.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Finding {
-    /// What kind of thing.
+    /// The diagnostic code.
     pub code: &'static Code,
-    /// How much it matters here; as a rule that of the code.
+    /// The severity, which is usually the code's default.
     pub weight: Weight,
-    /// It in one sentence.
+    /// A one-sentence description of the problem.
     pub what: String,
-    /// What was seen: a label and a text.
+    /// Supporting details, as pairs of label and text.
     pub evidence: Vec<(&'static str, String)>,
-    /// What to try, the likeliest first.
+    /// Suggested fixes, most likely first.
     pub fix: Vec<String>,
 }
 
@@ -88,25 +88,25 @@ impl Finding {
     }
 }
 
-/// How many of what.
+/// The totals of a report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Summary {
-    /// Errors.
+    /// The number of errors.
     pub errors: usize,
-    /// Warnings.
+    /// The number of warnings.
     pub warnings: usize,
-    /// Rungs that were skipped.
+    /// The number of skipped checks.
     pub skipped: usize,
-    /// Rungs for which there was no time.
+    /// The number of checks that timed out.
     pub unfinished: usize,
 }
 
 impl Summary {
-    /// Of several examinations.
-    pub fn of(all: &[Examination]) -> Summary {
+    /// Adds up the results of several examinations.
+    pub fn of(examinations: &[Examination]) -> Summary {
         let mut summary = Summary::default();
-        for checked in all.iter().flat_map(|one| &one.rungs) {
+        for checked in examinations.iter().flat_map(|examination| &examination.rungs) {
             match checked.state {
                 State::Skipped(_) => summary.skipped += 1,
                 State::Unfinished => summary.unfinished += 1,
@@ -122,11 +122,11 @@ impl Summary {
         summary
     }
 
-    /// The exit code of a program that shows it, whatever the form: 0 without errors, 1 with some, 3 if it could not finish.
+    /// Returns the exit code for the report: 0 for no errors, 1 for errors, or 3 if the checks could not finish.
     pub fn exit_code(self) -> u8 {
         match self {
             Summary { errors: 1.., .. } => 1,
-            // Skipped without an error: what failed was not asked for, and what was asked for is not known.
+            // A skip without an error means that an unselected check failed, so the selected check has no result.
             Summary { skipped: 1.., .. } | Summary { unfinished: 1.., .. } => 3,
             _ => 0,
         }
@@ -134,7 +134,7 @@ impl Summary {
 }
 
 impl Examination {
-    /// All that is wrong.
+    /// Returns the findings of all checks.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.rungs.iter().flat_map(|checked| &checked.findings)
     }
@@ -152,11 +152,11 @@ mod tests {
             facts: Vec::new(),
             took: Duration::ZERO,
         });
-        Examination { node: "a@b".parse().expect("a name"), own: None, rungs: rungs.collect() }
+        Examination { node: "a@b".parse().expect("valid node name"), own: None, rungs: rungs.collect() }
     }
 
     #[test]
-    fn exit_codes() {
+    fn exit_code_reflects_errors_and_unfinished_checks() {
         let code = |states: &[(State, &[&str])]| Summary::of(&[examination(states)]).exit_code();
         assert_eq!(code(&[(State::Passed, &[]), (State::Empty, &[])]), 0);
         assert_eq!(code(&[(State::Passed, &["BL108"])]), 0);

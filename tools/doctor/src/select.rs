@@ -1,71 +1,73 @@
-//! Which checks are wanted: `--only` and `--skip`.
+//! Selects checks and codes for `--only` and `--skip`.
 
 use crate::{Code, Rung};
 
-/// Rungs and codes that are wanted, or are not.
+/// A filter that selects which checks run and which codes are reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Selection {
-    only: Vec<Wanted>,
-    skip: Vec<Wanted>,
+    only: Vec<Filter>,
+    skip: Vec<Filter>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Wanted {
+enum Filter {
     Rung(Rung),
-    /// A code, or the beginning of some: `BL5`.
+    /// A code or a code prefix, such as `BL5`.
     Codes(String),
 }
 
-/// A text that is neither a rung nor a code.
+/// The error returned for a filter that is neither a check name nor a code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("there is no check {text:?}; the rungs are {}, and `--list` has all codes", Rung::ALL.map(Rung::name).join(", "))]
+#[error("unknown check {text:?}; use one of {}, or a code from `--list`", Rung::ALL.map(Rung::name).join(", "))]
 pub struct UnknownCheck {
-    /// The text.
+    /// The invalid filter.
     pub text: String,
 }
 
-fn read(text: &str) -> Result<Wanted, UnknownCheck> {
+fn parse_filter(text: &str) -> Result<Filter, UnknownCheck> {
     let text = text.trim();
     if let Some(rung) = Rung::ALL.into_iter().find(|rung| rung.name().eq_ignore_ascii_case(text)) {
-        return Ok(Wanted::Rung(rung));
+        return Ok(Filter::Rung(rung));
     }
     let prefix = text.to_ascii_uppercase().trim_end_matches("XX").to_owned();
     let is_code = prefix.len() > 2 && Code::all().any(|code| code.id.starts_with(&prefix));
-    if is_code { Ok(Wanted::Codes(prefix)) } else { Err(UnknownCheck { text: text.to_owned() }) }
+    if is_code { Ok(Filter::Codes(prefix)) } else { Err(UnknownCheck { text: text.to_owned() }) }
 }
 
-impl Wanted {
-    fn has(&self, code: &Code) -> bool {
+impl Filter {
+    fn matches(&self, code: &Code) -> bool {
         match self {
-            Wanted::Rung(rung) => code.rung == *rung,
-            Wanted::Codes(prefix) => code.id.starts_with(prefix),
+            Filter::Rung(rung) => code.rung == *rung,
+            Filter::Codes(prefix) => code.id.starts_with(prefix),
         }
     }
 }
 
 impl Selection {
-    /// Only these, if there are any, without those: names of rungs, codes, or the beginnings of codes.
+    /// Selects everything in `only` that is not in `skip`. An empty `only` selects all checks.
+    ///
+    /// Each entry is a check name, a code or a code prefix.
     ///
     /// # Errors
-    /// One is none of these.
+    /// Fails if an entry matches no check or code.
     pub fn new<S: AsRef<str>>(only: &[S], skip: &[S]) -> Result<Selection, UnknownCheck> {
-        let read = |list: &[S]| list.iter().map(|text| read(text.as_ref())).collect::<Result<Vec<_>, _>>();
-        Ok(Selection { only: read(only)?, skip: read(skip)? })
+        let parse = |list: &[S]| list.iter().map(|text| parse_filter(text.as_ref())).collect::<Result<Vec<_>, _>>();
+        Ok(Selection { only: parse(only)?, skip: parse(skip)? })
     }
 
     pub(crate) fn wants_code(&self, code: &Code) -> bool {
-        (self.only.is_empty() || self.only.iter().any(|wanted| wanted.has(code)))
-            && !self.skip.iter().any(|wanted| wanted.has(code))
+        (self.only.is_empty() || self.only.iter().any(|filter| filter.matches(code)))
+            && !self.skip.iter().any(|filter| filter.matches(code))
     }
 
-    /// Whether anything of this rung is wanted.
+    /// Returns whether any code of this check is selected.
     pub(crate) fn wants(&self, rung: Rung) -> bool {
         Code::all().any(|code| code.rung == rung && self.wants_code(code))
     }
 
-    /// Whether the rung must be climbed, be it only because of those that need it.
+    /// Returns whether the check is selected or a selected check depends on it.
     pub(crate) fn climbs(&self, rung: Rung) -> bool {
-        Rung::ALL.into_iter().any(|wanted| self.wants(wanted) && (wanted == rung || wanted.needs(rung)))
+        Rung::ALL.into_iter().any(|other| self.wants(other) && (other == rung || other.needs(rung)))
     }
 }
 
@@ -74,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rungs_and_codes() {
+    fn selects_by_check_name_and_code_prefix() {
         let all = Selection::default();
         assert!(Rung::ALL.into_iter().all(|rung| all.wants(rung) && all.climbs(rung)));
         let dns = Selection::new(&["dns"], &[]).unwrap();

@@ -1,4 +1,4 @@
-//! 5xx: the handshake. 6xx: the cluster.
+//! Codes for the handshake (5xx) and the cluster (6xx).
 
 use super::{Code, error, warning};
 use crate::Rung::{Cookie, Handshake, Mesh, Strategy};
@@ -8,168 +8,173 @@ pub(super) const CODES: &[Code] = &[
         "BL501",
         Cookie,
         "the cookies differ",
-        "Both sides prove that they know the cookie without telling it, and one did not accept the other's proof. The report \
-         shows the length and six digits of the hash of ours; run the doctor on the node's machine to compare.",
-        "Give both nodes the same cookie. Which one a BEAM node has is told by `Node.get_cookie()`.",
+        "During the handshake, each node proves that it knows the cookie without sending it. One node rejected the \
+         other's proof. The report shows the length of the local cookie and the first six digits of its hash. Run \
+         `beamline doctor -v` on the node's machine to compare them.",
+        "Use the same cookie on both nodes. On an Elixir node, `Node.get_cookie()` returns the cookie in use.",
     ),
     error(
         "BL502",
         Handshake,
         "distribution flags are missing",
-        "Nodes tell each other what they can do. One of the two lacks something that the other demands: it is older than \
-         OTP 25. A node that has a list of allowed nodes refuses with the same words.",
-        "Update the older node; or look for net_kernel:allow/1 and add this one.",
+        "Nodes exchange capability flags during the handshake. One node lacks a flag that the other requires, \
+         because it is older than OTP 25. A node with an allow list refuses unlisted nodes in the same way.",
+        "Upgrade the older node. If the other node calls net_kernel:allow/1, add this node to its list.",
     ),
     error(
         "BL503",
         Handshake,
-        "two nodes have one name",
-        "A name is there once in a cluster, and the node is connected already with another of this name. It may also be that \
-         the two called each other at the same moment, again and again.",
-        "Give one of them another name. A connection that was lost without a word is forgotten within the tick time.",
+        "the node name is already in use",
+        "Node names must be unique in a cluster, and the other node is already connected to a node with this name. \
+         This code also appears if two nodes repeatedly connect to each other at the same moment.",
+        "Rename one of the nodes. If the name belongs to a dead connection, wait: it expires within the tick time.",
     ),
     error(
         "BL504",
         Handshake,
-        "another node answers",
-        "The node at that address and port has another name than the one that was dialed. Nodes are reached by the name that \
-         each gives itself, not by any other way to spell its host.",
-        "Dial it by its own name.",
+        "the node has a different name",
+        "The node at that address and port does not have the name that you used. Names must match exactly, so an \
+         alias or another address of the same host does not work.",
+        "Use the node's exact name.",
     ),
     error(
         "BL505",
         Handshake,
-        "what answers is not a node",
-        "Something listens on that port, but does not speak the distribution protocol: another program has the port, or a \
+        "the port does not belong to an Erlang node",
+        "The program on that port does not speak the distribution protocol. Another program is using the port, or a \
          proxy is in between.",
-        "Check the port. A stale registration may lead to it: start the node again.",
+        "Check the port number. If it came from a stale epmd registration, restart the node.",
     ),
     error(
         "BL506",
         Handshake,
-        "the node gives no names to guests",
-        "A guest asks the node for a name, and nodes older than OTP 23 give none.",
-        "Update the node.",
+        "the node does not support dynamic names",
+        "A guest asks the node to assign it a name, which nodes older than OTP 23 cannot do.",
+        "Upgrade the node.",
     ),
     error(
         "BL507",
         Handshake,
-        "the node says nothing",
-        "It takes the connection and then is silent: it hangs, is paused, or is no node.",
-        "Look at the node's machine: does it run, is it out of memory, is it stopped (SIGSTOP, a paused container)?",
+        "the handshake timed out",
+        "The connection was accepted, but no reply arrived. The node is hung or paused, or the port belongs to \
+         another program.",
+        "Check that the node is running, has enough memory, and is not suspended (SIGSTOP, a paused container).",
     ),
     error(
         "BL508",
         Handshake,
-        "the node wants TLS",
-        "It answers with an alert of TLS: its distribution is encrypted, ours is not.",
+        "the node requires TLS",
+        "The node replied with a TLS alert. It uses encrypted distribution, and this node uses plain TCP.",
         "Use the same -proto_dist on all nodes of a cluster.",
     ),
     error(
         "BL601",
         Mesh,
-        "there is no connection, and none is made",
-        "This node connects only when it is told to (`AutoConnect::Never`, `-kernel dist_auto_connect never`). Only logs have \
-         this code.",
-        "Call `connect` first, or leave that setting out.",
+        "automatic connections are disabled",
+        "This node is not connected to the peer, and only connects on request (`AutoConnect::Never`, `-kernel \
+         dist_auto_connect never`). This code only appears in logs.",
+        "Call `connect` first, or remove that setting.",
     ),
     error(
         "BL602",
         Mesh,
-        "the node does not say whom it sees",
-        "It let us in, but did not answer what nodes it is connected with.",
-        "Is it overloaded? Does it keep erlang:nodes/0 from callers?",
+        "cannot list the node's peers",
+        "The node accepted the connection, but did not return its list of connected nodes.",
+        "Check that the node is not overloaded and that it allows calls to erlang:nodes/0.",
     ),
     error(
         "BL603",
         Mesh,
-        "the cluster is not a whole mesh",
-        "Of the nodes that see each other as one cluster, or were named together, some are not connected. Names, locks and groups \
-         are then not the same everywhere. Often one of the two cannot dial the other, or `global` cut a connection to prevent overlapping \
-         partitions.",
-        "Run the doctor on the machine of one, for the other.",
+        "the cluster is not fully connected",
+        "Some nodes in the cluster, or some of the nodes you listed, are not connected to each other. Global names, \
+         locks and groups can then differ between nodes. Usually one node cannot reach the other, or `global` closed \
+         a connection to prevent overlapping partitions.",
+        "On one node's machine, run `beamline doctor` against the other node.",
     ),
     error(
         "BL604",
         Mesh,
-        "the connection was lost, and is not made again",
-        "This node makes a connection that was lost or given up again only when it is told to (`AutoConnect::Once`, `-kernel \
-         dist_auto_connect once`), or when the other node connects. Only logs have this code.",
-        "Call `connect` where you know that it is well to go on with the node, or leave that setting out.",
+        "automatic reconnection is disabled",
+        "The connection was lost or closed. This node only reconnects on request (`AutoConnect::Once`, `-kernel \
+         dist_auto_connect once`) or when the peer connects first. This code only appears in logs.",
+        "Call `connect` once it is safe to use the peer again, or remove that setting.",
     ),
     error(
         "BL605",
         Mesh,
         "the node has restarted and is not connected yet",
-        "Discovery does not connect to a node that has restarted until its application runs: calls to it would fail. Only logs and \
-         `beamline cluster status` have this code.",
-        "Nothing: it is connected when it connects to this node or announces itself, or when it was listed for the topology's \
-         `restart_delay`.",
+        "Discovery does not connect to a restarted node until its application is running, because calls to it would \
+         fail. This code only appears in logs and in `beamline cluster status`.",
+        "No action is needed. The nodes reconnect when the peer connects or announces itself, or after discovery has \
+         listed it for the topology's `restart_delay`.",
     ),
     error(
         "BL621",
         Strategy,
-        "gossip under another secret",
-        "Heartbeats are heard that our configuration cannot read: theirs are encrypted otherwise, or one side has a secret and \
-         the other none. Such nodes never hear of each other.",
-        "Give all nodes the same `secret`, or none; and each cluster of a network its own port.",
+        "the gossip secrets do not match",
+        "Heartbeats are arriving that cannot be decoded with the local configuration. The sender uses a different \
+         secret, or only one side has a secret. These nodes cannot discover each other.",
+        "Set the same `secret` on every node, or on none. Give each cluster on a network a separate port.",
     ),
     error(
         "BL622",
         Strategy,
-        "the Kubernetes API refuses",
-        "The API knows the service account and does not let it list (403), or does not take its token (401).",
-        "Bind a Role with get, list and watch for pods (or endpoints) to the account of the pods.",
+        "the Kubernetes API denied access",
+        "The service account is not allowed to list the resource (403), or its token was rejected (401).",
+        "Bind the pods' service account to a Role that allows get, list and watch on pods (or endpoints).",
     ),
     error(
         "BL623",
         Strategy,
-        "the strategy cannot find out who should be there",
-        "What it asks (DNS, the Kubernetes API, epmd, a file) gives no answer. A node keeps its last list then.",
-        "See what the report says; `beamline cluster status NODE` has the same of a node that runs.",
+        "the discovery query failed",
+        "The strategy got no result from its source (DNS, the Kubernetes API, epmd or a file). A running node keeps \
+         its last list of peers when this happens.",
+        "Fix the error in the report. For a running node, `beamline cluster status NODE` shows the same information.",
     ),
     warning(
         "BL624",
         Strategy,
-        "the strategy does not name the node",
-        "Discovery works, and others are found, but this node is not among them.",
-        "Compare names letter by letter, and labels with the selector.",
+        "discovery did not find the node",
+        "The discovery query succeeded, but this node is not in the result.",
+        "Check that the node names match exactly and that the labels match the selector.",
     ),
     warning(
         "BL625",
         Strategy,
-        "no heartbeat was heard",
-        "Every node that gossips is heard within five seconds. Nothing came from this one: it does not gossip, or on another \
-         port or group, or the network does not carry multicast.",
-        "Use the same `port` and `multicast_addr`; where there is no multicast, take another strategy.",
+        "no gossip heartbeat received",
+        "A node that uses gossip sends a heartbeat at least every five seconds, and none arrived from this node. It \
+         does not use gossip, it uses a different port or multicast group, or the network does not support \
+         multicast.",
+        "Use the same `port` and `multicast_addr` on every node. If multicast is unavailable, use another strategy.",
     ),
     error(
         "BL626",
         Strategy,
-        "the strategy cannot start",
-        "What it needs on this machine is not to be had, as a socket that another program holds.",
-        "See what the report says.",
+        "the discovery strategy cannot start",
+        "The strategy needs a local resource that is unavailable, such as a port that another program is using.",
+        "Fix the error in the report.",
     ),
     error(
         "BL627",
         Strategy,
-        "the node itself cannot find its cluster",
-        "The node says of its own discovery that it does not get an answer.",
-        "Run `beamline doctor` where the node runs, with its configuration.",
+        "discovery is failing on the node",
+        "The node reports that its last discovery query failed.",
+        "Run `beamline doctor` on the node's machine, with the node's configuration.",
     ),
     warning(
         "BL628",
         Strategy,
-        "the node cannot connect to one that it wants",
-        "Its discovery names a node that it cannot connect to. The node may just be down.",
-        "Run `beamline doctor` for it on the machine of the node that wants it.",
+        "the node cannot connect to a discovered peer",
+        "Discovery found a peer that the node cannot connect to. The peer may simply be down.",
+        "On the node's machine, run `beamline doctor` against that peer.",
     ),
     warning(
         "BL629",
         Strategy,
-        "the node is alone",
-        "The node runs discovery, but is not connected to any other node. If its discovery knows a reason, such as heartbeats \
-         under another secret or a refused cookie, the report shows it and this is an error.",
-        "Fix the reason in the report. If there is none, check that other nodes run, with the same strategy and settings.",
+        "the node has no peers",
+        "The node runs discovery, but is not connected to any other node. If the node reports a reason, such as a \
+         different gossip secret or a rejected cookie, the report shows it and the finding is an error.",
+        "Fix the reason in the report. If no reason is shown, check that other nodes are running with the same \
+         strategy and settings.",
     ),
 ];

@@ -1,4 +1,4 @@
-//! 1xx: what is set up on this machine. 2xx: names.
+//! Codes for the local setup (1xx) and names (2xx).
 
 use super::{Code, error, warning};
 use crate::Rung::{Config, Cookie, Dns, Name};
@@ -7,93 +7,96 @@ pub(super) const CODES: &[Code] = &[
     error(
         "BL101",
         Name,
-        "a node was asked to reach itself",
-        "The name to look as and the name to look at are the same. A node does not connect to itself.",
-        "Leave out `--name`, or give another node.",
+        "a node cannot connect to itself",
+        "The local node name is the same as the name of the target node.",
+        "Omit `--name`, or check a different node.",
     ),
     error(
         "BL102",
         Config,
         "this node was stopped",
-        "The program stopped its own node while it was connecting. Only logs have this code.",
-        "Nothing, if the program ended; else find out who stops the node.",
+        "The program stopped its node while the node was connecting. This code only appears in logs.",
+        "No action is needed if the program was shutting down. Otherwise, find the code that stops the node.",
     ),
     error(
         "BL103",
         Config,
-        "there is no cookie",
-        "Nodes let only those in that know the cluster's cookie, and none of the places has one: --cookie, --cookie-file, \
-         BEAMLINE_COOKIE, RELEASE_COOKIE, ~/.erlang.cookie, and erlang/.erlang.cookie in the folder of configurations.",
-        "Put the cluster's cookie into ~/.erlang.cookie and run `chmod 400` on it.",
+        "no cookie found",
+        "Nodes only accept peers that know the cluster's cookie. Beamline looks for it in --cookie, --cookie-file, \
+         BEAMLINE_COOKIE, RELEASE_COOKIE, ~/.erlang.cookie, and erlang/.erlang.cookie in the user's configuration \
+         folder.",
+        "Save the cluster's cookie in ~/.erlang.cookie and run `chmod 400` on the file.",
     ),
     error(
         "BL104",
         Config,
-        "the cookie file is refused",
-        "The file is there, but others than its owner can read it (its group may, if the file was given by name), or it cannot be \
-         read, is empty, or holds what a cookie cannot have. Erlang refuses such a file as well.",
-        "Run `chmod 400` on it; it must belong to the user that runs the node, and hold the cookie alone.",
+        "the cookie file cannot be used",
+        "The file is unreadable, is empty, contains invalid characters, or can be read by other users. Erlang \
+         rejects such files too. Group access is only allowed for a file that you name explicitly.",
+        "Run `chmod 400` on the file. It must belong to the user that runs the node and contain only the cookie.",
     ),
     error(
         "BL106",
         Cookie,
-        "the cookie has an end of line or blanks around it",
-        "One of the two sides has something around its cookie that the other has not. Erlang takes ends of lines off a file, \
-         but not off a variable or a flag, nor does `File.read!`. `echo` and most editors add one; so does `kubectl create \
-         secret --from-file`.",
-        "Write it with printf '%s', and strip what is read. In Elixir that is `String.trim/1`.",
+        "the cookie has a stray newline or spaces",
+        "The two cookies differ only in surrounding whitespace. Erlang strips newlines from a cookie file, but not \
+         from a variable or flag. `echo` and most editors add a newline, and both `File.read!` and `kubectl create \
+         secret --from-file` keep it.",
+        "Write the cookie with printf '%s', and trim it after reading (`String.trim/1` in Elixir).",
     ),
     warning(
         "BL107",
         Config,
-        "two places on this machine have different cookies",
-        "Which of them a node takes depends on how it is started, by which user, and with which variables.",
-        "Make them the same, or remove the one that is wrong.",
+        "this machine has conflicting cookies",
+        "The cookie that a node uses depends on how it is started, by which user, and with which environment \
+         variables.",
+        "Make the cookies match, or remove the wrong one.",
     ),
     warning(
         "BL108",
         Config,
         "the cookie is on the command line",
-        "Everybody on this machine can see the arguments of all programs, and who knows the cookie can run code on the nodes.",
-        "Put it into a file that only its owner can read, and give `--cookie-file`.",
+        "Every user on this machine can see command-line arguments, and anyone with the cookie can run code on the \
+         nodes.",
+        "Save the cookie in a file that only its owner can read, and pass `--cookie-file`.",
     ),
     error(
         "BL109",
         Config,
-        "the configuration of discovery is wrong",
-        "The file with the topologies cannot be read, or has an error, or LIBCLUSTER_STRATEGY names none that this program \
-         has. A node with a wrong file does not start; one with a wrong variable runs without discovery.",
-        "Mend the line that the report names.",
+        "the discovery configuration is invalid",
+        "The topology file is unreadable or invalid, or LIBCLUSTER_STRATEGY names an unknown strategy. With an \
+         invalid file, a node does not start. With an invalid variable, it runs without discovery.",
+        "Correct the setting shown in the report.",
     ),
     error(
         "BL201",
         Dns,
-        "the host has no address",
-        "The part of the name after the `@` is looked up as any host: in /etc/hosts and in DNS. A short name needs a search \
-         list, and a container or a machine in a VPN may have another name than it believes.",
-        "Make the host known, or start the node with an address that others can reach: `--name app@10.0.0.5`.",
+        "cannot resolve the host",
+        "The part of the node name after the `@` was not found in /etc/hosts or DNS. Short names need a DNS search \
+         list. A container or a machine on a VPN may also be known to others by a different name.",
+        "Add the host to DNS or /etc/hosts, or start the node with a reachable address: `--name app@10.0.0.5`.",
     ),
     error(
         "BL202",
         Name,
-        "short names against long ones",
-        "A name is long if its host has a dot. Nodes started with --name and nodes started with --sname never meet, and a node \
-         is reached only by the very name that it gives itself.",
-        "Start all nodes of a cluster with --name, or all with --sname, and dial them as they call themselves.",
+        "short and long node names are mixed",
+        "A node name is long if its host contains a dot. Nodes started with --sname and --name cannot connect to \
+         each other, and a node can only be reached by its exact name.",
+        "Use the node's full name. Start every node in the cluster with --name, or every node with --sname.",
     ),
     error(
         "BL203",
         Dns,
-        "DNS gives no answer",
-        "The question where the host is was not answered in time.",
-        "Look at /etc/resolv.conf: can its servers be reached from here?",
+        "the DNS lookup timed out",
+        "The resolver did not return the host's address in time.",
+        "Check that this machine can reach the name servers in /etc/resolv.conf.",
     ),
     warning(
         "BL204",
         Dns,
-        "the host is this machine itself",
-        "The name stands for a loopback address here, as 127.0.1.1 in the /etc/hosts of Debian. Nodes of this machine meet \
-         by it, those of others do not.",
-        "Give the host its address of the network in /etc/hosts.",
+        "the host resolves to loopback",
+        "On this machine, the host name resolves to a loopback address, such as 127.0.1.1 in Debian's /etc/hosts. \
+         Local nodes can use that address, but other machines cannot.",
+        "Map the host name to its network address in /etc/hosts.",
     ),
 ];

@@ -1,4 +1,4 @@
-//! One document of JSON, in the shape that `linkerd check -o json` has, with what the doctor knows more.
+//! The JSON report. Its format extends that of `linkerd entry -o json`.
 
 use serde::Serialize;
 
@@ -21,11 +21,11 @@ struct Document<'a> {
 struct Category<'a> {
     category_name: &'static str,
     node: &'a str,
-    checks: Vec<Check<'a>>,
+    checks: Vec<Entry<'a>>,
 }
 
 #[derive(Serialize)]
-struct Check<'a> {
+struct Entry<'a> {
     description: String,
     hint: String,
     error: &'a str,
@@ -44,12 +44,16 @@ struct Evidence<'a> {
     text: &'a str,
 }
 
-/// The report as JSON: `{schema_version, success, exit_code, errors, .., categories: [{categoryName, node, checks}]}`. A check
-/// has `description`, `result` (`success`, `warning`, `error`, `skipped`, `unfinished`), `error`, `hint`, and, where something
-/// is wrong, `code`, `evidence`, `fix`, `doc`.
-pub fn json(all: &[Examination]) -> String {
-    let summary = Summary::of(all);
-    let categories = all.iter().flat_map(|one| one.rungs.iter().map(|checked| category(one, checked))).collect();
+/// Renders the report as one JSON document.
+///
+/// The top level is `{schema_version, success, exit_code, errors, .., categories: [{categoryName, node,
+/// checks}]}`. Each entry has a `description`, an `error`, a `hint` and a `result` (`success`, `warning`, `error`, `skipped` or `unfinished`). Findings also fill in `code`, `evidence`, `fix` and `doc`.
+pub fn json(examinations: &[Examination]) -> String {
+    let summary = Summary::of(examinations);
+    let categories = examinations
+        .iter()
+        .flat_map(|examination| examination.rungs.iter().map(|checked| category(examination, checked)))
+        .collect();
     let document = Document {
         schema_version: 1,
         success: summary.exit_code() == 0,
@@ -60,7 +64,7 @@ pub fn json(all: &[Examination]) -> String {
         unfinished: summary.unfinished,
         categories,
     };
-    // Strings and numbers only, which cannot fail.
+    // Serialising strings and numbers cannot fail.
     let mut text = serde_json::to_string_pretty(&document).unwrap_or_default();
     text.push('\n');
     text
@@ -68,14 +72,14 @@ pub fn json(all: &[Examination]) -> String {
 
 fn category<'a>(examination: &'a Examination, checked: &'a Checked) -> Category<'a> {
     let node = examination.node.as_str();
-    let mut checks: Vec<_> = checked.findings.iter().map(|finding| check(node, checked, finding)).collect();
+    let mut checks: Vec<_> = checked.findings.iter().map(|finding| entry(node, checked, finding)).collect();
     if checks.is_empty() {
         let (result, description) = match checked.state {
-            State::Skipped(root) => ("skipped", format!("needs {}, which failed", root.name())),
-            State::Unfinished => ("unfinished", "there was no time for it".to_owned()),
+            State::Skipped(root) => ("skipped", format!("skipped because {} failed", root.name())),
+            State::Unfinished => ("unfinished", "timed out".to_owned()),
             _ => ("success", checked.facts.join("; ")),
         };
-        checks.push(Check {
+        checks.push(Entry {
             description,
             hint: String::new(),
             error: "",
@@ -91,9 +95,9 @@ fn category<'a>(examination: &'a Examination, checked: &'a Checked) -> Category<
     Category { category_name: checked.rung.name(), node, checks }
 }
 
-fn check<'a>(node: &'a str, checked: &Checked, finding: &'a Finding) -> Check<'a> {
+fn entry<'a>(node: &'a str, checked: &Checked, finding: &'a Finding) -> Entry<'a> {
     let command = format!("beamline doctor --explain {}", finding.code.id);
-    Check {
+    Entry {
         description: finding.code.title.to_owned(),
         hint: finding.fix.first().cloned().unwrap_or_else(|| command.clone()),
         error: &finding.what,
@@ -118,7 +122,7 @@ mod tests {
     use crate::Rung;
 
     #[test]
-    fn one_document() {
+    fn renders_findings_and_skipped_checks() {
         let finding = Finding::new("BL201", "no \"address\"").evidence("says", "nxdomain").fix("x");
         let rungs = vec![
             Checked {
@@ -136,12 +140,12 @@ mod tests {
                 took: Duration::ZERO,
             },
         ];
-        let all = [Examination { node: "a@b".parse().unwrap(), own: None, rungs }];
-        let value: serde_json::Value = serde_json::from_str(&json(&all)).unwrap();
+        let examinations = [Examination { node: "a@b".parse().unwrap(), own: None, rungs }];
+        let value: serde_json::Value = serde_json::from_str(&json(&examinations)).unwrap();
         assert_eq!((&value["success"], &value["exit_code"]), (&false.into(), &1.into()));
-        let check = &value["categories"][0]["checks"][0];
-        assert_eq!(check["code"], "BL201");
-        assert_eq!(check["evidence"][0]["text"], "nxdomain");
+        let entry = &value["categories"][0]["checks"][0];
+        assert_eq!(entry["code"], "BL201");
+        assert_eq!(entry["evidence"][0]["text"], "nxdomain");
         assert_eq!(value["categories"][1]["checks"][0]["result"], "skipped");
     }
 }

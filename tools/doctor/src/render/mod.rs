@@ -1,4 +1,4 @@
-//! Reports as text: for people, for a chat, for programs. No terminal is asked anything here.
+//! Renders reports as full text, one-line summaries or JSON. This module never queries the terminal.
 
 mod json;
 mod short;
@@ -6,19 +6,19 @@ mod text;
 
 pub use json::json;
 pub use short::short;
-pub use text::{Look, text};
+pub use text::{Look, evidence_heading, text};
 
 use crate::Summary;
 
-/// The last line: how many of what.
+/// Formats the closing line, with the number of errors and warnings.
 fn counts(summary: Summary) -> String {
-    let of = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
-    let mut line = format!("{}, {}", of(summary.errors, "error"), of(summary.warnings, "warning"));
+    let pluralise = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let mut line = format!("{}, {}", pluralise(summary.errors, "error"), pluralise(summary.warnings, "warning"));
     if summary.skipped > 0 {
         line.push_str(&format!(", {} skipped", summary.skipped));
     }
     if summary.unfinished > 0 {
-        line.push_str(&format!(", {} without time", summary.unfinished));
+        line.push_str(&format!(", {} timed out", summary.unfinished));
     }
     line
 }

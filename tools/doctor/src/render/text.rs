@@ -1,37 +1,37 @@
-//! The report for people: what is well folds into one line, what is not is told in full.
+//! The human-readable report. Passed checks are collapsed into one line, and findings are shown in full.
 
 use std::fmt::Write;
 
 use super::counts;
 use crate::{Checked, Examination, Finding, State, Summary, Weight};
 
-/// How the text looks.
+/// The display options for the text report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Look {
-    /// With the colours of a terminal.
+    /// Whether to use ANSI colours.
     pub color: bool,
-    /// Without characters beyond ASCII.
+    /// Whether to use only ASCII symbols.
     pub ascii: bool,
-    /// With all that was seen, also of what is well.
+    /// Whether to also show details of checks that passed.
     pub verbose: bool,
 }
 
 impl Look {
-    /// Plain.
+    /// The default style: no colours, Unicode symbols and no extra details.
     pub const PLAIN: Look = Look { color: false, ascii: false, verbose: false };
 
-    /// In colours or not.
+    /// Enables or disables ANSI colours.
     pub fn color(self, color: bool) -> Look {
         Look { color, ..self }
     }
 
-    /// In ASCII or not.
+    /// Enables or disables ASCII-only symbols.
     pub fn ascii(self, ascii: bool) -> Look {
         Look { ascii, ..self }
     }
 
-    /// With everything or not.
+    /// Enables or disables details of checks that passed.
     pub fn verbose(self, verbose: bool) -> Look {
         Look { verbose, ..self }
     }
@@ -50,92 +50,108 @@ impl Look {
     }
 }
 
-/// The whole report.
-pub fn text(all: &[Examination], look: Look) -> String {
+/// Renders the full report as text.
+pub fn text(examinations: &[Examination], style: Look) -> String {
     let mut out = String::new();
-    for examination in all {
-        one(&mut out, examination, look);
+    for examination in examinations {
+        write_examination(&mut out, examination, style);
     }
-    let summary = Summary::of(all);
+    let summary = Summary::of(examinations);
     let counts = counts(summary);
     // Writing into a String does not fail, here and below.
     let _ = writeln!(out, "{counts:<64} exit {}", summary.exit_code());
-    if look.ascii { plain(&out) } else { out }
+    if style.ascii { to_ascii(&out) } else { out }
 }
 
-/// What the texts have beyond ASCII. Names of nodes may have more, and stay as they are.
-fn plain(text: &str) -> String {
+/// Replaces the report's Unicode symbols. Non-ASCII characters in node names are kept.
+fn to_ascii(text: &str) -> String {
     text.replace('→', "->").replace('…', "..")
 }
 
-fn one(out: &mut String, examination: &Examination, look: Look) {
-    let own = examination.own.as_ref().map_or_else(|| "here, as a guest".to_owned(), |own| format!("{own} (hidden)"));
+fn write_examination(out: &mut String, examination: &Examination, style: Look) {
+    let own = examination
+        .own
+        .as_ref()
+        .map_or_else(|| "this machine (as a guest)".to_owned(), |own| format!("{own} (hidden)"));
     let _ = writeln!(out, "{} from {own}", examination.node);
-    let mut well: Vec<&Checked> = Vec::new();
+    let mut passed: Vec<&Checked> = Vec::new();
     for checked in &examination.rungs {
         match checked.state {
-            State::Passed if checked.findings.is_empty() => well.push(checked),
+            State::Passed if checked.findings.is_empty() => passed.push(checked),
             State::Passed | State::Failed => {
-                folded(out, &mut well, look);
-                checked.findings.iter().for_each(|finding| wrong(out, checked, finding, look));
+                flush_passed(out, &mut passed, style);
+                checked.findings.iter().for_each(|finding| write_finding(out, checked, finding, style));
             }
             State::Unfinished => {
-                folded(out, &mut well, look);
-                let _ = writeln!(
-                    out,
-                    "{} {}: there was no time left for it",
-                    look.mark(Some(Weight::Error)),
-                    checked.rung.name()
-                );
+                flush_passed(out, &mut passed, style);
+                let _ = writeln!(out, "{} {}: timed out", style.mark(Some(Weight::Error)), checked.rung.name());
             }
             State::Skipped(_) | State::Empty => {}
         }
     }
-    folded(out, &mut well, look);
-    let skipped = |rung: &Checked| match rung.state {
-        State::Skipped(root) => Some((root, rung.rung.name())),
+    flush_passed(out, &mut passed, style);
+    let skipped = |checked: &Checked| match checked.state {
+        State::Skipped(root) => Some((root, checked.rung.name())),
         _ => None,
     };
     let skipped: Vec<_> = examination.rungs.iter().filter_map(skipped).collect();
     if let Some((root, _)) = skipped.first() {
         let names: Vec<_> = skipped.iter().map(|(_, name)| *name).collect();
-        let _ = writeln!(out, "  skipped, since {} failed: {}", root.name(), names.join(", "));
+        let _ = writeln!(out, "  skipped because {} failed: {}", root.name(), names.join(", "));
     }
 }
 
-/// One line for several rungs that are well, or all that they saw.
-fn folded(out: &mut String, well: &mut Vec<&Checked>, look: Look) {
-    if well.is_empty() {
+/// Writes one line for a run of passed checks, followed by their details in verbose mode, and clears the list.
+fn flush_passed(out: &mut String, passed: &mut Vec<&Checked>, style: Look) {
+    if passed.is_empty() {
         return;
     }
-    let names: Vec<_> = well.iter().map(|checked| checked.rung.name()).collect();
-    let took: std::time::Duration = well.iter().map(|checked| checked.took).sum();
+    let names: Vec<_> = passed.iter().map(|checked| checked.rung.name()).collect();
+    let took: std::time::Duration = passed.iter().map(|checked| checked.took).sum();
     let plural = if names.len() == 1 { "" } else { "s" };
     let checks = format!("{} check{plural}, {} ms", names.len(), took.as_millis());
-    let _ = writeln!(out, "{} {} ({checks})", look.mark(None), names.join(", "));
-    if look.verbose {
-        for checked in well.iter() {
+    let _ = writeln!(out, "{} {} ({checks})", style.mark(None), names.join(", "));
+    if style.verbose {
+        for checked in passed.iter() {
             checked.facts.iter().for_each(|fact| {
                 let _ = writeln!(out, "    {}: {fact}", checked.rung.name());
             });
         }
     }
-    well.clear();
+    passed.clear();
 }
 
-fn wrong(out: &mut String, checked: &Checked, finding: &Finding, look: Look) {
-    let id = look.paint(finding.code.id, if finding.weight == Weight::Error { 31 } else { 33 });
-    let _ = writeln!(out, "{} {id} {}: {}", look.mark(Some(finding.weight)), checked.rung.name(), finding.what);
-    for (label, text) in &finding.evidence {
-        let _ = writeln!(out, "    {:<8} {text}", format!("{label}:"));
+/// Returns the heading to display for a label in [`Finding::evidence`].
+///
+/// The labels themselves are stable identifiers, because programs read them from the JSON report.
+pub fn evidence_heading(label: &str) -> &str {
+    match label {
+        "says" => "error",
+        "knows" => "nodes",
+        "names" => "found",
+        "nearest" => "hint",
+        "apart" | "lacks" => "missing",
+        "begins" => "reply",
+        "heard" => "ignored",
+        "right" => "works",
+        "ours" => "local",
+        other => other,
     }
-    for (place, fix) in finding.fix.iter().enumerate() {
-        let _ = writeln!(out, "    {:<8} {fix}", if place == 0 { "fix:" } else { "or:" });
+}
+
+fn write_finding(out: &mut String, checked: &Checked, finding: &Finding, style: Look) {
+    let id = style.paint(finding.code.id, if finding.weight == Weight::Error { 31 } else { 33 });
+    let _ = writeln!(out, "{} {id} {}: {}", style.mark(Some(finding.weight)), checked.rung.name(), finding.what);
+    for (label, text) in &finding.evidence {
+        let _ = writeln!(out, "    {:<8} {text}", format!("{}:", evidence_heading(label)));
+    }
+    for (index, fix) in finding.fix.iter().enumerate() {
+        let _ = writeln!(out, "    {:<8} {fix}", if index == 0 { "fix:" } else { "or:" });
     }
     let _ = writeln!(out, "    {:<8} beamline doctor --explain {}", "more:", finding.code.id);
-    if look.verbose {
+    if style.verbose {
         checked.facts.iter().for_each(|fact| {
-            let _ = writeln!(out, "    {:<8} {fact}", "seen:");
+            let _ = writeln!(out, "    {:<8} {fact}", "detail:");
         });
     }
 }
@@ -148,7 +164,7 @@ mod tests {
     use crate::Rung;
 
     #[test]
-    fn what_is_well_folds() {
+    fn collapses_passed_checks() {
         let checked = |rung, state, findings| Checked {
             rung,
             state,
@@ -163,15 +179,15 @@ mod tests {
             checked(Rung::Cookie, State::Failed, vec![finding]),
             checked(Rung::Mesh, State::Skipped(Rung::Cookie), Vec::new()),
         ];
-        let all = [Examination { node: "app@db1".parse().unwrap(), own: "me@mac".parse().ok(), rungs }];
+        let examinations = [Examination { node: "app@db1".parse().unwrap(), own: "me@mac".parse().ok(), rungs }];
         let expected = "app@db1 from me@mac (hidden)\n\
                         √ name, dns (2 checks, 8 ms)\n\
                         × BL501 cookie: the peer rejected our cookie\n    used:    x\n    fix:     y\n    or:      z\n    \
                         more:    beamline doctor --explain BL501\n  \
-                        skipped, since cookie failed: mesh\n\
+                        skipped because cookie failed: mesh\n\
                         1 error, 0 warnings, 1 skipped                                   exit 1\n";
-        assert_eq!(text(&all, Look::PLAIN), expected);
-        let verbose = text(&all, Look::PLAIN.ascii(true).verbose(true));
+        assert_eq!(text(&examinations, Look::PLAIN), expected);
+        let verbose = text(&examinations, Look::PLAIN.ascii(true).verbose(true));
         assert!(verbose.contains("dns: epmd: app -> 39183") && verbose.is_ascii(), "{verbose}");
     }
 }

@@ -1,4 +1,5 @@
-//! Whether the node takes our cookie; and if not, whether it would without, or with, what got around it by mistake.
+//! Checks that the node accepts the cookie. If it does not, looks for stray whitespace and tries the other local
+//! cookies.
 
 use beamline_node::Cookie;
 
@@ -9,52 +10,55 @@ use crate::{Finding, Source};
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
     let Some(used) = visit.options.cookies.used.clone() else {
-        // The first rung has said so; without one, nothing can be asked here.
+        // The config check has already reported the missing cookie.
         return Outcome::empty();
     };
     let Some(proof) = visit.proof.take() else { return Outcome::empty() };
     match proof.show().await {
         Ok(()) => {
             visit.cookie = Some(used.cookie);
-            Outcome::default().fact("each takes the other's cookie")
+            Outcome::default().fact("the cookies match")
         }
         Err(Unanswered::Cause(cause)) if cause.code() == "BL501" => {
-            rejected(visit, &used, &cause.to_string()).await.into()
+            diagnose_rejection(visit, &used, &cause.to_string()).await.into()
         }
         Err(unanswered) => explain(visit, &unanswered).into(),
     }
 }
 
-async fn rejected(visit: &Visit<'_>, used: &Source, what: &str) -> Finding {
-    let finding = |id: &str, what: String| Finding::new(id, what).evidence("used", used.shown());
+async fn diagnose_rejection(visit: &Visit<'_>, used: &Source, message: &str) -> Finding {
+    let finding = |id: &str, message: String| Finding::new(id, message).evidence("used", used.shown());
     if let Some(trimmed) = used.cookie.trimmed()
-        && takes(visit, trimmed).await
+        && accepts(visit, trimmed).await
     {
-        let what = "our cookie has blanks or an end of line around it; without them the node takes it".to_owned();
-        return finding("BL106", what)
-            .fix(format!("remove them from {}", used.place))
-            .fix("in a Kubernetes Secret, that is `echo -n` or `stringData`; in a shell, printf '%s'");
+        let message = "the local cookie has a stray newline or spaces, and works without them".to_owned();
+        return finding("BL106", message)
+            .fix(format!("remove the whitespace from {}", used.place))
+            .fix("recreate the cookie with printf '%s' (for a Kubernetes Secret, use `echo -n` or `stringData`)");
     }
-    if takes(visit, used.cookie.with_newline()).await {
-        let what = "the node's cookie has an end of line behind it, ours has not: it took its cookie file as it stands";
-        return finding("BL106", what.to_owned())
-            .fix("on the node, strip what it reads: String.trim(File.read!(path)); or let Erlang read ~/.erlang.cookie")
-            .fix("or write the file without the end of line: printf '%s' COOKIE > FILE");
+    if accepts(visit, used.cookie.with_newline()).await {
+        let message = "the node's cookie ends with a newline, because its cookie file was read without trimming";
+        return finding("BL106", message.to_owned())
+            .fix("on the node, use String.trim(File.read!(path)), or let Erlang read ~/.erlang.cookie")
+            .fix("write the file without a newline: printf '%s' COOKIE > FILE");
     }
     for other in &visit.options.cookies.ignored {
-        if other.cookie != used.cookie && takes(visit, other.cookie.clone()).await {
-            return finding("BL501", "the node takes another of this machine's cookies, which was not used".to_owned())
-                .evidence("right", other.shown())
-                .fix(format!("use that of {}", other.place));
+        if other.cookie != used.cookie && accepts(visit, other.cookie.clone()).await {
+            return finding(
+                "BL501",
+                "the node rejected this cookie, but accepts another one on this machine".to_owned(),
+            )
+            .evidence("right", other.shown())
+            .fix(format!("use the cookie from {}", other.place));
         }
     }
-    finding("BL501", what.to_owned())
+    finding("BL501", message.to_owned())
         .fix(config::other_cookie(visit))
-        .fix("compare the six digits with those that `beamline doctor` shows on the node's machine")
+        .fix("run `beamline doctor -v` on the node's machine and compare the cookie hashes")
 }
 
-/// Whether the node takes this one.
-async fn takes(visit: &Visit<'_>, cookie: Cookie) -> bool {
+/// Returns whether the node accepts `cookie`.
+async fn accepts(visit: &Visit<'_>, cookie: Cookie) -> bool {
     let Some(greeting) = greeting(visit) else { return false };
     match wire::greet(greeting, cookie).await {
         Ok(proof) => proof.show().await.is_ok(),

@@ -1,4 +1,4 @@
-//! From the host in a name to addresses.
+//! Checks that the host in the node name resolves to an address.
 
 use std::net::IpAddr;
 
@@ -15,26 +15,26 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
     let step = visit.options.step();
     let addresses = match timeout(step, HostResolver::new(family).addresses(host)).await {
         Ok(Ok(addresses)) if !addresses.is_empty() => addresses,
-        Ok(Ok(_)) => return unresolvable(visit, "it has no address").into(),
+        Ok(Ok(_)) => return unresolvable(visit, "the lookup returned no addresses").into(),
         Ok(Err(error)) => return unresolvable(visit, &error.to_string()).into(),
         Err(_) => {
-            return Finding::new("BL203", format!("no answer within {step:?} to the question where {host:?} is"))
-                .fix("look at the servers in /etc/resolv.conf; can they be reached from here?")
+            return Finding::new("BL203", format!("the DNS lookup of {host:?} timed out after {step:?}"))
+                .fix("check that this machine can reach the name servers in /etc/resolv.conf")
                 .into();
         }
     };
-    let shown: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+    let formatted: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let mut outcome = Outcome::default();
     if literal.is_err() {
-        outcome.facts.push(format!("{host} is {}", shown.join(", ")));
-        let everywhere = host == "localhost" || host.ends_with(".localhost");
-        if !everywhere && addresses.iter().all(IpAddr::is_loopback) {
-            let what =
-                format!("{host} is this machine itself for whoever asks here; other machines do not reach it so");
+        outcome.facts.push(format!("{host} resolves to {}", formatted.join(", ")));
+        let is_localhost = host == "localhost" || host.ends_with(".localhost");
+        if !is_localhost && addresses.iter().all(IpAddr::is_loopback) {
+            let message =
+                format!("on this machine, {host:?} resolves to loopback, so other machines cannot use that address");
             outcome.findings.push(
-                Finding::new("BL204", what)
-                    .evidence("address", shown.join(", "))
-                    .fix("give the host its address of the network in /etc/hosts, in place of 127.0.1.1"),
+                Finding::new("BL204", message)
+                    .evidence("address", formatted.join(", "))
+                    .fix("in /etc/hosts, map the host to its network address instead of 127.0.1.1"),
             );
         }
     }
@@ -44,14 +44,13 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
 
 fn unresolvable(visit: &Visit<'_>, reason: &str) -> Finding {
     let host = visit.target.host();
-    let mut finding = Finding::new("BL201", format!("the host {host:?} has no address")).evidence("says", reason);
+    let mut finding = Finding::new("BL201", format!("cannot resolve the host {host:?}")).evidence("says", reason);
     if visit.target.is_long() {
-        finding =
-            finding.fix("check the part of the name after the '@'").fix("make the host known in DNS or /etc/hosts");
+        finding = finding.fix("check the part of the name after the '@'").fix("add the host to DNS or /etc/hosts");
     } else {
         finding = finding
-            .fix(format!("make {host} known in /etc/hosts, or give DNS a search list"))
-            .fix("or start the node with --name and an address that others can reach");
+            .fix(format!("add {host} to /etc/hosts, or configure a DNS search list"))
+            .fix("start the node with --name and an address that other machines can reach");
     }
     finding
 }

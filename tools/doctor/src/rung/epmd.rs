@@ -1,10 +1,10 @@
-//! From a node's name to the port on which it listens.
+//! Checks that epmd is reachable and has a port for the node.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use beamline_node::epmd::{Client, EpmdError, Name, NodeType};
-use beamline_proto::NodeName;
+use beamline_node::{ErrorChain, NodeName};
 
 use super::{Outcome, Visit, is_here};
 use crate::Finding;
@@ -12,7 +12,7 @@ use crate::Finding;
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
     if let Some(port) = visit.options.peer_port {
         visit.port = Some(port);
-        return Outcome::default().fact(format!("not asked, every node listens on port {port}"));
+        return Outcome::default().fact(format!("not used, because every node listens on port {port}"));
     }
     let epmd_port = visit.options.epmd_port;
     let name = Name::from(visit.target);
@@ -27,28 +27,28 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
                     NodeType::Hidden => "hidden",
                     _ => "normal",
                 };
-                // The node listens at the address whose epmd knows it.
+                // Later checks only need the address where the node is registered.
                 visit.addresses.retain(|other| *other == address);
                 return Outcome::default().fact(format!("epmd: {} → {}, type {kind}", name.as_str(), info.port));
             }
-            // Another address may be another way to it.
+            // epmd may be reachable on the host's next address.
             Err(error @ (EpmdError::Unreachable { .. } | EpmdError::TimedOut { .. })) => failure = Some(error),
-            Err(error) => return failed(visit, &error).await.into(),
+            Err(error) => return diagnose(visit, &error).await.into(),
         }
     }
     match failure {
-        Some(error) => failed(visit, &error).await.into(),
-        None => Finding::new("BL301", "there is no address at which to ask for epmd").into(),
+        Some(error) => diagnose(visit, &error).await.into(),
+        None => Finding::new("BL301", "cannot query epmd: the host has no address").into(),
     }
 }
 
-async fn failed(visit: &Visit<'_>, error: &EpmdError) -> Finding {
+async fn diagnose(visit: &Visit<'_>, error: &EpmdError) -> Finding {
     match error {
         EpmdError::NotRegistered { address, registered, .. } => not_registered(visit.target, *address, registered),
         EpmdError::TimedOut { address, after } => {
-            Finding::new("BL305", format!("epmd at {address} gives no answer within {after:?}"))
-                .fix(format!("let TCP port {} of that host through its firewall, or security group", address.port()))
-                .fix("or let nodes listen on a fixed port, and give it as --peer-port")
+            Finding::new("BL305", format!("epmd at {address} did not reply within {after:?}"))
+                .fix(format!("open TCP port {} in the host's firewall or security group", address.port()))
+                .fix("give the nodes a fixed port and pass it with --peer-port")
         }
         EpmdError::Unreachable { address, source }
             if matches!(source.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) =>
@@ -57,47 +57,47 @@ async fn failed(visit: &Visit<'_>, error: &EpmdError) -> Finding {
         }
         EpmdError::Unreachable { address, source } => {
             if only_on_loopback(visit, address.ip()).await {
-                return Finding::new("BL303", format!("epmd listens on loopback only, and not at {address}"))
+                return Finding::new("BL303", format!("epmd listens on loopback only, not on {address}"))
                     .evidence("tried", format!("{address}: {source}"))
-                    .evidence("but", format!("127.0.0.1:{} answers", address.port()))
+                    .evidence("but", format!("127.0.0.1:{} is reachable", address.port()))
                     .fix("start epmd without ERL_EPMD_ADDRESS and -address, so that it listens on all addresses")
-                    .fix("or name the nodes after 127.0.0.1, if they are all on this machine");
+                    .fix("if all nodes run on this machine, use 127.0.0.1 in their names");
             }
-            let finding =
-                Finding::new("BL301", format!("no epmd answers at {address}")).evidence("says", source.to_string());
+            let finding = Finding::new("BL301", format!("cannot connect to epmd at {address}"))
+                .evidence("says", source.to_string());
             let finding = match is_here(address.ip()) {
                 true => finding
-                    .fix("start the node: it starts epmd with it; or run `epmd -daemon`, or `beamline epmd -daemon`"),
-                false => finding.fix("is a node running on that host? Does its epmd listen on that address?"),
+                    .fix("start the node, which also starts epmd, or run `epmd -daemon` or `beamline epmd -daemon`"),
+                false => finding.fix("check that a node is running on that host and epmd listens on that address"),
             };
             finding
-                .fix("if epmd has another port there, give --epmd-port, or set ERL_EPMD_PORT")
-                .fix("if the node has no epmd, give its port as --peer-port")
+                .fix("if epmd uses a different port, pass --epmd-port or set ERL_EPMD_PORT")
+                .fix("if the node runs without epmd, pass its port with --peer-port")
         }
-        other => Finding::new("BL306", "what answers at the port of epmd is not epmd")
-            .evidence("says", other.to_string())
-            .fix("stop that program, or give all nodes another port of epmd (ERL_EPMD_PORT)"),
+        other => Finding::new("BL306", "another program is using the epmd port")
+            .evidence("says", ErrorChain(other).to_string())
+            .fix("stop that program, or set ERL_EPMD_PORT to a different port on every node"),
     }
 }
 
-/// Whether epmd runs on this machine, but not at this address of it.
+/// Returns whether `address` is another address of this machine and epmd is reachable on loopback.
 async fn only_on_loopback(visit: &Visit<'_>, address: IpAddr) -> bool {
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
     if address == loopback || !is_here(address) {
         return false;
     }
-    let there = Client::new(SocketAddr::new(loopback, visit.options.epmd_port)).deadline(visit.options.step());
-    there.names().await.is_ok()
+    let client = Client::new(SocketAddr::new(loopback, visit.options.epmd_port)).deadline(visit.options.step());
+    client.names().await.is_ok()
 }
 
 fn not_registered(target: &NodeName, address: SocketAddr, registered: &[Name]) -> Finding {
     let names: Vec<&str> = registered.iter().map(Name::as_str).collect();
-    let what = format!("epmd at {address} does not know {:?}", target.alive());
+    let message = format!("{:?} is not registered with epmd at {address}", target.alive());
     if names.is_empty() {
-        return Finding::new("BL302", format!("{what}, nor any other node"))
-            .fix("start the node; if it runs, it registered with an epmd of another port or another host");
+        return Finding::new("BL302", format!("{message}, and neither is any other node"))
+            .fix("start the node; if it is running, check which epmd host and port it uses");
     }
-    let finding = Finding::new("BL302", what).evidence("knows", names.join(", "));
+    let finding = Finding::new("BL302", message).evidence("knows", names.join(", "));
     match nearest(target.alive(), &names) {
         Some(name) => finding
             .evidence("nearest", format!("did you mean {name}@{}?", target.host()))
@@ -106,11 +106,11 @@ fn not_registered(target: &NodeName, address: SocketAddr, registered: &[Name]) -
     }
 }
 
-/// The name that was meant, if one is near enough.
-fn nearest<'n>(wanted: &str, names: &[&'n str]) -> Option<&'n str> {
-    let likeness = |name: &str| strsim::jaro_winkler(&wanted.to_lowercase(), &name.to_lowercase());
-    let best = names.iter().copied().max_by(|one, other| likeness(one).total_cmp(&likeness(other)))?;
-    (likeness(best) > 0.8).then_some(best)
+/// Returns the most similar name, if it is close enough to suggest.
+fn nearest<'n>(requested: &str, names: &[&'n str]) -> Option<&'n str> {
+    let similarity = |name: &str| strsim::jaro_winkler(&requested.to_lowercase(), &name.to_lowercase());
+    let best = names.iter().copied().max_by(|one, other| similarity(one).total_cmp(&similarity(other)))?;
+    (similarity(best) > 0.8).then_some(best)
 }
 
 #[cfg(test)]
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_that_was_meant() {
+    fn suggests_only_similar_names() {
         assert_eq!(nearest("app", &["web", "app_b", "db"]), Some("app_b"));
         assert_eq!(nearest("App_B", &["web", "app_b"]), Some("app_b"));
         assert_eq!(nearest("app", &["web", "db"]), None);

@@ -1,4 +1,4 @@
-//! What the node says of itself: that it is a node at all, its name, its flags.
+//! Checks that the port belongs to an Erlang node with the expected name and the required flags.
 
 use beamline_node::{Cause, Cookie, Side};
 
@@ -7,14 +7,15 @@ use crate::Finding;
 use crate::wire::{self, Greeting, Unanswered};
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let Some(greeting) = greeting(visit) else { return Finding::new("BL401", "there is no address to greet").into() };
-    // Without a cookie there is no proof, but the node tells its name before it wants one.
+    let Some(greeting) = greeting(visit) else { return Finding::new("BL401", "no address to connect to").into() };
+    // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
     let cookie = visit.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
     match wire::greet(greeting, cookie).await {
         Ok(proof) => {
-            let named = proof.given.as_ref().map_or_else(String::new, |name| format!(", and calls us {name}"));
+            let suffix =
+                proof.given.as_ref().map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
             visit.proof = Some(proof);
-            Outcome::default().fact(format!("{} answers{named}", visit.target))
+            Outcome::default().fact(format!("{} replied{suffix}", visit.target))
         }
         Err(unanswered) => explain(visit, &unanswered).into(),
     }
@@ -26,21 +27,21 @@ pub(super) fn greeting<'v>(visit: &Visit<'v>) -> Option<Greeting<'v>> {
     Some(Greeting { target: visit.target, own: options.own.as_ref(), address, deadline: options.step() })
 }
 
-/// What came in place of an answer.
+/// Converts a failed handshake into a finding.
 pub(super) fn explain(visit: &Visit<'_>, unanswered: &Unanswered) -> Finding {
     let target = visit.target;
-    let at = visit.address.map_or_else(|| target.to_string(), |address| address.to_string());
+    let location = visit.address.map_or_else(|| target.to_string(), |address| address.to_string());
     let cause = match unanswered {
-        Unanswered::Alive => return clash(visit),
-        Unanswered::Foreign(bytes) => return foreign(visit, &at, bytes),
+        Unanswered::Alive => return name_clash(visit),
+        Unanswered::Foreign(bytes) => return foreign_protocol(visit, &location, bytes),
         Unanswered::Closed => {
-            return stranger(visit, format!("what listens at {at} closes the connection without a word"))
-                .fix("a proxy or load balancer in between whose node has ended does that, too")
-                .fix("so does a node whose certificate or list of allowed nodes keeps us out; look at its log");
+            return not_a_node(visit, format!("the program at {location} closed the connection without replying"))
+                .fix("if a proxy or load balancer is in between, check that the node behind it is running")
+                .fix("check the node's log for a certificate or allow list that blocks the connection");
         }
         Unanswered::Cause(cause) => cause,
     };
-    let finding = Finding::new(cause.code(), sentence(cause));
+    let finding = Finding::new(cause.code(), describe(cause));
     match cause {
         Cause::NameKind { found } => finding
             .evidence("dialed", target.to_string())
@@ -51,68 +52,68 @@ pub(super) fn explain(visit: &Visit<'_>, unanswered: &Unanswered) -> Finding {
             .evidence("dialed", target.to_string())
             .evidence("found", found.clone())
             .fix(format!("beamline doctor {found}"))
-            .fix("nodes reach each other only by the name that each gives itself"),
+            .fix("use that exact name wherever you connect to the node"),
         Cause::Flags { missing, side: Side::Ours } if !missing.is_empty() => {
-            finding.evidence("lacks", missing.to_string()).fix("update it: OTP 25 and later have all of them")
+            finding.evidence("lacks", missing.to_string()).fix("upgrade the node to OTP 25 or later")
         }
-        Cause::Flags { .. } => {
-            finding.fix("look at its log; if it has -kernel dist_auto_connect or net_kernel:allow/1, add this node")
-        }
-        Cause::NameClash => clash(visit),
+        Cause::Flags { .. } => finding
+            .fix("check the node's log; if it uses -kernel dist_auto_connect or net_kernel:allow/1, allow this node"),
+        Cause::NameClash => name_clash(visit),
         Cause::NoNameGiven => finding
             .fix(format!("beamline doctor {target} --name doctor@{}", target.host()))
-            .fix("it is older than OTP 23, and too old to be met"),
+            .fix("upgrade the node, which is older than OTP 23 and not supported"),
         Cause::TimedOut { .. } => finding
-            .evidence("address", at)
-            .fix("does the node hang, or is it paused? Is it a node at all?")
-            .fix(registered(visit)),
-        _ => finding.evidence("address", at),
+            .evidence("address", location)
+            .fix("check that the node is not hung or paused")
+            .fix(port_advice(visit)),
+        _ => finding.evidence("address", location),
     }
 }
 
-fn sentence(cause: &Cause) -> String {
+fn describe(cause: &Cause) -> String {
     match cause {
-        Cause::TimedOut { after, .. } => format!("it takes the connection, and then says nothing for {after:?}"),
-        Cause::OtherName { found } => format!("the node at that address calls itself {found}"),
-        Cause::Flags { side: Side::Ours, .. } => "the node is too old: it lacks distribution flags".to_owned(),
+        Cause::TimedOut { after, .. } => format!("the connection was accepted, but no reply arrived within {after:?}"),
+        Cause::NameKind { found } => {
+            format!(
+                "the node's full name is {found}; use that name (nodes started with --sname and --name cannot connect)"
+            )
+        }
+        Cause::OtherName { found } => format!("the node at that address is named {found}"),
+        Cause::Flags { side: Side::Ours, .. } => "the node is too old: it lacks required distribution flags".to_owned(),
         other => other.to_string(),
     }
 }
 
-fn clash(visit: &Visit<'_>) -> Finding {
-    let own = visit.options.own.as_ref().map_or_else(|| "our name".to_owned(), ToString::to_string);
-    Finding::new("BL503", format!("{} is connected with a node called {own} already", visit.target))
-        .fix("give this node another name, or stop the other one")
-        .fix("if there is no other one: it was lost a moment ago, and is forgotten within a minute")
+fn name_clash(visit: &Visit<'_>) -> Finding {
+    let other = visit.options.own.as_ref().map_or_else(|| "with this name".to_owned(), |name| format!("named {name}"));
+    Finding::new("BL503", format!("{} is already connected to a node {other}", visit.target))
+        .fix("rename this node, or stop the other one")
+        .fix("if the other node has just gone down, wait a minute for its connection to time out")
 }
 
-fn foreign(visit: &Visit<'_>, at: &str, bytes: &[u8]) -> Finding {
+fn foreign_protocol(visit: &Visit<'_>, location: &str, bytes: &[u8]) -> Finding {
     let start = String::from_utf8_lossy(&bytes[..bytes.len().min(24)]).into_owned();
     let kind = match bytes {
-        // An alert: the node did not get the greeting of TLS that it waits for.
+        // A TLS alert: the node expected a ClientHello.
         [0x15, 0x03, ..] => {
-            return Finding::new("BL508", format!("the node at {at} wants TLS"))
-                .fix("connect from a node with the same -proto_dist inet_tls; this one speaks plain TCP");
+            return Finding::new("BL508", format!("the node at {location} requires TLS"))
+                .fix("connect from a node started with -proto_dist inet_tls; the doctor only uses plain TCP");
         }
         [b'H', b'T', b'T', b'P', ..] => "a web server",
         [b'S', b'S', b'H', ..] => "an SSH server",
         _ => "another program",
     };
-    stranger(visit, format!("what listens at {at} is not an Erlang node, but {kind}"))
+    not_a_node(visit, format!("found {kind} at {location}, not an Erlang node"))
         .evidence("begins", format!("{start:?}"))
 }
 
-fn stranger(visit: &Visit<'_>, what: String) -> Finding {
-    Finding::new("BL505", what).fix(registered(visit))
+fn not_a_node(visit: &Visit<'_>, message: String) -> Finding {
+    Finding::new("BL505", message).fix(port_advice(visit))
 }
 
-fn registered(visit: &Visit<'_>) -> &'static str {
+fn port_advice(visit: &Visit<'_>) -> &'static str {
     match visit.registered {
-        true => {
-            "epmd gave that port; if the node has ended, another program may have got it since: start the node again"
-        }
-        false => {
-            "is it the port of the distribution? The node's log, and `epmd -names` on its host, have the right one"
-        }
+        true => "restart the node if it has stopped; another program may now be using the port that epmd lists",
+        false => "check that this is the distribution port; see the node's log, or run `epmd -names` on its host",
     }
 }

@@ -1,12 +1,12 @@
-//! Whether the nodes are connected with each other: each that can be reached is asked whom it sees.
+//! Checks that the cluster is fully connected, by asking each node for its peers.
 //!
-//! A guest asks, which is hidden, so that nobody counts it. Who cannot be reached from here is asked through the node, as
-//! far as that lets calls through, as BEAM nodes do.
+//! The queries come from a guest, which is hidden and so does not affect the result. A node that this machine cannot
+//! reach is queried through the target node, if the target forwards calls as BEAM nodes do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use beamline_node::{CallError, Epmd, Limits, Node, NodeName, StartError};
+use beamline_node::{CallError, Epmd, ErrorChain, Limits, Node, NodeName, StartError};
 use beamline_term::{Atom, Term, atom};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -14,27 +14,26 @@ use tokio::time::{Instant, sleep};
 use super::{Outcome, Visit};
 use crate::Finding;
 
-/// So many members are asked at most.
-const MOST: usize = 100;
+const MAX_QUERIED_NODES: usize = 100;
 
-/// So many pairs are named.
-const SHOWN: usize = 8;
+const MAX_SHOWN_PAIRS: usize = 8;
 
-/// A cluster that is just forming is not torn: it is asked again, after this.
-const SETTLING: Duration = Duration::from_millis(400);
+/// The delay before querying again, so that a cluster that is still forming is not reported as broken.
+const RETRY_DELAY: Duration = Duration::from_millis(400);
 
-/// Whom each member sees.
-type Views = BTreeMap<NodeName, BTreeSet<NodeName>>;
+/// The connected peers of each node.
+type PeerLists = BTreeMap<NodeName, BTreeSet<NodeName>>;
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let guest = match guest(visit).await {
+    let guest = match start_guest(visit).await {
         Ok(Some(guest)) => guest,
         Ok(None) => return Outcome::empty(),
         Err(StartError::Guest(error)) => {
-            let what = format!("the node let us in a moment ago, and now does not: {}", error.cause());
-            return Finding::new(error.cause().code(), what).into();
+            let message =
+                format!("the first connection to the node succeeded, but the second failed: {}", error.cause());
+            return Finding::new(error.cause().code(), message).into();
         }
-        Err(error) => return Finding::new("BL602", error.to_string()).into(),
+        Err(error) => return Finding::new("BL602", ErrorChain(&error).to_string()).into(),
     };
     visit.guest = Some(guest.clone());
     let step = visit.options.step();
@@ -42,38 +41,39 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
     let mut rounds = 0;
     loop {
         rounds += 1;
-        let (views, silent) = match ask(&guest, visit.target, step).await {
-            Ok(answers) => answers,
+        let (peer_lists, unreachable) = match query_cluster(&guest, visit.target, step).await {
+            Ok(replies) => replies,
             Err(error) => {
-                let what = format!("the node does not tell whom it is connected with: {error}");
-                return Finding::new("BL602", what).fix("is erlang:nodes/0 kept from callers there?").into();
+                let message = format!("cannot list the node's peers: {}", ErrorChain(&error));
+                return Finding::new("BL602", message).fix("check that the node allows calls to erlang:nodes/0").into();
             }
         };
-        visit.company = views.get(visit.target).map_or(0, BTreeSet::len);
-        let (apart, missing) = (apart(&views), missing(&guest, visit, &views, step).await);
-        if !(apart.is_empty() && missing.is_empty()) && rounds < 3 && begin.elapsed() < step {
-            sleep(SETTLING).await;
+        visit.company = peer_lists.get(visit.target).map_or(0, BTreeSet::len);
+        let (disconnected_pairs, missing) =
+            (disconnected_pairs(&peer_lists), missing(&guest, visit, &peer_lists, step).await);
+        if !(disconnected_pairs.is_empty() && missing.is_empty()) && rounds < 3 && begin.elapsed() < step {
+            sleep(RETRY_DELAY).await;
             continue;
         }
         let mut outcome = Outcome::default();
-        let asked = views.len();
+        let queried = peer_lists.len();
         outcome.facts.push(match visit.company {
-            0 => "it is connected with nobody".to_owned(),
-            others => format!("it is connected with {others} more; {asked} of {} were asked", others + 1),
+            0 => "not connected to any other node".to_owned(),
+            others => format!("connected peers: {others}, nodes queried: {queried} of {}", others + 1),
         });
-        outcome.facts.extend(silent.iter().map(|(member, why)| format!("{member} could not be asked: {why}")));
-        if !apart.is_empty() {
-            outcome.findings.push(torn(&apart));
+        outcome.facts.extend(unreachable.iter().map(|(member, reason)| format!("cannot query {member}: {reason}")));
+        if !disconnected_pairs.is_empty() {
+            outcome.findings.push(partial_mesh(&disconnected_pairs));
         }
         if !missing.is_empty() {
-            outcome.findings.push(alone(visit.target, &missing));
+            outcome.findings.push(missing_peers_finding(visit.target, &missing));
         }
         return outcome;
     }
 }
 
-/// A guest of the node.
-async fn guest(visit: &Visit<'_>) -> Result<Option<Node>, StartError> {
+/// Connects to the target as a guest. Returns `None` if no cookie has been accepted.
+async fn start_guest(visit: &Visit<'_>) -> Result<Option<Node>, StartError> {
     let Some(cookie) = visit.cookie.clone() else { return Ok(None) };
     let mut limits = Limits::default();
     limits.setup_time = visit.options.step();
@@ -85,67 +85,71 @@ async fn guest(visit: &Visit<'_>) -> Result<Option<Node>, StartError> {
     builder.start().await.map(Some)
 }
 
-/// Asks the node, then all whom it sees.
-async fn ask(guest: &Node, target: &NodeName, step: Duration) -> Result<(Views, Vec<(NodeName, String)>), CallError> {
-    let seen = names(guest.call(target, ("erlang", "nodes"), ()).timeout(step).await?);
-    let mut asking = JoinSet::new();
-    for member in seen.iter().take(MOST).cloned() {
+/// Queries the target, then each of its peers. Also returns the peers that did not reply, with the reason.
+async fn query_cluster(
+    guest: &Node,
+    target: &NodeName,
+    step: Duration,
+) -> Result<(PeerLists, Vec<(NodeName, String)>), CallError> {
+    let peers = names(guest.call(target, ("erlang", "nodes"), ()).timeout(step).await?);
+    let mut queries = JoinSet::new();
+    for member in peers.iter().take(MAX_QUERIED_NODES).cloned() {
         let (guest, target) = (guest.clone(), target.clone());
-        asking.spawn(async move {
-            let answer = whom_sees(&guest, &target, &member, step).await;
-            (member, answer)
+        queries.spawn(async move {
+            let reply = query_peers(&guest, &target, &member, step).await;
+            (member, reply)
         });
     }
-    let mut views = Views::from([(target.clone(), seen)]);
-    let mut silent = Vec::new();
-    while let Some(Ok((member, answer))) = asking.join_next().await {
-        match answer {
-            Ok(seen) => drop(views.insert(member, seen)),
-            Err(error) => silent.push((member, error)),
+    let mut peer_lists = PeerLists::from([(target.clone(), peers)]);
+    let mut unreachable = Vec::new();
+    while let Some(Ok((member, reply))) = queries.join_next().await {
+        match reply {
+            Ok(peers) => drop(peer_lists.insert(member, peers)),
+            Err(error) => unreachable.push((member, error)),
         }
     }
-    silent.sort();
-    Ok((views, silent))
+    unreachable.sort();
+    Ok((peer_lists, unreachable))
 }
 
-async fn whom_sees(
+async fn query_peers(
     guest: &Node,
     target: &NodeName,
     member: &NodeName,
     step: Duration,
 ) -> Result<BTreeSet<NodeName>, String> {
-    let direct = match guest.call(member, ("erlang", "nodes"), ()).timeout(step / 2).await {
-        Ok(answer) => return Ok(names(answer)),
+    let direct_error = match guest.call(member, ("erlang", "nodes"), ()).timeout(step / 2).await {
+        Ok(reply) => return Ok(names(reply)),
         Err(error) => error,
     };
-    let question = (member.to_atom(), atom("erlang"), atom("nodes"), Term::nil());
-    match guest.call(target, ("erpc", "call"), question).timeout(step / 2).await {
-        Ok(answer) => Ok(names(answer)),
-        Err(_) => Err(match direct {
+    let arguments = (member.to_atom(), atom("erlang"), atom("nodes"), Term::nil());
+    match guest.call(target, ("erpc", "call"), arguments).timeout(step / 2).await {
+        Ok(reply) => Ok(names(reply)),
+        Err(_) => Err(match direct_error {
             CallError::Connect(error) => format!("{} ({})", error.cause(), error.cause().code()),
-            other => other.to_string(),
+            other => ErrorChain(&other).to_string(),
         }),
     }
 }
 
-fn names(answer: Vec<Atom>) -> BTreeSet<NodeName> {
-    answer.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect()
+fn names(reply: Vec<Atom>) -> BTreeSet<NodeName> {
+    reply.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect()
 }
 
-/// Who of those that were asked does not see whom of them.
-fn apart(views: &Views) -> Vec<(&NodeName, &NodeName)> {
-    let pairs = views.iter().flat_map(|(one, seen)| {
-        views.keys().filter(move |other| *other != one && !seen.contains(*other)).map(move |other| (one, other))
+/// Returns the pairs of queried nodes where the first does not list the second.
+fn disconnected_pairs(peer_lists: &PeerLists) -> Vec<(&NodeName, &NodeName)> {
+    let pairs = peer_lists.iter().flat_map(|(one, peers)| {
+        peer_lists.keys().filter(move |other| *other != one && !peers.contains(*other)).map(move |other| (one, other))
     });
     pairs.collect()
 }
 
-/// Who is meant to be of its cluster, and is not connected with the node, not even hidden.
-async fn missing(guest: &Node, visit: &Visit<'_>, views: &Views, step: Duration) -> Vec<NodeName> {
-    let seen = views.get(visit.target);
+/// Returns the expected peers that the target is not connected to, even as hidden nodes.
+async fn missing(guest: &Node, visit: &Visit<'_>, peer_lists: &PeerLists, step: Duration) -> Vec<NodeName> {
+    let peers = peer_lists.get(visit.target);
     let others = visit.options.together.iter().filter(|other| *other != visit.target);
     let mut missing: Vec<NodeName> =
-        others.filter(|other| seen.is_none_or(|seen| !seen.contains(*other))).cloned().collect();
+        others.filter(|other| peers.is_none_or(|peers| !peers.contains(*other))).cloned().collect();
     if !missing.is_empty() {
         let all = guest.call(visit.target, ("erlang", "nodes"), (atom("connected"),)).timeout(step / 2).await;
         let all = all.map(names).unwrap_or_default();
@@ -154,47 +158,47 @@ async fn missing(guest: &Node, visit: &Visit<'_>, views: &Views, step: Duration)
     missing
 }
 
-fn alone(node: &NodeName, missing: &[NodeName]) -> Finding {
-    let mut finding = Finding::new("BL603", "the node is not connected with others that were named beside it");
-    for other in missing.iter().take(SHOWN) {
-        finding = finding.evidence("apart", format!("{node} does not see {other}"));
+fn missing_peers_finding(node: &NodeName, missing: &[NodeName]) -> Finding {
+    let mut finding = Finding::new("BL603", "this node is not connected to the other nodes you listed");
+    for other in missing.iter().take(MAX_SHOWN_PAIRS) {
+        finding = finding.evidence("apart", format!("{node} is not connected to {other}"));
     }
     finding
-        .fix("does discovery run on both, with the same topology? beamline cluster status tells for a Rust node")
-        .fix(format!("on the machine of {node}: beamline doctor {}", missing[0]))
+        .fix("check that both nodes use the same discovery settings; for a Rust node: beamline cluster status NODE")
+        .fix(format!("on the machine that runs {node}: beamline doctor {}", missing[0]))
 }
 
-fn torn(apart: &[(&NodeName, &NodeName)]) -> Finding {
-    let what = "the cluster is not a whole mesh: some of its nodes are not connected with each other";
-    let mut finding = Finding::new("BL603", what);
-    for (one, other) in apart.iter().take(SHOWN) {
-        finding = finding.evidence("apart", format!("{one} does not see {other}"));
+fn partial_mesh(disconnected_pairs: &[(&NodeName, &NodeName)]) -> Finding {
+    let message = "some nodes in the cluster are not connected to each other";
+    let mut finding = Finding::new("BL603", message);
+    for (one, other) in disconnected_pairs.iter().take(MAX_SHOWN_PAIRS) {
+        finding = finding.evidence("apart", format!("{one} is not connected to {other}"));
     }
-    if apart.len() > SHOWN {
-        finding = finding.evidence("apart", format!("and {} more pairs", apart.len() - SHOWN));
+    if disconnected_pairs.len() > MAX_SHOWN_PAIRS {
+        finding = finding.evidence("apart", format!("and {} more pairs", disconnected_pairs.len() - MAX_SHOWN_PAIRS));
     }
-    let (one, other) = apart[0];
-    finding.fix(format!("on the machine of {one}: beamline doctor {other}")).fix(
-        "look for `global: ... disconnected to prevent overlapping partitions` in the logs, and for dist_auto_connect",
-    )
+    let (one, other) = disconnected_pairs[0];
+    finding
+        .fix(format!("on the machine that runs {one}: beamline doctor {other}"))
+        .fix("check dist_auto_connect, and search the logs for `prevent overlapping partitions`")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn views(list: &[(&str, &[&str])]) -> Views {
+    fn peer_lists(list: &[(&str, &[&str])]) -> PeerLists {
         let name = |text: &&str| text.parse::<NodeName>().unwrap();
-        list.iter().map(|(one, seen)| (name(one), seen.iter().map(name).collect())).collect()
+        list.iter().map(|(one, peers)| (name(one), peers.iter().map(name).collect())).collect()
     }
 
     #[test]
-    fn a_whole_mesh_and_a_torn_one() {
-        let whole = views(&[("a@h", &["b@h", "c@h"]), ("b@h", &["a@h", "c@h"])]);
-        assert!(apart(&whole).is_empty(), "c was not asked");
-        let torn = views(&[("a@h", &["b@h", "c@h"]), ("b@h", &["a@h"]), ("c@h", &["a@h", "b@h"])]);
-        let apart = apart(&torn);
-        assert_eq!(apart.len(), 1);
-        assert_eq!((apart[0].0.as_str(), apart[0].1.as_str()), ("b@h", "c@h"));
+    fn finds_disconnected_pairs() {
+        let full_mesh = peer_lists(&[("a@h", &["b@h", "c@h"]), ("b@h", &["a@h", "c@h"])]);
+        assert!(disconnected_pairs(&full_mesh).is_empty(), "c was not queried, so it must be ignored");
+        let partial_mesh = peer_lists(&[("a@h", &["b@h", "c@h"]), ("b@h", &["a@h"]), ("c@h", &["a@h", "b@h"])]);
+        let disconnected_pairs = disconnected_pairs(&partial_mesh);
+        assert_eq!(disconnected_pairs.len(), 1);
+        assert_eq!((disconnected_pairs[0].0.as_str(), disconnected_pairs[0].1.as_str()), ("b@h", "c@h"));
     }
 }

@@ -1,4 +1,4 @@
-//! The rungs, from the first to the last: which there are, and which need which. One file each.
+//! The list of checks, their dependencies and their shared state. Each check is implemented in a submodule.
 
 pub(crate) mod config;
 pub(crate) mod cookie;
@@ -18,32 +18,32 @@ use tokio::time::Instant;
 use crate::wire::Proof;
 use crate::{Finding, Options, Weight};
 
-/// A step of the ladder.
+/// One of the doctor's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Rung {
-    /// What is set up on this machine.
+    /// The local cookie and discovery configuration are valid.
     Config,
-    /// The node's name.
+    /// The local and remote node names are compatible.
     Name,
-    /// From the host in it to addresses.
+    /// The host resolves to an address.
     Dns,
-    /// From the name to a port.
+    /// epmd has a port for the node.
     Epmd,
-    /// To that port.
+    /// The port accepts connections.
     Tcp,
-    /// What the node there says of itself.
+    /// The node has the expected name and the required flags.
     Handshake,
-    /// Whether it takes our cookie.
+    /// The node accepts the cookie.
     Cookie,
-    /// Whether the nodes are connected with each other.
+    /// The nodes in the cluster are all connected to each other.
     Mesh,
-    /// Whether discovery finds them.
+    /// Discovery finds the node.
     Strategy,
 }
 
 impl Rung {
-    /// All, from the first to the last.
+    /// All checks, in the order they run.
     pub const ALL: [Rung; 9] = [
         Rung::Config,
         Rung::Name,
@@ -56,7 +56,7 @@ impl Rung {
         Rung::Strategy,
     ];
 
-    /// What it is called, in reports and in `--only` and `--skip`.
+    /// Returns the name used in reports and in `--only` and `--skip`.
     pub const fn name(self) -> &'static str {
         match self {
             Rung::Config => "config",
@@ -71,10 +71,10 @@ impl Rung {
         }
     }
 
-    /// The rung without which it cannot be climbed.
+    /// Returns the check that must pass before this one can run.
     pub const fn before(self) -> Option<Rung> {
         match self {
-            // Discovery can be asked without reaching the node; a node that cannot be reached may be one it does not find.
+            // Discovery can be checked without reaching the node, and is worth checking when the node is unreachable.
             Rung::Config | Rung::Name | Rung::Strategy => None,
             Rung::Dns => Some(Rung::Name),
             Rung::Epmd => Some(Rung::Dns),
@@ -85,7 +85,7 @@ impl Rung {
         }
     }
 
-    /// Whether it cannot be climbed without that one, or looks at what that one found.
+    /// Returns whether this check depends on `other`, directly or indirectly, or uses its results.
     pub fn needs(self, other: Rung) -> bool {
         if self == Rung::Strategy {
             return other != Rung::Strategy;
@@ -101,12 +101,12 @@ impl Rung {
     }
 }
 
-/// What a rung found.
+/// The findings and details that a check returns.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: Vec<String>,
-    /// There was nothing to look at.
+    /// Whether there was nothing to check.
     pub(crate) empty: bool,
 }
 
@@ -131,21 +131,21 @@ impl From<Finding> for Outcome {
     }
 }
 
-/// What the rungs below have found, for those above.
+/// The state of one examination, which earlier checks fill in for later ones.
 pub(crate) struct Visit<'a> {
     pub(crate) options: &'a Options,
     pub(crate) target: &'a NodeName,
     pub(crate) addresses: Vec<IpAddr>,
     pub(crate) port: Option<u16>,
-    /// Whether epmd told the port.
+    /// Whether the port came from epmd.
     pub(crate) registered: bool,
-    /// Where the node answered.
+    /// The address that accepted a TCP connection.
     pub(crate) address: Option<SocketAddr>,
     pub(crate) proof: Option<Proof>,
-    /// The cookie that the node takes.
+    /// The cookie that the node accepted.
     pub(crate) cookie: Option<Cookie>,
     pub(crate) guest: Option<Node>,
-    /// How many other nodes the node is connected with.
+    /// The number of nodes that the target is connected to.
     pub(crate) company: usize,
     pub(crate) begin: Instant,
 }
@@ -168,7 +168,7 @@ impl<'a> Visit<'a> {
     }
 }
 
-/// Whether an address is one of this machine: a socket can be bound to it.
+/// Returns whether an address belongs to this machine, by binding a socket to it.
 pub(crate) fn is_here(address: IpAddr) -> bool {
     std::net::UdpSocket::bind((address, 0)).is_ok()
 }
@@ -178,12 +178,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rung_needs_those_below() {
+    fn checks_depend_only_on_earlier_checks() {
         assert!(Rung::Mesh.needs(Rung::Name) && Rung::Cookie.needs(Rung::Handshake));
         assert!(!Rung::Name.needs(Rung::Config) && !Rung::Dns.needs(Rung::Tcp));
-        for (place, rung) in Rung::ALL.into_iter().enumerate() {
+        for (index, rung) in Rung::ALL.into_iter().enumerate() {
             let before = rung.before().map(|before| Rung::ALL.iter().position(|other| *other == before));
-            assert!(before.is_none_or(|before| before < Some(place)), "{rung:?}");
+            assert!(before.is_none_or(|before| before < Some(index)), "{rung:?}");
         }
     }
 }

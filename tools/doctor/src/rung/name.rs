@@ -1,4 +1,4 @@
-//! The node's name, and ours beside it.
+//! Checks that the local and remote node names are compatible.
 
 use super::{Outcome, Visit};
 use crate::Finding;
@@ -10,13 +10,13 @@ pub(crate) fn check(visit: &Visit<'_>) -> Outcome {
         return Outcome::default().fact(format!("{} name", kind(target.is_long())));
     };
     if own == target {
-        return Finding::new("BL101", format!("{target} was asked to reach itself"))
-            .fix("leave --name out, or give another node")
+        return Finding::new("BL101", format!("{target} cannot connect to itself"))
+            .fix("omit --name, or check a different node")
             .into();
     }
     if own.is_long() != target.is_long() {
         let (ours, theirs) = (kind(own.is_long()), kind(target.is_long()));
-        return Finding::new("BL202", format!("our name is {ours}, the node's is {theirs}; such nodes never meet"))
+        return Finding::new("BL202", format!("a node with a {ours} name cannot connect to one with a {theirs} name"))
             .evidence("ours", own.to_string())
             .evidence("node", target.to_string())
             .fix("start all nodes with --name, or all with --sname")

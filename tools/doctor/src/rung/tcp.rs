@@ -1,4 +1,4 @@
-//! To the port on which the node listens.
+//! Checks that the node's port accepts TCP connections.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -10,7 +10,7 @@ use super::{Outcome, Visit, is_here};
 use crate::Finding;
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let Some(port) = visit.port else { return Finding::new("BL401", "the port is not known").into() };
+    let Some(port) = visit.port else { return Finding::new("BL401", "the node's port is unknown").into() };
     let step = visit.options.step();
     let mut failure = None;
     for address in visit.addresses.clone() {
@@ -19,58 +19,58 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
         match timeout(step, TcpStream::connect(address)).await {
             Ok(Ok(_)) => {
                 visit.address = Some(address);
-                return Outcome::default().fact(format!("{address} takes connections ({:.1?})", begin.elapsed()));
+                return Outcome::default().fact(format!("connected to {address} in {:.1?}", begin.elapsed()));
             }
-            Ok(Err(error)) => failure = Some(failed(visit, address, &error).await),
+            Ok(Err(error)) => failure = Some(diagnose(visit, address, &error).await),
             Err(_) => {
-                let what = format!("nothing comes back from {address} within {step:?}: something drops packets to it");
+                let message = format!("connecting to {address} timed out after {step:?}: packets are being dropped");
                 failure = Some(
-                    Finding::new("BL402", what)
-                        .fix(format!("let TCP port {port} of that host through its firewall, or security group"))
-                        .fix("give the node a fixed port for that: inet_dist_listen_min and _max, or -erl_epmd_port"),
+                    Finding::new("BL402", message)
+                        .fix(format!("open TCP port {port} in the host's firewall or security group"))
+                        .fix("set a fixed port with inet_dist_listen_min and _max or -erl_epmd_port, and open that"),
                 );
             }
         }
     }
-    failure.unwrap_or_else(|| Finding::new("BL401", "there is no address to connect to")).into()
+    failure.unwrap_or_else(|| Finding::new("BL401", "no address to connect to")).into()
 }
 
-async fn failed(visit: &Visit<'_>, address: SocketAddr, error: &io::Error) -> Finding {
+async fn diagnose(visit: &Visit<'_>, address: SocketAddr, error: &io::Error) -> Finding {
     if matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) {
         return no_way(address, error);
     }
     let port = address.port();
-    let here = is_here(address.ip());
+    let is_local = is_here(address.ip());
     let loopback = SocketAddr::new(IpAddr::from(Ipv4Addr::LOCALHOST), port);
-    if here && address != loopback && connects(loopback, visit).await {
-        return Finding::new("BL404", format!("the node listens on loopback only, and not at {address}"))
-            .evidence("but", format!("{loopback} takes connections"))
+    if is_local && address != loopback && can_connect(loopback, visit).await {
+        return Finding::new("BL404", format!("the node listens on loopback only, not on {address}"))
+            .evidence("but", format!("{loopback} accepts connections"))
             .fix("start the node without inet_dist_use_interface, or with the address in its name");
     }
-    if here && visit.registered {
-        let what =
-            format!("epmd says that the node listens on port {port}, but nothing does: the registration is stale");
-        return Finding::new("BL304", what)
-            .evidence("tried", format!("{address}: {error}"))
-            .fix(format!("find who holds the registration: ss -tnp dst :{}; end it", visit.options.epmd_port))
-            .fix("then start the node again");
+    if is_local && visit.registered {
+        let message = format!("the epmd registration is stale: nothing is listening on port {port}");
+        return Finding::new("BL304", message).evidence("tried", format!("{address}: {error}")).fix(format!(
+            "stop the process that holds the registration (see `ss -tnp dst :{}`), then restart the node",
+            visit.options.epmd_port
+        ));
     }
-    let finding = Finding::new("BL401", format!("nothing listens at {address}")).evidence("says", error.to_string());
+    let finding =
+        Finding::new("BL401", format!("nothing is listening on {address}")).evidence("says", error.to_string());
     match visit.registered {
         true => finding
-            .fix("has the node just ended? Run this again")
-            .fix(format!("if it runs: something on the way rejects TCP port {port}; let it through")),
-        false => finding.fix(format!("does the node run, and listen on port {port}? It may have another port")),
+            .fix("run the doctor again, in case the node has just stopped")
+            .fix(format!("if the node is running, open TCP port {port} in the firewall that rejects it")),
+        false => finding.fix(format!("check that the node is running and listens on port {port}")),
     }
 }
 
-async fn connects(address: SocketAddr, visit: &Visit<'_>) -> bool {
+async fn can_connect(address: SocketAddr, visit: &Visit<'_>) -> bool {
     timeout(visit.options.step(), TcpStream::connect(address)).await.is_ok_and(|result| result.is_ok())
 }
 
-/// The network has no way to that host.
+/// Builds the finding for an unreachable host or network.
 pub(super) fn no_way(address: SocketAddr, error: &io::Error) -> Finding {
-    Finding::new("BL405", format!("there is no way from here to {address}"))
+    Finding::new("BL405", format!("no route from this machine to {address}"))
         .evidence("says", error.to_string())
-        .fix("is the host up, and this machine in its network (VPN, container network, routes)?")
+        .fix("check that the host is up and on the same network (VPN, container network, routes)")
 }

@@ -1,98 +1,98 @@
-//! All strategies but gossip: each is asked once, by the code that a node runs, and nobody is dialed.
+//! Checks every strategy except gossip by running it once, as a node would, without connecting to the nodes it finds.
 
 use std::time::Duration;
 
 use beamline_cluster::{Cluster, Connector, LocalEpmd, Topologies, Topology};
 #[cfg(feature = "kubernetes")]
 use beamline_cluster::{Kubernetes, strategy::kubernetes::KubernetesError};
-use beamline_node::{ConnectError, NodeName};
+use beamline_node::{ConnectError, ErrorChain, NodeName};
 use tokio::time::{Instant, sleep};
 
 use super::super::{Outcome, Visit, is_here};
 use crate::Finding;
 
-/// How often it is looked whether the strategy has said something.
-const GLANCE: Duration = Duration::from_millis(10);
+/// The interval at which to poll for the strategy's first result.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) async fn once(topology: &Topology, visit: &Visit<'_>) -> Outcome {
-    let own = own(visit);
+    let local_name = local_name(visit);
     #[cfg(feature = "kubernetes")]
     if let Some(kubernetes) = (topology.strategy() as &dyn std::any::Any).downcast_ref::<Kubernetes>() {
-        let answer = tokio::time::timeout(visit.options.step(), kubernetes.ask(&own)).await;
-        return match answer {
-            Ok(Ok(names)) => named(topology.name(), visit, names),
-            Ok(Err(error)) => refused(topology.name(), &error).into(),
+        let result = tokio::time::timeout(visit.options.step(), kubernetes.ask(&local_name)).await;
+        return match result {
+            Ok(Ok(names)) => check_discovered(topology.name(), visit, names),
+            Ok(Err(error)) => kubernetes_finding(topology.name(), &error).into(),
             Err(_) => {
-                let what = format!("{}: the Kubernetes API gives no answer", topology.name());
-                Finding::new("BL623", what).fix("can this machine reach it?").into()
+                let message = format!("{}: the Kubernetes API request timed out", topology.name());
+                Finding::new("BL623", message).fix("check that this machine can reach the API server").into()
             }
         };
     }
-    // It puts the own host behind names of this machine: those of another it cannot find.
+    // `LocalEpmd` appends the local node's host to names from the local epmd, so it cannot find remote nodes.
     let is_local = (topology.strategy() as &dyn std::any::Any).is::<LocalEpmd>();
     if is_local && !visit.addresses.iter().any(|address| is_here(*address)) {
         return super::not_named(topology.name(), visit, &[]).into();
     }
     let topologies = Topologies::from_iter([topology.clone()]).with_epmd_port(visit.options.epmd_port);
-    let cluster = match Cluster::builder(&Onlooker(own), topologies).start().await {
+    let cluster = match Cluster::builder(&DryRunConnector(local_name), topologies).start().await {
         Ok(cluster) => cluster,
-        Err(error) => return Finding::new("BL626", error.to_string()).into(),
+        Err(error) => return Finding::new("BL626", ErrorChain(&error).to_string()).into(),
     };
-    let until = Instant::now() + visit.options.step();
-    while Instant::now() < until {
+    let deadline = Instant::now() + visit.options.step();
+    while Instant::now() < deadline {
         for status in cluster.status().topologies {
             if let Some((reason, _)) = status.last_error {
                 return Finding::new("BL623", format!("{}: {reason}", topology.name())).into();
             }
             if let Some((names, _)) = status.last_answer {
-                return named(topology.name(), visit, names);
+                return check_discovered(topology.name(), visit, names);
             }
             if status.last_sighting.is_some() {
-                return Outcome::default().fact(format!("{}: nodes are seen", topology.name()));
+                return Outcome::default().fact(format!("{}: the strategy is finding nodes", topology.name()));
             }
         }
-        sleep(GLANCE).await;
+        sleep(POLL_INTERVAL).await;
     }
-    Finding::new("BL623", format!("{}: the strategy says nothing", topology.name())).warning().into()
+    Finding::new("BL623", format!("{}: the strategy returned no result", topology.name())).warning().into()
 }
 
-/// As whom the strategy is asked: some find others by the host of their own name.
-fn own(visit: &Visit<'_>) -> NodeName {
-    let made = || format!("doctor_{}@{}", std::process::id(), visit.target.host()).parse();
-    visit.options.own.clone().or_else(|| made().ok()).unwrap_or_else(|| visit.target.clone())
+/// Returns the node name to run the strategy with. Some strategies derive peer names from its host.
+fn local_name(visit: &Visit<'_>) -> NodeName {
+    let generated = || format!("doctor_{}@{}", std::process::id(), visit.target.host()).parse();
+    visit.options.own.clone().or_else(|| generated().ok()).unwrap_or_else(|| visit.target.clone())
 }
 
-fn named(topology: &str, visit: &Visit<'_>, names: impl IntoIterator<Item = NodeName>) -> Outcome {
+fn check_discovered(topology: &str, visit: &Visit<'_>, names: impl IntoIterator<Item = NodeName>) -> Outcome {
     let names: Vec<_> = names.into_iter().collect();
     let shown: Vec<String> = names.iter().take(super::SHOWN).map(ToString::to_string).collect();
     if names.contains(visit.target) {
         let plural = if names.len() == 1 { "" } else { "s" };
-        return Outcome::default().fact(format!("{topology}: names {} node{plural}, this one among them", names.len()));
+        return Outcome::default().fact(format!("{topology}: found {} node{plural}, including this one", names.len()));
     }
     super::not_named(topology, visit, &shown).into()
 }
 
 #[cfg(feature = "kubernetes")]
-fn refused(topology: &str, error: &KubernetesError) -> Finding {
-    let what = format!("{topology}: {error}");
+fn kubernetes_finding(topology: &str, error: &KubernetesError) -> Finding {
+    let message = format!("{topology}: {}", ErrorChain(error));
     match error {
-        KubernetesError::Forbidden { .. } => Finding::new("BL622", what)
-            .fix("give the pods' service account a Role with get, list and watch for what is listed, and a RoleBinding")
-            .fix("beamline k8s check DIR finds what is missing in the manifests"),
+        KubernetesError::Forbidden { .. } => Finding::new("BL622", message)
+            .fix("add a Role and RoleBinding that let the pods' service account get, list and watch the resource")
+            .fix("find what the manifests are missing: beamline k8s check DIR"),
         KubernetesError::Unauthorized { .. } => {
-            Finding::new("BL622", what).fix("is the token of this cluster, and not expired?")
+            Finding::new("BL622", message).fix("check that the token is for this cluster and has not expired")
         }
-        KubernetesError::NobodySelected { .. } | KubernetesError::NoHostname { .. } => Finding::new("BL624", what)
+        KubernetesError::NobodySelected { .. } | KubernetesError::NoHostname { .. } => Finding::new("BL624", message)
             .fix("compare kubernetes_selector with the labels: kubectl get pods --show-labels"),
-        _ => Finding::new("BL623", what).fix("is this the right API, namespace and configuration?"),
+        _ => Finding::new("BL623", message).fix("check the API server address, the namespace and the configuration"),
     }
 }
 
-/// In the place of a node: connects with nobody.
+/// A stand-in for a node that never opens a connection.
 #[derive(Clone)]
-struct Onlooker(NodeName);
+struct DryRunConnector(NodeName);
 
-impl Connector for Onlooker {
+impl Connector for DryRunConnector {
     type Error = ConnectError;
 
     fn name(&self) -> &NodeName {

@@ -1,7 +1,7 @@
-//! Heartbeats: who is heard, and whether under our secret. The doctor sends none.
+//! Checks gossip by listening for heartbeats and decoding them with the local secret. The doctor sends no heartbeats.
 //!
-//! Nodes send them after random pauses of up to five seconds, so the ear is open from the start, and a node that is heard, or
-//! has company already, need not be waited for.
+//! Nodes send heartbeats at random intervals of up to five seconds, so the listener starts before the first check. It
+//! does not wait if the target has already sent a heartbeat or has peers.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use beamline_cluster::{Gossip, Topology};
-use beamline_node::NodeName;
+use beamline_node::{ErrorChain, NodeName};
 use beamline_proto::gossip::Refused;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -18,94 +18,97 @@ use tokio::time::{Instant, timeout_at};
 use super::super::{Outcome, Visit, is_here};
 use crate::{Finding, Options};
 
-/// Whoever gossips is heard once in this time.
-const LONGEST: Duration = Duration::from_millis(5500);
+/// Every node that uses gossip sends at least one heartbeat within this time.
+const MAX_HEARTBEAT_WAIT: Duration = Duration::from_millis(5500);
 
-/// So many nodes are kept, among which the one must be that is looked for.
-const NODES: usize = 4096;
+/// The maximum number of node names to record. It must be large enough to include the target.
+const MAX_NODES: usize = 4096;
 
-/// So many senders are kept whom we do not understand.
-const FOREIGN: usize = 64;
+/// The maximum number of senders of undecodable heartbeats to record.
+const MAX_REJECTED_SENDERS: usize = 64;
 
-/// One for each topology that gossips.
+/// A set of heartbeat listeners, one for each gossip topology.
 pub(crate) struct Ear {
-    topologies: Vec<(String, Result<Arc<Heard>, String>)>,
+    topologies: Vec<(String, Result<Arc<HeartbeatLog>, String>)>,
     begin: Instant,
     _tasks: JoinSet<()>,
 }
 
 #[derive(Default)]
-struct Heard {
+struct HeartbeatLog {
     state: Mutex<State>,
-    more: Notify,
+    changed: Notify,
 }
 
 #[derive(Default, Clone)]
 struct State {
     nodes: BTreeSet<NodeName>,
-    foreign: Vec<(IpAddr, Refused)>,
+    rejected: Vec<(IpAddr, Refused)>,
 }
 
 impl Ear {
-    /// Begins to listen, where there is something to listen for.
+    /// Starts listening on every gossip topology in `options`.
     pub(crate) fn open(options: &Options) -> Ear {
         let mut tasks = JoinSet::new();
         let topologies = options.topologies.iter().filter_map(|topology| {
             let gossip = gossip_of(topology)?;
-            let heard = match gossip.overhear() {
-                Ok(overhearing) => {
-                    let heard = Arc::new(Heard::default());
-                    let to = Arc::clone(&heard);
+            let log = match gossip.overhear() {
+                Ok(heartbeats) => {
+                    let log = Arc::new(HeartbeatLog::default());
+                    let task_log = Arc::clone(&log);
                     tasks.spawn(async move {
-                        // An error here is an ICMP message about somebody else's datagram; the silence afterwards is told.
-                        while let Ok((from, what)) = overhearing.next().await {
-                            to.note(from, what);
+                        // An error here is an ICMP message about another sender's datagram. Any heartbeats missed after
+                        // it are reported as BL625.
+                        while let Ok((from, heartbeat)) = heartbeats.next().await {
+                            task_log.record(from, heartbeat);
                         }
                     });
-                    Ok(heard)
+                    Ok(log)
                 }
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(ErrorChain(&error).to_string()),
             };
-            Some((topology.name().to_owned(), heard))
+            Some((topology.name().to_owned(), log))
         });
         Ear { topologies: topologies.collect(), begin: Instant::now(), _tasks: tasks }
     }
 
-    /// What was heard of a topology. Waits for the node's heartbeat, if there is a reason to.
-    pub(super) async fn heard(&self, name: &str, visit: &Visit<'_>) -> Outcome {
-        let heard = match self.topologies.iter().find(|(topology, _)| topology == name) {
-            Some((_, Ok(heard))) => heard,
+    /// Checks the heartbeats received for a topology, waiting for one from the target if necessary.
+    pub(super) async fn check(&self, name: &str, visit: &Visit<'_>) -> Outcome {
+        let log = match self.topologies.iter().find(|(topology, _)| topology == name) {
+            Some((_, Ok(log))) => log,
             Some((_, Err(error))) => return Finding::new("BL626", error.clone()).into(),
             None => return Outcome::empty(),
         };
-        let until = self.begin + LONGEST.min(visit.options.timeout * 4 / 5);
-        // A node that has company found it somehow; then what was heard so far is enough.
-        while visit.company == 0 && !heard.state().nodes.contains(visit.target) {
-            if timeout_at(until, heard.more.notified()).await.is_err() {
+        let deadline = self.begin + MAX_HEARTBEAT_WAIT.min(visit.options.timeout * 4 / 5);
+        // A node with peers has already found its cluster, so there is no need to wait.
+        while visit.company == 0 && !log.state().nodes.contains(visit.target) {
+            if timeout_at(deadline, log.changed.notified()).await.is_err() {
                 break;
             }
         }
-        judge(name, visit, &heard.state(), self.begin.elapsed())
+        diagnose(name, visit, &log.state(), self.begin.elapsed())
     }
 }
 
-impl Heard {
+impl HeartbeatLog {
     fn state(&self) -> State {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn note(&self, from: SocketAddr, what: Result<NodeName, Refused>) {
+    fn record(&self, from: SocketAddr, heartbeat: Result<NodeName, Refused>) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match what {
-            Ok(node) if state.nodes.len() < NODES => drop(state.nodes.insert(node)),
+        match heartbeat {
+            Ok(node) if state.nodes.len() < MAX_NODES => drop(state.nodes.insert(node)),
             Err(Refused::Junk) | Ok(_) => return,
-            Err(refused) if state.foreign.len() < FOREIGN && !state.foreign.contains(&(from.ip(), refused)) => {
-                state.foreign.push((from.ip(), refused));
+            Err(refused)
+                if state.rejected.len() < MAX_REJECTED_SENDERS && !state.rejected.contains(&(from.ip(), refused)) =>
+            {
+                state.rejected.push((from.ip(), refused));
             }
             Err(_) => return,
         }
         drop(state);
-        self.more.notify_one();
+        self.changed.notify_one();
     }
 }
 
@@ -113,36 +116,36 @@ fn gossip_of(topology: &Topology) -> Option<&Gossip> {
     (topology.strategy() as &dyn std::any::Any).downcast_ref()
 }
 
-fn judge(name: &str, visit: &Visit<'_>, state: &State, after: Duration) -> Outcome {
+fn diagnose(name: &str, visit: &Visit<'_>, state: &State, elapsed: Duration) -> Outcome {
     let mut outcome = Outcome::default();
     if !state.nodes.is_empty() {
         let nodes: Vec<_> = state.nodes.iter().take(super::SHOWN).map(ToString::to_string).collect();
-        outcome.facts.push(format!("{name}: heartbeats of {}", nodes.join(", ")));
+        outcome.facts.push(format!("{name}: received heartbeats from {}", nodes.join(", ")));
     }
-    let is_heard = state.nodes.contains(visit.target);
-    let here = visit.addresses.iter().any(|address| is_here(*address));
-    // From where the node's own heartbeats come: its address, or any of this machine if it runs here.
-    let of_node = |from: &IpAddr| visit.addresses.contains(from) || (here && is_here(*from));
-    if let Some((from, refused)) = state.foreign.iter().find(|(from, _)| of_node(from)).or(state.foreign.first()) {
-        let what = match refused {
-            Refused::Plain => "heartbeats are heard that are not encrypted, and we have a `secret`",
-            Refused::Encrypted => "heartbeats are heard that are encrypted, and we have no `secret`",
-            _ => "heartbeats are heard that are encrypted with another `secret` than ours",
+    let has_heartbeat = state.nodes.contains(visit.target);
+    let is_local = visit.addresses.iter().any(|address| is_here(*address));
+    // The target's heartbeats come from its address, or from any local address if it runs on this machine.
+    let is_from_target = |from: &IpAddr| visit.addresses.contains(from) || (is_local && is_here(*from));
+    if let Some((from, refused)) =
+        state.rejected.iter().find(|(from, _)| is_from_target(from)).or(state.rejected.first())
+    {
+        let message = match refused {
+            Refused::Plain => "received unencrypted heartbeats, but the local configuration has a `secret`",
+            Refused::Encrypted => "received encrypted heartbeats, but the local configuration has no `secret`",
+            _ => "received heartbeats encrypted with a different `secret`",
         };
-        let finding = Finding::new("BL621", format!("{name}: {what}"))
+        let finding = Finding::new("BL621", format!("{name}: {message}"))
             .evidence("from", from.to_string())
-            .fix("give all nodes of the cluster the same `secret` in the configuration of gossip, or all none")
-            .fix("if those are of another cluster: give this one a `port` or a `multicast_addr` of its own");
-        let others = is_heard || visit.company > 0 || !of_node(from);
-        outcome.findings.push(if others { finding.warning() } else { finding });
-    } else if !is_heard && visit.company == 0 {
-        let what = format!("{name}: no heartbeat of {} was heard in {after:.1?}", visit.target);
+            .fix("set the same gossip `secret` on every node in the cluster, or on none")
+            .fix("if the sender is in another cluster, use a different `port` or `multicast_addr` for this one");
+        let is_unrelated = has_heartbeat || visit.company > 0 || !is_from_target(from);
+        outcome.findings.push(if is_unrelated { finding.warning() } else { finding });
+    } else if !has_heartbeat && visit.company == 0 {
+        let message = format!("{name}: no heartbeat from {} within {elapsed:.1?}", visit.target);
         outcome.findings.push(
-            Finding::new("BL625", what)
-                .fix("does the node run, with the strategy gossip and the same `port` and `multicast_addr`?")
-                .fix(
-                    "does this network carry multicast? Clouds and most container networks do not: try broadcast_only",
-                ),
+            Finding::new("BL625", message)
+                .fix("check that the node is running and uses gossip with the same `port` and `multicast_addr`")
+                .fix("try broadcast_only, because clouds and most container networks do not support multicast"),
         );
     }
     outcome

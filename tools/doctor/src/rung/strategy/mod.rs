@@ -1,5 +1,4 @@
-//! Whether discovery finds the nodes: the strategies of this machine's configuration, each asked once, and what the node
-//! itself says of its own.
+//! Checks discovery: runs each locally configured strategy once, then asks the node for its discovery status.
 
 mod ask;
 mod gossip;
@@ -20,7 +19,7 @@ pub(crate) async fn check(visit: &mut Visit<'_>, ear: Option<&Ear>) -> Outcome {
         let name = topology.name();
         let found = match (topology.strategy() as &dyn std::any::Any).downcast_ref::<Gossip>() {
             Some(_) => match ear {
-                Some(ear) => ear.heard(name, visit).await,
+                Some(ear) => ear.check(name, visit).await,
                 None => Outcome::default(),
             },
             None => ask::once(topology, visit).await,
@@ -28,23 +27,22 @@ pub(crate) async fn check(visit: &mut Visit<'_>, ear: Option<&Ear>) -> Outcome {
         outcome.facts.extend(found.facts);
         outcome.findings.extend(found.findings);
     }
-    let told = told::status(visit, !outcome.findings.is_empty()).await;
-    outcome.empty &= told.empty;
-    outcome.facts.extend(told.facts);
-    outcome.findings.extend(told.findings);
+    let remote = told::check(visit, !outcome.findings.is_empty()).await;
+    outcome.empty &= remote.empty;
+    outcome.facts.extend(remote.facts);
+    outcome.findings.extend(remote.findings);
     outcome
 }
 
-/// Discovery does not name the node.
-fn not_named(topology: &str, visit: &Visit<'_>, named: &[String]) -> Finding {
-    let what = format!("the topology {topology:?} does not name {}", visit.target);
-    let finding = Finding::new("BL624", what);
-    let finding = match named {
-        [] => finding.evidence("names", "nobody"),
-        named => finding.evidence("names", named.join(", ")),
+/// Builds the finding for a target that is missing from the discovery result.
+fn not_named(topology: &str, visit: &Visit<'_>, discovered: &[String]) -> Finding {
+    let message = format!("the topology {topology:?} did not find {}", visit.target);
+    let finding = Finding::new("BL624", message);
+    let finding = match discovered {
+        [] => finding.evidence("names", "no nodes"),
+        discovered => finding.evidence("names", discovered.join(", ")),
     };
-    finding.fix("compare the names: basename, mode and host; and labels, if it has a selector")
+    finding.fix("check the topology's basename, mode and host, and that its selector, if any, matches the labels")
 }
 
-/// So many names are shown.
 const SHOWN: usize = 12;

@@ -1,4 +1,4 @@
-//! What a Beamline node says of its own discovery: `Beamline.Cluster.status()`. Other nodes do not have it.
+//! Checks the discovery status that a node returns from `Beamline.Cluster.check()`. Only Beamline nodes export it.
 
 use beamline_cluster::MODULE;
 use beamline_term::{Atom, Term};
@@ -7,25 +7,25 @@ use super::super::{Outcome, Visit};
 use super::SHOWN;
 use crate::{Finding, Weight};
 
-/// `explained`: something is wrong already that explains why the node has no peers.
-pub(super) async fn status(visit: &Visit<'_>, explained: bool) -> Outcome {
+/// Queries the target's status. `explained` is true if an earlier finding already explains why it has no peers.
+pub(super) async fn check(visit: &Visit<'_>, explained: bool) -> Outcome {
     let Some(guest) = &visit.guest else { return Outcome::empty() };
-    let asked = guest.call::<Vec<Term>>(visit.target, (MODULE, "status"), ()).timeout(visit.options.step());
-    match asked.await {
-        Ok(topologies) if !topologies.is_empty() => told(visit, &topologies, explained),
+    let call = guest.call::<Vec<Term>>(visit.target, (MODULE, "status"), ()).timeout(visit.options.step());
+    match call.await {
+        Ok(topologies) if !topologies.is_empty() => diagnose(visit, &topologies, explained),
         // A BEAM node, or one without discovery.
         _ => Outcome::empty(),
     }
 }
 
-fn told(visit: &Visit<'_>, topologies: &[Term], explained: bool) -> Outcome {
+fn diagnose(visit: &Visit<'_>, topologies: &[Term], explained: bool) -> Outcome {
     let mut outcome = Outcome::default();
     for topology in topologies {
         let name = text(topology, "topology");
         if let Some(error) = get(topology, "last_error").filter(|error| error.as_map().is_some()) {
-            let what = format!("{} cannot find out by {name:?} who should be there", visit.target);
+            let message = format!("discovery is failing on {} for the topology {name:?}", visit.target);
             outcome.findings.push(
-                Finding::new("BL627", what)
+                Finding::new("BL627", message)
                     .evidence("says", text(error, "reason"))
                     .fix(format!("beamline cluster status {}", visit.target)),
             );
@@ -34,27 +34,27 @@ fn told(visit: &Visit<'_>, topologies: &[Term], explained: bool) -> Outcome {
         for peer in peers.into_iter().flat_map(|peers| peers.iter()) {
             let (node, state) = (text(&peer, "node"), text(&peer, "state"));
             let failure = text(&peer, "last_failure");
-            // Who was only heard of may belong to another cluster.
-            let is_wanted = !matches!(state, "connected" | "connected_hidden" | "heard" | "leaving");
-            if !is_wanted || matches!(failure, "" | "nil") {
+            // A node that has only announced itself may belong to another cluster.
+            let should_connect = !matches!(state, "connected" | "connected_hidden" | "heard" | "leaving");
+            if !should_connect || matches!(failure, "" | "nil") {
                 continue;
             }
             outcome.findings.push(
-                Finding::new("BL628", format!("{} wants {node}, and cannot connect to it", visit.target))
+                Finding::new("BL628", format!("{} discovered {node}, but cannot connect to it", visit.target))
                     .evidence("says", failure)
-                    .fix(format!("on its machine: beamline doctor {node}")),
+                    .fix(format!("on the node's machine: beamline doctor {node}")),
             );
         }
         outcome.facts.push(format!("{name} ({})", text(topology, "strategy")));
     }
     if visit.company == 0 && !explained && outcome.findings.is_empty() {
-        outcome.findings.push(alone(visit, topologies));
+        outcome.findings.push(no_peers_finding(visit, topologies));
     }
     outcome
 }
 
-/// The node has no peers, and nothing else explains it.
-fn alone(visit: &Visit<'_>, topologies: &[Term]) -> Finding {
+/// Builds the finding for a node that has no peers when no other finding explains why.
+fn no_peers_finding(visit: &Visit<'_>, topologies: &[Term]) -> Finding {
     let list = |topology, key| get(topology, key).and_then(Term::as_list).map(|list| list.to_vec()).unwrap_or_default();
     let mut finding =
         Finding::new("BL629", format!("{} runs discovery, but is not connected to any other node", visit.target));
@@ -70,11 +70,11 @@ fn alone(visit: &Visit<'_>, topologies: &[Term]) -> Finding {
         }
     }
     if finding.evidence.is_empty() {
-        return finding.fix("are other nodes running, with the same strategy and settings?");
+        return finding.fix("check that other nodes are running with the same strategy and settings");
     }
     finding.evidence.truncate(SHOWN);
     finding.weight = Weight::Error;
-    finding.fix("give all nodes of the cluster the same secret and the same cookie")
+    finding.fix("use the same secret and cookie on every node in the cluster")
 }
 
 fn get<'t>(term: &'t Term, key: &str) -> Option<&'t Term> {
