@@ -1,11 +1,10 @@
-//! The checks that look at the source and run nothing of it: format, lints,
-//! documentation, house rules.
+//! Static checks: formatting, project rules, lints and documentation.
 
 use crate::report::Report;
 use crate::run::{cargo, output, succeeds};
 use crate::tidy;
 
-/// Every check in turn, its verdict in the report.
+/// Runs every check and records the results in the report.
 pub(crate) fn all(report: &mut Report, quick: bool) {
     ensure_components();
 
@@ -22,13 +21,13 @@ pub(crate) fn all(report: &mut Report, quick: bool) {
             .args(["--", "-D", "warnings"]),
     );
     report.check("clippy", clippy);
-    // A feature that does not name a dependency it needs compiles as long as another feature brings it.
-    let few = ["check", "-p", "beamline", "--no-default-features", "--features", "tool", "--quiet"];
-    let compiles = succeeds(cargo().args(few).env("RUSTFLAGS", "-D warnings"));
-    report.check("the program with the features that images have (cargo check)", compiles);
+    // With all features enabled, one feature can hide a dependency that another forgets to declare.
+    let tool_only = ["check", "-p", "beamline", "--no-default-features", "--features", "tool", "--quiet"];
+    let compiles = succeeds(cargo().args(tool_only).env("RUSTFLAGS", "-D warnings"));
+    report.check("build with only the `tool` feature (cargo check)", compiles);
 
     if quick {
-        report.skipped.push("documentation: left out by --quick".to_owned());
+        report.skipped.push("documentation: skipped by --quick".to_owned());
         return;
     }
     report.stage("documentation");
@@ -42,7 +41,7 @@ pub(crate) fn all(report: &mut Report, quick: bool) {
     report.check("documentation (cargo doc)", docs);
 }
 
-/// A minimal toolchain lacks clippy and rustfmt; rustup, where there is one, adds them.
+/// Installs clippy and rustfmt with rustup if the toolchain lacks them.
 fn ensure_components() {
     for component in ["clippy", "rustfmt"] {
         let subcommand = if component == "clippy" { "clippy" } else { "fmt" };

@@ -1,7 +1,7 @@
-//! `cargo xtask fuzz`, and its short form in `cargo xtask test`: libFuzzer over every file in `fuzz/targets`.
+//! `cargo xtask fuzz`: runs libFuzzer on every target in `fuzz/targets`. `cargo xtask test` includes a short run.
 //!
-//! A target begins with the inputs in `fuzz/corpus/TARGET`, which are checked in: bytes of real Erlang, hostile bytes, and
-//! what earlier runs found worth keeping. What it finds on the way stays in `fuzz/target/corpus/TARGET`.
+//! Each target starts from the checked-in inputs in `fuzz/corpus/TARGET`: traffic recorded from Erlang, malicious
+//! inputs, and useful inputs from earlier runs. New inputs are saved in `fuzz/target/corpus/TARGET`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,47 +13,47 @@ use crate::report::Report;
 use crate::run::{cargo, on_path, output, root, succeeds};
 
 const USAGE: &str = "\
-Feed invented bytes to all that reads bytes from strangers. A finding is written to a file, whose
-path is printed with the command that replays it.
+Fuzz the code that parses untrusted input. A failing input is saved to a file, and the command to
+replay it is printed.
 
 Usage: cargo xtask fuzz [SECONDS] [TARGET]
        cargo xtask fuzz check
        cargo xtask fuzz merge [TARGET]
 
-  SECONDS   How long for each target; unless said, 600 or 10 million executions, whichever ends first
-  TARGET    The name of a file in fuzz/targets; unless said, each in turn
-  check     What `cargo xtask test` does: run what is in fuzz/corpus, then each target for 5 s
-  merge     Make fuzz/corpus anew of itself and of what runs found since, the inputs that reach most";
+  SECONDS   Time per target [default: 600 seconds or 10 million runs, whichever comes first]
+  TARGET    Name of a file in fuzz/targets [default: all targets]
+  check     Replay fuzz/corpus, then fuzz each target for 5 seconds, as `cargo xtask test` does
+  merge     Add newly found inputs to fuzz/corpus, keeping those that cover the most code";
 
-/// What libFuzzer needs of the compiler; the stable one takes it.
-const COVERAGE: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
+/// The compiler flags that libFuzzer needs. They work on stable Rust.
+const COVERAGE_FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1";
 
-/// For every run: no input longer than this, no more memory, no input that takes as many seconds.
+/// The limits on input length, memory and seconds per input for every run.
 const LIMITS: [&str; 3] = ["-max_len=600", "-rss_limit_mb=1500", "-timeout=10"];
 
-/// So many inputs of a target are checked in at most.
-const KEPT: usize = 90;
+/// The maximum number of checked-in inputs per target.
+const MAX_CORPUS_SIZE: usize = 90;
 
-/// How long a target runs in `cargo xtask test`, in seconds.
-const SHORT: u32 = 5;
+/// The time per target in `cargo xtask test`.
+const SHORT_RUN_SECONDS: u32 = 5;
 
 pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let targets = targets();
     let known = |name: &str| targets.iter().any(|target| target == name);
-    let usual = || vec!["-max_total_time=600".to_owned(), "-runs=10000000".to_owned()];
+    let default_limits = || vec!["-max_total_time=600".to_owned(), "-runs=10000000".to_owned()];
     let (time, chosen) = match rest {
-        [] => (usual(), targets.clone()),
+        [] => (default_limits(), targets.clone()),
         ["check"] => {
             let mut report = Report::default();
             check(&mut report);
             report.print();
-            return verdict(report.failed.is_empty());
+            return exit_code(report.failed.is_empty());
         }
-        ["merge"] => return verdict(build() && targets.iter().all(|target| merge(target))),
-        ["merge", target] if known(target) => return verdict(build() && merge(target)),
-        [target] if known(target) => (usual(), vec![(*target).to_owned()]),
+        ["merge"] => return exit_code(build() && targets.iter().all(|target| merge(target))),
+        ["merge", target] if known(target) => return exit_code(build() && merge(target)),
+        [target] if known(target) => (default_limits(), vec![(*target).to_owned()]),
         [seconds, rest @ ..]
             if seconds.parse::<u32>().is_ok() && rest.len() < 2 && rest.iter().all(|name| known(name)) =>
         {
@@ -66,10 +66,10 @@ pub(crate) fn main(rest: &[&str]) -> ExitCode {
             return ExitCode::from(if help { 0 } else { 2 });
         }
     };
-    verdict(build() && chosen.iter().all(|target| run(target, &time, Stdio::inherit())))
+    exit_code(build() && chosen.iter().all(|target| run(target, &time, Stdio::inherit())))
 }
 
-/// Replays every target's corpus and fuzzes it for a short while, as many at a time as there are processors.
+/// Replays each target's corpus and fuzzes it briefly. Runs one target per core, up to four at a time.
 pub(crate) fn check(report: &mut Report) {
     if !["c++", "g++", "clang++"].iter().any(|compiler| on_path(compiler)) {
         report.skipped.push("fuzz: needs g++ (libFuzzer is written in C++)".to_owned());
@@ -79,20 +79,20 @@ pub(crate) fn check(report: &mut Report) {
         report.check("fuzz (build)", false);
         return;
     }
-    let at_once = std::thread::available_parallelism().map_or(1, usize::from).min(4);
-    let waiting = Mutex::new(targets().into_iter().rev().collect::<Vec<_>>());
+    let workers = std::thread::available_parallelism().map_or(1, usize::from).min(4);
+    let queue = Mutex::new(targets().into_iter().rev().collect::<Vec<_>>());
     let results = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for _ in 0..at_once {
+        for _ in 0..workers {
             scope.spawn(|| {
-                while let Some(target) = waiting.lock().ok().and_then(|mut waiting| waiting.pop()) {
+                while let Some(target) = queue.lock().ok().and_then(|mut queue| queue.pop()) {
                     let replayed = replay(&target);
-                    println!("{target}: the corpus {}", if replayed { "passes" } else { "FAILS" });
-                    let time = [format!("-max_total_time={SHORT}")];
-                    // With a known failure it would only find that one again.
+                    println!("{target}: corpus {}", if replayed { "passed" } else { "FAILED" });
+                    let time = [format!("-max_total_time={SHORT_RUN_SECONDS}")];
+                    // If the corpus fails, fuzzing would only find the same failure again.
                     let passed = replayed.then(|| run(&target, &time, Stdio::null()));
                     if let Some(passed) = passed {
-                        println!("{target}: {SHORT} s {}", if passed { "without a finding" } else { "FAILED" });
+                        println!("{target}: {SHORT_RUN_SECONDS} s {}", if passed { "passed" } else { "FAILED" });
                     }
                     if let Ok(mut results) = results.lock() {
                         results.push((target, replayed, passed));
@@ -106,12 +106,12 @@ pub(crate) fn check(report: &mut Report) {
     for (target, replayed, passed) in results {
         report.check(&format!("fuzz {target}: corpus"), replayed);
         if let Some(passed) = passed {
-            report.check(&format!("fuzz {target}: {SHORT} s"), passed);
+            report.check(&format!("fuzz {target}: {SHORT_RUN_SECONDS} s"), passed);
         }
     }
 }
 
-fn verdict(success: bool) -> ExitCode {
+fn exit_code(success: bool) -> ExitCode {
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -119,7 +119,7 @@ fn folder() -> PathBuf {
     root().join("fuzz")
 }
 
-/// The names of the files in `fuzz/targets`.
+/// Returns the names of the files in `fuzz/targets`.
 fn targets() -> Vec<String> {
     let names = files(&folder().join("targets")).into_iter();
     names.filter_map(|file| file.file_stem()?.to_str().map(str::to_owned)).collect()
@@ -129,18 +129,18 @@ fn files(folder: &Path) -> BTreeSet<PathBuf> {
     fs::read_dir(folder).map(|files| files.flatten().map(|file| file.path()).collect()).unwrap_or_default()
 }
 
-/// The compiler's own target. It is named, so that cargo leaves build scripts without the flags.
+/// Returns the host's target triple. Passing it explicitly stops cargo from applying the flags to build scripts.
 fn triple() -> String {
     let version = output(Command::new("rustc").arg("-vV")).unwrap_or_default();
     let host = version.lines().find_map(|line| line.strip_prefix("host: "));
     host.unwrap_or("x86_64-unknown-linux-gnu").to_owned()
 }
 
-/// Builds all targets, in a folder of their own: with these flags nothing else could use the results.
+/// Builds all targets in a separate target folder, because no other build can reuse artefacts with these flags.
 fn build() -> bool {
     let mut build = cargo();
     build.current_dir(folder()).args(["build", "--release", "--quiet", "--target", &triple()]);
-    succeeds(build.env("RUSTFLAGS", COVERAGE).env("CARGO_TARGET_DIR", folder().join("target")))
+    succeeds(build.env("RUSTFLAGS", COVERAGE_FLAGS).env("CARGO_TARGET_DIR", folder().join("target")))
 }
 
 fn program(target: &str) -> PathBuf {
@@ -151,23 +151,23 @@ fn corpus(target: &str) -> PathBuf {
     folder().join("corpus").join(target)
 }
 
-/// What runs have found here.
-fn found(target: &str) -> PathBuf {
+/// Returns the folder for inputs found by local runs.
+fn working_corpus(target: &str) -> PathBuf {
     folder().join("target/corpus").join(target)
 }
 
 fn run(target: &str, time: &[String], output: Stdio) -> bool {
-    let (found, findings) = (found(target), folder().join("artifacts").join(target));
-    if let Err(error) = fs::create_dir_all(&found).and_then(|()| fs::create_dir_all(&findings)) {
-        eprintln!("xtask: {}: {error}", found.display());
+    let (working_corpus, findings) = (working_corpus(target), folder().join("artifacts").join(target));
+    if let Err(error) = fs::create_dir_all(&working_corpus).and_then(|()| fs::create_dir_all(&findings)) {
+        eprintln!("xtask: {}: {error}", working_corpus.display());
         return false;
     }
     let before = files(&findings);
     let mut command = Command::new(program(target));
-    command.args(time).args(LIMITS).arg(format!("-artifact_prefix={}/", findings.display())).arg(found);
-    let kept = corpus(target);
-    if kept.is_dir() {
-        command.arg(kept);
+    command.args(time).args(LIMITS).arg(format!("-artifact_prefix={}/", findings.display())).arg(working_corpus);
+    let checked_in = corpus(target);
+    if checked_in.is_dir() {
+        command.arg(checked_in);
     }
     let passed = succeeds(command.stderr(output));
     for finding in files(&findings).difference(&before) {
@@ -185,29 +185,31 @@ fn replay(target: &str) -> bool {
     if succeeds(Command::new(program(target)).args(LIMITS).args(&inputs).stderr(Stdio::null())) {
         return true;
     }
-    // It ends at the first that fails; which one that is, one at a time tells.
+    // libFuzzer stops at the first failure. Replay the inputs one by one to identify it.
     if let Some(input) = inputs.iter().find(|input| !replay(input)) {
-        println!("{target}: {} fails\n  replay: {} {}", input.display(), program(target).display(), input.display());
+        println!("{target}: {} failed\n  replay: {} {}", input.display(), program(target).display(), input.display());
     }
     false
 }
 
-/// Makes the corpus anew of itself and what was found: the inputs that together reach the most code.
+/// Rebuilds the corpus from the checked-in and newly found inputs, keeping those that together cover the most code.
 fn merge(target: &str) -> bool {
-    let (kept, fresh) = (corpus(target), folder().join("target/merged").join(target));
-    // There is none before the first merge.
+    let (checked_in, fresh) = (corpus(target), folder().join("target/merged").join(target));
+    // The folder does not exist before the first merge.
     let _ = fs::remove_dir_all(&fresh);
-    let chosen = fs::create_dir_all(&fresh).and_then(|()| fs::create_dir_all(&kept)).is_ok()
+    let merged = fs::create_dir_all(&fresh).and_then(|()| fs::create_dir_all(&checked_in)).is_ok()
         && succeeds(Command::new(program(target)).args(LIMITS).args(["-set_cover_merge=1", "-use_counters=0"]).args([
             &fresh,
-            &kept,
-            &found(target),
+            &checked_in,
+            &working_corpus(target),
         ]));
-    // The one that reaches most of what is not yet reached is written next.
+    // libFuzzer writes inputs in order of added coverage, so the oldest files are the most valuable.
     let mut inputs: Vec<PathBuf> = files(&fresh).into_iter().collect();
     inputs.sort_by_key(|input| fs::metadata(input).and_then(|data| data.modified()).ok());
-    inputs.truncate(KEPT);
-    chosen
-        && fs::remove_dir_all(&kept).and_then(|()| fs::create_dir_all(&kept)).is_ok()
-        && inputs.iter().all(|input| input.file_name().is_some_and(|name| fs::copy(input, kept.join(name)).is_ok()))
+    inputs.truncate(MAX_CORPUS_SIZE);
+    merged
+        && fs::remove_dir_all(&checked_in).and_then(|()| fs::create_dir_all(&checked_in)).is_ok()
+        && inputs
+            .iter()
+            .all(|input| input.file_name().is_some_and(|name| fs::copy(input, checked_in.join(name)).is_ok()))
 }

@@ -1,5 +1,5 @@
-//! `cargo xtask image`: the images of `deploy/Dockerfile`, from static programs that are built here. Neither a registry
-//! nor a builder image is needed, only cargo and the Docker engine.
+//! `cargo xtask image`: builds the images in `deploy/Dockerfile` from locally built static binaries. It only needs
+//! cargo and a Docker engine, not a registry or a builder image.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,30 +8,30 @@ use std::process::{Command, ExitCode, Stdio};
 use crate::run::{cargo, output, root, succeeds};
 
 const USAGE: &str = "\
-Build the images app-a, app-b, beamline and notebook of deploy/Dockerfile, with static programs.
+Build the app-a, app-b, beamline and notebook images from deploy/Dockerfile, with static binaries.
 
 Usage: cargo xtask image [--debug]
 
-  --debug   With the unoptimized programs of `cargo build`, and the libraries that those need: built
-            sooner, but several times as large";
+  --debug   Use the unoptimised binaries from `cargo build` and their shared libraries. This is
+            faster to build, but the images are several times larger";
 
-/// The targets of the Dockerfile, which are the names of the images as well.
+/// The Dockerfile targets, which are also the image names.
 const IMAGES: [&str; 4] = ["beamline", "app-a", "app-b", "notebook"];
-/// The programs in them, and what they are called here: `beamline` is built twice.
+/// The binaries and their names in the build context. `beamline` is built twice, with different features.
 const PROGRAMS: [(&str, &str); 4] =
     [("beamline", "beamline"), ("app_a", "app_a"), ("app_b", "app_b"), ("beamline", "beamline-with-web")];
 
-/// What each message of a service passes through: built for speed, in a profile that is for size. The tool beside an
-/// application asks now and then, so it is small throughout.
-const FAST: [&str; 6] = ["beamline-term", "beamline-proto", "beamline-node", "bytes", "papaya", "tokio"];
+/// The crates that handle every message. They are optimised for speed, although the profile optimises for size. The
+/// `beamline` tool in an application image is rarely used, so all of it is optimised for size.
+const HOT_PATH_CRATES: [&str; 6] = ["beamline-term", "beamline-proto", "beamline-node", "bytes", "papaya", "tokio"];
 
-/// Programs that need no library. Packed, the list of addresses that are set at their start takes no megabyte.
-const STATIC: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
+/// The flags for static linking. Packing keeps the relocation table from taking up a megabyte.
+const STATIC_FLAGS: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
 
-/// The image under those for tests: shared libraries.
-const LIBRARIES: &str = "beamline-libraries";
+/// The base image for tests, which contains shared libraries.
+const LIBRARIES_IMAGE: &str = "beamline-libraries";
 
-/// The only user there is; nobody can become root.
+/// The images have a single unprivileged user and no root account.
 const PASSWD: &str = "beamline:x:65532:65532:Beamline:/:/sbin/nologin\n";
 const GROUP: &str = "beamline:x:65532:\n";
 
@@ -57,18 +57,18 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     }
 }
 
-/// Whether a Docker engine answers.
+/// Returns whether a Docker engine is reachable.
 pub(crate) fn engine() -> bool {
     output(Command::new("docker").args(["info", "--format", "{{.ServerVersion}}"])).is_some()
 }
 
-/// Builds the images as they are shipped: small and static.
+/// Builds the small, static release images.
 pub(crate) fn build() -> Result<(), String> {
-    programs(&host()?, &context())?;
-    images("scratch")
+    build_programs(&host_triple()?, &context())?;
+    build_images("scratch")
 }
 
-/// Builds images with the programs of `cargo build --workspace --all-features`.
+/// Builds images with the debug binaries from `cargo build --workspace --all-features`.
 pub(crate) fn build_debug() -> Result<(), String> {
     if !succeeds(cargo().args(["build", "--workspace", "--all-features", "--all-targets"])) {
         return Err("the build failed".to_owned());
@@ -76,30 +76,30 @@ pub(crate) fn build_debug() -> Result<(), String> {
     build_for_tests()
 }
 
-/// As [`build_debug`], after that build: takes seconds.
+/// Builds images like [`build_debug`], but from existing binaries. This takes a few seconds.
 pub(crate) fn build_for_tests() -> Result<(), String> {
     let context = context();
-    fs::create_dir_all(&context).map_err(|error| failed(&context, &error))?;
+    fs::create_dir_all(&context).map_err(|error| io_error(&context, &error))?;
     for (program, name) in PROGRAMS {
-        // Most of such a program is debug information.
+        // Most of a debug binary is debug information.
         let (from, to) = (target_folder().join("debug").join(program), context.join(name));
         if !succeeds(Command::new("strip").arg("-o").arg(&to).arg(&from)) {
-            return Err(format!("{} could not be stripped", from.display()));
+            return Err(format!("cannot strip {}", from.display()));
         }
     }
     import_libraries(&context.join("beamline"))?;
-    images(LIBRARIES)
+    build_images(LIBRARIES_IMAGE)
 }
 
-/// An image with the shared libraries that a program needs, at the places where it looks for them.
+/// Creates an image that has the program's shared libraries at their original paths.
 fn import_libraries(program: &Path) -> Result<(), String> {
-    let needed = output(Command::new("ldd").arg(program)).ok_or("ldd does not run")?;
+    let needed = output(Command::new("ldd").arg(program)).ok_or("cannot run ldd")?;
     let libraries = needed.split_whitespace().filter(|word| word.starts_with('/'));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--dereference", "--absolute-names"]).args(libraries).stdout(Stdio::piped());
     let mut tar = tar.spawn().map_err(|error| format!("tar: {error}"))?;
     let mut import = Command::new("docker");
-    import.args(["import", "-", LIBRARIES]).stdout(Stdio::null());
+    import.args(["import", "-", LIBRARIES_IMAGE]).stdout(Stdio::null());
     let imported = tar
         .stdout
         .take()
@@ -112,18 +112,18 @@ fn import_libraries(program: &Path) -> Result<(), String> {
 }
 
 /// Builds every target of the Dockerfile on this base image.
-fn images(base: &str) -> Result<(), String> {
+fn build_images(base: &str) -> Result<(), String> {
     let context = context();
     add_files(&context)?;
     if !engine() {
         return Err(format!(
-            "no Docker engine answers (`docker info` says why); what goes into the images is in {}",
+            "cannot reach a Docker engine (the build context is in {}); run `docker info` for details",
             context.display()
         ));
     }
     for image in IMAGES {
         let mut docker = Command::new("docker");
-        // The classic builder is part of every engine; the other one is a plugin.
+        // Every engine includes the classic builder, whereas BuildKit needs a plugin.
         docker.env("DOCKER_BUILDKIT", "0").args(["build", "--quiet", "--build-arg", &format!("BASE={base}")]);
         if !succeeds(docker.args(["--target", image, "--tag", image]).arg(&context)) {
             return Err(format!("docker could not build {image}"));
@@ -139,8 +139,7 @@ fn images(base: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The folder that the Docker engine gets, with all that goes into the images. Not `target/image`, where cargo keeps what it
-/// builds with the profile of that name.
+/// Returns the Docker build context. It cannot be `target/image`, which cargo uses for the `image` profile.
 fn context() -> PathBuf {
     root().join("target/deploy")
 }
@@ -149,54 +148,55 @@ fn target_folder() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// The target of this machine: naming it keeps the flags for static programs from build scripts and macros.
-fn host() -> Result<String, String> {
-    let version = output(Command::new("rustc").arg("-vV")).ok_or("rustc does not run")?;
+/// Returns the host's target triple. Passing it explicitly stops cargo from applying the static linking flags to build
+/// scripts and proc macros.
+fn host_triple() -> Result<String, String> {
+    let version = output(Command::new("rustc").arg("-vV")).ok_or("cannot run rustc")?;
     let line = version.lines().find_map(|line| line.strip_prefix("host: "));
-    line.map(str::to_owned).ok_or_else(|| "rustc does not say its host".to_owned())
+    line.map(str::to_owned).ok_or_else(|| "`rustc -vV` did not print a host triple".to_owned())
 }
 
-/// Builds the programs, and lays them into the context: a folder with all that goes into the images, and nothing else.
-fn programs(target: &str, context: &Path) -> Result<(), String> {
-    println!("Building static programs ...");
-    fs::create_dir_all(context).map_err(|error| failed(context, &error))?;
+/// Builds the static binaries and copies them into the build context.
+fn build_programs(target: &str, context: &Path) -> Result<(), String> {
+    println!("Building static binaries ...");
+    fs::create_dir_all(context).map_err(|error| io_error(context, &error))?;
     let built = target_folder().join(target).join("image");
-    // By itself, since its features are fewer: beside the applications it is there to ask, not to be a node or a page.
+    // Build the tool separately, with fewer features. In an application image it is only used to query nodes.
     let tool = ["-p", "beamline", "--no-default-features", "--features", "beamline/tool"].map(str::to_owned);
-    // All else together, so that what they share is compiled once.
+    // Build everything else together, so that shared dependencies are compiled once.
     let rest = ["-p", "app_a", "-p", "app_b", "-p", "beamline", "--features", "beamline/cli"].map(str::to_owned);
     let fast = |package| ["--config".to_owned(), format!("profile.image.package.{package}.opt-level=3")];
-    let rest: Vec<String> = rest.into_iter().chain(FAST.into_iter().flat_map(fast)).collect();
+    let rest: Vec<String> = rest.into_iter().chain(HOT_PATH_CRATES.into_iter().flat_map(fast)).collect();
     let (tool_programs, rest_programs) = PROGRAMS.split_at(1);
     for (packages, programs) in [(&tool[..], tool_programs), (&rest[..], rest_programs)] {
         let mut build = cargo();
         build.args(["build", "--profile", "image", "--target", target]).args(packages);
-        build.env("CARGO_ENCODED_RUSTFLAGS", STATIC.join("\u{1f}"));
+        build.env("CARGO_ENCODED_RUSTFLAGS", STATIC_FLAGS.join("\u{1f}"));
         if !succeeds(&mut build) {
             return Err("the build failed".to_owned());
         }
         for (program, name) in programs {
             let from = built.join(program);
-            fs::copy(&from, context.join(name)).map_err(|error| failed(&from, &error))?;
+            fs::copy(&from, context.join(name)).map_err(|error| io_error(&from, &error))?;
         }
     }
     Ok(())
 }
 
-/// What is in the images beside programs.
+/// Adds the Dockerfile, user database and notebooks to the build context.
 fn add_files(context: &Path) -> Result<(), String> {
     for (name, text) in [("passwd", PASSWD), ("group", GROUP)] {
-        fs::write(context.join(name), text).map_err(|error| failed(&context.join(name), &error))?;
+        fs::write(context.join(name), text).map_err(|error| io_error(&context.join(name), &error))?;
     }
     let notebooks = context.join("notebooks");
-    fs::create_dir_all(&notebooks).map_err(|error| failed(&notebooks, &error))?;
+    fs::create_dir_all(&notebooks).map_err(|error| io_error(&notebooks, &error))?;
     for file in ["Dockerfile", "notebooks/cluster.livemd"] {
         let from = root().join("deploy").join(file);
-        fs::copy(&from, context.join(file)).map_err(|error| failed(&from, &error))?;
+        fs::copy(&from, context.join(file)).map_err(|error| io_error(&from, &error))?;
     }
     Ok(())
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> String {
+fn io_error(path: &Path, error: &std::io::Error) -> String {
     format!("{}: {error}", path.display())
 }

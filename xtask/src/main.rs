@@ -1,7 +1,7 @@
-//! `cargo xtask`: every command that a developer of Beamline needs.
+//! `cargo xtask`: development tasks for Beamline.
 //!
-//! It depends on next to nothing, so that it is built in a moment; it calls
-//! cargo and the programs of the workspace and never links to their crates.
+//! This crate has almost no dependencies, so it builds quickly. It runs cargo and the workspace's binaries, and never
+//! links to their crates.
 
 mod assets;
 mod checks;
@@ -18,19 +18,19 @@ mod tools;
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-Developer commands of Beamline.
+Development tasks for Beamline.
 
 Usage: cargo xtask COMMAND
 
-  demo            Start three app_a and three app_b on this machine, one cluster; Ctrl-C ends it
-  test            Check and test everything
-  test --quick    Most of that in 5 minutes on two cores, once everything is built
-  test --long     The tests that are too slow for every change
-  bench [SUITE]   Measure Beamline beside OTP and other rivals: calls, terms, ...; `bench --help` lists them
-  fuzz            Fuzz what reads strangers' bytes, each target for ten minutes
-  image           Build the images of deploy/ (needs a Docker engine)
-  tidy            Check the house rules only (layers, file heads, paths)
-  tools           Install what the tests need (Debian, as root)
+  demo            Run a local six-node cluster until you press Ctrl-C
+  test            Run all checks and tests
+  test --quick    Run most of them (5 minutes on two cores, excluding the build)
+  test --long     Run the tests that are too slow for every change
+  bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)
+  fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
+  image           Build the images in deploy/ (requires a Docker engine)
+  tidy            Check the project rules, such as crate layers and module comments
+  tools           Install the tools that the tests need (requires Debian and root)
 
 Run `cargo xtask COMMAND --help` for its options.";
 
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         _ => {
-            eprintln!("xtask: I do not know `{}`\n\n{USAGE}", arguments.join(" "));
+            eprintln!("xtask: unknown command `{}`\n\n{USAGE}", arguments.join(" "));
             ExitCode::from(2)
         }
     }

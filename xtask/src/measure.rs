@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: programs outside the workspace, built when asked for.
+//! `cargo xtask bench`: builds and runs the benchmarks, which are outside the workspace.
 
 use std::process::ExitCode;
 
@@ -6,25 +6,27 @@ use crate::run::{cargo, succeeds};
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
-/// Suites over a network. Without one of them all are run, those of the terms included.
+/// The network suites. If no suite is named, all of them run, followed by the term benchmarks.
 const SUITES: [&str; 7] = ["calls", "mixed", "oneway", "connect", "memory", "mesh", "names"];
 
-/// `bench [SUITE...] [OPTIONS]`: `terms` fails where Beamline is not the fastest, `serde` where serde falls behind the
-/// terms; the rest, and `--help`, are the driver's.
+/// Runs `bench [SUITE...] [OPTIONS]`.
+///
+/// `terms` fails if Beamline is not the fastest codec, and `serde` fails if serde is slower than using terms directly.
+/// All other arguments, including `--help`, are passed to the benchmark driver.
 pub(crate) fn bench(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
         _ => {
-            let some = rest.iter().any(|word| *word == "--help" || SUITES.contains(word));
-            network(rest) && (some || (terms("terms") && terms("serde")))
+            let has_selection = rest.iter().any(|word| *word == "--help" || SUITES.contains(word));
+            network(rest) && (has_selection || (terms("terms") && terms("serde")))
         }
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Builds every rival and runs the driver.
+/// Builds all implementations under comparison and runs the driver.
 fn network(arguments: &[&str]) -> bool {
-    // A rival whose C library cannot be built here is left out; the driver says so.
+    // Skip an implementation whose C library does not build on this machine. The driver reports the omission.
     let feature = ["ractor", "network"].into_iter().find(|feature| {
         let mut build = cargo();
         build.args(["build", "--release", "--manifest-path", MANIFEST, "--bins", "--features", feature]);

@@ -1,38 +1,37 @@
-//! The result of a run: what passed, failed and was skipped, and where the time went. It is read from the output of cargo's
-//! and nextest's test runners and from the tests' own skip log.
+//! The summary of a test run: results and timings, parsed from the output of cargo or nextest and from the skip log.
 
 use std::time::{Duration, Instant};
 
-/// Which program runs the tests.
+/// The program that runs the tests.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Runner {
     Nextest,
     Cargo,
 }
 
-/// How many of the slowest tests are listed.
+/// The number of slowest tests to list.
 const SLOWEST: usize = 10;
 
-/// The result of a whole run.
+/// The results of a test run.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     pub(crate) passed: usize,
     pub(crate) failed: Vec<String>,
     pub(crate) skipped: Vec<String>,
-    /// Each stage with its start, in order; a stage ends where the next one starts.
+    /// The name and start time of each stage. A stage ends when the next one starts.
     stages: Vec<(&'static str, Instant)>,
     /// The time that each test took, as the runner printed it.
     times: Vec<(Duration, String)>,
 }
 
 impl Report {
-    /// Starts a stage of the run, which ends the one before.
+    /// Starts a new stage and ends the previous one.
     pub(crate) fn stage(&mut self, name: &'static str) {
         println!("\n== {name}");
         self.stages.push((name, Instant::now()));
     }
 
-    /// A check of the whole tree: formatting, lints, documentation.
+    /// Records the result of a workspace-wide check, such as formatting or lints.
     pub(crate) fn check(&mut self, name: &str, success: bool) {
         if success {
             self.passed += 1;
@@ -41,7 +40,7 @@ impl Report {
         }
     }
 
-    /// Reads one line of a test runner's output. What the tests themselves print looks at most like the other runner's.
+    /// Parses one line of output. Only the given runner's format counts, because test output can resemble the other's.
     pub(crate) fn read_line(&mut self, runner: Runner, line: &str) {
         let text = strip_colour(line);
         match runner {
@@ -50,7 +49,7 @@ impl Report {
                     self.passed += 1;
                     self.times.push((result.time, result.name));
                 }
-                // It is named again in the summary.
+                // nextest repeats each failure in its summary.
                 Some(result) if !self.failed.contains(&result.name) => {
                     self.times.push((result.time, result.name.clone()));
                     self.failed.push(result.name);
@@ -61,7 +60,7 @@ impl Report {
         }
     }
 
-    /// `test codec::tests::round_trip ... ok`
+    /// Parses a line such as `test codec::tests::round_trip ... ok`.
     fn read_cargo_line(&mut self, text: &str) {
         let Some((name, result)) = text.strip_prefix("test ").and_then(|text| text.rsplit_once(" ... ")) else {
             return;
@@ -74,7 +73,7 @@ impl Report {
         }
     }
 
-    /// Takes in the skip log. A skipped test returned early and was counted as passed.
+    /// Applies the skip log. A skipped test returns early, so the runner has counted it as passed.
     pub(crate) fn read_skips(&mut self, log: &str) {
         let mut lines: Vec<&str> = log.lines().filter_map(|line| line.trim().strip_prefix("skipped: ")).collect();
         lines.sort_unstable();
@@ -83,7 +82,7 @@ impl Report {
         self.skipped.extend(lines.into_iter().map(str::to_owned));
     }
 
-    /// In CI a test skipped for a tool that could have been installed has failed.
+    /// Counts a skipped test as failed if the tool it needs could have been installed. Used in CI.
     pub(crate) fn forbid_skips(&mut self, installable: impl Fn(&str) -> bool) {
         let (failed, skipped) = std::mem::take(&mut self.skipped)
             .into_iter()
@@ -92,7 +91,7 @@ impl Report {
         self.skipped = skipped;
     }
 
-    /// Prints the stages and the slowest tests, what was skipped and what failed; the last line is the counts alone.
+    /// Prints the timings and the skipped and failed tests. The last line contains only the totals.
     pub(crate) fn print(&mut self) {
         self.print_times();
         println!();
@@ -115,7 +114,7 @@ impl Report {
             println!("{:>7}  {name}", (end - *start).as_secs());
         }
         let total = self.stages.first().map_or(Duration::ZERO, |(_, start)| now - *start);
-        println!("{:>7}  in all", total.as_secs());
+        println!("{:>7}  total", total.as_secs());
         self.times.sort_by(|one, other| other.cmp(one));
         if !self.times.is_empty() {
             println!("\nSeconds  Slowest tests");
@@ -126,7 +125,7 @@ impl Report {
     }
 }
 
-/// How one test ended.
+/// The result of one test.
 #[derive(Debug, PartialEq, Eq)]
 struct TestResult {
     success: bool,
@@ -134,7 +133,7 @@ struct TestResult {
     name: String,
 }
 
-/// Reads one of nextest's lines: `PASS [   0.012s] (  1/120) beamline-term codec::tests::round_trip`.
+/// Parses a nextest line such as `PASS [   0.012s] (  1/120) beamline-term codec::tests::round_trip`.
 fn nextest_result(text: &str) -> Option<TestResult> {
     let (word, rest) = text.split_once(" [")?;
     let success = match word.trim() {
@@ -146,7 +145,7 @@ fn nextest_result(text: &str) -> Option<TestResult> {
     let (seconds, name) = rest.split_once("s]")?;
     let time = Duration::try_from_secs_f64(seconds.trim().parse().ok()?).ok()?;
     let name = name.trim();
-    // Older versions do not count.
+    // Older versions of nextest do not print the counter.
     let name = name.strip_prefix('(').and_then(|counted| counted.split_once(')')).map_or(name, |(_, name)| name.trim());
     Some(TestResult { success, time, name: name.to_owned() })
 }
@@ -175,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_cargo_test() {
+    fn parses_cargo_test_output() {
         let report = read(
             Runner::Cargo,
             &[
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_nextest_and_counts_a_failure_once() {
+    fn parses_nextest_output_and_counts_failures_once() {
         let report = read(
             Runner::Nextest,
             &[
@@ -212,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_skipped_test_has_not_passed() {
+    fn skipped_tests_do_not_count_as_passed() {
         let mut report = read(Runner::Cargo, &["test a ... ok", "test b ... ok", "test c ... ok"]);
         report.read_skips("skipped: a: needs erl\nskipped: a: needs erl\nskipped: b: needs docker\n");
         assert_eq!(report.passed, 1);

@@ -1,5 +1,4 @@
-//! Running other programs: with their output shown as it comes, kept for
-//! reading, and with a limit on silence, so that nothing hangs for ever.
+//! Runs other programs, with helpers to stream and capture their output and to kill them if they hang.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
@@ -7,23 +6,23 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// A program that prints nothing for this long is taken to hang.
-const SILENCE: Duration = Duration::from_secs(900);
+/// A program that prints nothing for this long is considered hung.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// The root of the workspace.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_path_buf()
+    let manifest_folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_folder.parent().unwrap_or(manifest_folder).to_path_buf()
 }
 
-/// The cargo that runs us.
+/// Returns a command for the cargo that started this program.
 pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     command
 }
 
-/// Whether a program of that name is on the PATH.
+/// Returns whether the program is on the `PATH` or in an `sbin` folder.
 pub(crate) fn on_path(program: &str) -> bool {
     let sbin = ["/usr/sbin", "/sbin"].map(PathBuf::from);
     std::env::var_os("PATH")
@@ -34,7 +33,7 @@ pub(crate) fn on_path(program: &str) -> bool {
         .any(|folder| folder.join(program).is_file())
 }
 
-/// Runs to the end with stdin closed and output passed through.
+/// Runs a command with stdin closed and output inherited, and returns whether it succeeded.
 pub(crate) fn succeeds(command: &mut Command) -> bool {
     match command.stdin(Stdio::null()).status() {
         Ok(status) => status.success(),
@@ -45,21 +44,21 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
     }
 }
 
-/// Runs to the end and gives what it printed on stdout, if it succeeded.
+/// Runs a command and returns its stdout if it succeeded.
 pub(crate) fn output(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// What a program left behind.
+/// The status and output of a finished program.
 pub(crate) struct Outcome {
-    /// Whether it ended by itself and well.
+    /// Whether the program exited successfully.
     pub(crate) success: bool,
-    /// Every line of its stdout and stderr, in the order of arrival.
+    /// The lines from stdout and stderr, in the order they arrived.
     pub(crate) lines: Vec<String>,
 }
 
-/// Runs to the end, showing every line as it comes and keeping it.
+/// Runs a command, printing and capturing each line as it arrives.
 pub(crate) fn watched(command: &mut Command) -> Outcome {
     let mut outcome = Outcome { success: false, lines: Vec::new() };
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
@@ -81,16 +80,16 @@ pub(crate) fn watched(command: &mut Command) -> Outcome {
     }
     drop(sender);
     loop {
-        match receiver.recv_timeout(SILENCE) {
+        match receiver.recv_timeout(OUTPUT_TIMEOUT) {
             Ok(line) => {
                 let mut out = std::io::stdout().lock();
-                // A closed terminal is no reason to stop testing.
+                // Keep testing even if the terminal has closed.
                 let _ = writeln!(out, "{line}").and_then(|()| out.flush());
                 outcome.lines.push(line);
             }
             Err(RecvTimeoutError::Disconnected) => break,
             Err(RecvTimeoutError::Timeout) => {
-                println!("xtask: nothing printed for {} s, stopped: {command:?}", SILENCE.as_secs());
+                println!("xtask: no output for {} s, killing {command:?}", OUTPUT_TIMEOUT.as_secs());
                 let _ = child.kill();
                 let _ = child.wait();
                 return outcome;
@@ -113,16 +112,16 @@ fn read_lines(pipe: Box<dyn Read + Send>, sender: &mpsc::Sender<String>) {
     }
 }
 
-/// Tries until it succeeds or the time is over.
-pub(crate) fn until<T>(limit: Duration, pause: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = Instant::now() + limit;
+/// Calls `attempt` until it returns a value or `limit` has passed.
+pub(crate) fn until<T>(limit: Duration, interval: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
+    let deadline = Instant::now() + limit;
     loop {
         if let Some(found) = attempt() {
             return Some(found);
         }
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             return None;
         }
-        std::thread::sleep(pause);
+        std::thread::sleep(interval);
     }
 }

@@ -1,7 +1,7 @@
-//! `cargo xtask test`: the checks, the build, then every test, then a table of what took how long and the counts.
+//! `cargo xtask test`: runs the static checks, the build and all tests, then prints timings and totals.
 //!
-//! A test that cannot run here reports it in the file that `BEAMLINE_SKIP_LOG` names (see CONTRIBUTING.md), so nothing is
-//! skipped silently.
+//! A test that cannot run on this machine records that in the file named by `BEAMLINE_SKIP_LOG` (see CONTRIBUTING.md),
+//! so nothing is skipped silently.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,45 +16,46 @@ use crate::run::{self, cargo, output, watched};
 use crate::tools;
 
 const USAGE: &str = "\
-Check and test everything: format, lints, documentation, house rules, then unit, property,
-golden, real-peer and whole-cluster tests, and a few seconds of fuzzing. On Debian as root it first
-installs the tools that are missing. With CI=true, a test skipped for a tool that apt can install
-counts as failed.
+Check formatting, lints, documentation and project rules, then run the unit, property, golden,
+real-peer and cluster tests and a few seconds of fuzzing.
+
+When run as root on Debian, this first installs any missing tools. With CI=true, a test that is
+skipped for a tool that apt can install counts as failed.
 
 Usage: cargo xtask test [--quick | --long]
 
-  --quick   Without documentation, fuzzing, images, browsers, OTP 27 and 29, and tests that run alone
-  --long    Only the tests that are too slow for every change, with the images as they are shipped";
+  --quick   Skip documentation, fuzzing, images, browsers, OTP 27 and 29, and tests that must run alone
+  --long    Run only the tests that are too slow for every change, using the release images";
 
-/// How much of the tests to run.
+/// The set of tests to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
     Quick,
-    Whole,
+    Full,
     Long,
 }
 
-/// Part of the path of a test that is too slow for every run.
+/// The path fragment that marks a test as too slow for every run.
 const LONG: &str = "::long_";
-/// The program of the tests that nothing may run beside.
+/// The test binary whose tests must not run in parallel with others.
 const ALONE: &str = "alone";
 
 impl Scope {
-    /// The parts of a path that keep a test out of this run.
-    fn left_out(self) -> &'static [&'static str] {
+    /// Returns the path fragments that exclude a test from this run.
+    fn excluded(self) -> &'static [&'static str] {
         match self {
             Self::Quick => &[LONG, "otp27", "otp29", "browser::", "browser_notebook::"],
-            Self::Whole => &[LONG],
+            Self::Full => &[LONG],
             Self::Long => &[],
         }
     }
 
-    /// The tests of this run, in nextest's language.
+    /// Returns the nextest filter expression for this run.
     fn filter(self) -> String {
         if self == Self::Long {
             return format!("test({LONG})");
         }
-        let mut parts: Vec<String> = self.left_out().iter().map(|part| format!("test({part})")).collect();
+        let mut parts: Vec<String> = self.excluded().iter().map(|part| format!("test({part})")).collect();
         if self == Self::Quick {
             parts.push(format!("binary({ALONE})"));
         }
@@ -64,7 +65,7 @@ impl Scope {
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let scope = match arguments {
-        [] => Scope::Whole,
+        [] => Scope::Full,
         ["--quick"] => Scope::Quick,
         ["--long"] => Scope::Long,
         ["--help" | "-h"] => {
@@ -87,9 +88,9 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     if build(&mut report, scope) {
         tests(&mut report, scope);
     } else {
-        report.check("build of the tests", false);
+        report.check("test build", false);
     }
-    if scope == Scope::Whole {
+    if scope == Scope::Full {
         report.stage("fuzzing");
         fuzz::check(&mut report);
     }
@@ -100,10 +101,10 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     if report.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Builds the tests, the programs that whole-cluster tests start, and the images that one of them starts.
+/// Builds the tests, and the binaries and images that cluster tests start.
 fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("build");
-    // In one go: programs that are built without the tests have other features, and would be compiled once more.
+    // Use one command. Binaries built without the tests would get different features and be compiled twice.
     if !run::succeeds(cargo().args(["build", "--workspace", "--all-features", "--all-targets", "--quiet"])) {
         return false;
     }
@@ -113,7 +114,7 @@ fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("images");
     let images = if scope == Scope::Long { image::build() } else { image::build_for_tests() };
     if let Err(problem) = &images {
-        println!("no images: {problem}");
+        println!("cannot build the images: {problem}");
     }
     images.is_ok()
 }
@@ -125,7 +126,7 @@ fn tests(report: &mut Report, scope: Scope) {
         let mut command = cargo();
         command.args(["nextest", "run", "--workspace", "--all-features", "--no-fail-fast", "--no-tests=pass"]);
         command.args(["--color=never", "--status-level=all", "--final-status-level=fail", "-E", &scope.filter()]);
-        // Most of them wait for other nodes most of the time.
+        // Most tests spend their time waiting for other nodes, so run two per core.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         command.arg(format!("--test-threads={}", 2 * cores));
         run_tests(report, Runner::Nextest, &mut command, &log, scope);
@@ -133,32 +134,32 @@ fn tests(report: &mut Report, scope: Scope) {
         cargo_tests(report, &log, scope);
     }
     if scope != Scope::Long {
-        report.stage("examples in the documentation");
+        report.stage("doctests");
         let mut command = cargo();
         command.args(["test", "--doc", "--no-fail-fast", "--workspace", "--all-features"]);
         run_tests(report, Runner::Cargo, &mut command, &log, scope);
     }
-    if !scope.left_out().is_empty() {
-        report.skipped.push(format!("tests with {} in their path: not part of this run", scope.left_out().join(", ")));
+    if !scope.excluded().is_empty() {
+        report.skipped.push(format!("tests with {} in their path: not part of this run", scope.excluded().join(", ")));
     }
     report.read_skips(&fs::read_to_string(&log).unwrap_or_default());
 }
 
-/// Without nextest: the tests that need the machine for themselves (`tests/tests/alone`) run one at a time.
+/// Runs the tests without nextest. The tests in `tests/tests/alone` need the whole machine, so they run one at a time.
 fn cargo_tests(report: &mut Report, log: &Path, scope: Scope) {
-    let chosen: Vec<&str> = match scope {
+    let filters: Vec<&str> = match scope {
         Scope::Long => vec![LONG],
-        _ => scope.left_out().iter().flat_map(|part| ["--skip", part]).collect(),
+        _ => scope.excluded().iter().flat_map(|part| ["--skip", part]).collect(),
     };
     let mut runs: Vec<(&[&str], &[&str])> =
         vec![(&["--lib", "--bins", "--test", "it", "--test", "hostile_memory"], &[])];
     if scope != Scope::Quick {
         runs.push((&["--test", ALONE], &["--test-threads=1"]));
     }
-    for (targets, more) in runs {
+    for (targets, extra_arguments) in runs {
         let mut command = cargo();
         command.args(["test", "--no-fail-fast", "--workspace", "--all-features"]).args(targets);
-        command.arg("--").args(&chosen).args(more);
+        command.arg("--").args(&filters).args(extra_arguments);
         run_tests(report, Runner::Cargo, &mut command, log, scope);
     }
 }
@@ -172,15 +173,15 @@ fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, log: &P
     let outcome = watched(command);
     outcome.lines.iter().for_each(|line| report.read_line(runner, line));
     if !outcome.success && report.failed.len() == failed {
-        // It did not compile, or a test program died before it could name the test.
-        report.failed.push("a test program that did not compile or died (see above)".to_owned());
+        // The runner failed without naming a test.
+        report.failed.push("a test binary crashed or did not compile (see above)".to_owned());
     }
 }
 
 fn skip_log() -> PathBuf {
     let folder = run::root().join("target");
     let log = folder.join("skipped.txt");
-    // A leftover of the last run would be counted again.
+    // Remove the previous run's log, so that its entries are not counted again.
     let _ = fs::create_dir_all(folder);
     let _ = fs::remove_file(&log);
     log

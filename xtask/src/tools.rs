@@ -1,6 +1,5 @@
-//! The programs that the tests talk to: Erlang, Elixir and epmd from apt, and
-//! two Debian trees with newer releases, made by debootstrap and kept in
-//! `/var/cache/beamline`.
+//! Installs the programs that the tests use. Erlang, Elixir and epmd come from apt. Newer releases come from two Debian
+//! chroots, created with debootstrap in `/var/cache/beamline`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +10,7 @@ use crate::run::{on_path, output, succeeds};
 
 const APT: &str = "apt-get";
 
-/// A program, and the Debian package that brings it.
+/// Each required program and the Debian package that provides it.
 const PACKAGES: [(&str, &str); 12] = [
     ("erl", "erlang-base"),
     ("epmd", "erlang-base"),
@@ -28,27 +27,27 @@ const PACKAGES: [(&str, &str); 12] = [
     ("g++", "g++"),
 ];
 
-/// A Debian release, and the name that tests give to the Erlang in it.
-const TREES: [(&str, &str); 2] = [("trixie", "otp27"), ("sid", "otp29")];
+/// Each Debian release and the name that tests use for its Erlang version.
+const CHROOTS: [(&str, &str); 2] = [("trixie", "otp27"), ("sid", "otp29")];
 
-/// What a tree must hold to be of use; the last step of debootstrap puts it there.
-const TREE_PACKAGES: &str = "erlang-base,erlang-crypto,erlang-parsetools,elixir";
+/// The packages that a chroot needs. debootstrap installs them in its last step.
+const CHROOT_PACKAGES: &str = "erlang-base,erlang-crypto,erlang-parsetools,elixir";
 
-/// Where the trees are kept.
+/// The cache folder for chroots and other tools.
 pub(crate) const CACHE: &str = "/var/cache/beamline";
 
-/// The program that checks manifests for Kubernetes against its schemas.
+/// The program that validates manifests against the Kubernetes schemas.
 const VALIDATOR: &str = "/var/cache/beamline/kubernetes-validate/bin/kubernetes-validate";
 
-/// From PyPI into a place of its own. Without it one test is skipped.
+/// Installs the validator from PyPI into a virtual environment. Without it, one test is skipped.
 fn install_validator() {
     let folder = Path::new(CACHE).join("kubernetes-validate");
     println!("installing kubernetes-validate from PyPI");
-    let made = succeeds(Command::new("python3").args(["-m", "venv"]).arg(&folder))
+    let succeeded = succeeds(Command::new("python3").args(["-m", "venv"]).arg(&folder))
         && succeeds(Command::new(folder.join("bin/pip")).args(["install", "--quiet", "kubernetes-validate"]));
-    if !made {
-        println!("no kubernetes-validate: that needs python3 with venv, and PyPI");
-        // Half of it would be taken for the whole.
+    if !succeeded {
+        println!("cannot install kubernetes-validate: it requires python3 with venv, and access to PyPI");
+        // A partial installation could be mistaken for a complete one.
         let _ = fs::remove_dir_all(folder);
     }
 }
@@ -56,23 +55,23 @@ fn install_validator() {
 pub(crate) fn main() -> ExitCode {
     install(false);
     let missing = missing_packages(false);
-    if missing.is_empty() && TREES.iter().all(|(suite, _)| is_whole(&tree(suite))) {
-        println!("All tools are there.");
+    if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_whole(&chroot(suite))) {
+        println!("All tools are installed.");
         return ExitCode::SUCCESS;
     }
-    println!("Not everything is there; tests that need it will be skipped.");
+    println!("Some tools are missing. Tests that need them will be skipped.");
     ExitCode::FAILURE
 }
 
-/// Whether a test that needs this could have had it. The text is what a test
-/// wrote behind "needs", its first word a program or one of otp27 and otp29.
+/// Returns whether a missing tool could have been installed. `tool` is the text after "needs" in the skip log, and
+/// starts with a program name, `otp27` or `otp29`.
 pub(crate) fn installable(tool: &str) -> bool {
     let word = tool.split([' ', ',', ';', '(']).next().unwrap_or_default();
     let mut programs = PACKAGES.iter().chain(assets::packages());
-    programs.any(|(program, _)| *program == word) || TREES.iter().any(|(_, name)| *name == word)
+    programs.any(|(program, _)| *program == word) || CHROOTS.iter().any(|(_, name)| *name == word)
 }
 
-/// Installs what is missing, if this is a Debian machine and we are root.
+/// Installs missing tools. System packages require Debian and root.
 pub(crate) fn install(quick: bool) {
     if !quick && !Path::new(VALIDATOR).is_file() && on_path("python3") {
         install_validator();
@@ -85,24 +84,24 @@ pub(crate) fn install(quick: bool) {
 
 fn install_programs(quick: bool) {
     let missing = missing_packages(quick);
-    let trees: Vec<&str> =
-        TREES.iter().map(|(suite, _)| *suite).filter(|suite| !quick && !is_whole(&tree(suite))).collect();
-    if missing.is_empty() && trees.is_empty() {
-        println!("nothing is missing");
+    let chroots: Vec<&str> =
+        CHROOTS.iter().map(|(suite, _)| *suite).filter(|suite| !quick && !is_whole(&chroot(suite))).collect();
+    if missing.is_empty() && chroots.is_empty() {
+        println!("all required packages are installed");
         return;
     }
-    println!("missing: {}", [missing.as_slice(), trees.as_slice()].concat().join(", "));
+    println!("missing: {}", [missing.as_slice(), chroots.as_slice()].concat().join(", "));
     if !on_path(APT) || !is_root() {
-        println!("not installed: that needs apt and root; tests that need it will be skipped");
+        println!("cannot install them without apt and root, so tests that need them will be skipped");
         return;
     }
     if !missing.is_empty() {
         succeeds(apt().arg("update"));
         succeeds(apt().args(["install", "--yes", "--no-install-recommends"]).args(&missing));
     }
-    for suite in trees {
-        if let Err(reason) = make_tree(suite) {
-            println!("no tree for {suite}: {reason}");
+    for suite in chroots {
+        if let Err(reason) = create_chroot(suite) {
+            println!("cannot create the {suite} chroot: {reason}");
         }
     }
 }
@@ -125,44 +124,44 @@ fn is_root() -> bool {
     output(Command::new("id").arg("-u")).is_some_and(|id| id.trim() == "0")
 }
 
-fn tree(suite: &str) -> PathBuf {
+fn chroot(suite: &str) -> PathBuf {
     Path::new(CACHE).join(suite)
 }
 
-/// A tree that was cut off half-way lacks the last packages or their set-up.
-fn is_whole(tree: &Path) -> bool {
-    !tree.join("debootstrap").exists()
+/// Returns whether debootstrap finished. An interrupted run leaves packages missing or unconfigured.
+fn is_whole(chroot: &Path) -> bool {
+    !chroot.join("debootstrap").exists()
         && ["usr/bin/erl", "usr/bin/epmd", "usr/bin/elixir"].iter().all(|program| {
-            // Links inside the tree are absolute or relative to it; their presence is what counts.
-            fs::symlink_metadata(tree.join(program)).is_ok()
+            // Symlinks may only resolve inside the chroot, so do not follow them.
+            fs::symlink_metadata(chroot.join(program)).is_ok()
         })
 }
 
-/// Builds beside the place and renames at the end, so that a tree is whole or absent.
-fn make_tree(suite: &str) -> Result<(), String> {
-    let mirror = mirror().ok_or("apt's sources name no Debian mirror")?;
-    let building = Path::new(CACHE).join(format!("{suite}.{}", std::process::id()));
-    let place = tree(suite);
+/// Builds a chroot in a staging folder and then renames it, so that the cache never holds a partial chroot.
+fn create_chroot(suite: &str) -> Result<(), String> {
+    let mirror = mirror().ok_or("no Debian mirror found in the apt sources")?;
+    let staging = Path::new(CACHE).join(format!("{suite}.{}", std::process::id()));
+    let destination = chroot(suite);
     fs::create_dir_all(CACHE).map_err(|error| format!("{CACHE}: {error}"))?;
-    println!("making {} from {mirror}, which takes some minutes", place.display());
+    println!("creating {} from {mirror} (this takes a few minutes)", destination.display());
     let mut command = Command::new("debootstrap");
-    command.args(["--variant=minbase", &format!("--include={TREE_PACKAGES}"), suite]).arg(&building).arg(&mirror);
+    command.args(["--variant=minbase", &format!("--include={CHROOT_PACKAGES}"), suite]).arg(&staging).arg(&mirror);
     if let Some(proxy) = apt_setting("Acquire::http::Proxy") {
         command.env("http_proxy", proxy);
     }
-    // The tail of its log is all that helps when it fails.
-    let made = succeeds(&mut command) && is_whole(&building);
-    if !made {
-        let log = fs::read_to_string(building.join("debootstrap/debootstrap.log")).unwrap_or_default();
+    // On failure, only the end of the log is useful.
+    let succeeded = succeeds(&mut command) && is_whole(&staging);
+    if !succeeded {
+        let log = fs::read_to_string(staging.join("debootstrap/debootstrap.log")).unwrap_or_default();
         let tail: Vec<&str> = log.lines().rev().take(5).collect();
         let tail: Vec<&str> = tail.into_iter().rev().collect();
-        let _ = fs::remove_dir_all(&building);
+        let _ = fs::remove_dir_all(&staging);
         return Err(format!("debootstrap failed\n{}", tail.join("\n")));
     }
-    if place.exists() {
-        fs::remove_dir_all(&place).map_err(|error| format!("{}: {error}", place.display()))?;
+    if destination.exists() {
+        fs::remove_dir_all(&destination).map_err(|error| format!("{}: {error}", destination.display()))?;
     }
-    fs::rename(&building, &place).map_err(|error| format!("{}: {error}", place.display()))
+    fs::rename(&staging, &destination).map_err(|error| format!("{}: {error}", destination.display()))
 }
 
 fn apt_setting(name: &str) -> Option<String> {
@@ -170,7 +169,7 @@ fn apt_setting(name: &str) -> Option<String> {
     text.split('"').nth(1).filter(|value| !value.is_empty()).map(str::to_owned)
 }
 
-/// The first Debian archive in apt's sources.
+/// Returns the first Debian mirror in the apt sources.
 fn mirror() -> Option<String> {
     let mut files = vec![PathBuf::from("/etc/apt/sources.list")];
     if let Ok(folder) = fs::read_dir("/etc/apt/sources.list.d") {
@@ -180,7 +179,7 @@ fn mirror() -> Option<String> {
     files.iter().filter_map(|file| fs::read_to_string(file).ok()).find_map(|text| mirror_in(&text))
 }
 
-/// Reads both forms: one line an entry, and deb822's `URIs:` fields.
+/// Finds a mirror in either source format: one-line entries or deb822 `URIs:` fields.
 fn mirror_in(sources: &str) -> Option<String> {
     sources
         .lines()
@@ -197,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_mirror_in_both_forms() {
+    fn finds_mirror_in_both_source_formats() {
         let new = "Types: deb\n# http://snapshot.debian.org/archive/debian/2025\n\
                    URIs: http://deb.debian.org/debian\nSuites: bookworm\n";
         assert_eq!(mirror_in(new).as_deref(), Some("http://deb.debian.org/debian"));
@@ -208,14 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn knows_what_apt_could_have_brought() {
+    fn recognises_installable_tools() {
         assert!(installable("erl"));
         assert!(installable("otp29 (sid tree)"));
         assert!(!installable("docker"));
     }
 
     #[test]
-    fn a_half_made_tree_is_not_whole() {
+    fn partly_built_chroot_is_incomplete() {
         let folder = tempfile::tempdir().unwrap();
         assert!(!is_whole(folder.path()));
         fs::create_dir_all(folder.path().join("usr/bin")).unwrap();
