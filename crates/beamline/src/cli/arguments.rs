@@ -14,45 +14,88 @@ pub(crate) use super::{
     visit::VisitArguments,
 };
 
-const AFTER: &str = "\
+const MAIN_HELP: &str = "\
 Examples:
-  beamline rpc app_b@127.0.0.1 'AppB.hello()'    evaluate an expression, print its value
-  beamline rpc @all 'Node.self()' --via app_a    the same at each node of a cluster
-  beamline shell --remsh app_b@127.0.0.1         a prompt at a node
-  beamline nodes app_a                           whom does app_a on this host see?
-  beamline observer app_a                        the cluster of app_a, in this terminal
-  beamline dashboard app_a --open                the cluster of app_a, in the browser
-  beamline notebook incident.livemd --node app_a run code at app_a, and keep it in a file
-  beamline node --name me@127.0.0.1              be a node, until Ctrl-C
-  beamline doctor app_b@127.0.0.1                why can I not reach it?
-  beamline env                                   which settings does a node take from the environment?
+  beamline rpc app_b@127.0.0.1 'AppB.hello()'   Evaluate an expression
+  beamline rpc @all 'Node.self()' --via app_a   Evaluate it on every node
+  beamline shell --remsh app_b@127.0.0.1        Open a remote shell
+  beamline nodes app_a                          List the peers of a local node
+  beamline observer app_a                       Monitor from the terminal
+  beamline dashboard app_a --open               Monitor from a browser
+  beamline notebook ops.livemd --node app_a     Open a notebook on app_a
+  beamline node --name me@127.0.0.1             Run a node until Ctrl-C
+  beamline doctor app_b@127.0.0.1               Diagnose connection problems
+  beamline env                                  Show environment settings
 
-Exit codes: 0 done, 1 the expression failed, 2 wrong usage, 69 node unreachable, 75 timeout,
-77 cookie rejected, 78 something on this machine is not set up";
+Exit codes:
+  0   Success
+  1   The expression failed
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error";
 
-const DOCTOR: &str = "\
-The ladder: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy. A rung that fails skips those that need it.
-Exit codes: 0 no errors, 1 errors, 2 wrong usage, 3 could not finish";
+const RPC_HELP: &str = "\
+Examples:
+  beamline rpc app_a 'Node.list()'              Evaluate on a local node
+  beamline rpc app_a 'Node.list()' -o json      Print the result as JSON
+  beamline rpc app@db1 < script.exs             Read the expression from stdin
+  beamline rpc @all 'Node.self()' --via app_a   Evaluate on every node";
+
+const SHELL_HELP: &str = "\
+Examples:
+  beamline shell --remsh app@db1       Open a shell on a running node
+  beamline shell --name me@127.0.0.1   Start a new node with a shell";
+
+const DOCTOR_HELP: &str = "\
+Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy.
+When a check fails, the checks that depend on it are skipped.
+
+Examples:
+  beamline doctor                      Check every node on this machine
+  beamline doctor app@db1 app@db2      Check two nodes and their connection
+  beamline doctor app@db1 --wait 60s   Retry until the node passes
+  beamline doctor --explain BL501      Explain a diagnostic code
+
+Exit codes:
+  0  No errors (there may be warnings)
+  1  Errors found
+  2  Invalid arguments
+  3  The checks could not finish";
 
 #[cfg(feature = "cli")]
-const NOTEBOOK_RUN: &str = "\
-Exit codes: 0 all cells gave values, 1 one failed, 2 wrong usage, 69 node unreachable or lost, 75 the time was over,
-77 cookie rejected, 78 something on this machine is not set up";
+const NOTEBOOK_RUN_HELP: &str = "\
+Exit codes:
+  0   All cells succeeded
+  1   A cell failed
+  2   Invalid arguments
+  69  Node unreachable or connection lost
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error";
 
 #[cfg(feature = "cli")]
-const NOTEBOOK: &str = "\
+const NOTEBOOK_HELP: &str = "\
+Opening a notebook does not run its cells. Anyone with the printed link can run
+code on every node that accepts the cookie.
+
 Examples:
-  beamline notebook incident.livemd --node app_a --open    a file, whose cells run at app_a
-  beamline notebook notebooks/                             all notebooks of a folder
-  beamline notebook @new                                   a new one, in this folder
-  beamline notebook run check.livemd --node app_a          all its cells once, without a browser
+  beamline notebook ops.livemd --node app_a --open   Open a notebook on app_a
+  beamline notebook notebooks/                       Browse a folder
+  beamline notebook @new                             Create a notebook here
+  beamline notebook run check.livemd --node app_a    Run without a browser
 
-Nothing runs until it is asked for. Whoever has the printed address can run code at the nodes that the cookie opens.
-Exit codes: 2 wrong usage, 69 node unreachable, 75 timeout, 77 cookie rejected, 78 something on this machine is not set up";
+Exit codes:
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error";
 
-/// Talk to a cluster of Rust, Elixir and Erlang nodes, or be one of its nodes
+/// Inspect, debug and join clusters of Rust, Elixir and Erlang nodes
 #[derive(Debug, Parser)]
-#[command(name = "beamline", version, after_help = AFTER, arg_required_else_help = true)]
+#[command(name = "beamline", version, after_help = MAIN_HELP, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -60,37 +103,38 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Evaluate an expression at a node and print its value
+    /// Evaluate an Elixir expression on a node and print the result
+    #[command(after_help = RPC_HELP)]
     Rpc(Rpc),
-    /// Open a prompt at a node, or at one of its own
-    #[command(visible_alias = "remsh")]
+    /// Open an interactive shell on a remote node or a new local node
+    #[command(visible_alias = "remsh", after_help = SHELL_HELP)]
     Shell(Box<ShellArguments>),
     /// List the nodes that a node is connected to
     Nodes(Target),
-    /// Ask whether a node answers: pong or pang
+    /// Check whether a node is reachable (prints pong or pang)
     Ping(Target),
-    /// Show how a node finds its cluster
+    /// Inspect peer discovery on a Beamline node
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Find out why a node cannot be reached, or does not join
+    /// Diagnose why a node is unreachable or does not join its cluster
     Doctor(Box<Doctor>),
-    /// Show the cluster in this terminal
+    /// Monitor a cluster in the terminal
     #[cfg(feature = "cli")]
     Observer(Box<ObserverArguments>),
-    /// Show the cluster in the browser
+    /// Monitor a cluster in the browser
     #[cfg(feature = "cli")]
     Dashboard(Box<DashboardArguments>),
-    /// Open notebooks in the browser
+    /// Edit and run Livebook notebooks
     #[cfg(feature = "cli")]
     Notebook(Box<NotebookArguments>),
-    /// Look through manifests for Kubernetes
+    /// Check Kubernetes manifests for clustering mistakes
     #[command(subcommand, name = "k8s")]
     K8s(K8sCommand),
-    /// Be a plain node until Ctrl-C
+    /// Run a standalone node until you press Ctrl-C
     Node(Plain),
-    /// Show the settings that nodes take from environment variables
+    /// Show the settings that a node reads from the environment
     Env(EnvArguments),
-    /// Serve as epmd, or ask the one that runs (options as the original takes them)
+    /// Run or query the Erlang port mapper (takes the same options as epmd)
     #[command(disable_help_flag = true)]
     Epmd {
         /// See `beamline epmd -help`
@@ -99,10 +143,10 @@ pub(crate) enum Command {
     },
 }
 
-/// The settings in the environment.
+/// The arguments of `beamline env`.
 #[derive(Debug, Args)]
 pub(crate) struct EnvArguments {
-    /// The output format
+    /// Output format
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
     pub(crate) output: EnvFormat,
 }
@@ -110,7 +154,7 @@ pub(crate) struct EnvArguments {
 /// The output format of `env`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum EnvFormat {
-    /// A table
+    /// Human-readable table
     Text,
     /// One JSON document
     Json,
@@ -118,139 +162,140 @@ pub(crate) enum EnvFormat {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Topologies, what each last heard and when, and how it is with each peer
+    /// Show discovery settings, the last result, and the state of each peer
     Status(Target),
 }
 
 #[cfg(feature = "cli")]
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotebookCommand {
-    /// Run all cells of a file once; exits with 1 if one fails
-    #[command(after_help = NOTEBOOK_RUN)]
+    /// Run every cell of a notebook without a browser
+    #[command(after_help = NOTEBOOK_RUN_HELP)]
     Run(Box<NotebookRun>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum K8sCommand {
-    /// Find what will keep the nodes of a folder of manifests apart; exits with 1 if something does
+    /// Find mistakes that would prevent nodes from connecting (exits with 1 on errors)
     Check(K8sCheck),
 }
 
-/// A doctor's visit.
+/// The arguments of `beamline doctor`.
 #[derive(Debug, Args)]
-#[command(after_help = DOCTOR)]
+#[command(after_help = DOCTOR_HELP)]
 pub(crate) struct Doctor {
-    /// The nodes: NAME@HOST, or NAME alone for one of this host; several are to be of one cluster [default: all that the epmd of
-    /// this host knows]
+    /// Nodes to check, as NAME@HOST or just NAME for a local node. If you list several, they must be connected to each
+    /// other [default: all nodes registered with the local epmd]
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
     pub(crate) cookie: CookieArguments,
-    /// Look as this node, hidden, and not as a guest: would a node of this name get in?
+    /// Connect as a hidden node with this name, to test whether the name is accepted
     #[arg(long, value_name = "NAME@HOST")]
     pub(crate) name: Option<String>,
-    /// The same with a short host name; this machine's is added if there is none
+    /// Like --name, but with a short host name. The host defaults to this machine
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub(crate) sname: Option<String>,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     #[command(flatten)]
     pub(crate) topologies: TopologyFlags,
-    /// How long everything may take, for each node; a step has a quarter of it
+    /// Time limit for each node. A single step may take a quarter of it
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = time)]
     pub(crate) timeout: Duration,
-    /// Try again until there are no errors, for so long
+    /// Retry for up to this long, until there are no errors
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) wait: Option<Duration>,
-    /// The form of the report
-    #[arg(short, long, value_enum, value_name = "FORM", default_value = "text")]
+    /// Output format
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
     pub(crate) output: ReportForm,
-    /// Show what was seen of what is well, too
+    /// Also show details of checks that passed
     #[arg(short, long)]
     pub(crate) verbose: bool,
-    /// Only these checks: rungs (dns, cookie), codes (BL501), or beginnings of codes (BL5)
+    /// Report only these checks. Takes a comma-separated list of names (dns), codes (BL501) or code prefixes (BL5)
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
-    /// All but these
+    /// Skip these checks. Takes the same values as --only
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     pub(crate) skip: Vec<String>,
-    /// Plain characters
+    /// Use ASCII instead of Unicode symbols
     #[arg(long)]
     pub(crate) ascii: bool,
-    /// Explain a code, and look at nothing
+    /// Explain a diagnostic code, such as BL501, and exit
     #[arg(long, value_name = "CODE", conflicts_with = "list")]
     pub(crate) explain: Option<String>,
-    /// List all codes, and look at nothing
+    /// List all diagnostic codes and exit
     #[arg(long)]
     pub(crate) list: bool,
 }
 
-/// The form of a report. The exit code does not depend on it.
+/// The output format of `doctor`. It does not affect the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum ReportForm {
-    /// For people
+    /// Human-readable report
     Text,
-    /// One line a finding
+    /// One line per finding
     Short,
     /// One JSON document
     Json,
 }
 
-/// A folder of manifests.
+/// The arguments of `beamline k8s check`.
 #[derive(Debug, Args)]
 pub(crate) struct K8sCheck {
-    /// The folder; its .yaml and .yml files are read
+    /// Folder that contains the .yaml and .yml manifests
     #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
-    /// The topologies that the nodes use [default: what LIBCLUSTER_STRATEGY says in the manifests]
+    /// Discovery configuration that the nodes use [default: LIBCLUSTER_STRATEGY in the manifests]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 }
 
-/// A shell; the flags are iex's.
+/// The arguments of `beamline shell`, which match the flags of `iex`.
 #[derive(Debug, Args)]
 pub(crate) struct ShellArguments {
-    /// The node to look at: NAME@HOST, or NAME alone for a node of this host
+    /// Open the shell on this node, given as NAME@HOST or just NAME for a local node
     #[arg(long, value_name = "NODE")]
     pub(crate) remsh: Option<String>,
-    /// The shell's own name with its full host name or address [default with --remsh: one that NODE gives it]
+    /// Name of the shell's node, with a full host name or IP address [default with --remsh: assigned by the remote
+    /// node]
     #[arg(long, value_name = "NAME@HOST")]
     pub(crate) name: Option<String>,
-    /// The shell's own name with a short host name
+    /// Like --name, but with a short host name. The host defaults to this machine
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub(crate) sname: Option<String>,
     #[command(flatten)]
     pub(crate) cookie: CookieArguments,
-    /// Do not show up in the others' lists of nodes; always so with --remsh
+    /// Run as a hidden node, which does not appear in Node.list(). Implied by --remsh
     #[arg(long)]
     pub(crate) hidden: bool,
-    /// Flags as for erl: '-dist_listen false -erl_epmd_port 9000'
+    /// Flags in erl syntax, such as '-dist_listen false -erl_epmd_port 9000'
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     pub(crate) erl: Option<ErlFlags>,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
-    /// Keep no history of what is entered
+    /// Do not save the command history
     #[arg(long)]
     pub(crate) no_history: bool,
 }
 
-/// A notebook that is run once.
+/// The arguments of `beamline notebook run`.
 #[cfg(feature = "cli")]
 #[derive(Debug, Args)]
 pub(crate) struct NotebookRun {
-    /// The notebook, a .livemd file; it is not changed
+    /// The .livemd file to run. The file is not modified
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Where its cells run: NAME@HOST, or NAME alone for a node of this host [default: a node of the program's own]
+    /// Run the cells on this node, given as NAME@HOST or just NAME for a local node [default: a temporary node]
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) node: Option<String>,
-    /// Bind a variable, which all cells see, to a text
-    #[arg(long = "set", value_name = "NAME=TEXT", value_parser = binding)]
+    /// Define a string variable for all cells. Can be repeated
+    #[arg(long = "set", value_name = "NAME=TEXT", value_parser = parse_binding)]
     pub(crate) set: Vec<(String, String)>,
-    /// What is written to stdout [default: nothing]
-    #[arg(short, long, value_enum, value_name = "FORM")]
+    /// Print the results to stdout in this format [default: no output]
+    #[arg(short, long, value_enum, value_name = "FORMAT")]
     pub(crate) output: Option<NotebookForm>,
-    /// How long all cells together may take: 30s, 10m [default: as long as they take]
+    /// Time limit for the whole notebook, such as 30s or 10m [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
@@ -259,29 +304,29 @@ pub(crate) struct NotebookRun {
     pub(crate) ports: PortArguments,
 }
 
-/// What is written of a notebook that was run. The exit code does not depend on it.
+/// The output format of `notebook run`. It does not affect the exit code.
 #[cfg(feature = "cli")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NotebookForm {
-    /// The notebook with what its cells gave
+    /// The notebook, including cell outputs
     Livemd,
     /// One JSON document
     Json,
-    /// JUnit's XML, for CI
+    /// JUnit XML, for CI
     Junit,
 }
 
-/// `NAME=TEXT`
+/// Parses `NAME=TEXT`.
 #[cfg(feature = "cli")]
-fn binding(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("write NAME=TEXT")?;
+fn parse_binding(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=TEXT")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
-/// Notebooks.
+/// The arguments of `beamline notebook`.
 #[cfg(feature = "cli")]
 #[derive(Debug, Args)]
-#[command(after_help = NOTEBOOK, args_conflicts_with_subcommands = true)]
+#[command(after_help = NOTEBOOK_HELP, args_conflicts_with_subcommands = true)]
 pub(crate) struct NotebookArguments {
     #[command(subcommand)]
     pub(crate) command: Option<NotebookCommand>,
@@ -289,15 +334,14 @@ pub(crate) struct NotebookArguments {
     pub(crate) opened: Opened,
 }
 
-/// What is opened in the browser.
+/// The arguments for serving notebooks to a browser.
 #[cfg(feature = "cli")]
 #[derive(Debug, Args)]
 pub(crate) struct Opened {
-    /// A notebook (.livemd), a folder of them, or @new
+    /// A .livemd file, a folder of notebooks, or @new to create a notebook
     #[arg(value_name = "FILE|FOLDER|@new", default_value = ".")]
     pub(crate) path: String,
-    /// Attach notebooks to this node when they are opened: NAME@HOST, or NAME alone for one of this host [default: each is
-    /// attached in the browser]
+    /// Attach notebooks to this node, given as NAME@HOST or just NAME for a local node [default: choose in the browser]
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) node: Option<String>,
     #[command(flatten)]
@@ -306,7 +350,7 @@ pub(crate) struct Opened {
     pub(crate) site: SiteArguments,
 }
 
-/// A plain node.
+/// The arguments of `beamline node`.
 #[derive(Debug, Args)]
 pub(crate) struct Plain {
     #[command(flatten)]
@@ -315,10 +359,10 @@ pub(crate) struct Plain {
     pub(crate) topologies: TopologyFlags,
 }
 
-/// Which node to talk to, and how.
+/// The arguments of commands that query a single node.
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// The node: NAME@HOST, or NAME alone for a node of this host
+    /// Target node, as NAME@HOST or just NAME for a local node
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) node: String,
     #[command(flatten)]
@@ -327,81 +371,81 @@ pub(crate) struct Target {
 
 #[derive(Debug, Args)]
 pub(crate) struct Rpc {
-    /// The node: NAME@HOST, or NAME alone for a node of this host; @all for each node of a cluster
+    /// Target node, as NAME@HOST or just NAME for a local node. Use @all for every node in a cluster
     #[arg(value_name = "NODE")]
     pub(crate) node: String,
-    /// An Elixir expression: 'AppB.hello()', 'Enum.sort(Node.list())' [default: what stdin has]
+    /// Elixir expression, such as 'Enum.sort(Node.list())' [default: read from stdin]
     #[arg(value_name = "EXPR")]
     pub(crate) expression: Option<String>,
-    /// How the value is written
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub(crate) output: Written,
-    /// With @all: the node that is asked who else there is
+    /// With @all, get the list of cluster members from this node
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) via: Option<String>,
     #[command(flatten)]
     pub(crate) way: Way,
 }
 
-/// How `rpc` writes a value.
+/// The output format of `rpc`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum Written {
-    /// As Elixir's inspect
+    /// Elixir syntax, like inspect/1
     #[default]
     Elixir,
-    /// As Erlang's ~p
+    /// Erlang syntax, like ~p
     Erlang,
-    /// Atoms and binaries as strings, tuples as arrays
+    /// JSON, with atoms and binaries as strings and tuples as arrays
     Json,
 }
 
-/// How to reach the target.
+/// The arguments that control the connection to the target node.
 #[derive(Debug, Args)]
 pub(crate) struct Way {
     #[command(flatten)]
     pub(crate) cookie: CookieArguments,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
-    /// How long all of it may take, connecting and the answer: 5s, 500ms, 1m
+    /// Total time limit for connecting and getting the reply, such as 500ms, 5s or 1m
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = time)]
     pub(crate) timeout: Duration,
 }
 
-/// Where the cookie comes from. Without either: BEAMLINE_COOKIE, RELEASE_COOKIE, ~/.erlang.cookie.
+/// The cookie flags. The fallbacks are BEAMLINE_COOKIE, RELEASE_COOKIE and ~/.erlang.cookie, in that order.
 #[derive(Debug, Args)]
 pub(crate) struct CookieArguments {
-    /// The cluster's cookie; others on this machine can see it in the list of processes
+    /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
     #[arg(long, value_name = "COOKIE")]
     pub(crate) cookie: Option<String>,
-    /// A file with the cookie, that only its owner or its group can read [default: ~/.erlang.cookie]
+    /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
     #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
     pub(crate) cookie_file: Option<PathBuf>,
 }
 
-/// Where nodes are found.
+/// The flags that control how a node's port is found.
 #[derive(Debug, Args)]
 pub(crate) struct PortArguments {
-    /// The port of epmd
+    /// Port that epmd listens on [default: 4369]
     #[arg(long, value_name = "PORT", env = "ERL_EPMD_PORT")]
     pub(crate) epmd_port: Option<u16>,
-    /// Ask no epmd, nodes listen on this port
+    /// Skip epmd and connect to nodes on this port
     #[arg(long, value_name = "PORT")]
     pub(crate) peer_port: Option<u16>,
 }
 
-/// `5s`, `500ms`, `1m`, or seconds without a unit.
+/// Parses a duration such as `500ms`, `5s` or `1m`. A number without a unit is in seconds.
 pub(super) fn time(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
-    let number: u64 = digits.parse().map_err(|_| "not a time; write 5s, 500ms or 1m".to_owned())?;
+    let number: u64 = digits.parse().map_err(|_| "expected a duration such as 500ms, 5s or 1m".to_owned())?;
     match &text[digits.len()..] {
         "ms" => Ok(Duration::from_millis(number)),
         "" | "s" => Ok(Duration::from_secs(number)),
         "m" => Ok(Duration::from_secs(number.saturating_mul(60))),
-        unit => Err(format!("the unit {unit:?} is none of ms, s, m")),
+        unit => Err(format!("unknown unit {unit:?}; use ms, s or m")),
     }
 }
 
-/// The flags of a node that a tool starts for itself, without a name.
+/// Returns the flags for a command's hidden, unnamed client node.
 pub(crate) fn tool_flags(cookie: &CookieArguments, ports: &PortArguments) -> NodeFlags {
     NodeFlags {
         name: None,
@@ -422,15 +466,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_definition_is_sound() {
+    fn clap_definition_is_valid() {
         Arguments::command().debug_assert();
     }
 
     #[test]
-    fn help_answers_the_first_question_first() {
+    fn help_shows_summary_commands_and_examples() {
         let help = Arguments::command().render_help().to_string();
         let first: Vec<&str> = help.lines().take(3).collect();
-        assert_eq!(first[0], "Talk to a cluster of Rust, Elixir and Erlang nodes, or be one of its nodes");
+        assert_eq!(first[0], "Inspect, debug and join clusters of Rust, Elixir and Erlang nodes");
         assert_eq!(first[2], "Usage: beamline <COMMAND>");
         let commands: Vec<&str> = help
             .lines()
@@ -439,23 +483,23 @@ mod tests {
             .take_while(|line| !line.is_empty())
             .filter_map(|line| line.split_whitespace().next())
             .collect();
-        let whole = if cfg!(feature = "cli") { &["observer", "dashboard", "notebook"][..] } else { &[] };
+        let optional = if cfg!(feature = "cli") { &["observer", "dashboard", "notebook"][..] } else { &[] };
         let before = ["rpc", "shell", "nodes", "ping", "cluster", "doctor"];
-        assert_eq!(commands, [&before, whole, &["k8s", "node", "env", "epmd", "help"]].concat());
+        assert_eq!(commands, [&before, optional, &["k8s", "node", "env", "epmd", "help"]].concat());
         assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");
     }
 
     #[test]
-    fn reads_command_lines() {
+    fn parses_command_lines() {
         let read = |line: &str| Arguments::try_parse_from(line.split_whitespace());
         let Command::Rpc(rpc) = read("beamline rpc b AppB.hello --timeout 500ms --cookie c").unwrap().command else {
-            panic!("not rpc");
+            panic!("expected the rpc command");
         };
         assert_eq!((rpc.node.as_str(), rpc.expression.as_deref()), ("b", Some("AppB.hello")));
         assert_eq!(rpc.output, Written::Elixir);
         assert_eq!(rpc.way.timeout, Duration::from_millis(500));
         let Command::Epmd { arguments } = read("beamline epmd -port 1 -names").unwrap().command else {
-            panic!("not epmd");
+            panic!("expected the epmd command");
         };
         assert_eq!(arguments, ["-port", "1", "-names"]);
         assert!(read("beamline node").is_err());

@@ -1,36 +1,53 @@
-//! `beamline cluster status NODE`: asks a node that has a cluster, and prints the answer for people.
+//! `beamline cluster status NODE`: prints the discovery status of a Beamline node.
 
 use std::time::Duration;
 
 use beamline::cluster::MODULE;
+use beamline::node::{CallError, Node, NodeName};
 use beamline::term::{Atom, Term};
+use beamline_console::Kind;
 
 use super::arguments::Target;
 use super::exit::Exit;
 use super::remote::{ask, print};
 
-/// Asks, and prints.
+/// Queries the node and prints each of its topologies.
 pub(crate) async fn status(target: &Target) -> Exit {
-    ask(&target.node, &target.way, async |node, peer| {
-        let topologies: Vec<Term> = node.call(peer, (MODULE, "status"), ()).timeout(target.way.timeout).await?;
-        if topologies.is_empty() {
-            print("no topologies");
+    let timeout = target.way.timeout;
+    let mut exit = Exit::Ok;
+    let connection_exit = ask(&target.node, &target.way, async |node, peer| {
+        match node.call::<Vec<Term>>(peer, (MODULE, "status"), ()).timeout(timeout).await {
+            Ok(topologies) if topologies.is_empty() => print("no topologies"),
+            Ok(topologies) => topologies.iter().flat_map(lines).for_each(|line| print(&line)),
+            Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => {
+                eprintln!("{}", explain_missing_status(node, peer, timeout).await?);
+                exit = Exit::Remote;
+            }
+            Err(error) => return Err(error),
         }
-        topologies.iter().flat_map(lines).for_each(|line| print(&line));
         Ok(())
     })
-    .await
+    .await;
+    if connection_exit == Exit::Ok { exit } else { connection_exit }
 }
 
-/// One topology: what it heard, then its peers.
+/// Explains why `peer` does not export the status function.
+async fn explain_missing_status(node: &Node, peer: &NodeName, timeout: Duration) -> Result<String, CallError> {
+    Ok(match Kind::of(node, peer, timeout).await? {
+        Kind::Rust => format!("{peer} has no discovery status. Check that its program starts a `Cluster`."),
+        _ => format!("{peer} is not a Beamline node. `cluster status` only works for Rust nodes."),
+    })
+}
+
+/// Formats one topology: its last discovery result, any errors, then its peers.
 fn lines(topology: &Term) -> Vec<String> {
     let mut lines =
-        vec![format!("{} ({}): {}", text(topology, "topology"), text(topology, "strategy"), heard(topology))];
+        vec![format!("{} ({}): {}", text(topology, "topology"), text(topology, "strategy"), last_result(topology))];
     if let Some(error) = get(topology, "last_error").filter(|error| error.as_map().is_some()) {
-        lines.push(format!("  kept, {} ago: {}", age(error), text(error, "reason")));
+        lines.push(format!("  failed {} ago (last result kept): {}", age(error), text(error, "reason")));
     }
     for rejected in get(topology, "rejected").and_then(Term::as_list).into_iter().flat_map(|list| list.iter()) {
-        lines.push(format!("  rejected, {} ago: {}", age(&rejected), text(&rejected, "reason")));
+        lines.push(format!("  rejected {} ago: {}", age(&rejected), text(&rejected, "reason")));
     }
     for peer in get(topology, "peers").and_then(Term::as_list).into_iter().flat_map(|peers| peers.iter()) {
         let peer = &*peer;
@@ -40,8 +57,8 @@ fn lines(topology: &Term) -> Vec<String> {
             state => state,
         };
         let next = milliseconds(peer, "next").map(|time| match state {
-            "leaving" => format!(", disconnected in {}", shown(time)),
-            _ => format!(", next try in {}", shown(time)),
+            "leaving" => format!(", disconnecting in {}", format_duration(time)),
+            _ => format!(", retrying in {}", format_duration(time)),
         });
         let failure = Some(text(peer, "last_failure")).filter(|failure| *failure != "nil" && !failure.is_empty());
         let failure = failure.map(|failure| format!(": {failure}"));
@@ -50,15 +67,15 @@ fn lines(topology: &Term) -> Vec<String> {
     lines
 }
 
-fn heard(topology: &Term) -> String {
-    let of = |key| get(topology, key).filter(|value| value.as_map().is_some());
-    match (of("last_answer"), of("last_sighting")) {
+fn last_result(topology: &Term) -> String {
+    let section = |key| get(topology, key).filter(|value| value.as_map().is_some());
+    match (section("last_answer"), section("last_sighting")) {
         (Some(answer), _) => {
             let count = get(answer, "nodes").and_then(Term::as_list).map_or(0, |nodes| nodes.len());
-            format!("{count} {}, answered {} ago", if count == 1 { "node" } else { "nodes" }, age(answer))
+            format!("{count} {}, updated {} ago", if count == 1 { "node" } else { "nodes" }, age(answer))
         }
-        (None, Some(sighting)) => format!("last heard of a node {} ago", age(sighting)),
-        (None, None) => "nothing heard yet".to_owned(),
+        (None, Some(announcement)) => format!("last discovered a node {} ago", age(announcement)),
+        (None, None) => "no results yet".to_owned(),
     }
 }
 
@@ -75,10 +92,10 @@ fn milliseconds(term: &Term, key: &str) -> Option<Duration> {
 }
 
 fn age(term: &Term) -> String {
-    milliseconds(term, "age").map_or_else(|| "?".to_owned(), shown)
+    milliseconds(term, "age").map_or_else(|| "?".to_owned(), format_duration)
 }
 
-fn shown(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     format!("{:.1}s", time.as_secs_f64())
 }
 
@@ -89,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topology_for_people() {
+    fn formats_topology_status() {
         let status = term!(%{
             topology: "fixed",
             strategy: "Cluster.Strategy.Epmd",
@@ -104,15 +121,15 @@ mod tests {
             ]
         });
         let expected = [
-            "fixed (Cluster.Strategy.Epmd): 2 nodes, answered 1.5s ago",
-            "  kept, 0.2s ago: no DNS",
-            "  rejected, 60.0s ago: another secret",
+            "fixed (Cluster.Strategy.Epmd): 2 nodes, updated 1.5s ago",
+            "  failed 0.2s ago (last result kept): no DNS",
+            "  rejected 60.0s ago: another secret",
             "  a@h connected, hidden",
-            "  b@h waiting, next try in 2.0s: it is down",
-            "  c@h leaving, disconnected in 0.1s",
+            "  b@h waiting, retrying in 2.0s: it is down",
+            "  c@h leaving, disconnecting in 0.1s",
         ];
         assert_eq!(lines(&status), expected);
-        // Another node may answer anything.
-        assert_eq!(lines(&term!(:junk)), [" (): nothing heard yet"]);
+        // A malformed reply must not cause a panic.
+        assert_eq!(lines(&term!(:junk)), [" (): no results yet"]);
     }
 }

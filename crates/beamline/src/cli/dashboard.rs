@@ -1,4 +1,4 @@
-//! `beamline dashboard`: the cluster of some nodes in the browser, seen from a hidden node of the program's own.
+//! `beamline dashboard`: serves the web dashboard, using a hidden node to observe the cluster.
 
 use beamline::node::epmd::DEFAULT_PORT;
 use beamline_doctor::Options;
@@ -6,12 +6,12 @@ use beamline_web::{Recording, Web};
 
 use super::arguments::DashboardArguments;
 use super::doctor::cookies;
-use super::exit::Exit;
-use super::nodes::{Unknown, named_or_here};
+use super::exit::{Exit, fail};
+use super::nodes::named_or_here;
 use super::site::Prepared;
-use super::visit::visit;
+use super::visit::start_client;
 
-/// Serves until Ctrl-C.
+/// Serves the dashboard until Ctrl-C.
 pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
     match prepare_and_serve(arguments).await {
         Ok(()) => Exit::Ok,
@@ -22,18 +22,16 @@ pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
 async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
     let prepared = Prepared::new(&arguments.site).await?;
     let epmd_port = arguments.visit.ports.epmd_port.unwrap_or(DEFAULT_PORT);
-    let targets = named_or_here(&arguments.nodes, &arguments.visit.ports, "dashboard").await.map_err(|unknown| {
-        eprintln!("{unknown}");
-        if matches!(unknown, Unknown::Name(_)) { Exit::Usage } else { Exit::Unreachable }
+    let targets = named_or_here(&arguments.nodes, &arguments.visit.ports, "dashboard").await.map_err(|error| {
+        fail(&error, error.exit_code())
     })?;
-    // Before the node, which asks for its counters when it starts.
+    // Start recording first, because the node registers its metrics when it starts.
     let recording = Recording::begin().map_err(|error| {
-        eprintln!("{error}");
-        Exit::Config
+        fail(&error, Exit::Config)
     })?;
     let mut doctor = Options::new(cookies(&arguments.visit.cookie));
     (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.visit.ports.peer_port);
-    let node = visit(arguments.visit, &targets, "dashboard").await?;
+    let node = start_client(arguments.visit, &targets, "dashboard").await?;
     let mut web = targets.into_iter().fold(Web::new(&node), Web::target);
     web = web.doctor(doctor).metrics(move || recording.render());
     if arguments.reveal {

@@ -1,24 +1,24 @@
-//! `beamline doctor`: the checks of `beamline-doctor` with what the flags, the environment and the files say.
+//! `beamline doctor`: builds the doctor's options from flags, files and the environment, and prints its report.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use beamline::cluster::Topologies;
 use beamline::flags::{cookie, short_host};
-use beamline::node::NodeName;
+use beamline::node::{NodeName, ErrorChain};
 use beamline::node::epmd::DEFAULT_PORT;
 use beamline_doctor::render::{self, Look};
 use beamline_doctor::{Code, Cookies, Examination, Options, Selection, Source, Summary};
 
 use super::arguments::{CookieArguments, Doctor, PortArguments, ReportForm};
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::nodes::{Unknown, named_or_here, with_host};
 use super::remote::{print, write};
 
-/// Between two tries of `--wait`.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The delay between attempts with `--wait`.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Examines, and prints the report.
+/// Runs the checks and prints the report.
 pub(crate) async fn run(arguments: Box<Doctor>) -> Exit {
     if let Some(id) = &arguments.explain {
         return explain(id);
@@ -37,74 +37,71 @@ pub(crate) async fn run(arguments: Box<Doctor>) -> Exit {
             return Exit::Usage;
         }
     };
-    let all = match waiting(options, &arguments).await {
-        Ok(all) => all,
-        Err(unknown) => {
-            eprintln!("{unknown}");
-            return if matches!(unknown, Unknown::Name(_)) { Exit::Usage } else { Exit::Unfinished };
-        }
+    let examinations = match examine_with_retries(options, &arguments).await {
+        Ok(examinations) => examinations,
+        Err(error) => return fail(&error, if matches!(error, Unknown::Name(_)) { Exit::Usage } else { Exit::Unfinished }),
     };
     let report = match arguments.output {
-        ReportForm::Text => render::text(&all, look(&arguments)),
-        ReportForm::Short => render::short(&all),
-        ReportForm::Json => render::json(&all),
+        ReportForm::Text => render::text(&examinations, text_style(&arguments)),
+        ReportForm::Short => render::short(&examinations),
+        ReportForm::Json => render::json(&examinations),
     };
     write(&report);
-    match Summary::of(&all).exit_code() {
+    match Summary::of(&examinations).exit_code() {
         0 => Exit::Ok,
         1 => Exit::Remote,
         _ => Exit::Unfinished,
     }
 }
 
-/// One try, or many until there is no error or the time is over.
-async fn waiting(mut options: Options, arguments: &Doctor) -> Result<Vec<Examination>, Unknown> {
-    let (begin, wait) = (Instant::now(), arguments.wait.unwrap_or_default());
-    let told = std::io::stderr().is_terminal();
-    let mut number = 1;
+/// Runs the checks once or, with `--wait`, until they pass or the time runs out.
+async fn examine_with_retries(mut options: Options, arguments: &Doctor) -> Result<Vec<Examination>, Unknown> {
+    let (started, wait) = (Instant::now(), arguments.wait.unwrap_or_default());
+    let show_progress = std::io::stderr().is_terminal();
+    let mut attempt = 1;
     loop {
         let found = examine(&mut options, &arguments.nodes, &arguments.ports).await;
-        let trouble = match &found {
-            Ok(all) => match Summary::of(all) {
+        let status = match &found {
+            Ok(examinations) => match Summary::of(examinations) {
                 summary if summary.exit_code() == 0 => None,
                 summary => Some(format!("{} errors", summary.errors)),
             },
             Err(Unknown::Name(_)) => None,
-            Err(_) => Some("no node of this host is known yet".to_owned()),
+            Err(_) => Some("no local nodes found yet".to_owned()),
         };
-        let left = wait.saturating_sub(begin.elapsed());
-        let Some(trouble) = trouble.filter(|_| !left.is_zero()) else {
-            if told && number > 1 {
-                // Over the line below.
+        let remaining = wait.saturating_sub(started.elapsed());
+        let Some(status) = status.filter(|_| !remaining.is_zero()) else {
+            if show_progress && attempt > 1 {
+                // Clear the progress line.
                 eprint!("\r\x1b[K");
             }
             return found;
         };
-        if told {
-            let sign = ['|', '/', '-', '\\'][number % 4];
-            eprint!("\r\x1b[K{sign} {trouble}; trying again, for {} s more", left.as_secs());
+        if show_progress {
+            let spinner = ['|', '/', '-', '\\'][attempt % 4];
+            eprint!("\r\x1b[K{spinner} {status}; retrying for another {} s", remaining.as_secs());
         }
-        tokio::time::sleep(PAUSE.min(left)).await;
-        number += 1;
+        tokio::time::sleep(RETRY_INTERVAL.min(remaining)).await;
+        attempt += 1;
     }
 }
 
-/// Each node that is named, else each of this host, of which there may be others the next time.
-async fn examine(options: &mut Options, named: &[String], ports: &PortArguments) -> Result<Vec<Examination>, Unknown> {
-    let nodes = named_or_here(named, ports, "doctor").await?;
-    // Those of this host may be of several clusters.
-    options.together = if named.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
+/// Checks the named nodes, or all local nodes. The list is resolved on every attempt, because it can change.
+async fn examine(options: &mut Options, names: &[String], ports: &PortArguments) -> Result<Vec<Examination>, Unknown> {
+    let nodes = named_or_here(names, ports, "doctor").await?;
+    // Local nodes may belong to different clusters.
+    options.together = if names.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
     let doctor = beamline_doctor::Doctor::new(options.clone());
-    let mut all = Vec::new();
+    let mut examinations = Vec::new();
     for node in &nodes {
-        all.push(doctor.examine(node).await);
+        examinations.push(doctor.examine(node).await);
     }
-    Ok(all)
+    Ok(examinations)
 }
 
 fn options(arguments: &Doctor, epmd_port: u16) -> Result<Options, String> {
     let mut options = Options::new(cookies(&arguments.cookie));
-    options.own = own(arguments)?;
+    options.own = local_name(arguments)?;
     options.epmd_port = epmd_port;
     options.peer_port = arguments.ports.peer_port;
     options.timeout = arguments.timeout;
@@ -115,20 +112,20 @@ fn options(arguments: &Doctor, epmd_port: u16) -> Result<Options, String> {
     };
     match read {
         Ok(topologies) => options.topologies = topologies.with_epmd_port(epmd_port),
-        Err(error) => options.wrong_topologies = Some(error.to_string()),
+        Err(error) => options.wrong_topologies = Some(ErrorChain(&error).to_string()),
     }
     Ok(options)
 }
 
-/// As whom to look.
-fn own(arguments: &Doctor) -> Result<Option<NodeName>, String> {
+/// Returns the node name from `--name` or `--sname`.
+fn local_name(arguments: &Doctor) -> Result<Option<NodeName>, String> {
     match (&arguments.name, &arguments.sname) {
-        (Some(name), _) if !name.contains('@') => Err(format!("--name {name} has no host; write it as {name}@HOST")),
+        (Some(name), _) if !name.contains('@') => Err(format!("--name {name} has no host; use {name}@HOST")),
         (Some(name), _) => with_host(name, "").map(Some),
         (None, Some(name)) => {
             let name = with_host(name, &short_host())?;
             if name.is_long() {
-                Err(format!("--sname {name}: a short host has no dots; use --name"))
+                Err(format!("invalid --sname {name}: a short host name cannot contain dots; use --name"))
             } else {
                 Ok(Some(name))
             }
@@ -137,7 +134,7 @@ fn own(arguments: &Doctor) -> Result<Option<NodeName>, String> {
     }
 }
 
-/// The cookies of this machine: the one that counts, and the others.
+/// Collects the cookies on this machine, in order of precedence.
 pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
     let (given, file) = (arguments.cookie.as_deref(), arguments.cookie_file.as_deref());
     let mut found = cookie::survey(given, file, |name| std::env::var(name).ok()).into_iter();
@@ -148,7 +145,7 @@ pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
             let source = Source::new(place, cookie);
             cookies.used = Some(if given.is_some() { source.in_the_open() } else { source });
         }
-        Some((_, Err(error))) => cookies.refused = Some(error.to_string()),
+        Some((_, Err(error))) => cookies.refused = Some(ErrorChain(&error).to_string()),
         None => {}
     }
     let others = found.filter_map(|(place, cookie)| Some(Source::new(place, cookie.ok()?)));
@@ -156,8 +153,8 @@ pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
     cookies
 }
 
-/// Colours where somebody looks who can see them.
-fn look(arguments: &Doctor) -> Look {
+/// Chooses colours and symbols from the flags and the terminal's capabilities.
+fn text_style(arguments: &Doctor) -> Look {
     let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
     let color = set("CLICOLOR_FORCE") || (std::io::stdout().is_terminal() && !dumb && !set("NO_COLOR"));
@@ -171,7 +168,7 @@ fn explain(id: &str) -> Exit {
             Exit::Ok
         }
         None => {
-            eprintln!("there is no code {id:?}; `beamline doctor --list` has all");
+            eprintln!("unknown code {id:?}; run `beamline doctor --list` to see all codes");
             Exit::Usage
         }
     }

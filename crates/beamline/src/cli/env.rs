@@ -1,24 +1,25 @@
-//! `beamline env`: which settings a node takes from environment variables and files, and from which. Cookies are not shown.
+//! `beamline env`: prints the settings that a node reads from the environment, and their sources. Cookies are never
+//! shown.
 
 use beamline::flags::cookie;
 use beamline::node::environment::IgnoredFlag;
 use beamline::node::epmd::DEFAULT_PORT;
-use beamline::node::{Environment, EnvironmentError, Family};
+use beamline::node::{ErrorChain, Environment, EnvironmentError, Family};
 use beamline::term::{Term, term};
 
 use super::arguments::{EnvArguments, EnvFormat};
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::remote::{print, write};
 
 /// One setting, such as the tick time.
 struct Setting {
     name: &'static str,
     value: String,
-    /// The variable, flag or file; `None` for a default.
+    /// The variable, flag or file that set the value, or `None` for a default.
     source: Option<String>,
 }
 
-/// Prints the settings, or what is wrong with them.
+/// Prints the settings, or an error if the environment is invalid.
 pub(crate) fn run(arguments: &EnvArguments) -> Exit {
     let variable = |name: &str| std::env::var(name).ok();
     let read = Environment::from_variables(variable).and_then(|environment| {
@@ -27,10 +28,7 @@ pub(crate) fn run(arguments: &EnvArguments) -> Exit {
     });
     let (settings, environment) = match read {
         Ok(read) => read,
-        Err(error) => {
-            eprintln!("{error}");
-            return Exit::Config;
-        }
+        Err(error) => return fail(&error, Exit::Config),
     };
     match arguments.output {
         EnvFormat::Text => write(&table(&settings, environment.ignored())),
@@ -44,21 +42,21 @@ fn settings(
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Vec<Setting>, EnvironmentError> {
     let flags = environment.flags();
-    let of_flag = |flag: &str| environment.source(flag).map(|source| format!("{flag} in {source}"));
-    let of_variable = |name: &str| variable(name).filter(|value| !value.is_empty()).map(|_| name.to_owned());
-    let yes = |is_set: bool| if is_set { "yes" } else { "no" }.to_owned();
+    let flag_source = |flag: &str| environment.source(flag).map(|source| format!("{flag} in {source}"));
+    let variable_source = |name: &str| variable(name).filter(|value| !value.is_empty()).map(|_| name.to_owned());
+    let yes_no = |is_set: bool| if is_set { "yes" } else { "no" }.to_owned();
     let node = environment.node_name()?;
     let (cookie, cookie_source) = match cookie::survey(None, None, &variable).into_iter().next() {
         Some((place, Ok(_))) => {
             ("set, not shown".to_owned(), Some(place.trim_start_matches("the variable ").to_owned()))
         }
-        Some((place, Err(error))) => (error.to_string(), Some(place)),
+        Some((place, Err(error))) => (ErrorChain(&error).to_string(), Some(place)),
         None => ("not set".to_owned(), None),
     };
     let ports = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
-        (Some(false), ..) => ("none".to_owned(), of_flag("-dist_listen")),
-        (_, Some(port), ..) => (port.to_string(), of_flag("-erl_epmd_port")),
-        (_, _, Some(min), max) => (format!("{min} to {}", max.unwrap_or(min)), of_flag("-kernel inet_dist_listen_min")),
+        (Some(false), ..) => ("none".to_owned(), flag_source("-dist_listen")),
+        (_, Some(port), ..) => (port.to_string(), flag_source("-erl_epmd_port")),
+        (_, _, Some(min), max) => (format!("{min} to {}", max.unwrap_or(min)), flag_source("-kernel inet_dist_listen_min")),
         _ => ("any".to_owned(), None),
     };
     let family = match flags.family {
@@ -82,25 +80,25 @@ fn settings(
             flags
                 .listen_address
                 .map_or("all, or loopback for a node on loopback".to_owned(), |address| address.to_string()),
-            of_flag("-kernel inet_dist_use_interface"),
+            flag_source("-kernel inet_dist_use_interface"),
         ),
-        ("address family", family.to_owned(), of_flag("-proto_dist")),
-        ("epmd port", epmd_port.unwrap_or(DEFAULT_PORT.to_string()), of_variable("ERL_EPMD_PORT")),
-        ("epmd addresses", epmd_addresses.unwrap_or("all".to_owned()), of_variable("ERL_EPMD_ADDRESS")),
-        ("start epmd", yes(flags.start_epmd != Some(false)), of_flag("-start_epmd")),
-        ("tick time", format!("{tick_time} s"), of_flag("-kernel net_ticktime")),
-        ("hidden", yes(flags.hidden), of_flag("-hidden")),
-        ("connect to all nodes", yes(flags.connect_all != Some(false)), of_flag("-connect_all")),
+        ("address family", family.to_owned(), flag_source("-proto_dist")),
+        ("epmd port", epmd_port.unwrap_or(DEFAULT_PORT.to_string()), variable_source("ERL_EPMD_PORT")),
+        ("epmd addresses", epmd_addresses.unwrap_or("all".to_owned()), variable_source("ERL_EPMD_ADDRESS")),
+        ("start epmd", yes_no(flags.start_epmd != Some(false)), flag_source("-start_epmd")),
+        ("tick time", format!("{tick_time} s"), flag_source("-kernel net_ticktime")),
+        ("hidden", yes_no(flags.hidden), flag_source("-hidden")),
+        ("connect to all nodes", yes_no(flags.connect_all != Some(false)), flag_source("-connect_all")),
     ];
-    // Seldom set.
-    let mut more =
-        |name, value: Option<String>, flag: &str| settings.extend(value.map(|value| (name, value, of_flag(flag))));
-    more("ticks per tick time", flags.net_tickintensity.map(|ticks| ticks.to_string()), "-kernel net_tickintensity");
-    more("connect timeout", flags.net_setuptime.map(|time| format!("{} s", time.as_secs())), "-kernel net_setuptime");
+    // These settings are rare, so they are only listed when set.
+    let mut add_if_set =
+        |name, value: Option<String>, flag: &str| settings.extend(value.map(|value| (name, value, flag_source(flag))));
+    add_if_set("ticks per tick time", flags.net_tickintensity.map(|ticks| ticks.to_string()), "-kernel net_tickintensity");
+    add_if_set("connect timeout", flags.net_setuptime.map(|time| format!("{} s", time.as_secs())), "-kernel net_setuptime");
     let auto = flags.auto_connect.map(|auto| format!("{auto:?}").to_lowercase());
-    more("connect automatically", auto, "-kernel dist_auto_connect");
-    let prevent = flags.prevent_overlapping_partitions.map(yes);
-    more("prevent overlapping partitions", prevent, "-kernel prevent_overlapping_partitions");
+    add_if_set("connect automatically", auto, "-kernel dist_auto_connect");
+    let prevent = flags.prevent_overlapping_partitions.map(yes_no);
+    add_if_set("prevent overlapping partitions", prevent, "-kernel prevent_overlapping_partitions");
     Ok(settings.into_iter().map(|(name, value, source)| Setting { name, value, source }).collect())
 }
 
@@ -114,7 +112,7 @@ fn table(settings: &[Setting], ignored: &[IgnoredFlag]) -> String {
         text.push_str(&format!("{name:names$}  {value:values$}  {source}\n"));
     }
     for IgnoredFlag { flag, source, is_repeated, .. } in ignored {
-        let reason = if *is_repeated { "repeated, erl ignores it too" } else { "no meaning for Beamline" };
+        let reason = if *is_repeated { "repeated, erl ignores it too" } else { "not used by Beamline" };
         text.push_str(&format!("ignored: {flag} in {source} ({reason})\n"));
     }
     text

@@ -1,12 +1,13 @@
-//! `beamline epmd`: the port mapper, with the command line of Erlang's own.
+//! `beamline epmd`: a port mapper with the same command line as Erlang's epmd.
 //!
-//! Its options are long and have one dash, so they are read here and not by clap. Without a command it serves, in the
-//! foreground unless `-daemon` is given.
+//! epmd's long options start with a single dash, so they are parsed here instead of by clap. Without a command, the
+//! server runs in the foreground unless `-daemon` is given.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use beamline::node::ErrorChain;
 use beamline::node::epmd::{Client, DEFAULT_PORT, EpmdError, Name, Server, ServerOptions, parse_addresses};
 
 use super::exit::Exit;
@@ -14,26 +15,26 @@ use super::remote::print;
 use super::start::interrupted;
 
 const USAGE: &str = "\
-The Erlang port mapper: tells which node of this host listens on which port.
+Run or query the Erlang port mapper, which maps local node names to ports
 
-Usage: beamline epmd [OPTIONS]           serve until it is ended
-       beamline epmd [OPTIONS] COMMAND   ask the one that runs
+Usage: beamline epmd [OPTIONS]           Run the server
+       beamline epmd [OPTIONS] COMMAND   Send a command to the running server
 
 Commands:
   -names                   List the registered nodes
-  -kill                    End it; refused while nodes are registered
-  -stop NAME               Unregister a node; it must have been started with relaxed checks
+  -kill                    Stop the server (refused while nodes are registered)
+  -stop NAME               Unregister a node (the server needs -relaxed_command_check)
 
 Options:
-  -port NUMBER             Its port [default: 4369, or ERL_EPMD_PORT]
-  -address LIST            Serve on these addresses and loopback [default: all, or ERL_EPMD_ADDRESS]
-  -daemon                  Serve in the background
-  -relaxed_command_check   Allow -kill while nodes are registered, and -stop
-  -packet_timeout SECONDS  Drop a connection that asks nothing for so long [default: 60]
-  -d, -debug               Accepted for the original's sake";
+  -port NUMBER             Server port [default: ERL_EPMD_PORT, or 4369]
+  -address LIST            Listen on these addresses and loopback [default: ERL_EPMD_ADDRESS, or all]
+  -daemon                  Run in the background
+  -relaxed_command_check   Allow -stop, and allow -kill while nodes are registered
+  -packet_timeout SECONDS  Close connections that send no request within this time [default: 60]
+  -d, -debug               Ignored, accepted for compatibility with Erlang's epmd";
 
-/// How long a daemon in the background may take until it answers.
-const START: Duration = Duration::from_secs(5);
+/// The time that a background server has to start replying.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq, Eq)]
 enum Action {
@@ -79,23 +80,23 @@ fn parse(arguments: &[String], variable: impl Fn(&str) -> Option<String>) -> Res
             "-daemon" => options.daemon = true,
             "-relaxed_command_check" => options.relaxed = true,
             "-d" | "-debug" => {}
-            other => return Err(format!("epmd does not know {other}")),
+            other => return Err(format!("unknown option {other}")),
         }
     }
     Ok(options)
 }
 
-fn number<T: std::str::FromStr>(what: &str, text: Option<String>) -> Result<Option<T>, String> {
+fn number<T: std::str::FromStr>(option: &str, text: Option<String>) -> Result<Option<T>, String> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(None) };
-    text.trim().parse().map(Some).map_err(|_| format!("{what} must be a number, not {text:?}"))
+    text.trim().parse().map(Some).map_err(|_| format!("{option} must be a number, not {text:?}"))
 }
 
-fn addresses(what: &str, text: Option<String>) -> Result<Option<Vec<IpAddr>>, String> {
+fn addresses(option: &str, text: Option<String>) -> Result<Option<Vec<IpAddr>>, String> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(None) };
-    parse_addresses(&text).map(Some).map_err(|error| format!("{what} {text:?}: {error}"))
+    parse_addresses(&text).map(Some).map_err(|error| format!("invalid {option} {text:?}: {error}"))
 }
 
-/// Does what the arguments behind `beamline epmd` say.
+/// Runs `beamline epmd` with the given arguments.
 pub(crate) async fn run(arguments: &[String]) -> Exit {
     let options = match parse(arguments, |name| std::env::var(name).ok()) {
         Ok(options) => options,
@@ -105,7 +106,7 @@ pub(crate) async fn run(arguments: &[String]) -> Exit {
         }
     };
     let client = Client::new(SocketAddr::from((Ipv4Addr::LOCALHOST, options.port)));
-    let done = match &options.action {
+    let result = match &options.action {
         Action::Help => {
             print(USAGE);
             Ok(())
@@ -116,26 +117,26 @@ pub(crate) async fn run(arguments: &[String]) -> Exit {
         Action::Serve if options.daemon => return daemon(&client, arguments).await,
         Action::Serve => serve(options).await,
     };
-    match done {
+    match result {
         Ok(()) => Exit::Ok,
         Err(EpmdError::KillRefused { .. }) => {
             print("Killing not allowed - living nodes in database.");
             Exit::Remote
         }
         Err(error) => {
-            eprintln!("epmd: {error}");
+            eprintln!("epmd: {}", ErrorChain(&error));
             Exit::Remote
         }
     }
 }
 
 async fn serve(options: Options) -> Result<(), EpmdError> {
-    let mut how = ServerOptions::default();
-    how.port = options.port;
-    how.addresses = options.addresses;
-    how.relaxed = options.relaxed;
-    how.idle = options.idle;
-    let mut server = Server::bind(how).await?;
+    let mut server_options = ServerOptions::default();
+    server_options.port = options.port;
+    server_options.addresses = options.addresses;
+    server_options.relaxed = options.relaxed;
+    server_options.idle = options.idle;
+    let mut server = Server::bind(server_options).await?;
     tokio::select! {
         () = server.killed() => {}
         () = interrupted() => {}
@@ -170,23 +171,23 @@ async fn stop(client: &Client, name: &str) -> Exit {
         Ok(true) => print("STOPPED"),
         Ok(false) => print("NOEXIST"),
         Err(EpmdError::Closed { address }) => {
-            eprintln!("epmd: the one at {address} refuses; it was started without -relaxed_command_check");
+            eprintln!("epmd: the server at {address} refused -stop; restart it with -relaxed_command_check");
             return Exit::Remote;
         }
         Err(error) => {
-            eprintln!("epmd: {error}");
+            eprintln!("epmd: {}", ErrorChain(&error));
             return Exit::Remote;
         }
     }
     Exit::Ok
 }
 
-/// Starts this program again without a terminal, and waits until it answers.
+/// Starts a detached copy of this program and waits until it replies.
 async fn daemon(client: &Client, arguments: &[String]) -> Exit {
     let program = match std::env::current_exe() {
         Ok(program) => program,
         Err(error) => {
-            eprintln!("epmd: cannot find this program: {error}");
+            eprintln!("epmd: cannot locate the beamline executable: {error}");
             return Exit::Config;
         }
     };
@@ -199,15 +200,15 @@ async fn daemon(client: &Client, arguments: &[String]) -> Exit {
         eprintln!("epmd: cannot start in the background: {error}");
         return Exit::Config;
     }
-    let answers = async {
+    let ready = async {
         while client.names().await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    match tokio::time::timeout(START, answers).await {
+    match tokio::time::timeout(STARTUP_TIMEOUT, ready).await {
         Ok(()) => Exit::Ok,
         Err(_) => {
-            eprintln!("epmd: the one in the background does not answer at {}", client.address());
+            eprintln!("epmd: the background server at {} did not start in time", client.address());
             Exit::Timeout
         }
     }
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_the_originals_options() {
+    fn parses_erlang_epmd_options() {
         assert_eq!(options("").unwrap().port, 5000);
         let served = options("-port 4370 -address 127.0.0.2,::1 -relaxed_command_check -daemon").unwrap();
         assert_eq!((served.port, served.relaxed, served.daemon), (4370, true, true));
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn says_what_is_wrong() {
+    fn explains_invalid_options() {
         for (line, words) in
             [("-port", "needs a value"), ("-port x", "a number"), ("--names", "--names"), ("-address home", "home")]
         {

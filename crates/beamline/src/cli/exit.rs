@@ -1,25 +1,28 @@
-//! The exit codes of the `beamline` program, after BSD's sysexits where it has one.
+//! The exit codes of the `beamline` program. They follow BSD's `sysexits.h` where it has a matching code.
 
+use std::error::Error;
 use std::process::ExitCode;
 
-/// How a command ended, for scripts.
+use beamline::node::ErrorChain;
+
+/// The exit status of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// Done.
+    /// The command succeeded.
     Ok = 0,
-    /// The remote function raised, or the answer is no.
+    /// The remote function raised an exception, a request was refused, or a check found errors.
     Remote = 1,
-    /// The command line is wrong.
+    /// The arguments are invalid.
     Usage = 2,
     /// The doctor could not finish.
     Unfinished = 3,
     /// The node cannot be reached.
     Unreachable = 69,
-    /// No answer in time.
+    /// The command timed out.
     Timeout = 75,
-    /// The cookie was rejected, by either side.
+    /// One side rejected the other's cookie.
     Cookie = 77,
-    /// Something on this machine is not set up.
+    /// The local configuration is missing or invalid.
     Config = 78,
 }
 
@@ -27,4 +30,10 @@ impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {
         Self::from(exit as u8)
     }
+}
+
+/// Prints an error and its causes to stderr, and returns `exit`.
+pub(crate) fn fail(error: &dyn Error, exit: Exit) -> Exit {
+    eprintln!("{}", ErrorChain(error));
+    exit
 }

@@ -1,4 +1,4 @@
-//! The `beamline` program: one file a command. Data goes to stdout, talk to stderr.
+//! The `beamline` program, with one module per command. Results go to stdout and diagnostics go to stderr.
 
 mod arguments;
 mod cluster;
@@ -32,28 +32,28 @@ use tracing_subscriber::EnvFilter;
 
 use arguments::{Arguments, ClusterCommand, Command, K8sCommand};
 
-/// Runs the command that the command line names.
+/// Parses the command line and runs the command.
 #[tokio::main]
 pub(crate) async fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let usual = match arguments.command {
-        // What a check runs into is in its report.
+    let default_filter = match arguments.command {
+        // The report already includes every error.
         Command::Doctor(_) => "off",
-        // Its screen has no place for a log; a file has.
+        // Log lines would corrupt the screen. `RUST_LOG` only applies when stderr is redirected.
         #[cfg(feature = "cli")]
         Command::Observer(_) => "off",
-        // Who did what is told without being asked for.
+        // The audit log is on by default.
         #[cfg(feature = "cli")]
         Command::Dashboard(_) | Command::Notebook(_) => "warn,beamline::audit=info",
         _ => "warn",
     };
     let ansi = std::io::stderr().is_terminal();
-    let wanted = match arguments.command {
+    let env_filter = match arguments.command {
         #[cfg(feature = "cli")]
         Command::Observer(_) if ansi => None,
         _ => EnvFilter::try_from_env("RUST_LOG").ok(),
     };
-    let filter = wanted.unwrap_or_else(|| EnvFilter::new(usual));
+    let filter = env_filter.unwrap_or_else(|| EnvFilter::new(default_filter));
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(ansi).with_writer(std::io::stderr).init();
     let exit = match arguments.command {
         Command::Env(arguments) => env::run(&arguments),
@@ -71,7 +71,7 @@ pub(crate) async fn main() -> ExitCode {
         Command::Dashboard(arguments) => dashboard::run(*arguments).await,
         #[cfg(feature = "cli")]
         Command::Notebook(arguments) => notebook::notebook(*arguments).await,
-        Command::Node(plain) => plain::node(plain).await,
+        Command::Node(arguments) => plain::run(arguments).await,
     };
     exit.into()
 }

@@ -1,4 +1,4 @@
-//! Which nodes a command is about: those that are named, else all of this host. A name without a host is a node of this host.
+//! Resolves a command's target nodes. A name without a host refers to a local node, and no names means all local nodes.
 
 use beamline::flags::short_host;
 use beamline::node::Environment;
@@ -7,42 +7,53 @@ use beamline::proto::NodeName;
 use beamline_doctor::{node_of_this_host, nodes_of_this_host};
 
 use super::arguments::PortArguments;
+#[cfg(feature = "cli")]
+use super::exit::Exit;
 
-/// Why there is no node.
+/// The error returned when the target nodes cannot be determined.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unknown {
-    /// A name that is none: the whole sentence.
+    /// A node name is invalid. Holds the complete message.
     #[error("{0}")]
     Name(String),
-    #[error("the epmd of this host (port {port}) knows no node; name one: beamline {command} NAME@HOST")]
-    Nobody { port: u16, command: &'static str },
-    #[error("no node of this host can be looked for: {error}; name one: beamline {command} NAME@HOST")]
-    Unasked { error: EpmdError, command: &'static str },
+    #[error("no nodes are registered with the local epmd (port {port}); specify a node: beamline {command} NAME@HOST")]
+    NoLocalNodes { port: u16, command: &'static str },
+    #[error("cannot list local nodes; specify a node: beamline {command} NAME@HOST")]
+    Epmd { source: EpmdError, command: &'static str },
 }
 
-/// The nodes that are named, else those that the epmd of this host knows.
+#[cfg(feature = "cli")]
+impl Unknown {
+    pub(crate) fn exit_code(&self) -> Exit {
+        if matches!(self, Unknown::Name(_)) { Exit::Usage } else { Exit::Unreachable }
+    }
+}
+
+/// Resolves the given names, or returns all nodes registered with the local epmd if no names are given.
 pub(crate) async fn named_or_here(
-    named: &[String],
+    names: &[String],
     ports: &PortArguments,
     command: &'static str,
 ) -> Result<Vec<NodeName>, Unknown> {
     let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
     let mut nodes = Vec::new();
-    for name in named.iter().filter(|name| !name.is_empty()) {
+    for name in names.iter().filter(|name| !name.is_empty()) {
         nodes.push(full_name(name, ports).await.map_err(Unknown::Name)?);
     }
     if !nodes.is_empty() {
         return Ok(nodes);
     }
     match nodes_of_this_host(epmd_port).await {
-        Ok(nodes) if nodes.is_empty() => Err(Unknown::Nobody { port: epmd_port, command }),
+        Ok(nodes) if nodes.is_empty() => Err(Unknown::NoLocalNodes { port: epmd_port, command }),
         Ok(nodes) => Ok(nodes),
-        Err(error) => Err(Unknown::Unasked { error, command }),
+        Err(source) => Err(Unknown::Epmd { source, command }),
     }
 }
 
-/// The full name of a node. If it is given without a host, the node is asked for it: `app` may be `app@localhost` or
-/// `app@127.0.0.1` as well. If it does not answer, it has the host that Erlang would give it, for the error message.
+/// Resolves a node's full name.
+///
+/// If the name has no host, the local node is asked for it, because `app` could be `app@localhost` or `app@127.0.0.1`.
+/// If the node does not reply, Erlang's default host is used so that error messages have a name to show.
 pub(crate) async fn full_name(name: &str, ports: &PortArguments) -> Result<NodeName, String> {
     if !name.contains('@') {
         let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
@@ -55,7 +66,7 @@ pub(crate) async fn full_name(name: &str, ports: &PortArguments) -> Result<NodeN
     with_host(name, &short_host())
 }
 
-/// The full name, with this host if it has none.
+/// Parses a node name, appending `host` if the name has no host.
 pub(crate) fn with_host(name: &str, host: &str) -> Result<NodeName, String> {
     let full = if name.contains('@') { name.to_owned() } else { format!("{name}@{host}") };
     full.parse::<NodeName>().map_err(|error| error.to_string())
@@ -66,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn adds_the_host_to_a_name_without_one() {
+    fn appends_missing_host() {
         assert_eq!(with_host("app", "box").unwrap().as_str(), "app@box");
         assert_eq!(with_host("app@127.0.0.1", "box").unwrap().as_str(), "app@127.0.0.1");
         assert!(with_host("a@b@c", "box").is_err());

@@ -1,86 +1,90 @@
-//! `beamline observer`: the cluster of some nodes in the terminal, seen from a hidden node of the program's own.
+//! `beamline observer`: runs the terminal observer, using a hidden node to observe the cluster.
 
 use std::time::Duration;
 
+use beamline::node::ErrorChain;
 use beamline_console::{Form, Observer, View};
 use beamline_observe::trouble::Trouble;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
 use super::arguments::{VisitArguments, time};
-use super::exit::Exit;
-use super::nodes::{Unknown, named_or_here};
+use super::exit::{Exit, fail};
+use super::nodes::named_or_here;
 use super::remote::write;
 use super::start::interrupted;
-use super::visit::visit;
+use super::visit::start_client;
 
-const AFTER: &str = "\
+const OBSERVER_HELP: &str = "\
+The observer loads no code into the nodes. Press ? to see the key bindings.
+
 Examples:
-  beamline observer app_a@127.0.0.1                 the cluster of app_a; ? tells the keys
-  beamline observer                                 that of the nodes of this host
-  beamline observer app_a --once processes          the processes of app_a, once, for scripts
-  beamline observer app_a --once checks -o json     what is wrong, as JSON
+  beamline observer app_a@127.0.0.1               Monitor app_a's cluster
+  beamline observer                               Start from all local nodes
+  beamline observer app_a --once processes        Print the process list
+  beamline observer app_a --once checks -o json   Print health checks as JSON
 
-Nothing is loaded into a node. Exit codes: 2 wrong usage, 69 node unreachable, 75 timeout, 77 cookie rejected,
-78 something on this machine is not set up, such as no terminal";
+Exit codes:
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error, such as no terminal";
 
-/// An observer.
+/// The arguments of `beamline observer`.
 #[derive(Debug, Args)]
-#[command(after_help = AFTER)]
+#[command(after_help = OBSERVER_HELP)]
 pub(crate) struct ObserverArguments {
-    /// The nodes whose cluster is shown, the first of them first: NAME@HOST, or NAME alone for one of this host [default: all
-    /// that the epmd of this host knows]
+    /// Nodes whose cluster to monitor, as NAME@HOST or just NAME for a local node. The observer opens on the first node
+    /// [default: all nodes registered with the local epmd]
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     nodes: Vec<String>,
     #[command(flatten)]
     visit: VisitArguments,
-    /// Begin with this view
-    #[arg(long, value_name = "VIEW", default_value = View::default().name(), value_parser = views())]
+    /// View to show first
+    #[arg(long, value_name = "VIEW", default_value = View::default().name(), value_parser = view_parser())]
     view: View,
-    /// How often to read what is shown: 500ms, 5s
+    /// Refresh interval, such as 500ms or 5s
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
     interval: Duration,
-    /// Print this view once, and end
-    #[arg(long, value_name = "VIEW", conflicts_with = "view", value_parser = views())]
+    /// Print this view once and exit
+    #[arg(long, value_name = "VIEW", conflicts_with = "view", value_parser = view_parser())]
     once: Option<View>,
-    /// The form of what is printed
-    #[arg(short, long, value_enum, value_name = "FORM", default_value = "table", requires = "once")]
-    output: Output,
-    /// Show what may hold secrets too: messages, dictionaries and states of processes
+    /// Output format for --once
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "table", requires = "once")]
+    output: OutputFormat,
+    /// Also show process messages, dictionaries and state, which may contain secrets
     #[arg(long)]
     reveal: bool,
-    /// Let processes be ended; each time the pid is asked for
+    /// Allow killing processes. You confirm each kill by typing the pid
     #[arg(long)]
     allow_destructive: bool,
-    /// Plain characters
+    /// Use ASCII instead of Unicode symbols
     #[arg(long)]
     ascii: bool,
 }
 
-/// The form of a view that is printed. The exit code does not depend on it.
+/// The output format of `--once`. It does not affect the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Output {
-    /// For people
+enum OutputFormat {
+    /// Human-readable table
     Table,
     /// One JSON document
     Json,
 }
 
-fn views() -> impl TypedValueParser<Value = View> {
-    let of = |name: String| View::ALL.into_iter().find(|view| view.name() == name).unwrap_or_default();
-    PossibleValuesParser::new(View::ALL.map(View::name)).map(of)
+fn view_parser() -> impl TypedValueParser<Value = View> {
+    let find_view = |name: String| View::ALL.into_iter().find(|view| view.name() == name).unwrap_or_default();
+    PossibleValuesParser::new(View::ALL.map(View::name)).map(find_view)
 }
 
-/// Shows the cluster until somebody leaves.
+/// Runs the observer until the user quits.
 pub(crate) async fn run(arguments: ObserverArguments) -> Exit {
     let targets = match named_or_here(&arguments.nodes, &arguments.visit.ports, "observer").await {
         Ok(targets) => targets,
-        Err(unknown) => {
-            eprintln!("{unknown}");
-            return if matches!(unknown, Unknown::Name(_)) { Exit::Usage } else { Exit::Unreachable };
-        }
+        Err(error) => return fail(&error, error.exit_code()),
     };
-    let node = match visit(arguments.visit, &targets, "observer").await {
+    let node = match start_client(arguments.visit, &targets, "observer").await {
         Ok(node) => node,
         Err(exit) => return exit,
     };
@@ -98,12 +102,9 @@ pub(crate) async fn run(arguments: ObserverArguments) -> Exit {
     let exit = match arguments.once {
         Some(_) => once(&observer, arguments.output).await,
         None => tokio::select! {
-            ended = observer.run() => match ended {
+            result = observer.run() => match result {
                 Ok(()) => Exit::Ok,
-                Err(error) => {
-                    eprintln!("{error}");
-                    Exit::Config
-                }
+                Err(error) => fail(&error, Exit::Config),
             },
             () = interrupted() => Exit::Ok,
         },
@@ -112,22 +113,22 @@ pub(crate) async fn run(arguments: ObserverArguments) -> Exit {
     exit
 }
 
-async fn once(observer: &Observer, output: Output) -> Exit {
-    let form = match output {
-        Output::Table => Form::Table,
-        Output::Json => Form::Json,
+async fn once(observer: &Observer, output: OutputFormat) -> Exit {
+    let format = match output {
+        OutputFormat::Table => Form::Table,
+        OutputFormat::Json => Form::Json,
     };
-    match observer.once(form).await {
+    match observer.once(format).await {
         Ok(text) => {
             write(&text);
             Exit::Ok
         }
-        Err(trouble) => {
-            eprintln!("{trouble}");
-            if let Some(advice) = trouble.advice() {
+        Err(error) => {
+            eprintln!("{}", ErrorChain(&error));
+            if let Some(advice) = error.advice() {
                 eprintln!("run: {advice}");
             }
-            match trouble {
+            match error {
                 Trouble::Unreachable { code: "BL501", .. } => Exit::Cookie,
                 Trouble::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
                 Trouble::Unreachable { .. } | Trouble::Lost { .. } => Exit::Unreachable,

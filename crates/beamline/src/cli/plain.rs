@@ -1,21 +1,18 @@
-//! `beamline node`: a plain node until Ctrl-C. It offers the built-in functions and its cluster's status, and finds its
-//! peers by `--config` or `LIBCLUSTER_STRATEGY`.
+//! `beamline node`: runs a standalone node. It exports the built-in functions and its cluster status, and discovers
+//! peers as configured by `--config` or `LIBCLUSTER_STRATEGY`.
 
 use beamline::cluster::Cluster;
 use beamline::node::NodeEvent;
 
 use super::arguments::Plain;
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::start::{interrupted, start};
 
-/// Runs until it is interrupted.
-pub(crate) async fn node(Plain { flags, topologies }: Plain) -> Exit {
+/// Runs the node until Ctrl-C or SIGTERM.
+pub(crate) async fn run(Plain { flags, topologies }: Plain) -> Exit {
     let topologies = match topologies.read(&flags) {
         Ok(topologies) => topologies,
-        Err(error) => {
-            eprintln!("{error}");
-            return Exit::Config;
-        }
+        Err(error) => return fail(&error, Exit::Config),
     };
     let node = match start(flags.builder().map(|builder| builder.observer(true))).await {
         Ok(node) => node,
@@ -24,19 +21,16 @@ pub(crate) async fn node(Plain { flags, topologies }: Plain) -> Exit {
     let mut events = node.events();
     let cluster = match Cluster::builder(&node, topologies).start().await {
         Ok(cluster) => cluster,
-        Err(error) => {
-            eprintln!("{error}");
-            return Exit::Config;
-        }
+        Err(error) => return fail(&error, Exit::Config),
     };
     match node.port() {
-        Some(port) => eprintln!("{} is up on port {port}; Ctrl-C ends it", node.name()),
-        None => eprintln!("{} is up and does not listen; Ctrl-C ends it", node.name()),
+        Some(port) => eprintln!("{} is up on port {port}; press Ctrl-C to stop", node.name()),
+        None => eprintln!("{} is up (not listening); press Ctrl-C to stop", node.name()),
     }
     let mut interrupted = std::pin::pin!(interrupted());
     loop {
         let event = tokio::select! {
-            // Its events end with it, which must not hide why.
+            // The event stream closes when the node stops, so check for the stop reason first.
             biased;
             () = &mut interrupted => break,
             reason = node.stopped() => {

@@ -1,21 +1,21 @@
-//! The commands that ask one node something: `nodes`, `ping`, and what those of other files do that do so, as `rpc`.
+//! The `nodes` and `ping` commands, and the code shared by all commands that query one node.
 //!
-//! They visit it as a guest, under the name that it gives them, and leave with the answer.
+//! These commands connect as a guest, with a name that the target assigns, and disconnect after the reply.
 
 use std::io::Write;
 
 use beamline::flags::short_host;
-use beamline::node::{CallError, Cause, Limits, Node, StartError};
+use beamline::node::{ErrorChain, CallError, Cause, Limits, Node, StartError};
 use beamline::proto::NodeName;
 use beamline::term::Atom;
 use tokio::time::{Instant, timeout_at};
 
 use super::arguments::{Target, Way, tool_flags};
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::nodes::{full_name, with_host};
 use super::start::failed;
 
-/// `beamline nodes NODE`
+/// Runs `beamline nodes NODE`.
 pub(crate) async fn nodes(target: &Target) -> Exit {
     ask(&target.node, &target.way, async |node, peer| {
         let names: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(target.way.timeout).await?;
@@ -25,7 +25,7 @@ pub(crate) async fn nodes(target: &Target) -> Exit {
     .await
 }
 
-/// `beamline ping NODE`
+/// Runs `beamline ping NODE`.
 pub(crate) async fn ping(target: &Target) -> Exit {
     let exit = ask(&target.node, &target.way, async |node, peer| {
         node.ping(peer).await?;
@@ -44,8 +44,8 @@ pub(super) fn print(line: &str) {
     write(&format!("{line}\n"));
 }
 
-/// Writes to stdout. A reader that has seen enough (`| head`) is no error; where anything else keeps the text from being whole, the
-/// program must not end as if it were.
+/// Writes to stdout. A closed pipe (`| head`) is ignored. Any other error exits with status 1, so that truncated output
+/// is not mistaken for success.
 pub(super) fn write(text: &str) {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -57,14 +57,14 @@ pub(super) fn write(text: &str) {
     }
 }
 
-/// Starts a node for one question, asks it, and says what went wrong if it did.
-pub(super) async fn ask<F>(target: &str, way: &Way, question: F) -> Exit
+/// Connects to `target` as a guest, runs `request`, and prints any error.
+pub(super) async fn ask<F>(target: &str, way: &Way, request: F) -> Exit
 where
     F: AsyncFnOnce(&Node, &NodeName) -> Result<(), CallError>,
 {
-    // The whole of it, finding the node and connecting included, has the one deadline that the user gave.
+    // `--timeout` covers everything, including resolving the name and connecting.
     let deadline = Instant::now() + way.timeout;
-    // If that alone takes all of it, the message below still needs a name.
+    // If resolving uses up the time, the timeout message still needs a node name.
     let found = timeout_at(deadline, full_name(target, &way.ports)).await;
     let peer = match found.unwrap_or_else(|_| with_host(target, &short_host())) {
         Ok(peer) => peer,
@@ -73,48 +73,41 @@ where
             return Exit::Usage;
         }
     };
-    // A guest: it has a name that no other tool has, and leaves no trace in epmd.
     let mut limits = Limits::default();
-    // So that a step that takes too long is named before all of the time is over.
+    // Let a slow connection step time out before the overall deadline, so that the error can name the step.
     limits.setup_time = limits.setup_time.min(way.timeout * 4 / 5);
     let builder = match tool_flags(&way.cookie, &way.ports).guest(&peer) {
         Ok(builder) => builder.limits(limits),
-        Err(error) => {
-            eprintln!("{error}");
-            return Exit::Config;
-        }
+        Err(error) => return fail(&error, Exit::Config),
     };
-    let late = |_| {
+    let timed_out = |_| {
         let after = way.timeout;
-        eprintln!("no answer from {peer} within {after:?}; --timeout gives it more, beamline doctor {peer} looks why");
+        eprintln!("no reply from {peer} within {after:?}; increase --timeout, or run: beamline doctor {peer}");
         Exit::Timeout
     };
     let node = match timeout_at(deadline, builder.start()).await {
         Ok(Ok(node)) => node,
         Ok(Err(StartError::Guest(error))) => return failed(&CallError::Connect(error)),
-        Ok(Err(error)) => {
-            eprintln!("{error}");
-            return Exit::Config;
-        }
-        Err(over) => return late(over),
+        Ok(Err(error)) => return fail(&error, Exit::Config),
+        Err(elapsed) => return timed_out(elapsed),
     };
-    let done = timeout_at(deadline, question(&node, &peer)).await;
+    let result = timeout_at(deadline, request(&node, &peer)).await;
     node.stop().await;
-    match done {
+    match result {
         Ok(Ok(())) => Exit::Ok,
         Ok(Err(error)) => failed(&error),
-        Err(over) => late(over),
+        Err(elapsed) => timed_out(elapsed),
     }
 }
 
-/// An Elixir exception is told as Elixir does.
+/// Formats a failed call. Exceptions are formatted as Elixir prints them.
 pub(super) fn told(error: &CallError) -> String {
     let reason = match error {
         CallError::Raised { reason, .. } => reason,
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
-            return format!("{error}; run: beamline doctor {node}");
+            return format!("{}; run: beamline doctor {node}", ErrorChain(error));
         }
-        _ => return error.to_string(),
+        _ => return ErrorChain(error).to_string(),
     };
     let exception = reason.as_map().and_then(|map| {
         let message = map.get_atom("message")?.as_str()?;
@@ -123,7 +116,7 @@ pub(super) fn told(error: &CallError) -> String {
     match exception {
         Some((name, message)) => format!("** ({}) {message}", name.strip_prefix("Elixir.").unwrap_or(name)),
         None if reason.is_atom("undef") => {
-            "** (UndefinedFunctionError) the node exports no function of that name and number of arguments".to_owned()
+            "** (UndefinedFunctionError) the node does not export a function with that name and arity".to_owned()
         }
         None => format!("** (error) {reason}"),
     }

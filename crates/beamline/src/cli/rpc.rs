@@ -1,10 +1,10 @@
-//! `beamline rpc`: an expression at a node, or at all nodes of a cluster.
+//! `beamline rpc`: evaluates an expression on one node or on every node in a cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use beamline::node::{CallError, Node};
+use beamline::node::{ErrorChain, CallError, Node};
 use beamline::proto::NodeName;
 use beamline::term::{Atom, Term};
 use beamline_console::{Device, Format, Oneshot, OneshotError, json};
@@ -12,106 +12,106 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::arguments::{Rpc, Written};
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::remote::{ask, exit_of, print, told};
 
-/// In place of a node's name: all of a cluster.
-const EVERYWHERE: &str = "@all";
+/// The target that selects every node in a cluster.
+const ALL_NODES: &str = "@all";
 
-/// `beamline rpc NODE EXPR`
+/// Runs `beamline rpc NODE EXPR`.
 pub(crate) async fn rpc(rpc: Rpc) -> Exit {
     let expression = match &rpc.expression {
         Some(expression) => expression.clone(),
         None if rpc.node.contains('(') => {
-            eprintln!("{:?} is no node's name; the node comes first: beamline rpc NODE {:?}", rpc.node, rpc.node);
+            eprintln!("{:?} is not a node name; put the node first: beamline rpc NODE {:?}", rpc.node, rpc.node);
             return Exit::Usage;
         }
         None => match std::io::read_to_string(std::io::stdin()) {
             Ok(text) => text,
             Err(error) => {
-                eprintln!("stdin is no script: {error}");
+                eprintln!("cannot read the expression from stdin: {error}");
                 return Exit::Usage;
             }
         },
     };
     if let Err(error) = beamline_console::check(&expression) {
-        eprintln!("{error}");
-        return Exit::Usage;
+        return fail(&error, Exit::Usage);
     }
     let oneshot = Oneshot::new(&expression).format(match rpc.output {
         Written::Elixir => Format::Elixir,
         Written::Erlang => Format::Erlang,
         Written::Json => Format::Json,
     });
-    if rpc.node == EVERYWHERE {
-        return everywhere(&rpc, oneshot.one_line()).await;
+    if rpc.node == ALL_NODES {
+        return run_on_all(&rpc, oneshot.one_line()).await;
     }
     let mut exit = Exit::Ok;
-    let asked = ask(&rpc.node, &rpc.way, async |node, peer| {
+    let connection_exit = ask(&rpc.node, &rpc.way, async |node, peer| {
         match oneshot.evaluate(node, peer, rpc.way.timeout).await {
             Ok(value) => print(&value),
             Err(OneshotError::Call(error)) => return Err(error),
             Err(error) => {
-                exit = exit_without(&error);
-                eprintln!("{error}");
+                exit = evaluation_exit(&error);
+                eprintln!("{}", ErrorChain(&error));
             }
         }
         Ok(())
     })
     .await;
-    if asked == Exit::Ok { exit } else { asked }
+    if connection_exit == Exit::Ok { exit } else { connection_exit }
 }
 
-/// At all nodes at the same time: a line for each, in the order of their names. It ends as the first that failed would.
-async fn everywhere(rpc: &Rpc, oneshot: Oneshot) -> Exit {
+/// Evaluates on all nodes concurrently and prints one line per node, sorted by name. The first failure in that order
+/// determines the exit code.
+async fn run_on_all(rpc: &Rpc, oneshot: Oneshot) -> Exit {
     let Some(via) = &rpc.via else {
-        eprintln!("{EVERYWHERE} is all nodes of a cluster: --via NODE, or BEAMLINE_NODE, says of which");
+        eprintln!("{ALL_NODES} needs a node to list the cluster's members; pass --via NODE or set BEAMLINE_NODE");
         return Exit::Usage;
     };
-    let time = rpc.way.timeout;
-    // A little before the end of all together, so that those that have answered are told of.
-    let deadline = Instant::now() + time - time / 20;
+    let timeout = rpc.way.timeout;
+    // Stop just before the overall deadline, to leave time to print the replies that did arrive.
+    let deadline = Instant::now() + timeout - timeout / 20;
     let mut exit = Exit::Ok;
-    let asked = ask(via, &rpc.way, async |node, peer| {
-        let connected: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(time).await?;
+    let connection_exit = ask(via, &rpc.way, async |node, peer| {
+        let connected: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(timeout).await?;
         let connected = connected.iter().filter_map(|name| NodeName::from_atom(name).ok());
-        let late = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: time }.into());
-        let mut answers: BTreeMap<NodeName, Answer> =
-            connected.chain([peer.clone()]).map(|peer| (peer.clone(), late(&peer))).collect();
-        let mut asked = JoinSet::new();
-        for peer in answers.keys() {
-            asked.spawn(answer(node.clone(), peer.clone(), oneshot.clone(), time));
+        let timed_out = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: timeout }.into());
+        let mut results: BTreeMap<NodeName, Evaluation> =
+            connected.chain([peer.clone()]).map(|peer| (peer.clone(), timed_out(&peer))).collect();
+        let mut tasks = JoinSet::new();
+        for peer in results.keys() {
+            tasks.spawn(evaluate(node.clone(), peer.clone(), oneshot.clone(), timeout));
         }
-        while let Ok(Some(Ok((peer, answer)))) = timeout_at(deadline, asked.join_next()).await {
-            answers.insert(peer, answer);
+        while let Ok(Some(Ok((peer, result)))) = timeout_at(deadline, tasks.join_next()).await {
+            results.insert(peer, result);
         }
-        for (peer, answer) in answers {
-            tell(&peer, &answer, rpc.output);
-            if let (Err(error), Exit::Ok) = (&answer, exit) {
-                exit = exit_without(error);
+        for (peer, result) in results {
+            print_result(&peer, &result, rpc.output);
+            if let (Err(error), Exit::Ok) = (&result, exit) {
+                exit = evaluation_exit(error);
             }
         }
         Ok(())
     })
     .await;
-    if asked == Exit::Ok { exit } else { asked }
+    if connection_exit == Exit::Ok { exit } else { connection_exit }
 }
 
-type Answer = Result<String, OneshotError>;
+type Evaluation = Result<String, OneshotError>;
 
-async fn answer(node: Node, peer: NodeName, oneshot: Oneshot, time: Duration) -> (NodeName, Answer) {
-    let oneshot = oneshot.prints_to(Arc::new(Labelled::new(&peer)));
-    let answer = oneshot.evaluate(&node, &peer, time).await;
-    (peer, answer)
+async fn evaluate(node: Node, peer: NodeName, oneshot: Oneshot, timeout: Duration) -> (NodeName, Evaluation) {
+    let oneshot = oneshot.prints_to(Arc::new(PrefixedOutput::new(&peer)));
+    let result = oneshot.evaluate(&node, &peer, timeout).await;
+    (peer, result)
 }
 
-fn tell(peer: &NodeName, answer: &Answer, output: Written) {
+fn print_result(peer: &NodeName, result: &Evaluation, output: Written) {
     let failure = |error: &OneshotError| match error {
         OneshotError::Call(error) => told(error),
-        error => error.to_string(),
+        error => ErrorChain(error).to_string(),
     };
     let object = |key: &str, value: &str| print(&format!("{{\"node\":{},\"{key}\":{value}}}", text(peer.as_str())));
-    match (answer, output) {
+    match (result, output) {
         (Ok(value), Written::Json) => object("value", value),
         (Err(error), Written::Json) => object("error", &text(&failure(error))),
         (Ok(value), _) => print(&format!("{peer}: {value}")),
@@ -123,7 +123,7 @@ fn text(text: &str) -> String {
     json(&Term::from(text))
 }
 
-fn exit_without(error: &OneshotError) -> Exit {
+fn evaluation_exit(error: &OneshotError) -> Exit {
     match error {
         OneshotError::Wrong(_) => Exit::Usage,
         OneshotError::Call(error) => exit_of(error),
@@ -131,38 +131,37 @@ fn exit_without(error: &OneshotError) -> Exit {
     }
 }
 
-/// What one of several nodes prints: on stderr, so that stdout has a line for each, and behind its name.
-struct Labelled {
+/// An I/O device that prefixes a node's output with its name. It writes to stderr, so stdout keeps one line per node.
+struct PrefixedOutput {
     name: String,
-    /// A line that has no end yet.
-    begun: Mutex<String>,
+    partial_line: Mutex<String>,
 }
 
-/// A line that is longer is not waited for.
-const LONGEST: usize = 64 << 10;
+/// A partial line is flushed once it exceeds this many bytes.
+const MAX_LINE_LENGTH: usize = 64 << 10;
 
-impl Labelled {
-    fn new(peer: &NodeName) -> Labelled {
-        Labelled { name: peer.to_string(), begun: Mutex::default() }
+impl PrefixedOutput {
+    fn new(peer: &NodeName) -> PrefixedOutput {
+        PrefixedOutput { name: peer.to_string(), partial_line: Mutex::default() }
     }
 }
 
-/// There is one stdin, and many would read: nobody does.
-impl Device for Labelled {
+/// Input is not supported, because the nodes would compete for one stdin.
+impl Device for PrefixedOutput {
     fn print(&self, text: &str) {
-        let mut begun = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
-        begun.push_str(text);
-        while let Some(end) = begun.find('\n').or_else(|| (begun.len() > LONGEST).then_some(begun.len())) {
-            eprintln!("{}: {}", self.name, &begun[..end]);
-            let next = begun.len().min(end + 1);
-            begun.drain(..next);
+        let mut partial_line = self.partial_line.lock().unwrap_or_else(PoisonError::into_inner);
+        partial_line.push_str(text);
+        while let Some(end) = partial_line.find('\n').or_else(|| (partial_line.len() > MAX_LINE_LENGTH).then_some(partial_line.len())) {
+            eprintln!("{}: {}", self.name, &partial_line[..end]);
+            let next = partial_line.len().min(end + 1);
+            partial_line.drain(..next);
         }
     }
 }
 
-impl Drop for Labelled {
+impl Drop for PrefixedOutput {
     fn drop(&mut self) {
-        if !self.begun.get_mut().unwrap_or_else(PoisonError::into_inner).is_empty() {
+        if !self.partial_line.get_mut().unwrap_or_else(PoisonError::into_inner).is_empty() {
             self.print("\n");
         }
     }

@@ -1,4 +1,4 @@
-//! `beamline shell`: a prompt at a node, with iex's flags. Without `--remsh` it is at a node of its own.
+//! `beamline shell`: an interactive shell with the same flags as `iex`. Without `--remsh`, it runs on a new local node.
 
 use beamline::flags::NodeFlags;
 use beamline::node::Cookie;
@@ -6,11 +6,11 @@ use beamline::registry::NodeRegistry;
 use beamline_console::{Shell, ShellError};
 
 use super::arguments::ShellArguments;
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::nodes::full_name;
 use super::start::{failed, start};
 
-/// Runs until Ctrl-D.
+/// Runs the shell until Ctrl-D.
 pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
     let mut target = None;
     if let Some(name) = &arguments.remsh {
@@ -34,11 +34,11 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
     };
     let is_nameless = flags.name.is_none() && flags.sname.is_none();
     if target.is_none() && is_nameless {
-        eprintln!("a shell needs a node: --remsh NODE to look at one, or --name NAME@HOST to be one");
+        eprintln!("no node given; pass --remsh NODE to connect to a node, or --name NAME@HOST to start one");
         return Exit::Usage;
     }
     let builder = match &target {
-        // Under a name that its host gives it, and without a trace in epmd.
+        // A guest gets its name from the target and does not register with epmd.
         Some(target) if is_nameless => flags.guest(target),
         _ => flags.builder(),
     };
@@ -54,18 +54,12 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
     if arguments.no_history {
         shell = shell.history(None);
     }
-    let ended = shell.run(&node).await;
+    let result = shell.run(&node).await;
     node.stop().await;
-    match ended {
+    match result {
         Ok(()) => Exit::Ok,
         Err(ShellError::Call(error)) => failed(&error),
-        Err(error @ ShellError::Lost(_)) => {
-            eprintln!("{error}");
-            Exit::Unreachable
-        }
-        Err(error) => {
-            eprintln!("{error}");
-            Exit::Config
-        }
+        Err(error @ ShellError::Lost(_)) => fail(&error, Exit::Unreachable),
+        Err(error) => fail(&error, Exit::Config),
     }
 }

@@ -1,34 +1,32 @@
-//! How the commands that are nodes begin and end: the node's start, with what is said if it fails, and the wait for Ctrl-C.
+//! Starts a command's node, reports failures, and waits for shutdown signals.
 
 use beamline::flags::FlagError;
 use beamline::node::{CallError, Node, NodeBuilder, StartError};
 
-use super::exit::Exit;
+use super::exit::{Exit, fail};
 use super::remote::{exit_of, told};
 
-/// Starts the node that the flags describe; what is wrong has been said when this is an error.
+/// Starts the node. On failure, prints the error and returns the exit code.
 pub(crate) async fn start(builder: Result<NodeBuilder, FlagError>) -> Result<Node, Exit> {
     let builder = builder.map_err(|error| {
-        eprintln!("{error}");
-        Exit::Config
+        fail(&error, Exit::Config)
     })?;
     match builder.start().await {
         Ok(node) => Ok(node),
         Err(StartError::Guest(error)) => Err(failed(&CallError::Connect(error))),
         Err(error) => {
-            eprintln!("{error}");
-            Err(Exit::Config)
+            Err(fail(&error, Exit::Config))
         }
     }
 }
 
-/// Says what came of a call, and with what the program ends.
+/// Prints a failed call's error and returns the matching exit code.
 pub(crate) fn failed(error: &CallError) -> Exit {
     eprintln!("{}", told(error));
     exit_of(error)
 }
 
-/// Ctrl-C, or the polite signal of a service manager.
+/// Waits for Ctrl-C or SIGTERM.
 pub(crate) async fn interrupted() {
     #[cfg(unix)]
     {
@@ -41,7 +39,7 @@ pub(crate) async fn interrupted() {
             return;
         }
     }
-    // Without a signal to wait for, it ends when it is killed.
+    // If no signal handler can be installed, run until the process is killed.
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;
     }

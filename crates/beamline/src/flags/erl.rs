@@ -1,4 +1,4 @@
-//! `--erl` as an argument of `clap`.
+//! The `clap` value parser for `--erl`.
 
 use std::ffi::OsStr;
 use std::ops::{Deref, DerefMut};
@@ -9,8 +9,9 @@ use clap::builder::{TypedValueParser, ValueParser, ValueParserFactory};
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
 
-/// The [flags of `erl`](beamline_node::ErlFlags) behind `--erl`. Unlike any other type that can be parsed, an invalid value is not
-/// repeated in the error message: a cookie may be in it.
+/// The [`erl` flags](beamline_node::ErlFlags) passed with `--erl`.
+///
+/// Unlike other `clap` values, an invalid value is not echoed in the error message, because it may contain a cookie.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ErlFlags(beamline_node::ErlFlags);
 
@@ -50,7 +51,7 @@ impl ValueParserFactory for ErlFlags {
     }
 }
 
-/// Parses the flags, and reports errors without the value, which clap would repeat.
+/// A value parser that leaves the value out of its errors.
 #[derive(Debug, Clone)]
 struct ErlFlagsParser;
 
@@ -58,11 +59,11 @@ impl TypedValueParser for ErlFlagsParser {
     type Value = ErlFlags;
 
     fn parse_ref(&self, command: &Command, _: Option<&Arg>, value: &OsStr) -> Result<ErlFlags, clap::Error> {
-        let wrong = |why: String| {
-            clap::Error::raw(ErrorKind::ValueValidation, format!("invalid value for '--erl <FLAGS>': {why}\n"))
+        let invalid = |reason: String| {
+            clap::Error::raw(ErrorKind::ValueValidation, format!("invalid value for '--erl <FLAGS>': {reason}\n"))
                 .with_cmd(command)
         };
-        let text = value.to_str().ok_or_else(|| wrong("it is not UTF-8".to_owned()))?;
-        text.parse().map_err(|error: ErlFlagError| wrong(error.to_string()))
+        let text = value.to_str().ok_or_else(|| invalid("not valid UTF-8".to_owned()))?;
+        text.parse().map_err(|error: ErlFlagError| invalid(error.to_string()))
     }
 }

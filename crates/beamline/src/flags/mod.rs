@@ -1,9 +1,12 @@
-//! The flags of a program that is a node, as `iex` has them: `--name`, `--sname`, `--cookie`, `--hidden`, `--erl '...'`;
-//! and `--config`, for its topologies.
+//! Command-line flags for programs that run a node.
 //!
-//! [`NodeFlags`] and [`TopologyFlags`] are groups of `clap` arguments: flatten them into a program's own. What they leave out is
-//! taken from the environment: `ERL_EPMD_PORT`, `BEAMLINE_COOKIE`, the cookie files, and the variables of `mix release` and `erl`
-//! ([`beamline_node::environment`]). So a program starts without any flag if `RELEASE_NODE` is set.
+//! `--name`, `--sname`, `--cookie`, `--hidden` and `--erl '...'` work like they do in `iex`. `--config` selects the
+//! discovery configuration.
+//!
+//! [`NodeFlags`] and [`TopologyFlags`] are groups of `clap` arguments that you flatten into your program's parser.
+//! Settings without a flag come from the environment: `ERL_EPMD_PORT`, `BEAMLINE_COOKIE`, the cookie files, and the
+//! variables of `mix release` and `erl` (see [`beamline_node::environment`]). If `RELEASE_NODE` is set, no flag is
+//! required.
 //!
 //! ```
 //! use beamline::flags::NodeFlags;
@@ -33,66 +36,67 @@ use beamline_proto::{Cookie, NameError, NodeName};
 pub use erl::ErlFlags;
 pub use topologies::TopologyFlags;
 
-/// The flags.
+/// The command-line flags that configure a node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct NodeFlags {
-    /// The node's name with its full host name or address: app@127.0.0.1 [default: RELEASE_NODE, if it is set]
+    /// Node name with a full host name or IP address, such as app@127.0.0.1 [default: RELEASE_NODE, if set]
     #[arg(long, value_name = "NAME@HOST", required_unless_present_any = required_unless())]
     pub name: Option<String>,
-    /// The node's name with a short host name; this machine's is added if there is none
+    /// Like --name, but with a short host name. The host defaults to this machine
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub sname: Option<String>,
-    /// The cluster's cookie; others on this machine can see it in the list of processes
+    /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
     #[arg(long, value_name = "COOKIE", value_parser = read_cookie)]
     pub cookie: Option<Cookie>,
-    /// A file with the cookie, that only its owner or its group can read [default: ~/.erlang.cookie]
+    /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
     #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
     pub cookie_file: Option<PathBuf>,
-    /// Do not show up in the others' lists of nodes
+    /// Run as a hidden node, which does not appear in Node.list()
     #[arg(long)]
     pub hidden: bool,
-    /// Flags as for erl: '-dist_listen false -erl_epmd_port 9000'
+    /// Flags in erl syntax, such as '-dist_listen false -erl_epmd_port 9000'
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     pub erl: Option<ErlFlags>,
-    /// The port of epmd
+    /// Port that epmd listens on [default: 4369]
     #[arg(long, value_name = "PORT", env = "ERL_EPMD_PORT")]
     pub epmd_port: Option<u16>,
-    /// Use no epmd: listen on this port, and dial peers on it
+    /// Skip epmd and connect to nodes on this port. This node listens on it too
     #[arg(long, value_name = "PORT")]
     pub peer_port: Option<u16>,
 }
 
-/// Why the flags make no node.
+/// The error returned when the flags do not describe a valid node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FlagError {
-    /// Neither `--name` nor `--sname`.
-    #[error("a node needs a name: --name NAME@HOST or --sname NAME")]
+    /// Neither the flags nor the environment set a node name.
+    #[error("no node name given; pass --name NAME@HOST or --sname NAME")]
     NoName,
-    /// `--name undefined` or `--sname undefined`.
+    /// The name is `undefined`, which requests a dynamic name.
     #[error(
-        "a node without a name is a guest of another: it cannot be a program of its own; use `beamline rpc`, or \
-         `Node::guest` in a program"
+        "cannot start a node named `undefined`: only a guest of another node can have a dynamic name; use `beamline \
+         rpc`, or call `Node::guest` in your program"
     )]
     Undefined,
-    /// `--name` without a host.
-    #[error("--name {0} has no host; write it as {0}@HOST, or use --sname {0}")]
+    /// The value of `--name` has no host.
+    #[error("--name {0} has no host; use --name {0}@HOST or --sname {0}")]
     NoHost(String),
-    /// `--sname` with a host that is not short.
-    #[error("--sname {0}: a short host has no dots; use --name for this one")]
+    /// The value of `--sname` has a long host name.
+    #[error("invalid --sname {0}: a short host name cannot contain dots; use --name")]
     LongHost(String),
-    /// A name that is none.
+    /// The node name is invalid.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// No cookie.
+    /// No usable cookie was found.
     #[error(transparent)]
     Cookie(#[from] CookieError),
-    /// An invalid value in the environment, or one that asks for TLS.
+    /// The environment has an invalid value or requests TLS.
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
 }
 
-/// The arguments without which `--name` is required: none if the environment names the node.
+/// Returns the arguments that make `--name` optional. If the environment names the node, the list is empty and `--name`
+/// is never required.
 fn required_unless() -> Vec<&'static str> {
     let is_unnamed = Environment::read().is_ok_and(|environment| environment.name_source().is_none());
     if is_unnamed { vec!["sname"] } else { Vec::new() }
@@ -103,7 +107,7 @@ fn read_cookie(text: &str) -> Result<Cookie, Infallible> {
 }
 
 impl NodeFlags {
-    /// The node's full name.
+    /// Returns the node's full name, from the flags or the environment.
     pub fn node_name(&self) -> Result<NodeName, FlagError> {
         match (&self.name, &self.sname) {
             (Some(name), _) | (None, Some(name)) if name == "undefined" => Err(FlagError::Undefined),
@@ -118,34 +122,36 @@ impl NodeFlags {
         }
     }
 
-    /// The flags of `erl`: those of `--erl`, then those of the environment.
+    /// Merges the `erl` flags. `--erl` takes precedence over the environment.
     fn erl_flags(&self) -> Result<beamline_node::ErlFlags, FlagError> {
         let environment = Environment::read()?;
-        let own = beamline_node::ErlFlags::from(self.erl.clone().unwrap_or_default());
-        let mut flags = own.or(environment.flags().clone());
+        let explicit = beamline_node::ErlFlags::from(self.erl.clone().unwrap_or_default());
+        let mut flags = explicit.or(environment.flags().clone());
         flags.hidden |= self.hidden;
         flags.erl_epmd_port = self.peer_port.or(flags.erl_epmd_port);
-        // There are more places for it: see `find_cookie`.
+        // The cookie has more sources, so `find_cookie` handles it.
         flags.cookie = None;
         Ok(flags)
     }
 
-    /// A node as the flags and the environment say, ready for its modules and its start.
+    /// Returns a node builder configured from the flags and the environment.
     pub fn builder(&self) -> Result<NodeBuilder, FlagError> {
         let builder = Node::builder(self.node_name()?.to_string()).epmd(self.epmd()).erl_flags(self.erl_flags()?);
         Ok(builder.cookie(self.find_cookie()?))
     }
 
-    /// A guest of that node, which gives it a name: for a tool that looks and leaves no trace in epmd. Its own name, and where
-    /// it would listen, do not matter.
+    /// Returns a builder for a guest of `host`.
+    ///
+    /// A guest gets its name from the host and does not register with epmd, which suits short-lived tools. The name and
+    /// listen settings in the flags are ignored.
     pub fn guest(&self, host: &NodeName) -> Result<NodeBuilder, FlagError> {
         let flags = self.erl_flags()?;
-        let own = flags.cookies.iter().rev().find(|(peer, _)| peer == host).map(|(_, cookie)| cookie.clone());
-        let cookie = own.map_or_else(|| self.find_cookie(), Ok)?;
+        let host_cookie = flags.cookies.iter().rev().find(|(peer, _)| peer == host).map(|(_, cookie)| cookie.clone());
+        let cookie = host_cookie.map_or_else(|| self.find_cookie(), Ok)?;
         Ok(Node::guest(host).epmd(Epmd::on_port(self.epmd_port())).erl_flags(flags).cookie(cookie))
     }
 
-    /// The port of epmd: that of the flag, of `ERL_EPMD_PORT`, or 4369.
+    /// Returns the epmd port from `--epmd-port` or `ERL_EPMD_PORT`. Defaults to 4369.
     pub fn epmd_port(&self) -> u16 {
         self.epmd_port.unwrap_or(beamline_node::epmd::DEFAULT_PORT)
     }
@@ -160,7 +166,7 @@ impl NodeFlags {
         }
     }
 
-    /// The cookie: the one given, else that of `-setcookie`, else what [`cookie::find`] finds.
+    /// Returns the cookie from `--cookie`, `-setcookie` or [`cookie::find`], in that order.
     pub fn find_cookie(&self) -> Result<Cookie, FlagError> {
         let given = self.cookie.clone().or_else(|| self.erl.as_ref().and_then(|erl| erl.cookie.clone()));
         match given {
@@ -193,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn names() {
+    fn validates_long_and_short_names() {
         assert_eq!(name(&["--name", "a@127.0.0.1"]), Ok("a@127.0.0.1".to_owned()));
         assert_eq!(name(&["--sname", "a@box"]), Ok("a@box".to_owned()));
         assert_eq!(name(&["--sname", "a"]), Ok(format!("a@{}", short_host())));
@@ -204,9 +210,8 @@ mod tests {
         assert!(name(&["--name", "a@b", "--sname", "a"]).is_err());
     }
 
-    /// What is wrong is told, but not what was typed: a cookie may be in it.
     #[test]
-    fn a_cookie_is_not_repeated() {
+    fn erl_error_does_not_echo_cookie() {
         let error = read(&["--name", "a@b", "--erl", "-setcookie s3cret -smp auto"]).unwrap_err();
         assert!(error.contains("-smp") && !error.contains("s3cret"), "{error}");
         let guest = ["--name", "a@b", "--erl", "-setcookie b@h one"];
@@ -214,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cookie_given_first() {
+    fn cookie_flag_overrides_setcookie() {
         let cookie = |arguments: &[&str]| read(arguments).unwrap().find_cookie().unwrap();
         let erl = ["--name", "a@b", "--erl", "-setcookie one"];
         assert_eq!(cookie(&erl), Cookie::from("one"));
@@ -222,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_flag_and_keep_the_cookie() {
+    fn errors_and_debug_output_hide_cookie() {
         let error = read(&["--name", "a@b", "--cookie", "hush", "--erl", "-smp auto"]).unwrap_err();
         assert!(error.contains("-smp") && !error.contains("hush"), "{error}");
         let flags = read(&["--name", "a@b", "--cookie", "hush"]).unwrap();

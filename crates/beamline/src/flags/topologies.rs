@@ -1,4 +1,4 @@
-//! The flag of a program that finds its cluster: `--config`.
+//! The `--config` flag, which selects the discovery configuration.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use beamline_cluster::{ConfigError, Topologies};
 
 use super::NodeFlags;
 
-/// Where the topologies come from; flatten it beside [`NodeFlags`].
+/// The command-line flag that selects the topologies. Flatten it into your parser along with [`NodeFlags`].
 ///
 /// ```
 /// use beamline::flags::{NodeFlags, TopologyFlags};
@@ -21,22 +21,22 @@ use super::NodeFlags;
 /// }
 ///
 /// let arguments = Arguments::parse_from(["app", "--name", "app_a@127.0.0.1", "--config", "beamline.toml"]);
-/// assert!(arguments.topologies.read(&arguments.node).is_err(), "there is no such file here");
+/// assert!(arguments.topologies.read(&arguments.node).is_err(), "the file does not exist");
 /// ```
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct TopologyFlags {
-    /// The file with the topologies [env: BEAMLINE_CONFIG] [default: what LIBCLUSTER_STRATEGY says, else
-    /// beamline.toml if there is one, else what DNS_CLUSTER_QUERY says]
+    /// Discovery configuration file [env: BEAMLINE_CONFIG] [default: the first of LIBCLUSTER_STRATEGY, beamline.toml
+    /// and DNS_CLUSTER_QUERY that exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 }
 
 impl TopologyFlags {
-    /// The topologies: of the file given, else as the environment says ([`Topologies::from_env`]). `node` has the port
-    /// on which strategies ask epmd.
+    /// Loads the topologies from the `--config` file, or from the environment with [`Topologies::from_env`]. Strategies
+    /// use the epmd port from `node`.
     ///
     /// # Errors
-    /// The file, which may be that of the environment, cannot be read, or something in it is wrong.
+    /// Fails if the file selected by the flag or the environment is unreadable or invalid.
     pub fn read(&self, node: &NodeFlags) -> Result<Topologies, ConfigError> {
         let topologies = match &self.config {
             Some(file) => Topologies::from_file(file)?,

@@ -1,4 +1,4 @@
-//! What a cluster under test is to be.
+//! The builder for test clusters.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use super::network::{Network, OUTSIDE};
 use super::program::Program;
 use super::started::{Start, Started};
 
-/// How long a node may take from its start until it answers, and a program from SIGTERM to its end.
+/// The default time limit for a node to start, and for a program to exit after SIGTERM.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The host of every name.
+/// The host part of every node name.
 const HOST: &str = "127.0.0.1";
 
-/// A cluster of several groups of nodes that does not run yet; see [`LocalCluster::builder`].
+/// A builder for a cluster with one or more groups of nodes. Create one with [`LocalCluster::builder`].
 #[must_use = "a cluster does nothing until it is started"]
 pub struct Builder {
     groups: Vec<Group>,
@@ -45,8 +45,10 @@ impl Builder {
         Builder { groups: Vec::new(), discovery: true, patience: PATIENCE }
     }
 
-    /// So many nodes in this process, called `BASE1@127.0.0.1` and on. `start` gets a builder that has the name, the cookie and
-    /// the epmd, and gives the node, or the node and what shall live with it. It is called again when a node is started again.
+    /// Adds `count` in-process nodes, named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on.
+    ///
+    /// `start` receives a builder with the name, cookie and epmd already set. It returns the node, or a pair of the
+    /// node and values to keep alive with it (see [`Started`]). It is called again whenever a node is restarted.
     ///
     /// ```
     /// use beamline::node::NodeBuilder;
@@ -68,34 +70,37 @@ impl Builder {
         self
     }
 
-    /// So many child processes, whose nodes are called `BASE1@127.0.0.1` and on.
+    /// Adds `count` child processes, with nodes named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on.
     pub fn programs(mut self, base: &str, count: usize, program: Program) -> Builder {
         self.groups.push(Group { base: base.to_owned(), count, recipe: Recipe::Program(program) });
         self
     }
 
-    /// Whether the kit lets nodes find each other: those of this process run the strategy `local_epmd`, and programs are told to by
-    /// `LIBCLUSTER_STRATEGY`. If not, connecting is the matter of the nodes or of the test. Default true.
+    /// Sets whether the nodes discover each other automatically. Enabled by default.
+    ///
+    /// In-process nodes run the `local_epmd` strategy, and programs get it through `LIBCLUSTER_STRATEGY`. Without
+    /// discovery, the nodes or the test must make the connections.
     pub fn discovery(mut self, discovery: bool) -> Builder {
         self.discovery = discovery;
         self
     }
 
-    /// How long a node may take from its start until it answers, and a program from SIGTERM to its end. Default 30 s.
+    /// Sets the time limit for a node to start, and for a program to exit after SIGTERM. Defaults to 30 seconds.
     pub fn patience(mut self, patience: Duration) -> Builder {
         self.patience = patience;
         self
     }
 
-    /// Starts all nodes at once and waits until each answers calls; not until they are connected, for which there is
-    /// [`LocalCluster::wait_until_connected`].
+    /// Starts all nodes and waits until each one replies to calls.
+    ///
+    /// To also wait until they are connected to each other, call [`LocalCluster::wait_until_connected`].
     ///
     /// # Errors
-    /// One does not start. None is left then.
+    /// Fails if any node fails to start. The other nodes are then stopped.
     pub async fn start(self) -> Result<LocalCluster, Error> {
         let network = Network::new().await.map_err(Error::Listen)?;
         let cookie = format!("{:032x}", rand::random::<u128>());
-        let outside = outside(&network, &cookie).await?;
+        let outside = start_client(&network, &cookie).await?;
         let mut members: Vec<Member> = Vec::new();
         for group in self.groups {
             for number in 1..=group.count {
@@ -118,8 +123,8 @@ fn name(base: &str, number: usize) -> Result<NodeName, Error> {
     name.parse().map_err(|source| Error::Name { name, source })
 }
 
-/// The hidden node that calls from outside. It ticks often, so that nodes with a short `net_ticktime` keep it.
-async fn outside(network: &Network, cookie: &str) -> Result<Node, Error> {
+/// Starts the hidden client node. It ticks often, so that nodes with a short `net_ticktime` do not disconnect it.
+async fn start_client(network: &Network, cookie: &str) -> Result<Node, Error> {
     let epmd = Epmd::External(([127, 0, 0, 1], network.epmd_port(OUTSIDE)).into());
     let name = format!("outside_{:016x}@{HOST}", rand::random::<u64>());
     let builder = Node::builder(name).cookie(cookie).epmd(epmd).listen(Listen::Off).net_tickintensity(240);

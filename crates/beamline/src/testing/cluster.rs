@@ -1,4 +1,4 @@
-//! The cluster under test: calling its nodes, and what may happen to them.
+//! The test cluster handle: node lookup, calls and partitions.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -19,9 +19,9 @@ use super::network::{Network, OUTSIDE};
 use super::program::Program;
 use super::which::Which;
 
-/// Nodes of this host that are a cluster for the time of a test; see the [module](super) for what can be done with them.
+/// A cluster of local nodes for use in a test. See the [module documentation](super) for an overview.
 ///
-/// Dropping it ends them all, also when the test panics.
+/// Dropping the cluster stops all of its nodes, even if the test panics.
 pub struct LocalCluster {
     pub(super) members: Vec<Member>,
     pub(super) outside: Node,
@@ -29,7 +29,7 @@ pub struct LocalCluster {
     pub(super) cookie: String,
     pub(super) discovery: bool,
     pub(super) patience: Duration,
-    /// Whether an error was given.
+    /// Whether any method has returned an error.
     troubled: AtomicBool,
 }
 
@@ -51,80 +51,85 @@ impl LocalCluster {
         LocalCluster { members, outside, network, cookie, discovery, patience, troubled: AtomicBool::new(false) }
     }
 
-    /// So many plain nodes in this process, `BASE1@127.0.0.1` and on, that find each other. For nodes that can do
-    /// something there is [`Builder::nodes`].
+    /// Starts `count` in-process nodes that discover each other, named `BASE1@127.0.0.1` and so on.
+    ///
+    /// To configure the nodes or export functions, use [`Builder::nodes`].
     ///
     /// # Errors
-    /// One does not start.
+    /// Fails if any node fails to start.
     pub async fn start(base: &str, count: usize) -> Result<LocalCluster, Error> {
         let plain = |builder: NodeBuilder| builder.start();
         LocalCluster::builder().nodes(base, count, plain).start().await
     }
 
-    /// So many child processes of a program: a path, or the name of a binary that cargo has built. The nodes have
-    /// its name: `app_a1@127.0.0.1` and on. For arguments and more than one program there is [`Builder::programs`].
+    /// Starts `count` child processes of `program`, which is a path or the name of a binary built by cargo.
+    ///
+    /// The nodes are named after the program: `app_a1@127.0.0.1` and so on. To pass arguments or combine several
+    /// programs, use [`Builder::programs`].
     ///
     /// # Errors
-    /// One does not start, or ends.
+    /// Fails if any program fails to start or exits during startup.
     pub async fn programs(program: impl Into<PathBuf>, count: usize) -> Result<LocalCluster, Error> {
         let program = Program::new(program);
         LocalCluster::builder().programs(&program.stem(), count, program).start().await
     }
 
-    /// A cluster of several groups.
+    /// Returns a builder for a cluster with several groups of nodes.
     pub fn builder() -> Builder {
         Builder::new()
     }
 
-    /// The names of all nodes in order, also of those that do not run.
+    /// Returns the names of all nodes in order, including stopped nodes.
     pub fn names(&self) -> Vec<NodeName> {
         self.members.iter().map(|member| member.name.clone()).collect()
     }
 
-    /// The name of a node.
+    /// Returns a node's full name.
     ///
     /// # Errors
-    /// There is none such.
+    /// Fails if the node is not in the cluster.
     pub fn name(&self, which: impl Into<Which>) -> Result<NodeName, Error> {
         self.member(which).map(|member| member.name.clone())
     }
 
-    /// The cookie, made for this cluster alone.
+    /// Returns the cluster's randomly generated cookie.
     pub fn cookie(&self) -> &str {
         &self.cookie
     }
 
-    /// The port of an epmd that knows all nodes, for tools: `ERL_EPMD_PORT=.. beamline nodes app_a1@127.0.0.1`.
+    /// Returns the port of an epmd that lists all nodes. Use it to run tools against the cluster:
+    /// `ERL_EPMD_PORT=.. beamline nodes app_a1@127.0.0.1`.
     pub fn epmd_port(&self) -> u16 {
         self.network.epmd_port(OUTSIDE)
     }
 
-    /// The hidden node of the test, from which [`call`](Self::call) calls. No partition keeps it from a node.
+    /// Returns the hidden client node that [`call`](Self::call) uses. Partitions do not affect it.
     pub fn outside(&self) -> &Node {
         &self.outside
     }
 
-    /// A node of this process.
+    /// Returns a handle to an in-process node.
     ///
     /// # Errors
-    /// It does not run, or is a program.
+    /// Fails if the node is not running or is a child process.
     pub fn node(&self, which: impl Into<Which>) -> Result<Node, Error> {
         let member = self.member(which)?;
         let runs = member.life().is_some();
-        let none = if runs { Error::NotInProcess } else { Error::NotRunning };
-        member.node().ok_or_else(|| self.trouble(none(member.name.clone())))
+        let error = if runs { Error::NotInProcess } else { Error::NotRunning };
+        member.node().ok_or_else(|| self.trouble(error(member.name.clone())))
     }
 
-    /// What a program has written to stdout and stderr so far, the last 256 KiB at least; nothing of a node in this process.
+    /// Returns a program's stdout and stderr so far. At least the last 256 KiB are kept. In-process nodes have no
+    /// output.
     ///
     /// # Errors
-    /// There is no such node.
+    /// Fails if the node is not in the cluster.
     pub fn output(&self, which: impl Into<Which>) -> Result<String, Error> {
         Ok(self.member(which)?.output.text())
     }
 
-    /// Calls a function on a node from outside, as `:rpc.call` from a visitor's shell, and waits for the answer for 5 s;
-    /// [`outside`](Self::outside) has more.
+    /// Calls a function on a node from the hidden client node, like `:rpc.call`, with a timeout of 5 seconds. For more
+    /// options, use [`outside`](Self::outside) directly.
     ///
     /// ```
     /// # use beamline::testing::{Error, LocalCluster};
@@ -138,7 +143,7 @@ impl LocalCluster {
     /// ```
     ///
     /// # Errors
-    /// There is no such node, or the call gives no answer of the type.
+    /// Fails if the node is not in the cluster, the call fails, or the reply cannot be decoded as `T`.
     pub async fn call<T: DeserializeOwned + Send + 'static>(
         &self,
         which: impl Into<Which>,
@@ -149,13 +154,14 @@ impl LocalCluster {
         self.outside.call(&member.name, function, arguments).await.map_err(|error| self.trouble(error.into()))
     }
 
-    /// Parts the nodes of the one side from those of the other: their connections are closed and new ones fail, until they
-    /// are [healed](Self::heal). The nodes of a side still have each other.
+    /// Partitions two groups of nodes. Connections between the groups close, and new ones fail until the partition is
+    /// [healed](Self::heal). Nodes within a group can still reach each other.
     ///
-    /// Both ends notice at once; for a silence, of which nodes learn by `net_ticktime`, [pause](Self::pause) one.
+    /// Both sides notice immediately. To simulate a silent failure that is only detected after `net_ticktime`,
+    /// [pause](Self::pause) a node instead.
     ///
     /// # Errors
-    /// There is no such node.
+    /// Fails if a node is not in the cluster.
     pub fn partition<A: Into<Which>, B: Into<Which>>(
         &self,
         one: impl IntoIterator<Item = A>,
@@ -164,10 +170,10 @@ impl LocalCluster {
         self.cut(one, other, true)
     }
 
-    /// Takes back a partition between these nodes. Who connects them again is the nodes' discovery, with its own pauses.
+    /// Removes the partition between two groups of nodes. Discovery reconnects them after its usual retry delay.
     ///
     /// # Errors
-    /// There is no such node.
+    /// Fails if a node is not in the cluster.
     pub fn heal<A: Into<Which>, B: Into<Which>>(
         &self,
         one: impl IntoIterator<Item = A>,
@@ -176,7 +182,7 @@ impl LocalCluster {
         self.cut(one, other, false)
     }
 
-    /// Takes back all partitions.
+    /// Removes all partitions.
     pub fn heal_all(&self) {
         self.network.heal();
     }
@@ -203,7 +209,7 @@ impl LocalCluster {
             .ok_or_else(|| self.trouble(Error::NoNode { wanted: which.to_string(), there: self.names() }))
     }
 
-    /// Remembers that there was an error.
+    /// Records that an error occurred, so that program output is printed on drop.
     pub(super) fn trouble(&self, error: Error) -> Error {
         self.troubled.store(true, Ordering::Relaxed);
         error
@@ -222,7 +228,7 @@ impl Drop for LocalCluster {
             }
             let output = member.output.text();
             if show && (is_program || !output.is_empty()) {
-                eprintln!("---- {} wrote:\n{output}", member.name);
+                eprintln!("---- output of {}:\n{output}", member.name);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What can go wrong with a cluster under test.
+//! The error type for test clusters.
 
 use std::error::Error as StdError;
 use std::io;
@@ -9,110 +9,110 @@ use std::time::Duration;
 use beamline_node::{CallError, StartError};
 use beamline_proto::{NameError, NodeName};
 
-/// Any error, as the start of a node in this process gives it.
+/// A boxed error returned by the closure that starts an in-process node.
 pub type BoxError = Box<dyn StdError + Send + Sync>;
 
-/// Why a cluster under test did not do what was asked of it.
+/// The error returned when an operation on a test cluster fails.
 ///
-/// A cluster that has given one shows what its programs wrote when it is dropped.
+/// After returning an error, the cluster prints its programs' output when it is dropped.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A name that makes no node.
-    #[error("{name:?} cannot be the name of a node: {source}")]
+    /// A node name is invalid.
+    #[error("cannot create the test node {name:?}")]
     Name {
-        /// What was given.
+        /// The invalid name.
         name: String,
-        /// What is wrong with it.
+        /// The parse error.
         source: NameError,
     },
-    /// Two nodes of one name.
-    #[error("two nodes would be called {0}; give each group a name of its own")]
+    /// Two nodes would have the same name.
+    #[error("duplicate node name {0}; give each group a different base name")]
     SameName(NodeName),
-    /// A node that is not of this cluster.
-    #[error("the cluster has no node {wanted}; it has {}", names(.there))]
+    /// The node is not in this cluster.
+    #[error("the cluster has no node {wanted}; use one of {}", names(.there))]
     NoNode {
-        /// What was asked for.
+        /// The requested name or index.
         wanted: String,
-        /// Its nodes, in order.
+        /// The cluster's nodes, in order.
         there: Vec<NodeName>,
     },
-    /// The node does not run.
-    #[error("{0} does not run: it was stopped or killed")]
+    /// The node is not running.
+    #[error("{0} is not running: it was stopped or killed")]
     NotRunning(NodeName),
-    /// The node runs already.
-    #[error("{0} runs already; stop or kill it before you start it again")]
+    /// The node is already running.
+    #[error("{0} is already running; stop or kill it first")]
     Running(NodeName),
-    /// Something that is done with nodes of this process only.
-    #[error("{0} is a program, whose node is not in this process; reach it with `call`")]
+    /// The operation only works for in-process nodes.
+    #[error("cannot get a handle to {0}: it runs in a child process; use `call` instead")]
     NotInProcess(NodeName),
-    /// The ports for the cluster could not be had.
-    #[error("cannot listen on a port of 127.0.0.1: {0}")]
+    /// A port for the cluster could not be bound.
+    #[error("cannot listen on 127.0.0.1")]
     Listen(#[source] io::Error),
-    /// The hidden node that the test calls from did not start.
-    #[error("the node that the test calls from does not start: {0}")]
+    /// The hidden client node failed to start.
+    #[error("cannot start the test's client node")]
     Outside(#[source] StartError),
-    /// A node of this process did not start.
-    #[error("{node} does not start: {source}")]
+    /// An in-process node failed to start.
+    #[error("cannot start {node}")]
     Start {
-        /// The node.
+        /// The node's name.
         node: NodeName,
-        /// Why.
+        /// The startup error.
         source: BoxError,
     },
-    /// There is no such program.
+    /// The program was not found.
     #[error(
-        "there is no program {}; build it (`cargo build --bin NAME`), or give its path: \
-         `env!(\"CARGO_BIN_EXE_NAME\")` is that of a program of your own package", .0.display()
+        "cannot find the program {}; build it with `cargo build --bin NAME`, or pass its path \
+         (`env!(\"CARGO_BIN_EXE_NAME\")` for a binary in your package)", .0.display()
     )]
     NoProgram(PathBuf),
     /// The program could not be run.
-    #[error("cannot run {}: {source}", .program.display())]
+    #[error("cannot run {}", .program.display())]
     Run {
-        /// The program.
+        /// The program's path.
         program: PathBuf,
-        /// What the system said.
+        /// The operating system error.
         source: io::Error,
     },
-    /// The program ended though it should run, or ended otherwise than well though it should stop.
-    #[error("{node} has ended with {status}; it wrote:\n{output}")]
+    /// The program exited unexpectedly, or exited with an error when it was stopped.
+    #[error("{node} exited ({status}) with this output:\n{output}")]
     Ended {
-        /// Its node.
+        /// The node's name.
         node: NodeName,
-        /// How.
+        /// The exit status.
         status: ExitStatus,
-        /// What it wrote last.
+        /// The program's most recent output.
         output: String,
     },
-    /// The program still ran when its time was over. It was killed then.
-    #[error("{node} did not end within {after:?} of SIGTERM and was killed; it wrote:\n{output}")]
+    /// The program did not exit in time after SIGTERM, and was killed.
+    #[error("{node} did not exit within {after:?} of SIGTERM and was killed, with this output:\n{output}")]
     StillRuns {
-        /// Its node.
+        /// The node's name.
         node: NodeName,
-        /// How long it had.
+        /// The time limit that expired.
         after: Duration,
-        /// What it wrote last.
+        /// The program's most recent output.
         output: String,
     },
     /// The program could not be signalled.
-    #[error("cannot send a signal to {node}: {source}")]
+    #[error("cannot send a signal to {node}")]
     Signal {
-        /// Its node.
+        /// The node's name.
         node: NodeName,
-        /// What the system said.
+        /// The operating system error.
         source: io::Error,
     },
-    /// What was waited for did not come about.
-    #[error("not within {after:?}: {what}; seen last: {last}")]
+    /// A condition did not become true before the deadline.
+    #[error("timed out after {after:?} waiting until {what} (last result: {last})")]
     Deadline {
-        /// What was waited for.
+        /// A description of the condition.
         what: String,
-        /// How long.
+        /// The time limit that expired.
         after: Duration,
-        /// How it was at the last look.
+        /// The result of the last poll.
         last: String,
     },
-    /// A call gave no answer of the wanted type.
+    /// A call failed or returned a value of the wrong type.
     #[error(transparent)]
     Call(#[from] CallError),
 }

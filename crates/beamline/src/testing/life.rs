@@ -1,11 +1,11 @@
-//! Starting, stopping, killing and pausing the nodes of a cluster under test.
+//! Starts, stops, kills and pauses the nodes of a test cluster.
 
 use std::io;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use beamline_cluster::{Cluster, LocalEpmd, Topologies, Topology};
-use beamline_node::{Epmd, Node};
+use beamline_node::{Epmd, ErrorChain, Node};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
@@ -17,46 +17,48 @@ use super::started::{Start, Started};
 use super::wait::PAUSE;
 use super::which::Which;
 
-/// How often a node of this process looks for others.
-const POLLING: Duration = Duration::from_millis(200);
+/// The interval at which in-process nodes poll for peers.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long what a program wrote may take to be read once it has ended. One that it started may hold the pipe for longer.
+/// The time limit for reading a program's remaining output after it exits. Its children may keep the pipe open longer.
 pub(super) const FLUSH: Duration = Duration::from_millis(500);
 
-/// How long one try of a node that starts may take.
-const TRY: Duration = Duration::from_secs(1);
+/// The timeout for each call that checks whether a node has started.
+const READY_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl LocalCluster {
     pub(super) async fn start_all(&self) -> Result<(), Error> {
         for member in &self.members {
-            self.begin(member).await?;
+            self.launch(member).await?;
         }
         for member in &self.members {
-            self.ready(member).await?;
+            self.wait_until_ready(member).await?;
         }
         Ok(())
     }
 
-    /// Starts a node again that was stopped or killed, or has ended by itself, under its name, and waits until it answers.
+    /// Restarts a stopped, killed or exited node with the same name, and waits until it replies to calls.
     ///
     /// # Errors
-    /// It runs, or does not start.
+    /// Fails if the node is still running or fails to start.
     pub async fn start_again(&self, which: impl Into<Which>) -> Result<(), Error> {
         let member = self.member(which)?;
         if member.runs() {
             return Err(self.trouble(Error::Running(member.name.clone())));
         }
         self.network.cut_off(member.place, false);
-        self.gone(member).await;
-        self.begin(member).await?;
-        self.ready(member).await
+        self.wait_until_unregistered(member).await;
+        self.launch(member).await?;
+        self.wait_until_ready(member).await
     }
 
-    /// Stops a node as it should be: a program by SIGTERM, after which it must end well; a node of this process by
-    /// [`Node::stop`]. One that is paused is resumed.
+    /// Stops a node gracefully, resuming it if it is paused.
+    ///
+    /// A program receives SIGTERM and must exit successfully. An in-process node is stopped with [`Node::stop`].
     ///
     /// # Errors
-    /// It does not run; or the program ends with an error, or not within the [patience](super::Builder::patience).
+    /// Fails if the node is not running, or if the program exits with an error or does not exit within the
+    /// [timeout](super::Builder::patience).
     pub async fn stop(&self, which: impl Into<Which>) -> Result<(), Error> {
         let member = self.member(which)?;
         let life = self.take(member)?;
@@ -65,10 +67,10 @@ impl LocalCluster {
             Body::Program(mut program) => {
                 let signalled = program.signal(Signal::TERM);
                 let resumed = if life.paused { program.signal(Signal::CONT) } else { Ok(()) };
-                let ended = self.until(self.patience, || program.ended()).await;
+                let ended = self.poll_until(self.patience, || program.ended()).await;
                 match (ended, signalled.and(resumed)) {
                     (Some(status), Ok(())) if status.success() => Ok(()),
-                    (Some(status), _) => Err(self.ended(member, status).await),
+                    (Some(status), _) => Err(self.exit_error(member, status).await),
                     (None, Err(source)) => Err(Error::Signal { node: member.name.clone(), source }),
                     (None, Ok(())) => Err(Error::StillRuns {
                         node: member.name.clone(),
@@ -79,19 +81,19 @@ impl LocalCluster {
             }
             Body::Node(started, cluster) => {
                 drop(cluster);
-                end(started).await;
+                stop_node(started).await;
                 Ok(())
             }
         };
-        self.gone(member).await;
+        self.wait_until_unregistered(member).await;
         stopped.map_err(|error| self.trouble(error))
     }
 
-    /// Ends a node without a goodbye: a program by SIGKILL; of a node in this process all connections are cut before
-    /// it is stopped.
+    /// Kills a node abruptly. A program receives SIGKILL. An in-process node has its connections cut and is then
+    /// stopped.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the node is not running.
     pub async fn kill(&self, which: impl Into<Which>) -> Result<(), Error> {
         let member = self.member(which)?;
         let life = self.take(member)?;
@@ -100,28 +102,29 @@ impl LocalCluster {
             Body::Node(started, cluster) => {
                 self.network.cut_off(member.place, true);
                 drop(cluster);
-                end(started).await;
+                stop_node(started).await;
             }
         }
         self.network.hold(member.place, false);
-        self.gone(member).await;
+        self.wait_until_unregistered(member).await;
         Ok(())
     }
 
-    /// Lets a node do nothing more until it is resumed: a program by SIGSTOP; a node in this process runs on, but nothing
-    /// passes to and from it. Others notice by its silence, after their `net_ticktime`, which is 60 s unless they were
-    /// given another.
+    /// Pauses a node until it is [resumed](Self::resume).
+    ///
+    /// A program receives SIGSTOP. An in-process node keeps running, but all of its traffic is held. Other nodes
+    /// consider it down after their `net_ticktime`, which defaults to 60 seconds.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn pause(&self, which: impl Into<Which>) -> Result<(), Error> {
         self.set_paused(self.member(which)?, true)
     }
 
-    /// Lets a node go on that was paused.
+    /// Resumes a paused node.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn resume(&self, which: impl Into<Which>) -> Result<(), Error> {
         self.set_paused(self.member(which)?, false)
     }
@@ -141,17 +144,17 @@ impl LocalCluster {
         Ok(())
     }
 
-    async fn begin(&self, member: &Member) -> Result<(), Error> {
+    async fn launch(&self, member: &Member) -> Result<(), Error> {
         let body = match &member.recipe {
             Recipe::Program(program) => program.run(&self.seat(member)).map(Body::Program),
-            Recipe::Node(start) => self.begin_node(member, start).await,
+            Recipe::Node(start) => self.launch_node(member, start).await,
         };
         let body = body.map_err(|error| self.trouble(error))?;
         *member.life() = Some(Life { body, paused: false });
         Ok(())
     }
 
-    async fn begin_node(&self, member: &Member, start: &Start) -> Result<Body, Error> {
+    async fn launch_node(&self, member: &Member, start: &Start) -> Result<Body, Error> {
         let epmd_port = self.network.epmd_port(member.place);
         let builder = Node::builder(member.name.as_str()).cookie(self.cookie.as_str());
         let builder = builder.epmd(Epmd::External(([127, 0, 0, 1], epmd_port).into()));
@@ -162,7 +165,7 @@ impl LocalCluster {
         }
         let mut strategy = LocalEpmd::default();
         strategy.port = Some(epmd_port);
-        strategy.polling_interval = POLLING;
+        strategy.polling_interval = DISCOVERY_INTERVAL;
         let cluster = Cluster::builder(&started.node, Topologies::new()).topology(Topology::new("testing", strategy));
         let cluster = cluster.start().await.map_err(|error| failed(error.into()))?;
         Ok(Body::Node(started, Some(cluster)))
@@ -179,33 +182,37 @@ impl LocalCluster {
         }
     }
 
-    /// Waits until it answers.
-    async fn ready(&self, member: &Member) -> Result<(), Error> {
-        let end = Instant::now() + self.patience;
+    /// Waits until the node replies to calls.
+    async fn wait_until_ready(&self, member: &Member) -> Result<(), Error> {
+        let deadline = Instant::now() + self.patience;
         loop {
             if let Some(status) = member.ended() {
-                let error = self.ended(member, status).await;
+                let error = self.exit_error(member, status).await;
                 return Err(self.trouble(error));
             }
             let last = if self.network.is_registered(member.place) {
-                let alive = self.outside.call::<bool>(&member.name, ("erlang", "is_alive"), ()).timeout(TRY).await;
+                let alive = self
+                    .outside
+                    .call::<bool>(&member.name, ("erlang", "is_alive"), ())
+                    .timeout(READY_CALL_TIMEOUT)
+                    .await;
                 match alive {
                     Ok(_) => return Ok(()),
-                    Err(error) => error.to_string(),
+                    Err(error) => ErrorChain(&error).to_string(),
                 }
             } else {
-                "it is not registered with its epmd".to_owned()
+                "not registered with epmd".to_owned()
             };
-            if Instant::now() >= end {
-                let what = format!("{} answers", member.name);
+            if Instant::now() >= deadline {
+                let what = format!("{} replies to calls", member.name);
                 return Err(self.trouble(Error::Deadline { what, after: self.patience, last }));
             }
             sleep(PAUSE).await;
         }
     }
 
-    async fn ended(&self, member: &Member, status: ExitStatus) -> Error {
-        self.until(FLUSH, || member.output.is_whole().then_some(())).await;
+    async fn exit_error(&self, member: &Member, status: ExitStatus) -> Error {
+        self.poll_until(FLUSH, || member.output.is_whole().then_some(())).await;
         Error::Ended { node: member.name.clone(), status, output: member.output.text() }
     }
 
@@ -214,24 +221,24 @@ impl LocalCluster {
         life.ok_or_else(|| self.trouble(Error::NotRunning(member.name.clone())))
     }
 
-    /// Waits until its name is free again. A registration ends with its node, so this takes a moment only.
-    async fn gone(&self, member: &Member) {
-        self.until(self.patience, || (!self.network.is_registered(member.place)).then_some(())).await;
+    /// Waits until the node's name is free. This is quick, because a registration ends when its node stops.
+    async fn wait_until_unregistered(&self, member: &Member) {
+        self.poll_until(self.patience, || (!self.network.is_registered(member.place)).then_some(())).await;
     }
 
-    async fn until<T>(&self, limit: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
-        let end = Instant::now() + limit;
+    async fn poll_until<T>(&self, limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+        let deadline = Instant::now() + limit;
         loop {
-            match look() {
-                None if Instant::now() < end => sleep(PAUSE).await,
+            match poll() {
+                None if Instant::now() < deadline => sleep(PAUSE).await,
                 found => return found,
             }
         }
     }
 }
 
-/// Stops a node of this process, and what was kept with it.
-async fn end(started: Started) {
+/// Stops an in-process node, then drops the values kept alive with it.
+async fn stop_node(started: Started) {
     let Started { node, kept } = started;
     node.stop().await;
     drop(kept);

@@ -1,4 +1,4 @@
-//! One node of a cluster under test: how it is started, and whether it runs.
+//! One node of a test cluster: its launch settings and its current state.
 
 use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use super::network::Place;
 use super::program::{Output, Program, Running};
 use super::started::{Start, Started};
 
-/// How to start it, the first time and again.
+/// The program or closure that starts and restarts a node.
 #[derive(Clone)]
 pub(super) enum Recipe {
     Program(Program),
@@ -20,7 +20,7 @@ pub(super) enum Recipe {
 
 pub(super) struct Member {
     pub(super) name: NodeName,
-    /// Counted from 1 within its group.
+    /// The node's position in its group, starting at 1.
     pub(super) number: usize,
     pub(super) place: Place,
     pub(super) recipe: Recipe,
@@ -28,7 +28,7 @@ pub(super) struct Member {
     life: Mutex<Option<Life>>,
 }
 
-/// What runs.
+/// One run of a node, from launch until it is stopped or killed.
 pub(super) struct Life {
     pub(super) body: Body,
     pub(super) paused: bool,
@@ -48,12 +48,12 @@ impl Member {
         self.life.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it runs, and is not paused.
+    /// Returns whether the node is running and not paused.
     pub(super) fn is_awake(&self) -> bool {
         self.runs() && self.life().as_ref().is_some_and(|life| !life.paused)
     }
 
-    /// Whether it was started and has not ended since, by itself or otherwise.
+    /// Returns whether the node was started and has not stopped since.
     pub(super) fn runs(&self) -> bool {
         match self.life().as_mut().map(|life| &mut life.body) {
             Some(Body::Program(program)) => program.ended().is_none(),
@@ -65,7 +65,7 @@ impl Member {
         }
     }
 
-    /// How its program ended, if it did so by itself.
+    /// Returns the exit status if the node's program has exited by itself.
     pub(super) fn ended(&self) -> Option<ExitStatus> {
         match &mut self.life().as_mut()?.body {
             Body::Program(program) => program.ended(),
@@ -73,7 +73,7 @@ impl Member {
         }
     }
 
-    /// Its node, if that is in this process.
+    /// Returns the node if it runs in this process.
     pub(super) fn node(&self) -> Option<Node> {
         match &self.life().as_ref()?.body {
             Body::Node(started, _) => Some(started.node.clone()),

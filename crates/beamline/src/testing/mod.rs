@@ -1,7 +1,8 @@
-//! Clusters for tests: whole ones on this host, whose nodes are called, stopped, killed, paused and parted. Feature `testing`,
-//! for `dev-dependencies`; on Unix.
+//! Local clusters for tests. You can call, stop, kill, pause and partition their nodes.
 //!
-//! This is a `tests/cluster.rs`:
+//! Enable the `testing` feature in your `dev-dependencies`. This module is only available on Unix.
+//!
+//! For example, in `tests/cluster.rs`:
 //!
 //! ```
 //! use std::time::Duration;
@@ -15,7 +16,7 @@
 //! # const _: &str = stringify! {
 //! #[tokio::test]
 //! # };
-//! async fn the_others_go_on_without_one() -> Result<(), Error> {
+//! async fn cluster_survives_losing_a_node() -> Result<(), Error> {
 //!     let hello = || Module::new("Elixir.AppA").function("hello", || async { Ok(atom("world")) });
 //!     let start = move |builder: NodeBuilder| builder.module(hello()).start();
 //!     let cluster = LocalCluster::builder().nodes("app_a", 3, start).start().await?;
@@ -30,34 +31,36 @@
 //!     cluster.wait_until_connected(DEADLINE).await
 //! }
 //! # #[tokio::main]
-//! # async fn main() -> Result<(), Error> { the_others_go_on_without_one().await }
+//! # async fn main() -> Result<(), Error> { cluster_survives_losing_a_node().await }
 //! ```
 //!
 //! # Nodes
-//! They are in this process ([`LocalCluster::start`], [`Builder::nodes`]) or programs ([`LocalCluster::programs`],
-//! [`Builder::programs`]): quick to write, or the very thing that is deployed. Programs of any kind, also of Elixir, will do if they
-//! take `--name`, `--cookie` and `ERL_EPMD_PORT`. One cluster may have both.
+//! In-process nodes ([`LocalCluster::start`], [`Builder::nodes`]) are quick to set up. Child processes
+//! ([`LocalCluster::programs`], [`Builder::programs`]) test the binary that you deploy. Any program works, including
+//! Elixir, if it accepts `--name`, `--cookie` and `ERL_EPMD_PORT`. A cluster can contain both kinds.
 //!
-//! Names are `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and on. The cookie and all ports are of this cluster alone, so tests may run
-//! beside each other. What a program listens on beside that, such as a page, is for the test to choose.
+//! Nodes are named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on. Each cluster has a separate cookie and ports, so
+//! tests can run in parallel. The test must choose any other ports that a program uses, such as an HTTP port.
 //!
-//! # What may happen to them
+//! # Simulating failures
 //!
-//! | | a program | a node of this process |
+//! | operation | child process | in-process node |
 //! | --- | --- | --- |
-//! | [`stop`](LocalCluster::stop) | SIGTERM; must end well | [`Node::stop`](crate::node::Node::stop) |
+//! | [`stop`](LocalCluster::stop) | SIGTERM, must exit successfully | [`Node::stop`](crate::node::Node::stop) |
 //! | [`kill`](LocalCluster::kill) | SIGKILL | its connections are cut, then it is dropped |
-//! | [`pause`](LocalCluster::pause), [`resume`](LocalCluster::resume) | SIGSTOP, SIGCONT | nothing passes to and from it |
-//! | [`partition`](LocalCluster::partition), [`heal`](LocalCluster::heal) | the relays between two are closed | the same |
-//! | [`start_again`](LocalCluster::start_again) | run again | the closure is called again |
+//! | [`pause`](LocalCluster::pause), [`resume`](LocalCluster::resume) | SIGSTOP, SIGCONT | its traffic is held |
+//! | [`partition`](LocalCluster::partition), [`heal`](LocalCluster::heal) | the relays are closed | the same |
+//! | [`start_again`](LocalCluster::start_again) | the program is run again | the closure is called again |
 //!
-//! A partition works on programs as on other nodes because each has an epmd of its own, which names every other at the port of a
-//! relay that serves that pair. A program that asks no epmd (`-erl_epmd_port`, a resolver of its own) goes past it.
+//! Partitions work for both kinds because each node has a private epmd, which directs connections through a relay for
+//! each pair of nodes. A program that does not use epmd (`-erl_epmd_port` or a custom resolver) bypasses the relays.
 //!
 //! # When a test fails
-//! Waits have a deadline, and their error says what was seen last. What programs write is kept, and shown when the cluster
-//! is dropped in a panic or after it has given an error. All nodes end with the cluster. If the test's process itself is
-//! killed, its programs live on unless whoever kills it kills its process group, as cargo-nextest does.
+//! Every wait has a deadline, and its error includes the last result. Program output is captured, and printed when the
+//! cluster is dropped during a panic or after it has returned an error.
+//!
+//! Dropping the cluster stops all nodes. If the test process itself is killed, its programs keep running unless the
+//! whole process group is killed, as cargo-nextest does.
 
 mod builder;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Nodes of the test's own process: what a group's closure gives, and what runs.
+//! In-process test nodes: the closure that starts one, and its result.
 
 use std::any::Any;
 use std::pin::Pin;
@@ -8,8 +8,9 @@ use beamline_node::{Node, NodeBuilder};
 
 use super::error::BoxError;
 
-/// A node that a closure has started, with whatever shall live as long as it does: an entry in the registry, servers. A [`Node`]
-/// alone becomes one, and so does a pair of a node and the rest.
+/// A started node, together with values to keep alive while it runs, such as registry entries or servers.
+///
+/// Both a [`Node`] and a pair `(node, values)` convert into this type.
 pub struct Started {
     pub(super) node: Node,
     pub(super) kept: Box<dyn Any + Send>,
@@ -33,11 +34,11 @@ impl<K: Send + 'static> From<(Node, K)> for Started {
     }
 }
 
-type Starting = Pin<Box<dyn Future<Output = Result<Started, BoxError>> + Send>>;
+type StartFuture = Pin<Box<dyn Future<Output = Result<Started, BoxError>> + Send>>;
 
-/// How a node of this process is started, as often as it is.
+/// A reusable closure that starts an in-process node.
 #[derive(Clone)]
-pub(super) struct Start(Arc<dyn Fn(NodeBuilder) -> Starting + Send + Sync>);
+pub(super) struct Start(Arc<dyn Fn(NodeBuilder) -> StartFuture + Send + Sync>);
 
 impl Start {
     pub(super) fn new<F, Fut, S, E>(start: F) -> Start

@@ -1,10 +1,10 @@
-//! Waiting for what nodes do in their own time, with a deadline.
+//! Polls a test cluster until a condition holds or a deadline passes.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-use beamline_node::CallError;
+use beamline_node::{CallError, ErrorChain};
 use beamline_proto::NodeName;
 use beamline_term::Atom;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -14,14 +14,14 @@ use super::error::Error;
 use super::member::Member;
 use super::which::Which;
 
-/// Between two looks.
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
 
-/// How long a node may take to answer one look.
-const LOOK: Duration = Duration::from_secs(2);
+/// The time that a node has to reply to one poll.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl LocalCluster {
-    /// Looks again and again until the answer is `Ok`, and gives it. A look that hangs ends at the deadline too.
+    /// Calls `poll` repeatedly until it returns `Ok`, and returns that value. A call that hangs is cancelled at the
+    /// deadline.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -40,51 +40,51 @@ impl LocalCluster {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Deadline`], with `what` was waited for and the last `Err` of a look.
+    /// Returns [`Error::Deadline`] with the description `what` and the last error from `poll`.
     pub async fn wait_for<T, E: Display>(
         &self,
         what: &str,
         deadline: Duration,
-        mut look: impl AsyncFnMut() -> Result<T, E>,
+        mut poll: impl AsyncFnMut() -> Result<T, E>,
     ) -> Result<T, Error> {
         let end = Instant::now() + deadline;
         let mut last = None;
         loop {
-            match timeout_at(end, look()).await {
+            match timeout_at(end, poll()).await {
                 Ok(Ok(found)) => return Ok(found),
-                Ok(Err(seen)) => last = Some(seen.to_string()),
+                Ok(Err(error)) => last = Some(error.to_string()),
                 Err(_) => {}
             }
             if Instant::now() >= end {
-                let last = last.unwrap_or_else(|| "nothing, since the first look did not end".to_owned());
+                let last = last.unwrap_or_else(|| "the first poll did not finish".to_owned());
                 return Err(self.trouble(Error::Deadline { what: what.to_owned(), after: deadline, last }));
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// Waits until each node that runs and is not paused lists exactly the others that do, as by `Node.list()`.
+    /// Waits until every running, unpaused node lists exactly the other such nodes in `Node.list()`.
     ///
     /// # Errors
-    /// [`Error::Deadline`], with what each node listed last where that differs.
+    /// Returns [`Error::Deadline`] with the last peer list of each node that did not match.
     pub async fn wait_until_connected(&self, deadline: Duration) -> Result<(), Error> {
-        let what = "every node that runs lists all others";
+        let what = "all running nodes are connected";
         self.wait_for(what, deadline, async || {
-            let awake: Vec<&Member> = self.members.iter().filter(|member| member.is_awake()).collect();
-            let mut faults = Vec::new();
-            for member in &awake {
-                let others = awake.iter().map(|other| &other.name).filter(|name| **name != member.name);
-                faults.extend(self.fault(member, &others.cloned().collect()).await);
+            let active: Vec<&Member> = self.members.iter().filter(|member| member.is_awake()).collect();
+            let mut mismatches = Vec::new();
+            for member in &active {
+                let others = active.iter().map(|other| &other.name).filter(|name| **name != member.name);
+                mismatches.extend(self.mismatch(member, &others.cloned().collect()).await);
             }
-            if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
+            if mismatches.is_empty() { Ok(()) } else { Err(mismatches.join("; ")) }
         })
         .await
     }
 
-    /// Waits until a node lists exactly these others of the cluster.
+    /// Waits until a node is connected to exactly the given nodes.
     ///
     /// # Errors
-    /// There is no such node; or [`Error::Deadline`], with what it listed last.
+    /// Fails if a node is not in the cluster. On timeout, returns [`Error::Deadline`] with the node's last peer list.
     pub async fn wait_until_lists<W: Into<Which>>(
         &self,
         which: impl Into<Which>,
@@ -93,39 +93,39 @@ impl LocalCluster {
     ) -> Result<(), Error> {
         let member = self.member(which)?;
         let others = others.into_iter().map(|other| self.name(other)).collect::<Result<BTreeSet<_>, _>>()?;
-        let what = format!("{} lists {}", member.name, shown(&others));
-        self.wait_for(&what, deadline, async || match self.fault(member, &others).await {
+        let what = format!("{} lists {}", member.name, format_names(&others));
+        self.wait_for(&what, deadline, async || match self.mismatch(member, &others).await {
             None => Ok(()),
-            Some(fault) => Err(fault),
+            Some(mismatch) => Err(mismatch),
         })
         .await
     }
 
-    /// The visible nodes that a node is connected with, as it tells by `erlang:nodes/0`, in order.
+    /// Returns the sorted list of a node's visible peers, from `erlang:nodes/0`.
     ///
     /// # Errors
-    /// There is no such node, or it gives no answer.
+    /// Fails if the node is not in the cluster or does not reply.
     pub async fn list(&self, which: impl Into<Which>) -> Result<Vec<NodeName>, Error> {
-        let listed = self.listed(self.member(which)?).await.map_err(|error| self.trouble(error.into()))?;
-        Ok(listed.into_iter().collect())
+        let peers = self.peers(self.member(which)?).await.map_err(|error| self.trouble(error.into()))?;
+        Ok(peers.into_iter().collect())
     }
 
-    async fn listed(&self, member: &Member) -> Result<BTreeSet<NodeName>, CallError> {
-        let nodes: Vec<Atom> = self.outside.call(&member.name, ("erlang", "nodes"), ()).timeout(LOOK).await?;
+    async fn peers(&self, member: &Member) -> Result<BTreeSet<NodeName>, CallError> {
+        let nodes: Vec<Atom> = self.outside.call(&member.name, ("erlang", "nodes"), ()).timeout(POLL_TIMEOUT).await?;
         Ok(nodes.iter().filter_map(|node| NodeName::from_atom(node).ok()).collect())
     }
 
-    /// How what it lists differs.
-    async fn fault(&self, member: &Member, wanted: &BTreeSet<NodeName>) -> Option<String> {
-        match self.listed(member).await {
-            Ok(listed) if listed == *wanted => None,
-            Ok(listed) => Some(format!("{} lists {}", member.name, shown(&listed))),
-            Err(error) => Some(format!("{} does not say whom it lists: {error}", member.name)),
+    /// Describes the node's peer list if it differs from `expected`.
+    async fn mismatch(&self, member: &Member, expected: &BTreeSet<NodeName>) -> Option<String> {
+        match self.peers(member).await {
+            Ok(peers) if peers == *expected => None,
+            Ok(peers) => Some(format!("{} lists {}", member.name, format_names(&peers))),
+            Err(error) => Some(format!("cannot list the peers of {}: {}", member.name, ErrorChain(&error))),
         }
     }
 }
 
-fn shown(nodes: &BTreeSet<NodeName>) -> String {
+fn format_names(nodes: &BTreeSet<NodeName>) -> String {
     let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
-    if names.is_empty() { "nobody".to_owned() } else { names.join(", ") }
+    if names.is_empty() { "no nodes".to_owned() } else { names.join(", ") }
 }

@@ -1,11 +1,10 @@
-//! How a test says which node it means.
+//! Selects a node in a test cluster by index or name.
 
 use std::fmt;
 
 use beamline_proto::NodeName;
 
-/// A node of a cluster under test: its index, counted from 0 in the order in which nodes were asked for; or its name, with the
-/// host or without.
+/// A reference to a node in a test cluster, by index or by name.
 ///
 /// ```
 /// use beamline::testing::Which;
@@ -16,16 +15,16 @@ use beamline_proto::NodeName;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Which {
-    /// The index.
+    /// The node's index, starting at 0, in the order the nodes were added.
     Index(usize),
-    /// The name.
+    /// The node's name, with or without the host.
     Name(String),
 }
 
 impl Which {
     pub(super) fn is(&self, index: usize, node: &NodeName) -> bool {
         match self {
-            Which::Index(wanted) => *wanted == index,
+            Which::Index(selected) => *selected == index,
             Which::Name(name) => name == node.as_str() || name == node.alive(),
         }
     }

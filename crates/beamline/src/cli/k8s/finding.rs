@@ -1,20 +1,20 @@
-//! What a check finds: a code that does not change, a place, what is wrong there and what to do about it.
+//! Manifest findings. Each has a stable code, a location, a description and a suggested fix.
 
 use std::fmt;
 
 use super::yaml::Place;
 
-/// Whether nodes stay apart, or may.
+/// The severity of a finding. An error prevents nodes from connecting, and a warning might.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Weight {
     Error,
     Warning,
 }
 
-/// The kinds of findings.
+/// The kind of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Code {
-    /// A workload's selector does not fit the labels of its own pods.
+    /// A workload's selector does not match its pod labels.
     OwnSelector,
     /// Two workloads select the same pods.
     Overlap,
@@ -22,35 +22,35 @@ pub(super) enum Code {
     ServiceSelectsNone,
     /// A headless service is missing.
     NoHeadlessService,
-    /// The service is there, but is not headless.
+    /// The service exists, but is not headless.
     NotHeadless,
-    /// The host in a node's name is not what its pod is called.
+    /// The host in a node name is not the pod's DNS name.
     Host,
-    /// The base name is not the one that the strategy looks for.
+    /// The node's base name differs from the strategy's.
     BaseName,
-    /// The form of the host is not that which the strategy makes of what it finds.
+    /// The host format differs from the one that the strategy generates.
     Mode,
-    /// Nothing lets the strategy ask the API.
+    /// The service account has no role.
     NoRole,
-    /// What lets it ask does not suffice.
+    /// The role lacks a permission that the strategy needs.
     NarrowRole,
-    /// Something is in, or asks for, another namespace.
+    /// A resource or query uses the wrong namespace.
     Namespace,
-    /// The distribution port is chosen anew at each start.
+    /// The distribution port changes on every start.
     PortNotFixed,
-    /// The distribution port is not among the ports of the container.
+    /// The container does not declare the distribution port.
     PortNotExposed,
-    /// The strategy finds a pod that is no node.
+    /// The strategy finds a pod that does not run a node.
     NoNode,
     /// A headless service without ports has no SRV records.
     NoPorts,
-    /// Gossip needs a network that carries multicast.
+    /// Gossip needs a network that supports multicast.
     Multicast,
-    /// The strategy is none.
+    /// The strategy is missing, unknown or unsuitable.
     Strategy,
-    /// Cookies differ, or there is none.
+    /// The cookie is missing or differs between nodes.
     Cookie,
-    /// The strategy's selector finds none of the nodes.
+    /// The strategy's selector does not match the nodes' pods.
     StrategySelectsNone,
 }
 
@@ -89,12 +89,12 @@ impl Code {
     }
 }
 
-/// One of them.
+/// A problem in a manifest.
 #[derive(Debug, Clone)]
 pub(super) struct Finding {
     pub(super) code: Code,
     pub(super) place: Place,
-    /// The workload that it is about, if it is about one.
+    /// The name of the affected workload, if any.
     pub(super) workload: Option<String>,
     pub(super) weight: Weight,
     text: String,
@@ -106,17 +106,17 @@ impl Finding {
         Self { code, place: place.clone(), workload: None, weight: code.weight(), text: text.into(), fix: fix.into() }
     }
 
-    /// The same about this workload.
+    /// Associates the finding with a workload.
     pub(super) fn about(self, workload: &str) -> Self {
         Self { workload: Some(workload.to_owned()), ..self }
     }
 
-    /// The same where it may be as it should.
+    /// Downgrades the finding to a warning.
     pub(super) fn warning(self) -> Self {
         Self { weight: Weight::Warning, ..self }
     }
 
-    /// Two that agree in this are one.
+    /// Returns the key used to sort findings and remove duplicates.
     pub(super) fn order(&self) -> (&Place, Code) {
         (&self.place, self.code)
     }

@@ -1,28 +1,28 @@
-//! Of manifests, what matters to a cluster of nodes.
+//! The parts of Kubernetes resources that affect clustering.
 
 use std::collections::BTreeMap;
 
 use super::finding::Finding;
 use super::yaml::{Place, Yaml};
 
-/// What is not known before a pod runs, as it stands in names: `<status.podIP>`.
+/// Placeholders for values that are only known once a pod is running.
 pub(super) const POD_IP: &str = "<status.podIP>";
 pub(super) const POD_NAME: &str = "<metadata.name>";
 pub(super) const POD_NAMESPACE: &str = "<metadata.namespace>";
 
-/// Put into the annotations of pods, this says which findings were looked at and are as they should be: "K16 K12".
-const CHECKED: &str = "beamline/checked";
+/// The pod annotation that suppresses reviewed findings. Its value is a list of codes, such as "K16 K12".
+const CHECKED_ANNOTATION: &str = "beamline/checked";
 
 pub(super) type Labels = BTreeMap<String, String>;
 
-/// A value, and where it stands.
+/// A value and its location in a file.
 #[derive(Debug, Clone)]
 pub(super) struct Spot<T> {
     pub(super) value: T,
     pub(super) place: Place,
 }
 
-/// All of a folder.
+/// The resources defined in a folder of manifests.
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) workloads: Vec<Workload>,
@@ -31,58 +31,57 @@ pub(super) struct Folder {
     pub(super) bindings: Vec<Binding>,
 }
 
-/// Something that makes pods, or a pod.
+/// A pod, or a resource that creates pods.
 #[derive(Debug)]
 pub(super) struct Workload {
     pub(super) kind: String,
     pub(super) name: String,
     pub(super) namespace: String,
     pub(super) selector: Option<Spot<Labels>>,
-    /// Of its pods.
+    /// The pod labels.
     pub(super) labels: Spot<Labels>,
     pub(super) service_name: Option<Spot<String>>,
     pub(super) subdomain: Option<Spot<String>>,
     pub(super) account: Spot<String>,
-    /// The codes of findings that were looked at.
-    checked: Vec<String>,
+    suppressed_codes: Vec<String>,
     pub(super) node: Option<Node>,
 }
 
 /// A container that starts a node.
 #[derive(Debug)]
 pub(super) struct Node {
-    /// With its variables in place.
+    /// The node name, with variables expanded.
     pub(super) name: Spot<String>,
     /// The lowest and the highest distribution port, if they are fixed.
     pub(super) listens: Option<Spot<(u16, u16)>>,
     pub(super) ports: Vec<u16>,
     pub(super) strategy: Option<Spot<String>>,
     pub(super) has_config: bool,
-    /// It finds its nodes by a DNS query, as Phoenix applications do.
+    /// Whether the node discovers peers with `DNS_CLUSTER_QUERY`, as Phoenix applications do.
     pub(super) has_query: bool,
-    /// The cookie itself, or where it comes from; never shown.
+    /// The cookie or a reference to it. Never printed.
     pub(super) cookie: Option<Spot<String>>,
-    /// An Elixir release, which may have the cookie and its topologies within it.
+    /// Whether this is an Elixir release, which may have a built-in cookie and topologies.
     pub(super) is_release: bool,
-    /// It has variables that are not known here.
+    /// Whether the container imports unknown variables with `envFrom`.
     pub(super) has_more: bool,
     pub(super) place: Place,
 }
 
 impl Node {
-    /// Whether its name can be told before it runs, but for what each pod has of its own.
+    /// Returns whether the manifest determines the node name, apart from per-pod placeholders.
     pub(super) fn is_known(&self) -> bool {
         !self.name.value.contains('$')
             && !self.name.value.starts_with("<config")
             && !self.name.value.starts_with("<secret")
     }
 
-    /// The part before the `@`.
+    /// Returns the part of the name before the `@`.
     pub(super) fn base(&self) -> &str {
         self.name.value.split_once('@').map_or(&self.name.value, |(base, _)| base)
     }
 
-    /// The part after it.
+    /// Returns the part of the name after the `@`.
     pub(super) fn host(&self) -> &str {
         self.name.value.split_once('@').map_or("", |(_, host)| host)
     }
@@ -119,11 +118,11 @@ pub(super) struct Rule {
 /// A RoleBinding or ClusterRoleBinding.
 #[derive(Debug)]
 pub(super) struct Binding {
-    /// None if it holds everywhere.
+    /// `None` for a cluster-wide binding.
     pub(super) namespace: Option<String>,
     pub(super) place: Place,
     pub(super) role: Spot<(String, String)>,
-    /// Accounts: the name, and the namespace if there is one.
+    /// The name and optional namespace of each service account.
     pub(super) subjects: Vec<Spot<(String, Option<String>)>>,
 }
 
@@ -146,7 +145,7 @@ impl Folder {
         folder
     }
 
-    /// The workloads that start nodes.
+    /// Returns the workloads that start nodes.
     pub(super) fn nodes(&self) -> impl Iterator<Item = (&Workload, &Node)> {
         self.workloads.iter().filter_map(|workload| Some((workload, workload.node.as_ref()?)))
     }
@@ -155,11 +154,11 @@ impl Folder {
         self.services.iter().find(|service| service.name == name && service.namespace == namespace)
     }
 
-    /// Whether its workload says that it was looked at.
+    /// Returns whether an annotation on the affected workload suppresses the finding.
     pub(super) fn is_checked(&self, finding: &Finding) -> bool {
-        let about = |workload: &&Workload| finding.workload.as_deref() == Some(workload.name.as_str());
-        let mut about = self.workloads.iter().filter(about).flat_map(|workload| &workload.checked);
-        about.any(|code| code == finding.code.id())
+        let is_affected = |workload: &&Workload| finding.workload.as_deref() == Some(workload.name.as_str());
+        let mut codes = self.workloads.iter().filter(is_affected).flat_map(|workload| &workload.suppressed_codes);
+        codes.any(|code| code == finding.code.id())
     }
 }
 
@@ -171,7 +170,7 @@ fn namespace(document: &Yaml) -> String {
     document.text_at("metadata.namespace").unwrap_or("default").to_owned()
 }
 
-/// The line that one looks for: that of the name, as far as there is one.
+/// Returns the location of the resource's name, or of the document if it has no name.
 fn place(document: &Yaml) -> Place {
     document.get("metadata.name").unwrap_or(document).place.clone()
 }
@@ -189,12 +188,12 @@ fn texts(list: &[Yaml]) -> Vec<String> {
     list.iter().filter_map(Yaml::text).map(str::to_owned).collect()
 }
 
-/// Whether labels have all that a selector asks for. An empty selector selects nothing here.
+/// Returns whether the labels match the selector. An empty selector matches nothing.
 pub(super) fn selects(selector: &Labels, labels: &Labels) -> bool {
     !selector.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value))
 }
 
-/// Labels as `kubectl` writes them.
+/// Formats labels like `kubectl` does.
 pub(super) fn shown(labels: &Labels) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
@@ -207,8 +206,8 @@ impl Workload {
             yaml.get(path).map(|yaml| Spot { value: labels(yaml), place: yaml.place.clone() })
         };
         let account = spec.get("serviceAccountName").or_else(|| spec.get("serviceAccount")).and_then(spot);
-        let checked = template.get("metadata.annotations").and_then(|annotations| {
-            let (_, value) = annotations.entries().find(|(key, _)| *key == CHECKED)?;
+        let suppressed_codes = template.get("metadata.annotations").and_then(|annotations| {
+            let (_, value) = annotations.entries().find(|(key, _)| *key == CHECKED_ANNOTATION)?;
             Some(value.text()?.split([' ', ',']).map(str::to_owned).collect())
         });
         Some(Self {
@@ -221,14 +220,14 @@ impl Workload {
             service_name: document.get("spec.serviceName").and_then(spot),
             subdomain: spec.get("subdomain").and_then(spot),
             account: account.unwrap_or_else(|| Spot { value: "default".to_owned(), place }),
-            checked: checked.unwrap_or_default(),
+            suppressed_codes: suppressed_codes.unwrap_or_default(),
             node: spec.list_at("containers").iter().find_map(Node::of),
         })
     }
 }
 
 impl Node {
-    /// `None` if this container starts no node: it has no `--name` of one, and no `RELEASE_NODE`.
+    /// Returns `None` if the container sets no node name, either in a flag or in `RELEASE_NODE`.
     fn of(container: &Yaml) -> Option<Self> {
         let variables = variables(container);
         let mut words: Vec<Spot<String>> = ["command", "args"]
@@ -237,7 +236,7 @@ impl Node {
             .filter_map(spot)
             .map(|word| Spot { value: expand(&word.value, &variables), place: word.place })
             .collect();
-        // The words of a shell: `sh -c "exec app --name .."`.
+        // Also split a shell command into words: `sh -c "exec app --name .."`.
         if let Some(script) = words.iter().position(|word| word.value == "-c").and_then(|at| words.get(at + 1)).cloned()
         {
             let text = expand_as_shell(&script.value, &variables);
@@ -253,7 +252,7 @@ impl Node {
                 names.contains(&name).then(|| Spot { value: value.to_owned(), place: word.place.clone() })
             })
         };
-        // Others have a `--name` too, such as etcd.
+        // Other programs, such as etcd, also have a `--name` flag.
         let long = flag(&["--name", "-name"]).filter(|name| name.value.contains('@'));
         let variable = |name: &str| variables.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone());
         let release = variable("RELEASE_NODE");
@@ -278,7 +277,7 @@ impl Node {
     }
 }
 
-/// The variables of a container, with what is not known as `<fieldPath>` or `<secret NAME/KEY>`.
+/// Returns a container's environment variables. Unknown values become `<fieldPath>` or `<secret NAME/KEY>`.
 fn variables(container: &Yaml) -> Vec<(String, Spot<String>)> {
     let mut variables: Vec<(String, Spot<String>)> = Vec::new();
     for variable in container.list_at("env") {
@@ -303,32 +302,32 @@ fn variables(container: &Yaml) -> Vec<(String, Spot<String>)> {
     variables
 }
 
-/// Puts the values of `$(NAME)` in place, as Kubernetes does: of variables that stand above.
+/// Expands `$(NAME)` from previously defined variables, as Kubernetes does.
 fn expand(text: &str, variables: &[(String, Spot<String>)]) -> String {
     variables.iter().fold(text.to_owned(), |text, (name, value)| text.replace(&format!("$({name})"), &value.value))
 }
 
-/// The same for `$NAME` and `${NAME}`.
+/// Expands `$NAME` and `${NAME}`.
 fn expand_as_shell(text: &str, variables: &[(String, Spot<String>)]) -> String {
     let mut variables: Vec<_> = variables.iter().collect();
-    // One name may be the beginning of another.
+    // Expand longer names first, because one name may be a prefix of another.
     variables.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
     variables.iter().fold(text.to_owned(), |text, (name, value)| {
         text.replace(&format!("${{{name}}}"), &value.value).replace(&format!("${name}"), &value.value)
     })
 }
 
-/// The ports of `inet_dist_listen_min` and `inet_dist_listen_max`, or of `--peer-port`.
+/// Returns the port range set by `inet_dist_listen_min` and `inet_dist_listen_max`, `-erl_epmd_port` or `--peer-port`.
 fn listens(words: &[Spot<String>]) -> Option<Spot<(u16, u16)>> {
     let mut found: Option<Spot<(u16, u16)>> = None;
     for word in words {
         let parts: Vec<&str> = word.value.split_whitespace().collect();
         for pair in parts.windows(2) {
             let Ok(port) = pair[1].parse::<u16>() else { continue };
-            let so_far = found.as_ref().map(|spot| spot.value);
+            let previous = found.as_ref().map(|spot| spot.value);
             let range = match pair[0] {
-                "inet_dist_listen_min" => (port, so_far.map_or(port, |(_, max)| max)),
-                "inet_dist_listen_max" => (so_far.map_or(port, |(min, _)| min), port),
+                "inet_dist_listen_min" => (port, previous.map_or(port, |(_, max)| max)),
+                "inet_dist_listen_max" => (previous.map_or(port, |(min, _)| min), port),
                 "-erl_epmd_port" => (port, port),
                 _ => continue,
             };
@@ -385,9 +384,9 @@ impl Binding {
         let subjects = subjects.filter(|subject| subject.text_at("kind") == Some("ServiceAccount"));
         let role = document.get("roleRef").unwrap_or(document);
         let text = |yaml: &Yaml, key| yaml.text_at(key).unwrap_or_default().to_owned();
-        let everywhere = document.text_at("kind") == Some("ClusterRoleBinding");
+        let is_cluster_wide = document.text_at("kind") == Some("ClusterRoleBinding");
         Self {
-            namespace: (!everywhere).then(|| namespace(document)),
+            namespace: (!is_cluster_wide).then(|| namespace(document)),
             place: place(document),
             role: Spot { value: (text(role, "kind"), text(role, "name")), place: role.place.clone() },
             subjects: subjects

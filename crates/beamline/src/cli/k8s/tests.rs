@@ -1,4 +1,4 @@
-//! The project's own folders are right; the article's have their known traps; and what is broken on purpose is found.
+//! Runs the checks on the manifests in `deploy/`, on the article's manifests, and on deliberately broken copies.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,16 +7,16 @@ use super::*;
 
 const FOLDERS: [&str; 4] = ["k8s_dns_deployment", "k8s_gossip_deployment", "k8s_gossip_statefulset", "k8s_statefulset"];
 
-fn ours(folder: &str) -> PathBuf {
+fn deploy_folder(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(folder)
 }
 
-fn articles(folder: &str) -> PathBuf {
+fn article_folder(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/k8s").join(folder)
 }
 
-/// `code file:line` of each, the file by its name alone.
-fn places(findings: &[Finding]) -> Vec<String> {
+/// Formats each finding as `code file:line`, without the file's folder.
+fn locations(findings: &[Finding]) -> Vec<String> {
     let place = |finding: &Finding| {
         let file = Path::new(&*finding.place.file).file_name().unwrap_or_default().to_string_lossy();
         format!("{} {file}:{}", finding.code.id(), finding.place.line)
@@ -25,34 +25,34 @@ fn places(findings: &[Finding]) -> Vec<String> {
 }
 
 #[test]
-fn our_own_folders_are_right() {
+fn deploy_manifests_have_no_findings() {
     for folder in FOLDERS {
-        let findings = findings(&ours(folder), None).unwrap();
+        let findings = findings(&deploy_folder(folder), None).unwrap();
         assert!(findings.is_empty(), "{folder}: {findings:#?}");
     }
 }
 
 #[test]
-fn the_traps_of_the_articles_folders() {
+fn reports_known_problems_in_article_manifests() {
     let expected: [&[&str]; 4] = [
-        // The notebook is in the service; the service has no SRV records.
+        // The service selects the notebook pod and has no SRV records.
         &["K14 livebook.yaml:5", "K15 service.yaml:4"],
-        // Multicast.
+        // Gossip needs multicast.
         &["K16 app-a.yaml:25", "K16 app-b.yaml:25"],
         &["K16 app-a.yaml:26", "K16 app-b.yaml:26", "K15 service.yaml:4"],
-        // Both sets select the same.
+        // Both StatefulSets select the same pods.
         &["K02 app-a.yaml:9", "K02 app-b.yaml:9", "K15 service.yaml:4"],
     ];
     for (folder, expected) in FOLDERS.into_iter().zip(expected) {
-        let findings = findings(&articles(folder), None).unwrap();
-        assert_eq!(places(&findings), expected, "{folder}: {findings:#?}");
+        let findings = findings(&article_folder(folder), None).unwrap();
+        assert_eq!(locations(&findings), expected, "{folder}: {findings:#?}");
     }
 }
 
-/// A copy of one of our folders with one text replaced by another.
+/// Copies a folder from `deploy/` and replaces one string in one file.
 fn broken(folder: &str, file: &str, from: &str, to: &str) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
-    for entry in fs::read_dir(ours(folder)).unwrap().flatten() {
+    for entry in fs::read_dir(deploy_folder(folder)).unwrap().flatten() {
         let mut text = fs::read_to_string(entry.path()).unwrap();
         if entry.file_name() == file {
             assert!(text.contains(from), "{folder}/{file} has no {from:?}");
@@ -63,21 +63,21 @@ fn broken(folder: &str, file: &str, from: &str, to: &str) -> tempfile::TempDir {
     copy
 }
 
-/// The codes, and the text of the line that each points at.
+/// Returns each finding's code and the text of the line that it points to.
 fn found(folder: &Path, config: Option<&Path>) -> Vec<(String, String)> {
-    let pointed = |finding: Finding| {
+    let code_and_line = |finding: Finding| {
         let text = fs::read_to_string(&*finding.place.file).unwrap();
         let line = text.lines().nth(finding.place.line - 1).unwrap_or_default().trim().to_owned();
         (finding.code.id().to_owned(), line)
     };
-    findings(folder, config).unwrap().into_iter().map(pointed).collect()
+    findings(folder, config).unwrap().into_iter().map(code_and_line).collect()
 }
 
-/// Folder, file, what is replaced there, by what, and what is found: code and line.
+/// A test case: folder, file, original text, replacement, and the expected codes and lines.
 type Case<'c> = (&'c str, &'c str, &'c str, &'c str, &'c [(&'c str, &'c str)]);
 
 #[test]
-fn what_is_broken_is_found_where_it_is() {
+fn reports_each_mistake_at_its_line() {
     const SET: &str = "k8s_statefulset";
     const DNS: &str = "k8s_dns_deployment";
     const GOSSIP: &str = "k8s_gossip_statefulset";
@@ -125,7 +125,7 @@ fn what_is_broken_is_found_where_it_is() {
             &[("K06", "- $(BEAMLINE_NODE)"), ("K08", "- $(BEAMLINE_NODE)")],
         ),
         (GOSSIP, "app-a.yaml", "app-a@$(POD_NAME).", "app-a@app-a-0.", &[("K06", "- $(BEAMLINE_NODE)")]),
-        // A strategy too.
+        // `DNS_CLUSTER_QUERY` also selects a strategy.
         (GOSSIP, "app-a.yaml", "name: LIBCLUSTER_STRATEGY", "name: DNS_CLUSTER_QUERY", &[]),
         (DNS, "app-b.yaml", "cluster-app@", "app-b@", &[("K07", "- $(BEAMLINE_NODE)")]),
         (
@@ -193,17 +193,17 @@ fn what_is_broken_is_found_where_it_is() {
         let copy = broken(folder, file, from, to);
         let found = found(copy.path(), None);
         let found: Vec<_> = found.iter().map(|(code, line)| (code.as_str(), line.as_str())).collect();
-        assert_eq!(found, *expected, "{folder}/{file}: {from:?} is {to:?}");
+        assert_eq!(found, *expected, "{folder}/{file}: replaced {from:?} with {to:?}");
     }
 }
 
 #[test]
-fn by_a_configuration_file() {
+fn checks_topologies_from_config_file() {
     let folder = tempfile::tempdir().unwrap();
     let check = |text: &str, manifests: &str| {
         let config = folder.path().join("beamline.toml");
         fs::write(&config, text).unwrap();
-        found(&ours(manifests), Some(&config))
+        found(&deploy_folder(manifests), Some(&config))
     };
     let by_hostname = |base: &str, namespace: &str, service: &str| {
         format!(
@@ -213,41 +213,41 @@ fn by_a_configuration_file() {
              kubernetes_namespace = \"{namespace}\"\n"
         )
     };
-    let right = by_hostname("cluster-app", "default", "beam-cluster");
-    assert_eq!(check(&right, "k8s_statefulset"), []);
+    let valid = by_hostname("cluster-app", "default", "beam-cluster");
+    assert_eq!(check(&valid, "k8s_statefulset"), []);
     let codes = |found: Vec<(String, String)>| found.into_iter().map(|(code, _)| code).collect::<Vec<_>>();
     assert_eq!(codes(check(&by_hostname("app", "default", "beam-cluster"), "k8s_statefulset")), ["K07", "K07"]);
     let elsewhere = check(&by_hostname("cluster-app", "other", "beam-cluster"), "k8s_statefulset");
     assert!(elsewhere.contains(&("K11".to_owned(), "kubernetes_namespace = \"other\"".to_owned())), "{elsewhere:?}");
     let service = check(&by_hostname("cluster-app", "default", "nodes"), "k8s_statefulset");
     assert!(service.contains(&("K04".to_owned(), "kubernetes_service_name = \"nodes\"".to_owned())), "{service:?}");
-    // The default asks for endpoints, which the role does not have.
-    let endpoints = right.replace("kubernetes_ip_lookup_mode = \"pods\"\n", "");
+    // The default lookup mode lists endpoints, which the role does not allow.
+    let endpoints = valid.replace("kubernetes_ip_lookup_mode = \"pods\"\n", "");
     assert_eq!(codes(check(&endpoints, "k8s_statefulset")), ["K10"]);
-    let by_address = right.replace("\"hostname\"", "\"ip\"");
+    let by_address = valid.replace("\"hostname\"", "\"ip\"");
     assert_eq!(codes(check(&by_address, "k8s_statefulset")), ["K08", "K08"]);
-    let missing = findings(&ours("k8s_statefulset"), Some(Path::new("/nowhere/beamline.toml"))).unwrap_err();
+    let missing = findings(&deploy_folder("k8s_statefulset"), Some(Path::new("/nowhere/beamline.toml"))).unwrap_err();
     assert!(missing.contains("/nowhere/beamline.toml"), "{missing}");
 }
 
 #[test]
-fn what_is_no_folder_of_nodes() {
+fn rejects_folders_without_valid_node_manifests() {
     let folder = tempfile::tempdir().unwrap();
-    let told = |path: &Path| findings(path, None).unwrap_err();
-    assert!(told(Path::new("/nowhere")).contains("cannot read /nowhere"));
-    assert!(told(folder.path()).contains("has no manifests"));
+    let error_for = |path: &Path| findings(path, None).unwrap_err();
+    assert!(error_for(Path::new("/nowhere")).contains("cannot read /nowhere"));
+    assert!(error_for(folder.path()).contains("has no manifests"));
     fs::write(folder.path().join("a.yaml"), "kind: Service\nmetadata:\n  name: a\n").unwrap();
-    assert!(told(folder.path()).contains("no workload here starts a node"));
+    assert!(error_for(folder.path()).contains("no workload starts a node"));
     fs::write(folder.path().join("b.yaml"), "kind: Service\nmetadata:\n\tname: a\n").unwrap();
-    assert!(told(folder.path()).contains("b.yaml:3: this is no YAML"), "{}", told(folder.path()));
+    assert!(error_for(folder.path()).contains("b.yaml:3: invalid YAML"), "{}", error_for(folder.path()));
 }
 
 #[test]
-fn a_finding_says_where_what_and_what_to_do() {
+fn finding_shows_location_problem_and_fix() {
     let copy = broken("k8s_dns_deployment", "app-b.yaml", "cluster-app@", "app-b@");
     let finding = findings(copy.path(), None).unwrap().remove(0).to_string();
     let (first, second) = finding.split_once('\n').unwrap();
-    let expected = "error K07: the nodes of app-b are called app-b@.., but the strategy dials cluster-app@..";
+    let expected = "error K07: the nodes of app-b are named app-b@.., but the strategy connects to cluster-app@..";
     assert!(first.ends_with(expected) && first.contains("app-b.yaml:"), "{first}");
     assert_eq!(second, "    fix: --name cluster-app@$(POD_IP)");
 }

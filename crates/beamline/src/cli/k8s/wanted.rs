@@ -1,55 +1,56 @@
-//! What the strategies of the nodes look for: by the value of `LIBCLUSTER_STRATEGY`, or by a configuration file.
+//! Reads the nodes' discovery settings from `LIBCLUSTER_STRATEGY` or a configuration file.
 
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 
+use beamline::node::ErrorChain;
 use beamline::cluster::{ConfigError, Topologies};
 use toml::de::{DeTable, DeValue};
 
 use super::object::{Labels, Spot};
 use super::yaml::Place;
 
-/// One strategy.
+/// A discovery strategy and the location where it is configured.
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     pub(super) place: Place,
     pub(super) way: Way,
 }
 
-/// How it finds nodes, and how it names them.
+/// A strategy's settings for finding and naming nodes.
 #[derive(Debug, Clone)]
 pub(super) enum Way {
     Gossip,
-    /// By the API.
+    /// Queries the Kubernetes API.
     Kubernetes {
         base: Spot<String>,
         selector: Spot<String>,
-        /// None is that of the pod itself.
+        /// `None` means the pod's namespace.
         namespace: Option<Spot<String>>,
-        /// The service in the names of mode `hostname`.
+        /// The service used in node names in mode `hostname`.
         service: Option<Spot<String>>,
         mode: Mode,
-        /// What is asked for: `pods`, `endpoints` or `endpointslices`.
+        /// The resource to list: `pods`, `endpoints` or `endpointslices`.
         resource: String,
         cluster_name: String,
     },
-    /// By the A records of a headless service.
+    /// Looks up the A records of a headless service.
     Dns {
         base: Spot<String>,
         service: Spot<String>,
     },
-    /// By its SRV records.
+    /// Looks up the SRV records of a headless service.
     DnsSrv {
         base: Spot<String>,
         service: Spot<String>,
         namespace: Spot<String>,
     },
-    /// Anything else, which has nothing to do with Kubernetes.
+    /// A strategy that is unrelated to Kubernetes.
     Other,
 }
 
-/// The form of the host in names.
+/// The format of the host in node names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Ip,
@@ -58,7 +59,7 @@ pub(super) enum Mode {
 }
 
 impl Wanted {
-    /// The topologies of the article, by name; `None` if there is none of that name.
+    /// Returns the preset topology for a `LIBCLUSTER_STRATEGY` value, or `None` if the value is unknown.
     pub(super) fn of_variable(strategy: &Spot<String>) -> Option<Self> {
         let spot = |value: &str| Spot { value: value.to_owned(), place: strategy.place.clone() };
         let way = match strategy.value.strip_prefix("Elixir.").unwrap_or(&strategy.value) {
@@ -81,15 +82,15 @@ impl Wanted {
         Some(Self { place: strategy.place.clone(), way })
     }
 
-    /// Those of a configuration file.
+    /// Reads the topologies from a configuration file.
     pub(super) fn of_file(path: &Path) -> Result<Vec<Self>, String> {
         let name = path.display().to_string();
         match Topologies::from_file(path) {
-            // What this build cannot run can be checked all the same; other mistakes are in the file.
+            // A strategy that this build cannot run can still be checked. Any other error is fatal.
             Ok(_) => {}
-            Err(error @ ConfigError::Read { .. }) => return Err(error.to_string()),
+            Err(error @ ConfigError::Read { .. }) => return Err(ErrorChain(&error).to_string()),
             Err(error) => {
-                let text = error.to_string();
+                let text = ErrorChain(&error).to_string();
                 if !text.lines().all(|line| line.contains("is not in this ")) {
                     return Err(text);
                 }
@@ -101,24 +102,24 @@ impl Wanted {
 
     pub(super) fn of_toml(text: &str, name: &str) -> Result<Vec<Self>, String> {
         let document = DeTable::parse(text).map_err(|error| format!("{name}: {}", error.message()))?;
-        let file = File { text, name: name.into() };
+        let file = ConfigFile { text, name: name.into() };
         let topologies = document.get_ref().get("topologies").and_then(|topologies| topologies.get_ref().as_table());
         let topologies = topologies.into_iter().flatten();
         Ok(topologies.filter_map(|(name, topology)| file.topology(name.span().start, topology.get_ref())).collect())
     }
 }
 
-struct File<'t> {
+struct ConfigFile<'t> {
     text: &'t str,
     name: Rc<str>,
 }
 
-impl File<'_> {
-    fn place(&self, at: usize) -> Place {
-        Place { file: self.name.clone(), line: 1 + self.text[..at].matches('\n').count() }
+impl ConfigFile<'_> {
+    fn place(&self, offset: usize) -> Place {
+        Place { file: self.name.clone(), line: 1 + self.text[..offset].matches('\n').count() }
     }
 
-    fn topology(&self, at: usize, topology: &DeValue<'_>) -> Option<Wanted> {
+    fn topology(&self, offset: usize, topology: &DeValue<'_>) -> Option<Wanted> {
         let strategy = topology.get("strategy")?.get_ref().as_str()?;
         let config = topology.get("config").map(toml::Spanned::get_ref);
         let optional = |key: &str| {
@@ -126,8 +127,8 @@ impl File<'_> {
             let text = value.get_ref().as_str()?.to_owned();
             Some(Spot { value: text, place: self.place(value.span().start) })
         };
-        // What a strategy needs and lacks was told when the file was read.
-        let required = |key| optional(key).unwrap_or_else(|| Spot { value: String::new(), place: self.place(at) });
+        // Missing required keys were already reported when the file was loaded.
+        let required = |key| optional(key).unwrap_or_else(|| Spot { value: String::new(), place: self.place(offset) });
         let text = |key: &str| optional(key).map(|spot| spot.value);
         let way = match strategy.strip_prefix("Elixir.").unwrap_or(strategy) {
             "gossip" | "Cluster.Strategy.Gossip" => Way::Gossip,
@@ -154,11 +155,11 @@ impl File<'_> {
             },
             _ => Way::Other,
         };
-        Some(Wanted { place: self.place(at), way })
+        Some(Wanted { place: self.place(offset), way })
     }
 }
 
-/// A selector of equalities, `a=b,c=d`; `None` for those that say more.
+/// Parses an equality selector such as `a=b,c=d`. Returns `None` if the selector uses other operators.
 pub(super) fn equalities(selector: &str) -> Option<Labels> {
     let parts = selector.split(',').map(str::trim).filter(|part| !part.is_empty());
     let pairs = parts.map(|part| {

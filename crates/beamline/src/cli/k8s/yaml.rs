@@ -1,4 +1,4 @@
-//! Manifests as trees in which everything knows its line.
+//! Parses manifests into YAML trees that record the line number of every value.
 
 use std::fs;
 use std::path::Path;
@@ -6,15 +6,15 @@ use std::rc::Rc;
 
 use saphyr::{LoadableYamlNode, MarkedYamlOwned, ScalarOwned, YamlDataOwned};
 
-/// Where something stands.
+/// A line in a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     pub(super) file: Rc<str>,
-    /// From 1.
+    /// The line number, starting at 1.
     pub(super) line: usize,
 }
 
-/// A node of the tree. Numbers and truth values are kept as text: manifests give them meaning by their key.
+/// A YAML value. Numbers and booleans are kept as text, because the key determines their meaning.
 #[derive(Debug, Clone)]
 pub(super) struct Yaml {
     pub(super) place: Place,
@@ -25,13 +25,13 @@ pub(super) struct Yaml {
 enum Value {
     Text(String),
     List(Vec<Yaml>),
-    /// Each with the line of its key.
+    /// Each value records the line of its key.
     Map(Vec<(String, Yaml)>),
-    Nothing,
+    Null,
 }
 
 impl Yaml {
-    /// What is at the end of a path of keys.
+    /// Returns the value at a dot-separated path of keys.
     pub(super) fn get(&self, path: &str) -> Option<&Yaml> {
         path.split('.').try_fold(self, |yaml, key| {
             let Value::Map(entries) = &yaml.value else { return None };
@@ -43,57 +43,57 @@ impl Yaml {
         if let Value::Text(text) = &self.value { Some(text) } else { None }
     }
 
-    /// The text at the end of a path.
+    /// Returns the text at a path.
     pub(super) fn text_at(&self, path: &str) -> Option<&str> {
         self.get(path)?.text()
     }
 
-    /// The elements, if this is a list.
+    /// Returns the elements, or an empty slice if this is not a list.
     pub(super) fn list(&self) -> &[Yaml] {
         if let Value::List(list) = &self.value { list } else { &[] }
     }
 
-    /// The elements of the list at the end of a path.
+    /// Returns the elements of the list at a path.
     pub(super) fn list_at(&self, path: &str) -> &[Yaml] {
         self.get(path).map_or(&[], Yaml::list)
     }
 
-    /// The entries, if this is a map.
+    /// Returns the entries, or nothing if this is not a map.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&str, &Yaml)> {
         let entries: &[_] = if let Value::Map(entries) = &self.value { entries } else { &[] };
         entries.iter().map(|(key, value)| (key.as_str(), value))
     }
 }
 
-/// All documents of the `.yaml` and `.yml` files of a folder, by the order of their names; those of a `List` one by one.
+/// Parses all `.yaml` and `.yml` files in a folder, in name order. A `List` resource is flattened into its items.
 pub(super) fn read_folder(folder: &Path) -> Result<Vec<Yaml>, String> {
-    let told = |path: &Path, error: &dyn std::fmt::Display| format!("cannot read {}: {error}", path.display());
-    let entries = fs::read_dir(folder).map_err(|error| told(folder, &error))?;
+    let read_error = |path: &Path, error: &dyn std::fmt::Display| format!("cannot read {}: {error}", path.display());
+    let entries = fs::read_dir(folder).map_err(|error| read_error(folder, &error))?;
     let mut files: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml"));
     files.sort();
     let mut documents = Vec::new();
     for file in &files {
-        let text = fs::read_to_string(file).map_err(|error| told(file, &error))?;
+        let text = fs::read_to_string(file).map_err(|error| read_error(file, &error))?;
         documents.extend(read(&text, &file.display().to_string())?);
     }
     if documents.is_empty() {
-        return Err(format!("{} has no manifests: no file there ends in .yaml or .yml", folder.display()));
+        return Err(format!("{} has no manifests; pass a folder that contains .yaml or .yml files", folder.display()));
     }
     Ok(documents)
 }
 
-/// The documents of one file.
+/// Parses the documents in one file.
 pub(super) fn read(text: &str, file: &str) -> Result<Vec<Yaml>, String> {
-    let documents = MarkedYamlOwned::load_from_str(text).or_else(|_| MarkedYamlOwned::load_from_str(&lenient(text)));
+    let documents = MarkedYamlOwned::load_from_str(text).or_else(|_| MarkedYamlOwned::load_from_str(&indent_closing_brackets(text)));
     let documents = documents.map_err(|error| {
         let marker = error.marker();
-        format!("{file}:{}: this is no YAML: {}", marker.line(), error.info())
+        format!("{file}:{}: invalid YAML: {}", marker.line(), error.info())
     })?;
     let file: Rc<str> = file.into();
     let mut all = Vec::new();
     for document in documents {
-        let document = of(document, &file);
+        let document = convert(document, &file);
         match document.text_at("kind") {
             Some("List") => all.extend(document.list_at("items").iter().cloned()),
             Some(_) => all.push(document),
@@ -103,40 +103,40 @@ pub(super) fn read(text: &str, file: &str) -> Result<Vec<Yaml>, String> {
     Ok(all)
 }
 
-/// Closing brackets further in: YAML wants them so, but what Kubernetes reads manifests with also takes them right below
-/// their key. Lines stay where they are.
-fn lenient(text: &str) -> String {
+/// Indents closing brackets without changing line numbers. YAML requires the indent, but the Kubernetes parser also
+/// accepts a bracket directly below its key.
+fn indent_closing_brackets(text: &str) -> String {
     let lines =
         text.lines().map(|line| if line.trim_start().starts_with([']', '}']) { ["  ", line] } else { ["", line] });
     lines.flat_map(|[indent, line]| [indent, line, "\n"]).collect()
 }
 
-fn of(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
+fn convert(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
     let place = Place { file: file.clone(), line: yaml.span.start.line() };
     let value = match yaml.data {
         YamlDataOwned::Value(scalar) => text(scalar),
         YamlDataOwned::Representation(text, ..) => Value::Text(text),
-        YamlDataOwned::Sequence(list) => Value::List(list.into_iter().map(|yaml| of(yaml, file)).collect()),
+        YamlDataOwned::Sequence(list) => Value::List(list.into_iter().map(|yaml| convert(yaml, file)).collect()),
         YamlDataOwned::Mapping(map) => {
             let entries = map.into_iter().map(|(key, value)| {
                 let line = key.span.start.line();
-                let mut value = of(value, file);
-                // A block begins below its key; the key is where one looks.
+                let mut value = convert(value, file);
+                // A block starts on the line after its key, but findings should point to the key.
                 value.place.line = line;
-                (of(key, file).text().unwrap_or_default().to_owned(), value)
+                (convert(key, file).text().unwrap_or_default().to_owned(), value)
             });
             Value::Map(entries.collect())
         }
-        YamlDataOwned::Tagged(_, inner) => return of(*inner, file),
-        YamlDataOwned::Alias(_) | YamlDataOwned::BadValue => Value::Nothing,
+        YamlDataOwned::Tagged(_, inner) => return convert(*inner, file),
+        YamlDataOwned::Alias(_) | YamlDataOwned::BadValue => Value::Null,
     };
     Yaml { place, value }
 }
 
 fn text(scalar: ScalarOwned) -> Value {
     match scalar {
-        ScalarOwned::Null => Value::Nothing,
-        ScalarOwned::Boolean(is) => Value::Text(is.to_string()),
+        ScalarOwned::Null => Value::Null,
+        ScalarOwned::Boolean(boolean) => Value::Text(boolean.to_string()),
         ScalarOwned::Integer(number) => Value::Text(number.to_string()),
         ScalarOwned::FloatingPoint(number) => Value::Text(number.to_string()),
         ScalarOwned::String(text) => Value::Text(text),

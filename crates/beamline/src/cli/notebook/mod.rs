@@ -1,4 +1,4 @@
-//! `beamline notebook`: notebooks in the browser, whose cells run at nodes that are named there; `run` runs one without.
+//! `beamline notebook`: serves notebooks to a browser. The `run` subcommand runs a notebook without one.
 
 mod run;
 
@@ -9,23 +9,23 @@ use beamline_web::Web;
 use beamline_web::livemd::Notebook;
 
 use super::arguments::{NotebookArguments, NotebookCommand, Opened};
-use super::exit::Exit;
-use super::nodes::{Unknown, named_or_here};
+use super::exit::{Exit, fail};
+use super::nodes::named_or_here;
 use super::site::Prepared;
-use super::visit::visit;
+use super::visit::start_client;
 
-/// Why there is no notebook to open.
+/// The error returned when a notebook path cannot be opened.
 #[derive(Debug, thiserror::Error)]
 enum PathError {
-    #[error("there is no {}; a new notebook is made by: beamline notebook @new", .0.display())]
+    #[error("{} does not exist; to create a notebook, run: beamline notebook @new", .0.display())]
     Missing(PathBuf),
-    #[error("{} is no notebook: its name does not end in .livemd", .0.display())]
-    NoNotebook(PathBuf),
-    #[error("cannot {tried} {}: {source}", path.display())]
-    System { tried: &'static str, path: PathBuf, source: io::Error },
+    #[error("{} is not a notebook; expected a .livemd file", .0.display())]
+    NotANotebook(PathBuf),
+    #[error("cannot {action} {}", path.display())]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
 }
 
-/// Serves until Ctrl-C, or runs one notebook once.
+/// Serves notebooks until Ctrl-C, or runs a single notebook.
 pub(crate) async fn notebook(arguments: NotebookArguments) -> Exit {
     if let Some(NotebookCommand::Run(arguments)) = arguments.command {
         return run::run(*arguments).await;
@@ -37,30 +37,26 @@ pub(crate) async fn notebook(arguments: NotebookArguments) -> Exit {
 }
 
 async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
-    let say = |error: &dyn std::fmt::Display, exit| {
-        eprintln!("{error}");
-        exit
-    };
     let prepared = Prepared::new(&arguments.site).await?;
-    let (folder, path) = find(&arguments.path).map_err(|error| say(&error, Exit::Usage))?;
-    let named: Vec<String> = arguments.node.into_iter().filter(|node| !node.is_empty()).collect();
-    let found = named_or_here(&named, &arguments.visit.ports, "notebook").await;
-    let (targets, shown) = match (named.is_empty(), found) {
+    let (folder, path) = resolve_path(&arguments.path).map_err(|error| fail(&error, Exit::Usage))?;
+    let names: Vec<String> = arguments.node.into_iter().filter(|node| !node.is_empty()).collect();
+    let found = named_or_here(&names, &arguments.visit.ports, "notebook").await;
+    let (targets, offered) = match (names.is_empty(), found) {
         (false, Ok(targets)) => (targets.clone(), targets),
-        (false, Err(unknown)) => {
-            return Err(say(
-                &unknown,
-                if matches!(unknown, Unknown::Name(_)) { Exit::Usage } else { Exit::Unreachable },
+        (false, Err(error)) => {
+            return Err(fail(
+                &error,
+                error.exit_code(),
             ));
         }
-        // Nobody has asked for a node: those of this host are offered, and none need answer.
+        // No node was given. Offer the local nodes in the browser, but do not require any to be reachable.
         (true, found) => (Vec::new(), found.unwrap_or_default()),
     };
-    let node = visit(arguments.visit, &targets, "notebook").await?;
-    let web = shown.into_iter().fold(Web::new(&node), Web::target);
+    let node = start_client(arguments.visit, &targets, "notebook").await?;
+    let web = offered.into_iter().fold(Web::new(&node), Web::target);
     let web = web.notebooks(&folder, &path);
     let mut web =
-        web.map_err(|source| say(&PathError::System { tried: "read", path: folder, source }, Exit::Config))?;
+        web.map_err(|source| fail(&PathError::Io { action: "read", path: folder, source }, Exit::Config))?;
     if let Some(target) = targets.into_iter().next() {
         web = web.runtime(target);
     }
@@ -69,8 +65,8 @@ async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
     served
 }
 
-/// The folder that is opened, and what in it is shown first.
-fn find(path: &str) -> Result<(PathBuf, String), PathError> {
+/// Returns the folder to serve and the name of the file to open first, which is empty for a folder.
+fn resolve_path(path: &str) -> Result<(PathBuf, String), PathError> {
     let given = PathBuf::from(path);
     let given = if path == "@new" { create(Path::new("."))? } else { given };
     if given.is_dir() {
@@ -80,19 +76,19 @@ fn find(path: &str) -> Result<(PathBuf, String), PathError> {
         return Err(PathError::Missing(given));
     }
     let name = given.file_name().and_then(|name| name.to_str()).filter(|name| name.ends_with(".livemd"));
-    let Some(name) = name.map(str::to_owned) else { return Err(PathError::NoNotebook(given)) };
+    let Some(name) = name.map(str::to_owned) else { return Err(PathError::NotANotebook(given)) };
     let folder = given.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     Ok((folder.to_owned(), name))
 }
 
-/// A new notebook in a folder, by a name that is free.
+/// Creates a notebook in `folder` with the first unused name.
 fn create(folder: &Path) -> Result<PathBuf, PathError> {
     let names = (1..).map(|number| match number {
         1 => folder.join("notebook.livemd"),
         _ => folder.join(format!("notebook-{number}.livemd")),
     });
     for path in names {
-        let failed = |source| PathError::System { tried: "create", path: path.clone(), source };
+        let failed = |source| PathError::Io { action: "create", path: path.clone(), source };
         match std::fs::File::create_new(&path) {
             Ok(mut file) => {
                 io::Write::write_all(&mut file, Notebook::new("New notebook").write().as_bytes()).map_err(failed)?;
@@ -110,18 +106,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_opens_its_folder() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = create(folder.path()).expect("it is made");
-        let second = create(folder.path()).expect("it is made beside the first");
+    fn resolves_path_to_folder_and_file() {
+        let folder = tempfile::tempdir().expect("create a temporary folder");
+        let file = create(folder.path()).expect("create the first notebook");
+        let second = create(folder.path()).expect("create the second notebook");
         assert_ne!(file, second);
-        let (opened, path) = find(file.to_str().expect("it is text")).expect("it is there");
+        let (opened, path) = resolve_path(file.to_str().expect("path is UTF-8")).expect("path exists");
         assert_eq!((opened.as_path(), path.as_str()), (folder.path(), "notebook.livemd"));
-        let (opened, path) = find(folder.path().to_str().expect("it is text")).expect("it is there");
+        let (opened, path) = resolve_path(folder.path().to_str().expect("path is UTF-8")).expect("path exists");
         assert_eq!((opened.as_path(), path.as_str()), (folder.path(), ""));
-        assert!(matches!(find("missing.livemd"), Err(PathError::Missing(_))));
+        assert!(matches!(resolve_path("missing.livemd"), Err(PathError::Missing(_))));
         let other = folder.path().join("a.txt");
-        std::fs::write(&other, "").expect("it is written");
-        assert!(matches!(find(other.to_str().expect("it is text")), Err(PathError::NoNotebook(_))));
+        std::fs::write(&other, "").expect("write the file");
+        assert!(matches!(resolve_path(other.to_str().expect("path is UTF-8")), Err(PathError::NotANotebook(_))));
     }
 }

@@ -1,4 +1,4 @@
-//! What `beamline dashboard` takes on its command line, and what all commands take that serve a site.
+//! The arguments of `beamline dashboard`, and those shared by all commands that run a web server.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,61 +7,68 @@ use clap::Args;
 
 use crate::cli::visit::VisitArguments;
 
-const DASHBOARD: &str = "\
+const DASHBOARD_HELP: &str = "\
+The dashboard prints a sign-in link that contains an access token. To use a
+password instead, set BEAMLINE_PASSWORD or BEAMLINE_PASSWORD_FILE.
+
 Examples:
-  beamline dashboard app_a@127.0.0.1 --open      the cluster of app_a, in the browser
-  beamline dashboard                             that of the nodes of this host
-  beamline dashboard app_a --listen 127.0.0.1:0  on a port that is free
+  beamline dashboard app_a@127.0.0.1 --open       Monitor app_a's cluster
+  beamline dashboard                              Start from all local nodes
+  beamline dashboard app_a --listen 127.0.0.1:0   Listen on any free port
 
-The address is printed with a token, which begins a session. Exit codes: 2 wrong usage, 69 node unreachable, 75 timeout,
-77 cookie rejected, 78 something on this machine is not set up, such as a port that is in use";
+Exit codes:
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error, such as a port that is in use";
 
-/// A dashboard.
+/// The arguments of `beamline dashboard`.
 #[derive(Debug, Args)]
-#[command(after_help = DASHBOARD)]
+#[command(after_help = DASHBOARD_HELP)]
 pub(crate) struct DashboardArguments {
-    /// The nodes whose cluster is shown: NAME@HOST, or NAME alone for one of this host [default: all that the epmd of this
-    /// host knows]
+    /// Nodes whose cluster to monitor, as NAME@HOST or just NAME for a local node [default: all nodes registered with
+    /// the local epmd]
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
     pub(crate) visit: VisitArguments,
     #[command(flatten)]
     pub(crate) site: SiteArguments,
-    /// Show what may hold secrets too: messages, dictionaries and states of processes
+    /// Also show process messages, dictionaries and state, which may contain secrets
     #[arg(long)]
     pub(crate) reveal: bool,
-    /// Let visitors end processes
+    /// Allow signed-in users to kill processes
     #[arg(long, conflicts_with = "readonly")]
     pub(crate) allow_destructive: bool,
 }
 
-/// Where a site listens, and who may enter. BEAMLINE_PASSWORD, or the file that BEAMLINE_PASSWORD_FILE names, holds a password
-/// that takes the place of the token.
+/// The web server's address and access settings. A password in BEAMLINE_PASSWORD, or in the file named by
+/// BEAMLINE_PASSWORD_FILE, replaces the token.
 #[derive(Debug, Args)]
 pub(crate) struct SiteArguments {
-    /// Where to listen; port 0 is any that is free
+    /// Address and port to listen on. Use port 0 to pick a free port
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:4040", env = "BEAMLINE_LISTEN")]
     pub(crate) listen: SocketAddr,
-    /// Open it in the browser
+    /// Open the site in your browser
     #[arg(long)]
     pub(crate) open: bool,
-    /// Only show: nothing on the site can change or run anything
+    /// Disable all actions that change state or run code
     #[arg(long)]
     pub(crate) readonly: bool,
-    /// Listen where others can reach it, with only the token to keep them out
+    /// Allow listening on a non-loopback address without a password, protected only by the token
     #[arg(long)]
     pub(crate) insecure_listen: bool,
-    /// Answer to this name too, as behind a proxy: ops.example.com
+    /// Also accept requests for this host name, such as ops.example.com behind a proxy
     #[arg(long, value_name = "HOST", value_delimiter = ',', env = "BEAMLINE_ALLOW_HOST")]
     pub(crate) allow_host: Vec<String>,
-    /// Believe X-Forwarded-For and X-Forwarded-Proto, which the proxy in front must set
+    /// Trust the X-Forwarded-For and X-Forwarded-Proto headers. Only use this behind a proxy that sets them
     #[arg(long)]
     pub(crate) trust_proxy: bool,
-    /// The path under which a proxy shows it: /beamline
+    /// URL path prefix when running behind a proxy, such as /beamline
     #[arg(long, value_name = "PATH", default_value = "")]
     pub(crate) at: String,
-    /// Use the token in this file, which is made if it is not there [default: a new token each time]
+    /// Read the access token from this file, creating it if needed [default: a new token on every start]
     #[arg(long, value_name = "FILE", env = "BEAMLINE_TOKEN_FILE")]
     pub(crate) token_file: Option<PathBuf>,
 }

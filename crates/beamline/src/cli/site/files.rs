@@ -1,5 +1,6 @@
-//! The secrets of a site in files that only their owner can read: a password or token that is given, the tokens of a site that
-//! runs. A file is never written where somebody else could have put one, or a link, before.
+//! Reads and writes the web server's password and tokens in private files.
+//!
+//! Secrets are only written to newly created files, so another user cannot capture them by planting a file or symlink.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -7,24 +8,24 @@ use std::path::{Path, PathBuf};
 
 use beamline_web::{Password, SecretError, Token, Web};
 
-/// Why a secret is not taken from, or put into, a file.
+/// The error returned when a secret cannot be read or saved.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FileError {
-    #[error("{place}: {source}")]
+    #[error("invalid value in {place}")]
     Secret { place: String, source: SecretError },
-    #[error("{}: {source}", .path.display())]
+    #[error("cannot access {}", .path.display())]
     File { path: PathBuf, source: io::Error },
-    #[error("{} can be read by others (mode {mode:03o}); run: chmod 600 {}", .path.display(), .path.display())]
-    Open { path: PathBuf, mode: u32 },
+    #[error("{} is readable by other users (mode {mode:03o}); run: chmod 600 {}", .path.display(), .path.display())]
+    WorldReadable { path: PathBuf, mode: u32 },
 }
 
-/// The password of `BEAMLINE_PASSWORD`, or of the file that `BEAMLINE_PASSWORD_FILE` names.
+/// Reads the password from `BEAMLINE_PASSWORD`, or from the file named by `BEAMLINE_PASSWORD_FILE`.
 pub(super) fn password(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Password>, FileError> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
     let (place, text) = if let Some(text) = set("BEAMLINE_PASSWORD") {
         ("BEAMLINE_PASSWORD".to_owned(), text)
     } else if let Some(path) = set("BEAMLINE_PASSWORD_FILE").map(PathBuf::from) {
-        (path.display().to_string(), private(&path)?)
+        (path.display().to_string(), read_private(&path)?)
     } else {
         return Ok(None);
     };
@@ -32,30 +33,30 @@ pub(super) fn password(variable: impl Fn(&str) -> Option<String>) -> Result<Opti
     Password::new(text).map(Some).map_err(|source| FileError::Secret { place, source })
 }
 
-/// The token that a file holds; it is made if it is not there.
+/// Reads the token from a file, or creates the file with a new token.
 pub(super) fn kept_token(path: &Path) -> Result<Token, FileError> {
-    let file = |source| FileError::File { path: path.to_owned(), source };
-    if !path.try_exists().map_err(file)? {
+    let io_error = |source| FileError::File { path: path.to_owned(), source };
+    if !path.try_exists().map_err(io_error)? {
         let token = Token::random();
-        write_private(path, token.reveal()).map_err(file)?;
+        write_private(path, token.reveal()).map_err(io_error)?;
         return Ok(token);
     }
-    let text = private(path)?;
+    let text = read_private(path)?;
     Token::kept(text.trim()).map_err(|source| FileError::Secret { place: path.display().to_string(), source })
 }
 
-/// What a file holds that only its owner can read.
-fn private(path: &Path) -> Result<String, FileError> {
-    let file = |source| FileError::File { path: path.to_owned(), source };
-    let mode = mode_of(&fs::metadata(path).map_err(file)?);
-    // A secret of Kubernetes is a file that its group may read.
+/// Reads a file, unless users other than its owner and group can access it.
+fn read_private(path: &Path) -> Result<String, FileError> {
+    let io_error = |source| FileError::File { path: path.to_owned(), source };
+    let mode = mode_of(&fs::metadata(path).map_err(io_error)?);
+    // Allow group access, because Kubernetes mounts Secrets as group-readable files.
     if mode & 0o007 != 0 {
-        return Err(FileError::Open { path: path.to_owned(), mode });
+        return Err(FileError::WorldReadable { path: path.to_owned(), mode });
     }
-    fs::read_to_string(path).map_err(file)
+    fs::read_to_string(path).map_err(io_error)
 }
 
-/// A new file, never one that is there, nor what a link leads to.
+/// Creates a file with mode 600. Fails if the path exists, even as a symlink.
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
@@ -74,31 +75,31 @@ fn mode_of(_metadata: &fs::Metadata) -> u32 {
     0
 }
 
-/// The tokens in files that only this user can read, for scripts and for Prometheus; they go when the program ends.
+/// Private files that hold the access tokens for scripts and Prometheus. They are deleted on drop.
 pub(super) struct TokenFiles {
     main: PathBuf,
     view: PathBuf,
 }
 
 impl TokenFiles {
-    /// Into `$XDG_RUNTIME_DIR/beamline`; nowhere if there is no such folder of this user's own.
-    pub(super) fn write(web: &Web, what: &str, port: u16) -> Option<Self> {
+    /// Writes the tokens to `$XDG_RUNTIME_DIR/beamline`. Returns `None` if that folder is unavailable or not private.
+    pub(super) fn write(web: &Web, command: &str, port: u16) -> Option<Self> {
         let runtime = PathBuf::from(std::env::var_os("XDG_RUNTIME_DIR").filter(|folder| !folder.is_empty())?);
-        let folder = own_folder(&runtime)?;
+        let folder = private_folder(&runtime)?;
         let files = Self {
-            main: folder.join(format!("{what}-{port}.token")),
-            view: folder.join(format!("{what}-{port}.view.token")),
+            main: folder.join(format!("{command}-{port}.token")),
+            view: folder.join(format!("{command}-{port}.view.token")),
         };
         for (path, token) in [(&files.main, web.main_token()), (&files.view, web.view_token())] {
-            // That of a program that was killed, since the port was free.
+            // The port was free, so an existing file was left by a process that was killed.
             let _ = fs::remove_file(path);
             write_private(path, token.reveal()).ok()?;
         }
         Some(files)
     }
 
-    pub(super) fn told(&self) -> String {
-        format!("; its token is in {} too", self.main.display())
+    pub(super) fn location_note(&self) -> String {
+        format!(" (token saved in {})", self.main.display())
     }
 }
 
@@ -109,27 +110,28 @@ impl Drop for TokenFiles {
     }
 }
 
-/// The folder `beamline` in the runtime folder, if both are this user's, nobody else may write there, and neither is a link.
+/// Returns the `beamline` folder in the runtime folder, creating it if needed. Both must belong to this user, must not
+/// be writable by others, and must not be symlinks.
 #[cfg(unix)]
-fn own_folder(runtime: &Path) -> Option<PathBuf> {
+fn private_folder(runtime: &Path) -> Option<PathBuf> {
     use std::os::unix::fs::{DirBuilderExt, MetadataExt};
     let user = rustix::process::geteuid().as_raw();
-    let is_own = |path: &Path, others: u32| {
+    let is_private = |path: &Path, forbidden_bits: u32| {
         let metadata = fs::symlink_metadata(path);
-        metadata.is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user && mode_of(&metadata) & others == 0)
+        metadata.is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user && mode_of(&metadata) & forbidden_bits == 0)
     };
     let folder = runtime.join("beamline");
-    if !is_own(runtime, 0o022) {
+    if !is_private(runtime, 0o022) {
         return None;
     }
     match fs::DirBuilder::new().mode(0o700).create(&folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => None,
-        _ => is_own(&folder, 0o077).then_some(folder),
+        _ => is_private(&folder, 0o077).then_some(folder),
     }
 }
 
 #[cfg(not(unix))]
-fn own_folder(_runtime: &Path) -> Option<PathBuf> {
+fn private_folder(_runtime: &Path) -> Option<PathBuf> {
     None
 }
 
@@ -137,14 +139,16 @@ fn own_folder(_runtime: &Path) -> Option<PathBuf> {
 mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
+    use beamline::node::ErrorChain;
+
     use super::*;
 
     fn mode(path: &Path, mode: u32) {
-        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("the mode can be set");
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("set the file mode");
     }
 
     #[test]
-    fn a_password_comes_from_a_variable_or_a_private_file() {
+    fn reads_password_from_variable_or_private_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("password");
         fs::write(&path, "correct horse\n").unwrap();
@@ -152,8 +156,8 @@ mod tests {
         let from_file = |name: &str| (name == "BEAMLINE_PASSWORD_FILE").then(|| path.display().to_string());
         assert!(password(from_file).unwrap().is_some());
         assert!(password(|_| None).unwrap().is_none());
-        let short =
-            password(|name| (name == "BEAMLINE_PASSWORD").then(|| "secret".to_owned())).unwrap_err().to_string();
+        let error = password(|name| (name == "BEAMLINE_PASSWORD").then(|| "secret".to_owned())).unwrap_err();
+        let short = ErrorChain(&error).to_string();
         assert!(short.contains("BEAMLINE_PASSWORD") && short.contains("12") && !short.contains("secret"), "{short}");
         mode(&path, 0o644);
         let open = password(from_file).unwrap_err().to_string();
@@ -161,29 +165,29 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_token_is_made_once() {
+    fn token_file_is_created_once_and_reused() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
-        let made = kept_token(&path).unwrap();
+        let created = kept_token(&path).unwrap();
         assert_eq!(mode_of(&fs::metadata(&path).unwrap()), 0o600);
-        assert_eq!(kept_token(&path).unwrap().reveal(), made.reveal());
+        assert_eq!(kept_token(&path).unwrap().reveal(), created.reveal());
     }
 
     #[test]
-    fn tokens_are_written_only_to_a_folder_of_ones_own() {
+    fn writes_tokens_only_to_private_folder() {
         let runtime = tempfile::tempdir().unwrap();
         mode(runtime.path(), 0o700);
-        let folder = own_folder(runtime.path()).unwrap();
+        let folder = private_folder(runtime.path()).unwrap();
         assert_eq!(mode_of(&fs::metadata(&folder).unwrap()), 0o700);
-        assert!(own_folder(runtime.path()).is_some(), "it may be there");
+        assert!(private_folder(runtime.path()).is_some(), "an existing folder must be accepted");
         mode(&folder, 0o755);
-        assert!(own_folder(runtime.path()).is_none(), "others can look into it");
+        assert!(private_folder(runtime.path()).is_none(), "a world-readable folder must be rejected");
         fs::remove_dir(&folder).unwrap();
         let elsewhere = tempfile::tempdir().unwrap();
         symlink(elsewhere.path(), &folder).unwrap();
-        assert!(own_folder(runtime.path()).is_none(), "a link");
+        assert!(private_folder(runtime.path()).is_none(), "a symlink must be rejected");
         mode(runtime.path(), 0o777);
-        assert!(own_folder(runtime.path()).is_none(), "anybody can put something there");
+        assert!(private_folder(runtime.path()).is_none(), "a world-writable parent must be rejected");
         let target = runtime.path().join("target");
         symlink(&target, runtime.path().join("token")).unwrap();
         assert!(write_private(&runtime.path().join("token"), "secret").is_err());

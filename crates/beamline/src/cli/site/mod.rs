@@ -1,4 +1,4 @@
-//! What `beamline dashboard` and `beamline notebook` share: where the site listens, who may enter, what is printed, and its end.
+//! The web server setup shared by `beamline dashboard` and `beamline notebook`: listener, authentication and shutdown.
 
 pub(super) mod arguments;
 mod files;
@@ -11,15 +11,15 @@ use beamline_web::{Password, ServeError, Token, Web};
 use tokio::net::TcpListener;
 
 use crate::cli::arguments::SiteArguments;
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, fail};
 use crate::cli::remote::print;
 use crate::cli::start::interrupted;
 use files::{FileError, TokenFiles};
 
-/// Why a site cannot be set up.
+/// The error returned when the web server cannot be set up.
 #[derive(Debug, thiserror::Error)]
 enum SetupError {
-    #[error("cannot listen on {address}: {source}{}", advice(.source, *.address))]
+    #[error("cannot listen on {address}{}", advice(.source, *.address))]
     Listen { address: SocketAddr, source: io::Error },
     #[error(transparent)]
     Exposed(#[from] ServeError),
@@ -30,13 +30,13 @@ enum SetupError {
 fn advice(error: &io::Error, address: SocketAddr) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            format!("; another program listens there: try --listen {}:0", host_of(address))
+            format!("; pick a free port with --listen {}:0", host_of(address))
         }
         _ => String::new(),
     }
 }
 
-/// A site whose listener and secrets are there, before any node is started for it.
+/// A bound listener and its credentials, set up before the node starts.
 pub(super) struct Prepared<'a> {
     arguments: &'a SiteArguments,
     listener: TcpListener,
@@ -45,11 +45,10 @@ pub(super) struct Prepared<'a> {
 }
 
 impl<'a> Prepared<'a> {
-    /// What is wrong has been said when this is an error.
+    /// Loads the credentials and binds the listener. On failure, prints the error and returns the exit code.
     pub(super) async fn new(arguments: &'a SiteArguments) -> Result<Self, Exit> {
         Self::read(arguments).await.map_err(|error| {
-            eprintln!("{error}");
-            if matches!(error, SetupError::Exposed(_)) { Exit::Usage } else { Exit::Config }
+            fail(&error, if matches!(error, SetupError::Exposed(_)) { Exit::Usage } else { Exit::Config })
         })
     }
 
@@ -64,18 +63,14 @@ impl<'a> Prepared<'a> {
         Ok(Self { arguments, listener, password, token })
     }
 
-    /// Serves until Ctrl-C, or until the node of the site stops. What is wrong has been said when this is an error.
-    pub(super) async fn serve(self, web: Web, what: &str) -> Result<(), Exit> {
-        let wrong = |problem: &dyn std::fmt::Display, exit| {
-            eprintln!("{problem}");
-            exit
-        };
+    /// Serves until Ctrl-C or until the node stops. On failure, prints the error and returns the exit code.
+    pub(super) async fn serve(self, web: Web, command: &str) -> Result<(), Exit> {
         let Self { arguments, listener, password, token } = self;
-        let address = listener.local_addr().map_err(|error| wrong(&error, Exit::Config))?;
+        let address = listener.local_addr().map_err(|error| fail(&error, Exit::Config))?;
         let has_password = password.is_some();
         let mut web = web.at(&arguments.at);
         for host in &arguments.allow_host {
-            web = web.allow_host(host).map_err(|error| wrong(&error, Exit::Usage))?;
+            web = web.allow_host(host).map_err(|error| fail(&error, Exit::Usage))?;
         }
         if let Some(password) = password {
             web = web.password(password);
@@ -94,41 +89,43 @@ impl<'a> Prepared<'a> {
         }
         if !address.ip().is_loopback() {
             eprintln!(
-                "warning: {address} is not on loopback: whoever can reach it may try to enter, and whoever is on the way reads \
-                 what is sent, the token or password too; put TLS in front of it (docs/dashboard.md)"
+                "warning: {address} is not a loopback address, so other machines can try to sign in, and all traffic \
+                 is unencrypted, including the token or password; put a TLS proxy in front of it (see \
+                 docs/dashboard.md)"
             );
         }
         let origin = format!("http://{}:{}", host_of(address), address.port());
-        let kept = (!has_password).then(|| TokenFiles::write(&web, what, address.port())).flatten();
+        let token_files = (!has_password).then(|| TokenFiles::write(&web, command, address.port())).flatten();
         print(&web.entry(&origin));
-        eprintln!("the {what} is open until Ctrl-C{}", kept.as_ref().map(TokenFiles::told).unwrap_or_default());
+        let note = token_files.as_ref().map(TokenFiles::location_note).unwrap_or_default();
+        eprintln!("the {command} is running{note}; press Ctrl-C to stop");
         if arguments.open {
             open(&web.entry_once(&origin));
         }
-        web.serve_until(listener, interrupted()).await.map_err(|error| wrong(&error, Exit::Config))
+        web.serve_until(listener, interrupted()).await.map_err(|error| fail(&error, Exit::Config))
     }
 }
 
-/// The host under which this machine reaches an address at which it listens.
+/// Returns the host to use in local URLs for a listen address.
 fn host_of(address: SocketAddr) -> String {
     match address {
         _ if address.ip().is_unspecified() => "localhost".to_owned(),
-        SocketAddr::V4(four) => four.ip().to_string(),
-        SocketAddr::V6(six) => format!("[{}]", six.ip()),
+        SocketAddr::V4(v4) => v4.ip().to_string(),
+        SocketAddr::V6(v6) => format!("[{}]", v6.ip()),
     }
 }
 
-/// Opens an address in the browser that the system names.
+/// Opens a URL with `$BROWSER` or the system's default browser.
 fn open(address: &str) {
     let program = std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty());
     let program = program.unwrap_or_else(|| if cfg!(target_os = "macos") { "open" } else { "xdg-open" }.to_owned());
     let mut command = Command::new(&program);
     command.arg(address).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     match command.spawn() {
-        // It is waited for elsewhere, so that it does not stay as a zombie.
+        // Reap the child on another thread, so that it does not become a zombie.
         Ok(mut browser) => {
             std::thread::spawn(move || browser.wait());
         }
-        Err(error) => eprintln!("no browser: {program}: {error}; open the address above"),
+        Err(error) => eprintln!("cannot start the browser ({program}): {error}; open the link above yourself"),
     }
 }

@@ -1,4 +1,5 @@
-//! The epmd of one place: it tells the others at the ports of their relays. The protocol is `beamline_proto::epmd`'s.
+//! The private epmd of one endpoint. It returns relay ports for all other nodes, and uses `beamline_proto::epmd` for
+//! the protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,20 +13,20 @@ use tokio::time::timeout;
 
 use super::{Place, Shared};
 
-/// How long a caller may take to ask.
-const IDLE: Duration = Duration::from_secs(60);
+/// The time that a client has to send its request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// epmd's code for a name that is taken.
-const TAKEN: u8 = 1;
+const NAME_TAKEN: u8 = 1;
 
-/// Answers until the network ends.
+/// Serves requests until the network is dropped.
 pub(super) async fn serve(door: TcpListener, place: Place, shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = door.accept() => match accepted {
-                Ok((stream, _)) => drop(connections.spawn(answer(stream, place, Arc::clone(&shared)))),
-                // Out of descriptors, most likely: others close theirs.
+                Ok((stream, _)) => drop(connections.spawn(handle_request(stream, place, Arc::clone(&shared)))),
+                // Probably out of file descriptors. Wait for other connections to close.
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -33,9 +34,9 @@ pub(super) async fn serve(door: TcpListener, place: Place, shared: Arc<Shared>) 
     }
 }
 
-async fn answer(mut stream: TcpStream, place: Place, shared: Arc<Shared>) {
-    let Ok(Some(request)) = timeout(IDLE, read(&mut stream)).await else { return };
-    let answer = match request {
+async fn handle_request(mut stream: TcpStream, place: Place, shared: Arc<Shared>) {
+    let Ok(Some(request)) = timeout(REQUEST_TIMEOUT, read(&mut stream)).await else { return };
+    let reply = match request {
         Request::Alive2(info) => return register(stream, info, place, &shared).await,
         Request::PortPlease2(name) => {
             encode_port(shared.state().seen_from(place).iter().find(|info| info.name == name))
@@ -44,38 +45,38 @@ async fn answer(mut stream: TcpStream, place: Place, shared: Arc<Shared>) {
             let state = shared.state();
             encode_names(state.places[place].epmd_port, &state.seen_from(place))
         }
-        // What ends the daemon, or shows its insides, is not for nodes.
+        // Nodes do not need the administrative requests.
         _ => return,
     };
-    // Whoever asked may be gone.
-    if stream.write_all(&answer).await.is_ok() {
+    // The client may have disconnected.
+    if stream.write_all(&reply).await.is_ok() {
         let _ = stream.shutdown().await;
     }
 }
 
-/// Keeps the name for as long as the connection lasts.
+/// Registers the name until the connection closes.
 async fn register(mut stream: TcpStream, info: NodeInfo, place: Place, shared: &Shared) {
     let highest = info.highest;
-    let registered = Registered::new(info, place, shared);
-    let answer = match &registered {
+    let registered = Registration::new(info, place, shared);
+    let reply = match &registered {
         Some(_) => Alive::Registered { creation: rand::random_range(4..=u32::MAX) },
-        None => Alive::Refused { result: TAKEN },
+        None => Alive::Refused { result: NAME_TAKEN },
     };
-    if stream.write_all(&answer.encode(highest)).await.is_ok() {
-        // Any byte, or the end: the node is gone.
+    if stream.write_all(&reply.encode(highest)).await.is_ok() {
+        // Any further byte or EOF ends the registration.
         let _ = stream.read_u8().await;
     }
 }
 
-struct Registered<'a> {
+struct Registration<'a> {
     name: Name,
     number: u64,
     place: Place,
     shared: &'a Shared,
 }
 
-impl<'a> Registered<'a> {
-    fn new(info: NodeInfo, place: Place, shared: &'a Shared) -> Option<Registered<'a>> {
+impl<'a> Registration<'a> {
+    fn new(info: NodeInfo, place: Place, shared: &'a Shared) -> Option<Registration<'a>> {
         let mut state = shared.state();
         if state.seen_from(place).iter().any(|other| other.name == info.name) {
             return None;
@@ -84,11 +85,11 @@ impl<'a> Registered<'a> {
         let (name, number) = (info.name.clone(), state.registrations);
         state.places[place].registered.insert(name.clone(), (number, info));
         drop(state);
-        Some(Registered { name, number, place, shared })
+        Some(Registration { name, number, place, shared })
     }
 }
 
-impl Drop for Registered<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         let mut state = self.shared.state();
         let registered = &mut state.places[self.place].registered;
@@ -98,7 +99,7 @@ impl Drop for Registered<'_> {
     }
 }
 
-/// `None` if it ended first, or asked for nothing that is known.
+/// Reads one request. Returns `None` if the connection closes first or the request is invalid.
 async fn read(stream: &mut TcpStream) -> Option<Request> {
     let mut parser = RequestParser::default();
     let mut buffer = [0; 512];

@@ -1,4 +1,4 @@
-//! The relay of a pair, in the direction in which it is dialed. It passes bytes on, and holds or cuts them as it is told.
+//! A TCP relay for the connections that one node opens to another. It can forward, hold or cut their traffic.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,14 +12,14 @@ use tokio::task::JoinSet;
 
 use super::{Mode, Place, Shared};
 
-/// Takes callers until the network ends.
+/// Accepts connections until the network is dropped.
 pub(super) async fn serve(door: TcpListener, to: Place, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = door.accept() => match accepted {
-                Ok((near, _)) => drop(connections.spawn(connection(near, to, mode.clone(), Arc::clone(&shared)))),
-                // Out of descriptors, most likely: others close theirs.
+                Ok((inbound, _)) => drop(connections.spawn(connection(inbound, to, mode.clone(), Arc::clone(&shared)))),
+                // Probably out of file descriptors. Wait for other connections to close.
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -27,32 +27,33 @@ pub(super) async fn serve(door: TcpListener, to: Place, mode: watch::Receiver<Mo
     }
 }
 
-/// One caller, to the end of either side or of the way between them.
-async fn connection(near: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
+/// Relays one connection until either side closes it or the link is cut.
+async fn connection(inbound: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
     let mut cut = mode.clone();
     tokio::select! {
-        // What was held when it is cut never arrives.
+        // Check for a cut first, so that held data is discarded.
         biased;
-        // Its sender goes with the network, which is the end as well.
+        // This also completes when the network, which owns the sender, is dropped.
         _ = cut.wait_for(|mode| *mode == Mode::Cut) => {}
-        _ = relay(near, to, mode, &shared) => {}
+        _ = relay(inbound, to, mode, &shared) => {}
     }
 }
 
-async fn relay(near: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: &Shared) -> io::Result<()> {
+async fn relay(inbound: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: &Shared) -> io::Result<()> {
     let port = shared.state().port_of(to).ok_or(io::ErrorKind::ConnectionRefused)?;
-    let far = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
-    near.set_nodelay(true)?;
-    far.set_nodelay(true)?;
-    let ((near_read, near_write), (far_read, far_write)) = (near.into_split(), far.into_split());
+    let outbound = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
+    inbound.set_nodelay(true)?;
+    outbound.set_nodelay(true)?;
+    let ((inbound_read, inbound_write), (outbound_read, outbound_write)) =
+        (inbound.into_split(), outbound.into_split());
     tokio::select! {
-        ended = pass(near_read, far_write, mode.clone()) => ended,
-        ended = pass(far_read, near_write, mode) => ended,
+        result = forward(inbound_read, outbound_write, mode.clone()) => result,
+        result = forward(outbound_read, inbound_write, mode) => result,
     }
 }
 
-/// Passes bytes on in one direction; also the end waits while the link is held.
-async fn pass(
+/// Forwards bytes in one direction. While the link is held, EOF is delayed too.
+async fn forward(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     mut mode: watch::Receiver<Mode>,

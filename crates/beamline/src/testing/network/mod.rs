@@ -1,8 +1,8 @@
-//! The network of a cluster under test: all its connections pass through here, so that they can be cut and held.
+//! The simulated network of a test cluster. All connections pass through it, so that they can be cut or held.
 //!
-//! Every place (each node, and the outside, from which the test calls) has an epmd of its own. It tells the place's own node
-//! as it is, and every other node at the port of a relay that serves this pair alone ([`link`]). So a pair is cut by its two
-//! relays, and neither the nodes nor the programs know of it.
+//! Every endpoint (each node, plus the test's client) has a private epmd. That epmd returns the real port for the
+//! endpoint's node, and the port of a dedicated relay ([`link`]) for every other node. Closing a pair's two relays
+//! therefore partitions it without any cooperation from the nodes.
 
 mod epmd;
 mod link;
@@ -17,25 +17,25 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// A node's place, or the outside's.
+/// The index of a node or the client in the network.
 pub(super) type Place = usize;
 
-/// Where the test itself stands.
+/// The endpoint of the test's client node.
 pub(super) const OUTSIDE: Place = 0;
 
-/// How it is with a pair.
+/// The state of the link between two endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Open,
-    /// Nothing passes, and nothing is closed.
+    /// Connections stay open, but no data passes.
     Held,
-    /// What is open is closed, and what is opened too.
+    /// Existing and new connections are closed.
     Cut,
 }
 
 pub(super) struct Network {
     shared: Arc<Shared>,
-    /// Their end is the end of the network.
+    /// The epmd and relay tasks, which are aborted on drop.
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -45,22 +45,22 @@ struct Shared(Mutex<State>);
 #[derive(Default)]
 struct State {
     places: Vec<PlaceState>,
-    /// By who calls and who is called.
+    /// The relays, keyed by connecting and accepting endpoint.
     links: HashMap<(Place, Place), Link>,
-    /// The smaller place first.
+    /// The partitioned pairs, with the lower index first.
     cuts: HashSet<(Place, Place)>,
     registrations: u64,
 }
 
 #[derive(Default)]
 struct PlaceState {
-    /// The node's; the outside has none.
+    /// The node's name, or `None` for the client.
     name: Option<Name>,
     epmd_port: u16,
-    /// What is registered with this place's epmd, with the number of the registration.
+    /// The nodes registered with this endpoint's epmd, each with its registration number.
     registered: HashMap<Name, (u64, NodeInfo)>,
     held: bool,
-    gone: bool,
+    isolated: bool,
 }
 
 struct Link {
@@ -69,14 +69,14 @@ struct Link {
 }
 
 impl Network {
-    /// One with the outside alone.
+    /// Creates a network that contains only the client endpoint.
     pub(super) async fn new() -> io::Result<Network> {
         let network = Network { shared: Arc::default(), tasks: Mutex::default() };
         network.add(None).await?;
         Ok(network)
     }
 
-    /// A place for the node of this name.
+    /// Adds an endpoint for the named node.
     pub(super) async fn add(&self, name: Option<Name>) -> io::Result<Place> {
         let (door, epmd_port) = listen().await?;
         let place = {
@@ -96,9 +96,9 @@ impl Network {
 
     async fn link(&self, from: Place, to: Place) -> io::Result<()> {
         let (door, port) = listen().await?;
-        let (mode, told) = watch::channel(Mode::Open);
+        let (mode, mode_receiver) = watch::channel(Mode::Open);
         self.shared.state().links.insert((from, to), Link { port, mode });
-        self.spawn(link::serve(door, to, told, Arc::clone(&self.shared)));
+        self.spawn(link::serve(door, to, mode_receiver, Arc::clone(&self.shared)));
         Ok(())
     }
 
@@ -106,12 +106,10 @@ impl Network {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(task);
     }
 
-    /// Of the place's epmd.
     pub(super) fn epmd_port(&self, place: Place) -> u16 {
         self.shared.state().places[place].epmd_port
     }
 
-    /// Whether the place's node is registered.
     pub(super) fn is_registered(&self, place: Place) -> bool {
         self.shared.state().port_of(place).is_some()
     }
@@ -125,28 +123,28 @@ impl Network {
         } else {
             state.cuts.remove(&pair);
         }
-        state.tell();
+        state.update_links();
     }
 
     /// Heals all pairs.
     pub(super) fn heal(&self) {
         let mut state = self.shared.state();
         state.cuts.clear();
-        state.tell();
+        state.update_links();
     }
 
-    /// Holds all that goes to and from a place, or lets it go.
+    /// Holds or releases all traffic to and from an endpoint.
     pub(super) fn hold(&self, place: Place, held: bool) {
         let mut state = self.shared.state();
         state.places[place].held = held;
-        state.tell();
+        state.update_links();
     }
 
-    /// Cuts a place off from all, the outside too, or takes it back.
-    pub(super) fn cut_off(&self, place: Place, gone: bool) {
+    /// Cuts or restores all of an endpoint's links, including the one from the client.
+    pub(super) fn cut_off(&self, place: Place, isolated: bool) {
         let mut state = self.shared.state();
-        state.places[place].gone = gone;
-        state.tell();
+        state.places[place].isolated = isolated;
+        state.update_links();
     }
 }
 
@@ -158,8 +156,8 @@ impl Shared {
 
 impl State {
     fn mode(&self, from: Place, to: Place) -> Mode {
-        let any = |is: fn(&PlaceState) -> bool| [from, to].iter().any(|place| is(&self.places[*place]));
-        if self.cuts.contains(&(from.min(to), from.max(to))) || any(|place| place.gone) {
+        let any = |predicate: fn(&PlaceState) -> bool| [from, to].iter().any(|place| predicate(&self.places[*place]));
+        if self.cuts.contains(&(from.min(to), from.max(to))) || any(|place| place.isolated) {
             Mode::Cut
         } else if any(|place| place.held) {
             Mode::Held
@@ -168,21 +166,21 @@ impl State {
         }
     }
 
-    /// Tells every link how it is with it now.
-    fn tell(&self) {
+    /// Sends every relay its current mode.
+    fn update_links(&self) {
         for ((from, to), link) in &self.links {
             let mode = self.mode(*from, *to);
             link.mode.send_if_modified(|old| std::mem::replace(old, mode) != mode);
         }
     }
 
-    /// Where the place's node really listens.
+    /// Returns the real port of the endpoint's node.
     fn port_of(&self, place: Place) -> Option<u16> {
         let place = self.places.get(place)?;
         place.registered.get(place.name.as_ref()?).map(|(_, info)| info.port)
     }
 
-    /// What the place's epmd knows: its own as it is, the others at their relays.
+    /// Returns the nodes that an endpoint's epmd lists: local ones with their real ports, and others with relay ports.
     fn seen_from(&self, from: Place) -> Vec<NodeInfo> {
         let own = self.places[from].registered.values().map(|(_, info)| info.clone());
         let others = self.places.iter().enumerate().filter(|(to, _)| *to != from).filter_map(|(to, place)| {

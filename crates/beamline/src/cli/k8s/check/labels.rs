@@ -1,4 +1,4 @@
-//! Selectors against labels.
+//! Checks that selectors match pod labels.
 
 use crate::cli::k8s::finding::{Code, Finding};
 use crate::cli::k8s::object::{Folder, Workload, selects, shown};
@@ -6,20 +6,20 @@ use crate::cli::k8s::object::{Folder, Workload, selects, shown};
 pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
     for workload in &folder.workloads {
         let Some(selector) = &workload.selector else { continue };
-        let own = &workload.labels.value;
-        if !selects(&selector.value, own) {
+        let pod_labels = &workload.labels.value;
+        if !selects(&selector.value, pod_labels) {
             let text = format!(
-                "{} {} selects {}, but its pods are labelled {}: the API refuses it",
+                "{} {} selects {}, but its pods are labelled {}, so the API will reject it",
                 workload.kind,
                 workload.name,
                 shown(&selector.value),
-                shown(own)
+                shown(pod_labels)
             );
             findings.push(Finding::new(
                 Code::OwnSelector,
                 &selector.place,
                 text,
-                format!("put {} into spec.template.metadata.labels", shown(&selector.value)),
+                format!("add {} to spec.template.metadata.labels", shown(&selector.value)),
             ));
         }
         let overlaps = folder.workloads.iter().find(|other| {
@@ -29,30 +29,30 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
                 && selects(&selector.value, &other.labels.value)
         });
         if let Some(other) = overlaps {
-            let alone: Vec<String> = own
+            let unique_labels: Vec<String> = pod_labels
                 .iter()
                 .filter(|(key, value)| other.labels.value.get(*key) != Some(value))
                 .map(|(key, value)| format!("{key}: {value}"))
                 .collect();
             let text = format!(
-                "{} {} selects {}, which the pods of {} {} have too: each counts the other's as its own",
+                "{} {} selects {}, which also matches the pods of {} {}",
                 workload.kind,
                 workload.name,
                 shown(&selector.value),
                 other.kind,
                 other.name
             );
-            let fix = match alone.first() {
-                Some(label) => format!("select what its own pods alone have: {label}"),
-                None => "give the pods a label of their own, and select that".to_owned(),
+            let fix = match unique_labels.first() {
+                Some(label) => format!("select a label that is unique to this workload: {label}"),
+                None => "add a unique label to the pods and select it".to_owned(),
             };
             findings.push(Finding::new(Code::Overlap, &selector.place, text, fix));
         }
     }
     for service in folder.services.iter().filter(|service| !service.selector.value.is_empty()) {
         let selector = &service.selector;
-        let same = |workload: &&Workload| workload.namespace == service.namespace;
-        if folder.workloads.iter().filter(same).any(|workload| selects(&selector.value, &workload.labels.value)) {
+        let same_namespace = |workload: &&Workload| workload.namespace == service.namespace;
+        if folder.workloads.iter().filter(same_namespace).any(|workload| selects(&selector.value, &workload.labels.value)) {
             continue;
         }
         let elsewhere = folder.workloads.iter().find(|workload| selects(&selector.value, &workload.labels.value));
@@ -61,7 +61,7 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
                 Code::Namespace,
                 &service.place,
                 format!(
-                    "service {} is in the namespace {}, the pods of {} that it selects are in {}",
+                    "service {} is in namespace {}, but the {} pods that it selects are in {}",
                     service.name, service.namespace, workload.name, workload.namespace
                 ),
                 format!("metadata.namespace: {}", workload.namespace),
@@ -69,11 +69,11 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
             None => Finding::new(
                 Code::ServiceSelectsNone,
                 &selector.place,
-                format!("service {} selects {}, which no pod here has", service.name, shown(&selector.value)),
-                "select labels that the pods have, or label them so",
+                format!("service {} selects {}, which matches no pod in these manifests", service.name, shown(&selector.value)),
+                "change the selector or the pod labels so that they match",
             ),
         };
-        // Only a headless one gives nodes their names; the pods of others may be made elsewhere.
+        // Node names only depend on headless services. Other services may select pods that are defined elsewhere.
         findings.push(if service.is_headless { finding } else { finding.warning() });
     }
 }

@@ -1,4 +1,4 @@
-//! The checks, a file for each subject.
+//! The manifest checks, with one module per topic.
 
 mod access;
 mod labels;
@@ -10,7 +10,7 @@ use super::finding::Finding;
 use super::object::Folder;
 use super::wanted::Wanted;
 
-/// Every check. `config`: the topologies that all nodes use, whatever their variables say.
+/// Runs every check. If `config` is given, all nodes use those topologies regardless of their environment variables.
 pub(super) fn all(folder: &Folder, config: Option<&[Wanted]>) -> Vec<Finding> {
     let mut findings = Vec::new();
     labels::check(folder, &mut findings);
@@ -21,12 +21,12 @@ pub(super) fn all(folder: &Folder, config: Option<&[Wanted]>) -> Vec<Finding> {
             continue;
         }
         name::check(folder, workload, node, &mut findings);
-        let own: Vec<Wanted>;
+        let from_env: Vec<Wanted>;
         let wanted = match config {
             Some(config) => config,
             None => {
-                own = node::strategy(workload, node, &mut findings).into_iter().collect();
-                &own
+                from_env = node::strategy(workload, node, &mut findings).into_iter().collect();
+                &from_env
             }
         };
         for wanted in wanted {

@@ -1,4 +1,4 @@
-//! The names of nodes: against what their pods are called, and against the names that their strategy makes.
+//! Checks node names against the pods' DNS names and against the names that the strategy generates.
 
 use super::service::headless;
 use crate::cli::k8s::finding::{Code, Finding};
@@ -15,7 +15,7 @@ struct ServiceHost<'n> {
 
 impl<'n> ServiceHost<'n> {
     fn of(host: &'n str) -> Option<Self> {
-        // What stands for a pod's name has dots of its own.
+        // The pod name placeholder itself contains a dot.
         let (pod, rest) = if let Some(rest) = host.strip_prefix(POD_NAME) {
             (POD_NAME, rest.strip_prefix('.')?)
         } else {
@@ -27,7 +27,7 @@ impl<'n> ServiceHost<'n> {
     }
 }
 
-/// Whether others can resolve the name to this pod.
+/// Checks that the host in the node name resolves to the pod.
 pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings: &mut Vec<Finding>) {
     let place = &node.name.place;
     let host = node.host();
@@ -39,46 +39,46 @@ pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings:
     }
     let Some(service) = service_of(workload) else {
         let text = format!(
-            "the pods of {} {} have no names in DNS, so {host:?} leads nobody there",
+            "the pods of {} {} have no DNS names, so other nodes cannot resolve {host:?}",
             workload.kind, workload.name
         );
         add(Code::Host, text, format!("--name {}@$(POD_IP), or a StatefulSet with a headless service", node.base()));
         return;
     };
     let domain = format!("{}.{}.svc.cluster.local", service.value, workload.namespace);
-    let right = format!("--name {}@$(POD_NAME).{domain}", node.base());
+    let suggestion = format!("--name {}@$(POD_NAME).{domain}", node.base());
     let Some(parts) = ServiceHost::of(host) else {
-        add(Code::Host, format!("{host:?} is not what DNS calls a pod of {}", workload.name), right);
+        add(Code::Host, format!("{host:?} is not the DNS name of a pod of {}", workload.name), suggestion);
         return;
     };
     if parts.pod != POD_NAME && workload.kind != "Pod" {
-        add(Code::Host, format!("all pods of {} get the same host, {host:?}", workload.name), right);
+        add(Code::Host, format!("all pods of {} get the same host, {host:?}", workload.name), suggestion);
     } else if parts.service != service.value {
         let text = format!(
-            "the name is in the service {}, but {} has serviceName {}",
+            "the node name uses service {}, but {} has serviceName {}",
             parts.service, workload.name, service.value
         );
-        add(Code::Host, text, right);
-        // Whichever of the two is meant.
+        add(Code::Host, text, suggestion);
+        // Either service could be the intended one, so check this one too.
         let named = Spot { value: parts.service.to_owned(), place: place.clone() };
         if folder.service(parts.service, &workload.namespace).is_none() {
-            headless(folder, workload, &named, "the names of the nodes are in it", findings);
+            headless(folder, workload, &named, "the node names use it", findings);
         }
     } else if parts.namespace != workload.namespace && parts.namespace != POD_NAMESPACE {
         let text = format!(
-            "the name is in the namespace {}, but {} is in {}",
+            "the node name uses namespace {}, but {} is in {}",
             parts.namespace, workload.name, workload.namespace
         );
-        add(Code::Namespace, text, right);
+        add(Code::Namespace, text, suggestion);
     }
 }
 
-/// What gives the pods their names.
+/// Returns the name of the service that gives the pods their DNS names.
 fn service_of(workload: &Workload) -> Option<&Spot<String>> {
     workload.subdomain.as_ref().or(workload.service_name.as_ref().filter(|_| workload.kind == "StatefulSet"))
 }
 
-/// Whether the strategy finds the nodes, and makes of what it finds the names that they have.
+/// Checks that the strategy finds the pods and generates their actual node names.
 pub(super) fn check_wanted(
     folder: &Folder,
     workload: &Workload,
@@ -92,37 +92,37 @@ pub(super) fn check_wanted(
             Finding::new(
                 Code::Multicast,
                 &wanted.place,
-                format!("the nodes of {} find each other by multicast, which many cluster networks do not carry", workload.name),
-                "take kubernetes or kubernetes.dns; where multicast was seen to work, annotate the pods: beamline/checked: K16",
+                format!("{} uses multicast gossip, which many Kubernetes networks do not support", workload.name),
+                "use kubernetes or kubernetes.dns; if multicast works, annotate the pods with beamline/checked: K16",
             )
             .about(&workload.name),
         ),
         Way::Kubernetes { base, selector, service, mode, cluster_name, .. } => {
-            basename(workload, node, base, findings);
-            form(workload, node, *mode, findings);
+            check_basename(workload, node, base, findings);
+            check_host_format(workload, node, *mode, findings);
             if *mode == Mode::Hostname {
-                in_service(folder, workload, node, service.as_ref(), cluster_name, findings);
+                check_service_name(folder, workload, node, service.as_ref(), cluster_name, findings);
             }
             if let Some(labels) = equalities(&selector.value) {
                 if !selects(&labels, &workload.labels.value) {
-                    let text = format!("the strategy looks for {}, which the pods of {} do not have", selector.value, workload.name);
-                    let fix = format!("put {} into spec.template.metadata.labels", selector.value);
+                    let text = format!("the strategy selects {}, which does not match the pods of {}", selector.value, workload.name);
+                    let fix = format!("add {} to spec.template.metadata.labels", selector.value);
                     findings.push(Finding::new(Code::StrategySelectsNone, &workload.labels.place, text, fix));
                 }
-                others(folder, &labels, "the strategy's selector", base, findings);
+                check_non_node_pods(folder, &labels, "the strategy's selector", base, findings);
             }
         }
         Way::Dns { base, service } => {
-            basename(workload, node, base, findings);
-            form(workload, node, Mode::Ip, findings);
-            found_by(folder, workload, service, base, findings);
+            check_basename(workload, node, base, findings);
+            check_host_format(workload, node, Mode::Ip, findings);
+            check_dns_service(folder, workload, service, base, findings);
         }
         Way::DnsSrv { base, service, namespace } => {
-            basename(workload, node, base, findings);
-            form(workload, node, Mode::Hostname, findings);
-            found_by(folder, workload, service, base, findings);
+            check_basename(workload, node, base, findings);
+            check_host_format(workload, node, Mode::Hostname, findings);
+            check_dns_service(folder, workload, service, base, findings);
             if namespace.value != workload.namespace {
-                let text = format!("the strategy asks in {}, but {} is in {}", namespace.value, workload.name, workload.namespace);
+                let text = format!("the strategy queries namespace {}, but {} is in {}", namespace.value, workload.name, workload.namespace);
                 let fix = format!("namespace = {:?}", workload.namespace);
                 findings.push(Finding::new(Code::Namespace, &namespace.place, text, fix));
             }
@@ -130,29 +130,29 @@ pub(super) fn check_wanted(
     }
 }
 
-fn basename(workload: &Workload, node: &Node, base: &Spot<String>, findings: &mut Vec<Finding>) {
+fn check_basename(workload: &Workload, node: &Node, base: &Spot<String>, findings: &mut Vec<Finding>) {
     if node.base() == base.value {
         return;
     }
     let text = format!(
-        "the nodes of {} are called {}@.., but the strategy dials {}@..",
+        "the nodes of {} are named {}@.., but the strategy connects to {}@..",
         workload.name,
         node.base(),
         base.value
     );
-    let fix = format!("--name {}@{}", base.value, typed(node.host()));
+    let fix = format!("--name {}@{}", base.value, manifest_syntax(node.host()));
     findings.push(Finding::new(Code::BaseName, &node.name.place, text, fix).about(&workload.name));
 }
 
-/// A host as it stands in a manifest.
-fn typed(host: &str) -> String {
+/// Replaces the placeholders in a host with the variables that a manifest would use.
+fn manifest_syntax(host: &str) -> String {
     host.replace(POD_IP, "$(POD_IP)").replace(POD_NAME, "$(POD_NAME)").replace(POD_NAMESPACE, "$(POD_NAMESPACE)")
 }
 
-fn form(workload: &Workload, node: &Node, mode: Mode, findings: &mut Vec<Finding>) {
+fn check_host_format(workload: &Workload, node: &Node, mode: Mode, findings: &mut Vec<Finding>) {
     let host = node.host();
-    let (fits, names, right) = match mode {
-        Mode::Ip => (host == POD_IP, "addresses", format!("{}@$(POD_IP)", node.base())),
+    let (matches, names, suggestion) = match mode {
+        Mode::Ip => (host == POD_IP, "IP addresses", format!("{}@$(POD_IP)", node.base())),
         Mode::Hostname => (
             ServiceHost::of(host).is_some(),
             "host names",
@@ -160,20 +160,20 @@ fn form(workload: &Workload, node: &Node, mode: Mode, findings: &mut Vec<Finding
         ),
         Mode::Dns => (host.contains(".pod."), "10-0-0-1.NAMESPACE.pod.cluster.local", "mode = \"ip\"".to_owned()),
     };
-    if fits {
+    if matches {
         return;
     }
     let text = format!(
-        "the strategy dials nodes by {names}, but those of {} are called {}",
+        "the strategy builds node names from {names}, but the nodes of {} are named {}",
         workload.name,
-        typed(&node.name.value)
+        manifest_syntax(&node.name.value)
     );
-    let fix = if mode == Mode::Dns { right } else { format!("--name {right}") };
+    let fix = if mode == Mode::Dns { suggestion } else { format!("--name {suggestion}") };
     findings.push(Finding::new(Code::Mode, &node.name.place, text, fix).about(&workload.name));
 }
 
-/// Mode `hostname`: the names are in the service that the strategy has.
-fn in_service(
+/// Checks that node names use the strategy's service and domain, as mode `hostname` requires.
+fn check_service_name(
     folder: &Folder,
     workload: &Workload,
     node: &Node,
@@ -182,52 +182,53 @@ fn in_service(
     findings: &mut Vec<Finding>,
 ) {
     let Some(service) = service else { return };
-    headless(folder, workload, service, "the strategy makes names in it", findings);
-    if let Some(own) = &workload.service_name
-        && own.value != service.value
+    headless(folder, workload, service, "the strategy uses it in node names", findings);
+    if let Some(service_name) = &workload.service_name
+        && service_name.value != service.value
     {
         let text = format!(
-            "{} has serviceName {}, but the strategy makes names in {}",
-            workload.name, own.value, service.value
+            "{} has serviceName {}, but the strategy uses service {}",
+            workload.name, service_name.value, service.value
         );
         findings.push(
-            Finding::new(Code::Host, &own.place, text, format!("serviceName: {}", service.value)).about(&workload.name),
+            Finding::new(Code::Host, &service_name.place, text, format!("serviceName: {}", service.value)).about(&workload.name),
         );
     }
     let domain = format!("{cluster_name}.local");
     if let Some(host) = ServiceHost::of(node.host()).filter(|host| host.domain != domain) {
-        let text = format!("the name is in the domain {}, but the strategy makes names in {domain}", host.domain);
-        let fix = format!("--name ..svc.{domain}, or kubernetes_cluster_name");
+        let text = format!("the node name uses domain {}, but the strategy uses {domain}", host.domain);
+        let fix = format!("use --name ..svc.{domain}, or set kubernetes_cluster_name");
         findings.push(Finding::new(Code::Host, &node.name.place, text, fix).about(&workload.name));
     }
 }
 
-/// The DNS strategies: who is in the service.
-fn found_by(
+/// Checks the service that a DNS strategy looks up, and the pods that it selects.
+fn check_dns_service(
     folder: &Folder,
     workload: &Workload,
     service: &Spot<String>,
     base: &Spot<String>,
     findings: &mut Vec<Finding>,
 ) {
-    // A name with dots is of another namespace, or in full.
+    // A name with dots includes a namespace or is fully qualified.
     let name = service.value.split('.').next().unwrap_or_default();
     let name = Spot { value: name.to_owned(), place: service.place.clone() };
-    headless(folder, workload, &name, "the strategy asks DNS for it", findings);
+    headless(folder, workload, &name, "the strategy looks it up in DNS", findings);
     if let Some(service) = folder.service(&name.value, &workload.namespace) {
-        others(folder, &service.selector.value, &format!("the service {}", service.name), base, findings);
+        check_non_node_pods(folder, &service.selector.value, &format!("the service {}", service.name), base, findings);
     }
 }
 
-/// Pods that are found and are no nodes.
-fn others(folder: &Folder, selector: &Labels, what: &str, base: &Spot<String>, findings: &mut Vec<Finding>) {
+/// Reports pods that discovery finds but that do not run a node.
+fn check_non_node_pods(folder: &Folder, selector: &Labels, subject: &str, base: &Spot<String>, findings: &mut Vec<Finding>) {
     for other in folder.workloads.iter().filter(|other| other.node.is_none()) {
         if selects(selector, &other.labels.value) {
             let text = format!(
-                "{what} finds {} {} too, in which no node's name is seen: if it starts none, every node dials {}@.. there, in vain and for ever",
+                "{subject} also matches {} {}, which does not appear to run a node, so every node will keep trying to \
+                 connect to {}@.. there",
                 other.kind, other.name, base.value
             );
-            let fix = format!("take {} from its labels", shown(selector));
+            let fix = format!("remove {} from its labels", shown(selector));
             findings.push(Finding::new(Code::NoNode, &other.labels.place, text, fix).about(&other.name));
         }
     }

@@ -1,4 +1,4 @@
-//! What a node's container gives it: a strategy, ports, a cookie.
+//! Checks a node container's strategy, ports and cookie.
 
 use crate::cli::k8s::finding::{Code, Finding};
 use crate::cli::k8s::object::{Folder, Node, Spot, Workload};
@@ -11,7 +11,7 @@ pub(super) fn check(workload: &Workload, node: &Node, findings: &mut Vec<Finding
                 Code::PortNotFixed,
                 &node.place,
                 format!(
-                    "{} listens on another port at each start, which no port-forward or network policy can name",
+                    "{} listens on a random port, so port forwarding and network policies cannot target it",
                     workload.name
                 ),
                 "--erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'",
@@ -25,7 +25,7 @@ pub(super) fn check(workload: &Workload, node: &Node, findings: &mut Vec<Finding
                     Finding::new(
                         Code::PortNotExposed,
                         &listens.place,
-                        format!("{} listens on port {min}, which is not among its container's ports", workload.name),
+                        format!("{} listens on port {min}, which its container does not declare", workload.name),
                         format!("ports: - containerPort: {min}"),
                     )
                     .about(&workload.name),
@@ -35,34 +35,34 @@ pub(super) fn check(workload: &Workload, node: &Node, findings: &mut Vec<Finding
     }
 }
 
-/// What the node's variable makes it look for.
+/// Returns the discovery settings that the node's `LIBCLUSTER_STRATEGY` selects.
 pub(super) fn strategy(workload: &Workload, node: &Node, findings: &mut Vec<Finding>) -> Option<Wanted> {
-    let choices = "LIBCLUSTER_STRATEGY: gossip, kubernetes or kubernetes.dns";
-    // The file counts, whatever the variable says.
+    let choices = "set LIBCLUSTER_STRATEGY to gossip, kubernetes or kubernetes.dns";
+    // A configuration file takes precedence over the variable.
     if node.has_config {
-        let text = format!("the topologies of {} are in a file that was not given", workload.name);
-        findings.push(Finding::new(Code::Strategy, &node.place, text, "pass it: --config FILE").about(&workload.name));
+        let text = format!("cannot check discovery for {}: its topologies are in a configuration file", workload.name);
+        findings.push(Finding::new(Code::Strategy, &node.place, text, "pass that file with --config FILE").about(&workload.name));
         return None;
     }
     let Some(strategy) = &node.strategy else {
-        // A release has them in its own configuration.
+        // An Elixir release has its topologies in its built-in configuration.
         if !node.is_release && !node.has_more && !node.has_query {
-            let text = format!("{} has no strategy: it looks for nobody", workload.name);
+            let text = format!("{} has no discovery strategy, so it will not look for peers", workload.name);
             findings.push(Finding::new(Code::Strategy, &node.place, text, choices).about(&workload.name));
         }
         return None;
     };
-    if is_elsewhere(strategy) {
+    if is_reference(strategy) {
         return None;
     }
     let wanted = Wanted::of_variable(strategy);
     match wanted.as_ref().map(|wanted| &wanted.way) {
         None => {
-            let text = format!("{} has no strategy called {:?}: it looks for nobody", workload.name, strategy.value);
+            let text = format!("{} uses the unknown strategy {:?}, so it will not look for peers", workload.name, strategy.value);
             findings.push(Finding::new(Code::Strategy, &strategy.place, text, choices).about(&workload.name));
         }
         Some(Way::Other) => {
-            let text = format!("by {} a pod finds only itself", strategy.value);
+            let text = format!("with the strategy {}, a pod only finds itself", strategy.value);
             findings.push(Finding::new(Code::Strategy, &strategy.place, text, choices).about(&workload.name));
         }
         Some(_) => {}
@@ -70,32 +70,32 @@ pub(super) fn strategy(workload: &Workload, node: &Node, findings: &mut Vec<Find
     wanted
 }
 
-/// Whether a value comes from a Secret or ConfigMap, and so is not known here.
-fn is_elsewhere(value: &Spot<String>) -> bool {
+/// Returns whether a value comes from a Secret or ConfigMap, so that its contents are unknown.
+fn is_reference(value: &Spot<String>) -> bool {
     value.value.starts_with('<')
 }
 
-/// All nodes need one cookie. It is compared and never shown.
+/// Checks that all nodes use the same cookie. Cookies are never printed.
 pub(super) fn cookies(folder: &Folder, findings: &mut Vec<Finding>) {
-    let fix = "BEAMLINE_COOKIE from a secretKeyRef, the same for all";
-    // What stands here can only be compared with its like.
+    let fix = "set BEAMLINE_COOKIE from the same secretKeyRef for every node";
+    // Compare literal cookies with literals, and references with references.
     let mut first = [None, None];
     for (workload, node) in folder.nodes() {
         let Some(cookie) = &node.cookie else {
             if node.has_more || node.is_release {
                 continue;
             }
-            let text = format!("{} is given no cookie; it takes that of its image, if there is one", workload.name);
+            let text = format!("{} sets no cookie, so it depends on its image having one", workload.name);
             findings.push(Finding::new(Code::Cookie, &node.place, text, fix).about(&workload.name));
             continue;
         };
         if cookie.value.starts_with("<file") {
             continue;
         }
-        let first = &mut first[usize::from(is_elsewhere(cookie))];
-        let (other, same) = first.get_or_insert((workload, cookie.value.clone()));
-        if *same != cookie.value {
-            let text = format!("{} has another cookie than {}", workload.name, other.name);
+        let first = &mut first[usize::from(is_reference(cookie))];
+        let (other, expected) = first.get_or_insert((workload, cookie.value.clone()));
+        if *expected != cookie.value {
+            let text = format!("{} and {} use different cookies", workload.name, other.name);
             findings.push(Finding::new(Code::Cookie, &cookie.place, text, fix).about(&workload.name));
         }
     }

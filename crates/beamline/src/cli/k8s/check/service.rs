@@ -1,4 +1,4 @@
-//! Headless services by themselves, and those that StatefulSets name.
+//! Checks headless services, including those that StatefulSets refer to.
 
 use crate::cli::k8s::finding::{Code, Finding};
 use crate::cli::k8s::object::{Folder, Spot, Workload, selects};
@@ -8,24 +8,24 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
         findings.push(Finding::new(
             Code::NoPorts,
             &service.place,
-            format!("the headless service {} has no ports, and so no SRV records", service.name),
+            format!("headless service {} has no ports, so it has no SRV records", service.name),
             "ports: [{name: epmd, port: 4369}, {name: distribution, port: 9000}]",
         ));
     }
     for workload in folder.workloads.iter().filter(|workload| workload.node.is_some()) {
         let named = [&workload.service_name, &workload.subdomain];
         for name in named.into_iter().flatten() {
-            headless(folder, workload, name, "it is what gives the pods their names in DNS", findings);
+            headless(folder, workload, name, "it provides the pods' DNS names", findings);
         }
     }
 }
 
-/// That a service of this name is there, is headless and selects the pods of this workload.
+/// Checks that the named service exists, is headless and selects the workload's pods.
 pub(super) fn headless(
     folder: &Folder,
     workload: &Workload,
     name: &Spot<String>,
-    why: &str,
+    reason: &str,
     findings: &mut Vec<Finding>,
 ) {
     let Some(service) = folder.service(&name.value, &workload.namespace) else {
@@ -35,7 +35,7 @@ pub(super) fn headless(
                 Code::Namespace,
                 &service.place,
                 format!(
-                    "service {} is in the namespace {}, but {} is in {}",
+                    "service {} is in namespace {}, but {} is in {}",
                     service.name, service.namespace, workload.name, workload.namespace
                 ),
                 format!("metadata.namespace: {}", workload.namespace),
@@ -43,7 +43,7 @@ pub(super) fn headless(
             None => Finding::new(
                 Code::NoHeadlessService,
                 &name.place,
-                format!("there is no service {:?}, which {} needs: {why}", name.value, workload.name),
+                format!("service {:?} is not defined, but {} needs it because {reason}", name.value, workload.name),
                 format!("add a Service {} with clusterIP: None that selects the pods", name.value),
             ),
         });
@@ -53,7 +53,7 @@ pub(super) fn headless(
         findings.push(Finding::new(
             Code::NotHeadless,
             &service.place,
-            format!("service {} is not headless, so its pods have no addresses of their own in DNS", service.name),
+            format!("service {} is not headless, so DNS does not return the addresses of its pods", service.name),
             "clusterIP: None",
         ));
     }
@@ -63,7 +63,7 @@ pub(super) fn headless(
             Code::ServiceSelectsNone,
             &selector.place,
             format!("service {} does not select the pods of {}", service.name, workload.name),
-            "select a label that the pods of all nodes have",
+            "select a label that all node pods share",
         ));
     }
 }
