@@ -4,9 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use beamline_node::epmd::{Client, EpmdError, Name};
+use beamline_node::probe::{Probe, ProbeError};
 use beamline_node::{Cause, Cookie, NodeName};
-
-use crate::wire::{self, Greeting, Unanswered};
 
 /// The timeout for each request to epmd or a node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,11 +49,10 @@ pub async fn node_of_this_host(name: &str, epmd_port: u16, peer_port: Option<u16
 /// Reads the name of the node on a loopback port. A node sends its name before it checks the cookie.
 async fn full_name(guess: &NodeName, port: u16) -> Option<NodeName> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let greeting = Greeting { target: guess, own: None, address, deadline: STEP_TIMEOUT };
-    match wire::greet(greeting, Cookie::from("")).await {
+    match Probe::new(guess, address, STEP_TIMEOUT).connect(Cookie::from("")).await {
         Ok(_) => Some(guess.clone()),
-        Err(Unanswered::Cause(Cause::OtherName { found })) => found.parse().ok(),
-        Err(Unanswered::Cause(Cause::NameKind { found })) => Some(found),
+        Err(ProbeError::Failed(Cause::OtherName { found })) => found.parse().ok(),
+        Err(ProbeError::Failed(Cause::NameKind { found })) => Some(found),
         Err(_) => None,
     }
 }

@@ -31,7 +31,6 @@ pub mod render;
 pub mod report;
 mod rung;
 mod select;
-mod wire;
 
 pub use code::{Code, Weight};
 pub use doctor::Doctor;

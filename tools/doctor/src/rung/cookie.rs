@@ -2,10 +2,10 @@
 //! cookies.
 
 use beamline_node::Cookie;
+use beamline_node::probe::ProbeError;
 
-use super::handshake::{explain, greeting};
+use super::handshake::{explain, probe};
 use super::{Outcome, Visit, config};
-use crate::wire::{self, Unanswered};
 use crate::{Finding, Source};
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
@@ -13,16 +13,16 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
         // The config check has already reported the missing cookie.
         return Outcome::empty();
     };
-    let Some(proof) = visit.proof.take() else { return Outcome::empty() };
-    match proof.show().await {
+    let Some(challenge) = visit.challenge.take() else { return Outcome::empty() };
+    match challenge.authenticate().await {
         Ok(()) => {
             visit.cookie = Some(used.cookie);
             Outcome::default().fact("the cookies match")
         }
-        Err(Unanswered::Cause(cause)) if cause.code() == "BL501" => {
+        Err(ProbeError::Failed(cause)) if cause.code() == "BL501" => {
             diagnose_rejection(visit, &used, &cause.to_string()).await.into()
         }
-        Err(unanswered) => explain(visit, &unanswered).into(),
+        Err(error) => explain(visit, &error).into(),
     }
 }
 
@@ -59,9 +59,9 @@ async fn diagnose_rejection(visit: &Visit<'_>, used: &Source, message: &str) -> 
 
 /// Returns whether the node accepts `cookie`.
 async fn accepts(visit: &Visit<'_>, cookie: Cookie) -> bool {
-    let Some(greeting) = greeting(visit) else { return false };
-    match wire::greet(greeting, cookie).await {
-        Ok(proof) => proof.show().await.is_ok(),
+    let Some(probe) = probe(visit) else { return false };
+    match probe.connect(cookie).await {
+        Ok(challenge) => challenge.authenticate().await.is_ok(),
         Err(_) => false,
     }
 }

@@ -1,45 +1,46 @@
 //! Checks that the port belongs to an Erlang node with the expected name and the required flags.
 
+use beamline_node::probe::{Probe, ProbeError};
 use beamline_node::{Cause, Cookie, Side};
 
 use super::{Outcome, Visit};
 use crate::Finding;
-use crate::wire::{self, Greeting, Unanswered};
 
 pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let Some(greeting) = greeting(visit) else { return Finding::new("BL401", "no address to connect to").into() };
+    let Some(probe) = probe(visit) else { return Finding::new("BL401", "no address to connect to").into() };
     // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
     let cookie = visit.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
-    match wire::greet(greeting, cookie).await {
-        Ok(proof) => {
-            let suffix =
-                proof.given.as_ref().map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
-            visit.proof = Some(proof);
+    match probe.connect(cookie).await {
+        Ok(challenge) => {
+            let suffix = challenge
+                .assigned_name()
+                .map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
+            visit.challenge = Some(challenge);
             Outcome::default().fact(format!("{} replied{suffix}", visit.target))
         }
-        Err(unanswered) => explain(visit, &unanswered).into(),
+        Err(error) => explain(visit, &error).into(),
     }
 }
 
-pub(super) fn greeting<'v>(visit: &Visit<'v>) -> Option<Greeting<'v>> {
+pub(super) fn probe<'v>(visit: &Visit<'v>) -> Option<Probe<'v>> {
     let options = visit.options;
     let address = visit.address?;
-    Some(Greeting { target: visit.target, own: options.own.as_ref(), address, deadline: options.step() })
+    Some(Probe::new(visit.target, address, options.step()).local_name(options.own.as_ref()))
 }
 
 /// Converts a failed handshake into a finding.
-pub(super) fn explain(visit: &Visit<'_>, unanswered: &Unanswered) -> Finding {
+pub(super) fn explain(visit: &Visit<'_>, error: &ProbeError) -> Finding {
     let target = visit.target;
     let location = visit.address.map_or_else(|| target.to_string(), |address| address.to_string());
-    let cause = match unanswered {
-        Unanswered::Alive => return name_clash(visit),
-        Unanswered::Foreign(bytes) => return foreign_protocol(visit, &location, bytes),
-        Unanswered::Closed => {
+    let cause = match error {
+        ProbeError::AlreadyConnected => return name_clash(visit),
+        ProbeError::ForeignProtocol(bytes) => return foreign_protocol(visit, &location, bytes),
+        ProbeError::Closed => {
             return not_a_node(visit, format!("the program at {location} closed the connection without replying"))
                 .fix("if a proxy or load balancer is in between, check that the node behind it is running")
                 .fix("check the node's log for a certificate or allow list that blocks the connection");
         }
-        Unanswered::Cause(cause) => cause,
+        ProbeError::Failed(cause) => cause,
     };
     let finding = Finding::new(cause.code(), describe(cause));
     match cause {

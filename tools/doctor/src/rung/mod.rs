@@ -12,10 +12,10 @@ pub(crate) mod tcp;
 
 use std::net::{IpAddr, SocketAddr};
 
+use beamline_node::probe::Challenge;
 use beamline_node::{Cookie, Node, NodeName};
 use tokio::time::Instant;
 
-use crate::wire::Proof;
 use crate::{Finding, Options, Weight};
 
 /// One of the doctor's checks.
@@ -141,7 +141,8 @@ pub(crate) struct Visit<'a> {
     pub(crate) registered: bool,
     /// The address that accepted a TCP connection.
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) proof: Option<Proof>,
+    /// The handshake that the cookie check completes.
+    pub(crate) challenge: Option<Challenge>,
     /// The cookie that the node accepted.
     pub(crate) cookie: Option<Cookie>,
     pub(crate) guest: Option<Node>,
@@ -159,7 +160,7 @@ impl<'a> Visit<'a> {
             port: None,
             registered: false,
             address: None,
-            proof: None,
+            challenge: None,
             cookie: None,
             guest: None,
             company: 0,
