@@ -22,13 +22,11 @@ pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
 async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
     let prepared = Prepared::new(&arguments.site).await?;
     let epmd_port = arguments.visit.ports.epmd_port.unwrap_or(DEFAULT_PORT);
-    let targets = named_or_here(&arguments.nodes, &arguments.visit.ports, "dashboard").await.map_err(|error| {
-        fail(&error, error.exit_code())
-    })?;
+    let targets = named_or_here(&arguments.nodes, &arguments.visit.ports, "dashboard")
+        .await
+        .map_err(|error| fail(&error, error.exit_code()))?;
     // Start recording first, because the node registers its metrics when it starts.
-    let recording = Recording::begin().map_err(|error| {
-        fail(&error, Exit::Config)
-    })?;
+    let recording = Recording::begin().map_err(|error| fail(&error, Exit::Config))?;
     let mut doctor = Options::new(cookies(&arguments.visit.cookie));
     (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.visit.ports.peer_port);
     let node = start_client(arguments.visit, &targets, "dashboard").await?;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use beamline::cluster::Topologies;
 use beamline::flags::{cookie, short_host};
-use beamline::node::{NodeName, ErrorChain};
 use beamline::node::epmd::DEFAULT_PORT;
+use beamline::node::{ErrorChain, NodeName};
 use beamline_doctor::render::{self, Look};
 use beamline_doctor::{Code, Cookies, Examination, Options, Selection, Source, Summary};
 
@@ -39,7 +39,9 @@ pub(crate) async fn run(arguments: Box<Doctor>) -> Exit {
     };
     let examinations = match examine_with_retries(options, &arguments).await {
         Ok(examinations) => examinations,
-        Err(error) => return fail(&error, if matches!(error, Unknown::Name(_)) { Exit::Usage } else { Exit::Unfinished }),
+        Err(error) => {
+            return fail(&error, if matches!(error, Unknown::Name(_)) { Exit::Usage } else { Exit::Unfinished });
+        }
     };
     let report = match arguments.output {
         ReportForm::Text => render::text(&examinations, text_style(&arguments)),

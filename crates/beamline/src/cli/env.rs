@@ -4,14 +4,15 @@
 use beamline::flags::cookie;
 use beamline::node::environment::IgnoredFlag;
 use beamline::node::epmd::DEFAULT_PORT;
-use beamline::node::{ErrorChain, Environment, EnvironmentError, Family};
-use beamline::term::{Term, term};
+use beamline::node::{Environment, EnvironmentError, ErrorChain, Family};
+use serde::Serialize;
 
 use super::arguments::{EnvArguments, EnvFormat};
 use super::exit::{Exit, fail};
-use super::remote::{print, write};
+use super::remote::{print_json, write};
 
 /// One setting, such as the tick time.
+#[derive(Serialize)]
 struct Setting {
     name: &'static str,
     value: String,
@@ -32,7 +33,7 @@ pub(crate) fn run(arguments: &EnvArguments) -> Exit {
     };
     match arguments.output {
         EnvFormat::Text => write(&table(&settings, environment.ignored())),
-        EnvFormat::Json => print(&beamline_console::json(&document(&settings, environment.ignored()))),
+        EnvFormat::Json => print_json(&document(&settings, environment.ignored())),
     }
     Exit::Ok
 }
@@ -56,7 +57,9 @@ fn settings(
     let ports = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
         (Some(false), ..) => ("none".to_owned(), flag_source("-dist_listen")),
         (_, Some(port), ..) => (port.to_string(), flag_source("-erl_epmd_port")),
-        (_, _, Some(min), max) => (format!("{min} to {}", max.unwrap_or(min)), flag_source("-kernel inet_dist_listen_min")),
+        (_, _, Some(min), max) => {
+            (format!("{min} to {}", max.unwrap_or(min)), flag_source("-kernel inet_dist_listen_min"))
+        }
         _ => ("any".to_owned(), None),
     };
     let family = match flags.family {
@@ -93,8 +96,16 @@ fn settings(
     // These settings are rare, so they are only listed when set.
     let mut add_if_set =
         |name, value: Option<String>, flag: &str| settings.extend(value.map(|value| (name, value, flag_source(flag))));
-    add_if_set("ticks per tick time", flags.net_tickintensity.map(|ticks| ticks.to_string()), "-kernel net_tickintensity");
-    add_if_set("connect timeout", flags.net_setuptime.map(|time| format!("{} s", time.as_secs())), "-kernel net_setuptime");
+    add_if_set(
+        "ticks per tick time",
+        flags.net_tickintensity.map(|ticks| ticks.to_string()),
+        "-kernel net_tickintensity",
+    );
+    add_if_set(
+        "connect timeout",
+        flags.net_setuptime.map(|time| format!("{} s", time.as_secs())),
+        "-kernel net_setuptime",
+    );
     let auto = flags.auto_connect.map(|auto| format!("{auto:?}").to_lowercase());
     add_if_set("connect automatically", auto, "-kernel dist_auto_connect");
     let prevent = flags.prevent_overlapping_partitions.map(yes_no);
@@ -118,15 +129,25 @@ fn table(settings: &[Setting], ignored: &[IgnoredFlag]) -> String {
     text
 }
 
-fn document(settings: &[Setting], ignored: &[IgnoredFlag]) -> Term {
-    let text = |text: &str| Term::from(text);
-    let settings = settings.iter().map(|Setting { name, value, source }| {
-        let source = source.as_deref().map_or(term!(nil), text);
-        term!(%{name: (text(name)), value: (text(value)), source: (source)})
+/// The output of `beamline env -o json`.
+#[derive(Serialize)]
+struct Document<'a> {
+    settings: &'a [Setting],
+    ignored: Vec<IgnoredEntry<'a>>,
+}
+
+#[derive(Serialize)]
+struct IgnoredEntry<'a> {
+    flag: &'a str,
+    source: &'a str,
+    repeated: bool,
+}
+
+fn document<'a>(settings: &'a [Setting], ignored: &'a [IgnoredFlag]) -> Document<'a> {
+    let ignored = ignored.iter().map(|IgnoredFlag { flag, source, is_repeated, .. }| IgnoredEntry {
+        flag,
+        source,
+        repeated: *is_repeated,
     });
-    let ignored = ignored.iter().map(|IgnoredFlag { flag, source, is_repeated, .. }| {
-        term!(%{flag: (text(flag)), source: (text(source)), repeated: (Term::from(*is_repeated))})
-    });
-    let (settings, ignored) = (Term::list(settings), Term::list(ignored));
-    term!(%{settings: (settings), ignored: (ignored)})
+    Document { settings, ignored: ignored.collect() }
 }

@@ -5,9 +5,10 @@
 use std::io::Write;
 
 use beamline::flags::short_host;
-use beamline::node::{ErrorChain, CallError, Cause, Limits, Node, StartError};
+use beamline::node::{CallError, Cause, ErrorChain, Limits, Node, StartError};
 use beamline::proto::NodeName;
 use beamline::term::Atom;
+use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use super::arguments::{Target, Way, tool_flags};
@@ -42,6 +43,11 @@ pub(crate) async fn ping(target: &Target) -> Exit {
 /// Writes a line to stdout.
 pub(super) fn print(line: &str) {
     write(&format!("{line}\n"));
+}
+
+/// Writes a value to stdout as one line of JSON.
+pub(super) fn print_json(value: &impl Serialize) {
+    print(&serde_json::to_string(value).expect("output types serialise to JSON"));
 }
 
 /// Writes to stdout. A closed pipe (`| head`) is ignored. Any other error exits with status 1, so that truncated output

@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use beamline::node::{ErrorChain, CallError, Node};
+use beamline::node::{CallError, ErrorChain, Node};
 use beamline::proto::NodeName;
-use beamline::term::{Atom, Term};
-use beamline_console::{Device, Format, Oneshot, OneshotError, json};
+use beamline::term::Atom;
+use beamline_console::{Device, Format, Oneshot, OneshotError};
+use serde::Serialize;
+use serde_json::value::RawValue;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::arguments::{Rpc, Written};
 use super::exit::{Exit, fail};
-use super::remote::{ask, exit_of, print, told};
+use super::remote::{ask, exit_of, print, print_json, told};
 
 /// The target that selects every node in a cluster.
 const ALL_NODES: &str = "@all";
@@ -110,17 +112,31 @@ fn print_result(peer: &NodeName, result: &Evaluation, output: Written) {
         OneshotError::Call(error) => told(error),
         error => ErrorChain(error).to_string(),
     };
-    let object = |key: &str, value: &str| print(&format!("{{\"node\":{},\"{key}\":{value}}}", text(peer.as_str())));
+    let node = peer.as_str();
     match (result, output) {
-        (Ok(value), Written::Json) => object("value", value),
-        (Err(error), Written::Json) => object("error", &text(&failure(error))),
+        (Ok(value), Written::Json) => print_json(&JsonLine::value(node, value)),
+        (Err(error), Written::Json) => print_json(&JsonLine::Error { node, error: failure(error) }),
         (Ok(value), _) => print(&format!("{peer}: {value}")),
         (Err(error), _) => failure(error).lines().for_each(|line| eprintln!("{peer}: {line}")),
     }
 }
 
-fn text(text: &str) -> String {
-    json(&Term::from(text))
+/// One node's line in the output of `rpc @all -o json`.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum JsonLine<'a> {
+    Value { node: &'a str, value: &'a RawValue },
+    Error { node: &'a str, error: String },
+}
+
+impl<'a> JsonLine<'a> {
+    /// Embeds an already encoded value as it is, which preserves key order and integers of any size.
+    fn value(node: &'a str, json: &'a str) -> Self {
+        match serde_json::from_str(json) {
+            Ok(value) => JsonLine::Value { node, value },
+            Err(error) => JsonLine::Error { node, error: format!("cannot encode the result as JSON: {error}") },
+        }
+    }
 }
 
 fn evaluation_exit(error: &OneshotError) -> Exit {
@@ -151,7 +167,9 @@ impl Device for PrefixedOutput {
     fn print(&self, text: &str) {
         let mut partial_line = self.partial_line.lock().unwrap_or_else(PoisonError::into_inner);
         partial_line.push_str(text);
-        while let Some(end) = partial_line.find('\n').or_else(|| (partial_line.len() > MAX_LINE_LENGTH).then_some(partial_line.len())) {
+        while let Some(end) =
+            partial_line.find('\n').or_else(|| (partial_line.len() > MAX_LINE_LENGTH).then_some(partial_line.len()))
+        {
             eprintln!("{}: {}", self.name, &partial_line[..end]);
             let next = partial_line.len().min(end + 1);
             partial_line.drain(..next);
@@ -164,5 +182,21 @@ impl Drop for PrefixedOutput {
         if !self.partial_line.get_mut().unwrap_or_else(PoisonError::into_inner).is_empty() {
             self.print("\n");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_lines_preserve_key_order_big_integers_and_deep_nesting() {
+        let deep = "[".repeat(500) + &"]".repeat(500);
+        for value in [r#"{"b":123456789012345678901234567890,"a":1.0}"#, deep.as_str()] {
+            let line = serde_json::to_string(&JsonLine::value("a@h", value)).unwrap();
+            assert_eq!(line, format!(r#"{{"node":"a@h","value":{value}}}"#));
+        }
+        let error = JsonLine::Error { node: "a@h", error: "timed out".to_owned() };
+        assert_eq!(serde_json::to_string(&error).unwrap(), r#"{"node":"a@h","error":"timed out"}"#);
     }
 }

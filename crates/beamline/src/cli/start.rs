@@ -8,15 +8,11 @@ use super::remote::{exit_of, told};
 
 /// Starts the node. On failure, prints the error and returns the exit code.
 pub(crate) async fn start(builder: Result<NodeBuilder, FlagError>) -> Result<Node, Exit> {
-    let builder = builder.map_err(|error| {
-        fail(&error, Exit::Config)
-    })?;
+    let builder = builder.map_err(|error| fail(&error, Exit::Config))?;
     match builder.start().await {
         Ok(node) => Ok(node),
         Err(StartError::Guest(error)) => Err(failed(&CallError::Connect(error))),
-        Err(error) => {
-            Err(fail(&error, Exit::Config))
-        }
+        Err(error) => Err(fail(&error, Exit::Config)),
     }
 }
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 
-use beamline::node::ErrorChain;
 use beamline::cluster::{ConfigError, Topologies};
+use beamline::node::ErrorChain;
 use toml::de::{DeTable, DeValue};
 
 use super::object::{Labels, Spot};

@@ -85,7 +85,8 @@ pub(super) fn read_folder(folder: &Path) -> Result<Vec<Yaml>, String> {
 
 /// Parses the documents in one file.
 pub(super) fn read(text: &str, file: &str) -> Result<Vec<Yaml>, String> {
-    let documents = MarkedYamlOwned::load_from_str(text).or_else(|_| MarkedYamlOwned::load_from_str(&indent_closing_brackets(text)));
+    let documents = MarkedYamlOwned::load_from_str(text)
+        .or_else(|_| MarkedYamlOwned::load_from_str(&indent_closing_brackets(text)));
     let documents = documents.map_err(|error| {
         let marker = error.marker();
         format!("{file}:{}: invalid YAML: {}", marker.line(), error.info())

@@ -44,10 +44,7 @@ async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
     let (targets, offered) = match (names.is_empty(), found) {
         (false, Ok(targets)) => (targets.clone(), targets),
         (false, Err(error)) => {
-            return Err(fail(
-                &error,
-                error.exit_code(),
-            ));
+            return Err(fail(&error, error.exit_code()));
         }
         // No node was given. Offer the local nodes in the browser, but do not require any to be reachable.
         (true, found) => (Vec::new(), found.unwrap_or_default()),
@@ -55,8 +52,7 @@ async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
     let node = start_client(arguments.visit, &targets, "notebook").await?;
     let web = offered.into_iter().fold(Web::new(&node), Web::target);
     let web = web.notebooks(&folder, &path);
-    let mut web =
-        web.map_err(|source| fail(&PathError::Io { action: "read", path: folder, source }, Exit::Config))?;
+    let mut web = web.map_err(|source| fail(&PathError::Io { action: "read", path: folder, source }, Exit::Config))?;
     if let Some(target) = targets.into_iter().next() {
         web = web.runtime(target);
     }

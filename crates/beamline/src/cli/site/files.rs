@@ -118,7 +118,9 @@ fn private_folder(runtime: &Path) -> Option<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
     let is_private = |path: &Path, forbidden_bits: u32| {
         let metadata = fs::symlink_metadata(path);
-        metadata.is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user && mode_of(&metadata) & forbidden_bits == 0)
+        metadata.is_ok_and(|metadata| {
+            metadata.is_dir() && metadata.uid() == user && mode_of(&metadata) & forbidden_bits == 0
+        })
     };
     let folder = runtime.join("beamline");
     if !is_private(runtime, 0o022) {

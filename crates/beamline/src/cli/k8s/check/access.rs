@@ -42,8 +42,7 @@ pub(super) fn check(folder: &Folder, workload: &Workload, wanted: &Wanted, findi
                     continue;
                 }
                 None => {
-                    let text =
-                        format!("service account {name} has no namespace here, which the API requires");
+                    let text = format!("service account {name} has no namespace here, which the API requires");
                     let fix = format!("namespace: {}", workload.namespace);
                     found.push(Finding::new(Code::Namespace, &subject.place, text, fix));
                     continue;
@@ -57,13 +56,20 @@ pub(super) fn check(folder: &Folder, workload: &Workload, wanted: &Wanted, findi
             bound = true;
             match role_of(folder, binding, queried) {
                 // Each of these built-in roles allows the strategy's requests.
-                None if binding.role.value.0 == "ClusterRole" && BUILT_IN_ROLES.contains(&binding.role.value.1.as_str()) => {
+                None if binding.role.value.0 == "ClusterRole"
+                    && BUILT_IN_ROLES.contains(&binding.role.value.1.as_str()) =>
+                {
                     return;
                 }
                 None => {
                     let (kind, name) = &binding.role.value;
                     let text = format!("{account} is bound to {kind} {name}, which these manifests do not define");
-                    found.push(Finding::new(Code::NoRole, &binding.role.place, text, format!("add the role and grant {rule}")));
+                    found.push(Finding::new(
+                        Code::NoRole,
+                        &binding.role.place,
+                        text,
+                        format!("add the role and grant {rule}"),
+                    ));
                 }
                 Some(role) => match missing_permission(role, resource) {
                     None => return,
@@ -76,8 +82,7 @@ pub(super) fn check(folder: &Folder, workload: &Workload, wanted: &Wanted, findi
         }
     }
     if found.is_empty() && !bound {
-        let text =
-            format!("{} cannot list {resource}: its service account {account} has no role", workload.name);
+        let text = format!("{} cannot list {resource}: its service account {account} has no role", workload.name);
         let fix = format!("add a Role and a RoleBinding that grant {rule}");
         found.push(Finding::new(Code::NoRole, &workload.account.place, text, fix));
     }

@@ -52,7 +52,12 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
     for service in folder.services.iter().filter(|service| !service.selector.value.is_empty()) {
         let selector = &service.selector;
         let same_namespace = |workload: &&Workload| workload.namespace == service.namespace;
-        if folder.workloads.iter().filter(same_namespace).any(|workload| selects(&selector.value, &workload.labels.value)) {
+        if folder
+            .workloads
+            .iter()
+            .filter(same_namespace)
+            .any(|workload| selects(&selector.value, &workload.labels.value))
+        {
             continue;
         }
         let elsewhere = folder.workloads.iter().find(|workload| selects(&selector.value, &workload.labels.value));
@@ -69,7 +74,11 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
             None => Finding::new(
                 Code::ServiceSelectsNone,
                 &selector.place,
-                format!("service {} selects {}, which matches no pod in these manifests", service.name, shown(&selector.value)),
+                format!(
+                    "service {} selects {}, which matches no pod in these manifests",
+                    service.name,
+                    shown(&selector.value)
+                ),
                 "change the selector or the pod labels so that they match",
             ),
         };

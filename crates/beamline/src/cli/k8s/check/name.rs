@@ -105,7 +105,10 @@ pub(super) fn check_wanted(
             }
             if let Some(labels) = equalities(&selector.value) {
                 if !selects(&labels, &workload.labels.value) {
-                    let text = format!("the strategy selects {}, which does not match the pods of {}", selector.value, workload.name);
+                    let text = format!(
+                        "the strategy selects {}, which does not match the pods of {}",
+                        selector.value, workload.name
+                    );
                     let fix = format!("add {} to spec.template.metadata.labels", selector.value);
                     findings.push(Finding::new(Code::StrategySelectsNone, &workload.labels.place, text, fix));
                 }
@@ -122,7 +125,10 @@ pub(super) fn check_wanted(
             check_host_format(workload, node, Mode::Hostname, findings);
             check_dns_service(folder, workload, service, base, findings);
             if namespace.value != workload.namespace {
-                let text = format!("the strategy queries namespace {}, but {} is in {}", namespace.value, workload.name, workload.namespace);
+                let text = format!(
+                    "the strategy queries namespace {}, but {} is in {}",
+                    namespace.value, workload.name, workload.namespace
+                );
                 let fix = format!("namespace = {:?}", workload.namespace);
                 findings.push(Finding::new(Code::Namespace, &namespace.place, text, fix));
             }
@@ -191,7 +197,8 @@ fn check_service_name(
             workload.name, service_name.value, service.value
         );
         findings.push(
-            Finding::new(Code::Host, &service_name.place, text, format!("serviceName: {}", service.value)).about(&workload.name),
+            Finding::new(Code::Host, &service_name.place, text, format!("serviceName: {}", service.value))
+                .about(&workload.name),
         );
     }
     let domain = format!("{cluster_name}.local");
@@ -220,7 +227,13 @@ fn check_dns_service(
 }
 
 /// Reports pods that discovery finds but that do not run a node.
-fn check_non_node_pods(folder: &Folder, selector: &Labels, subject: &str, base: &Spot<String>, findings: &mut Vec<Finding>) {
+fn check_non_node_pods(
+    folder: &Folder,
+    selector: &Labels,
+    subject: &str,
+    base: &Spot<String>,
+    findings: &mut Vec<Finding>,
+) {
     for other in folder.workloads.iter().filter(|other| other.node.is_none()) {
         if selects(selector, &other.labels.value) {
             let text = format!(

@@ -41,7 +41,9 @@ pub(super) fn strategy(workload: &Workload, node: &Node, findings: &mut Vec<Find
     // A configuration file takes precedence over the variable.
     if node.has_config {
         let text = format!("cannot check discovery for {}: its topologies are in a configuration file", workload.name);
-        findings.push(Finding::new(Code::Strategy, &node.place, text, "pass that file with --config FILE").about(&workload.name));
+        findings.push(
+            Finding::new(Code::Strategy, &node.place, text, "pass that file with --config FILE").about(&workload.name),
+        );
         return None;
     }
     let Some(strategy) = &node.strategy else {
@@ -58,7 +60,10 @@ pub(super) fn strategy(workload: &Workload, node: &Node, findings: &mut Vec<Find
     let wanted = Wanted::of_variable(strategy);
     match wanted.as_ref().map(|wanted| &wanted.way) {
         None => {
-            let text = format!("{} uses the unknown strategy {:?}, so it will not look for peers", workload.name, strategy.value);
+            let text = format!(
+                "{} uses the unknown strategy {:?}, so it will not look for peers",
+                workload.name, strategy.value
+            );
             findings.push(Finding::new(Code::Strategy, &strategy.place, text, choices).about(&workload.name));
         }
         Some(Way::Other) => {
