@@ -9,24 +9,26 @@ mod setup;
 
 use std::fmt::Write;
 
-use crate::Rung;
+use crate::Check;
+#[doc(hidden)]
+pub use crate::deprecated::Weight;
 
 /// The severity of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Weight {
+pub enum Severity {
     /// The problem prevents nodes from connecting.
     Error,
     /// Nodes may still connect, but the problem deserves attention.
     Warning,
 }
 
-impl Weight {
+impl Severity {
     /// Returns `"error"` or `"warning"`.
     pub const fn name(self) -> &'static str {
         match self {
-            Weight::Error => "error",
-            Weight::Warning => "warning",
+            Severity::Error => "error",
+            Severity::Warning => "warning",
         }
     }
 }
@@ -38,9 +40,9 @@ pub struct Code {
     /// The identifier, such as `BL501`.
     pub id: &'static str,
     /// The check that detects the problem.
-    pub rung: Rung,
+    pub rung: Check,
     /// The default severity.
-    pub weight: Weight,
+    pub weight: Severity,
     /// A short summary of the problem.
     pub title: &'static str,
     /// An explanation of the problem and its usual causes.
@@ -49,18 +51,24 @@ pub struct Code {
     pub cure: &'static str,
 }
 
-const fn error(id: &'static str, rung: Rung, title: &'static str, meaning: &'static str, cure: &'static str) -> Code {
-    Code { id, rung, weight: Weight::Error, title, meaning, cure }
+const fn error(id: &'static str, rung: Check, title: &'static str, meaning: &'static str, cure: &'static str) -> Code {
+    Code { id, rung, weight: Severity::Error, title, meaning, cure }
 }
 
-const fn warning(id: &'static str, rung: Rung, title: &'static str, meaning: &'static str, cure: &'static str) -> Code {
-    Code { id, rung, weight: Weight::Warning, title, meaning, cure }
+const fn warning(
+    id: &'static str,
+    rung: Check,
+    title: &'static str,
+    meaning: &'static str,
+    cure: &'static str,
+) -> Code {
+    Code { id, rung, weight: Severity::Warning, title, meaning, cure }
 }
 
 impl Code {
     /// The fallback for a cause whose code is not in the catalogue.
     pub(crate) const UNKNOWN: Code =
-        error("BL000", Rung::Handshake, "unknown problem", "See the report for details.", "Follow the report.");
+        error("BL000", Check::Handshake, "unknown problem", "See the report for details.", "Follow the report.");
 
     /// Returns all codes in numerical order.
     pub fn all() -> impl Iterator<Item = &'static Code> {
@@ -81,10 +89,10 @@ impl Code {
     /// Renders all codes as Markdown, as they appear in `docs/doctor.md`.
     pub fn markdown() -> String {
         let mut text = String::new();
-        for rung in Rung::ALL {
+        for check in Check::ALL {
             // Writing into a String does not fail.
-            let _ = writeln!(text, "### {}\n", rung.name());
-            for Code { id, weight, title, meaning, cure, .. } in Code::all().filter(|code| code.rung == rung) {
+            let _ = writeln!(text, "### {}\n", check.name());
+            for Code { id, weight, title, meaning, cure, .. } in Code::all().filter(|code| code.rung == check) {
                 let _ = writeln!(text, "**{id}** ({}): {title}. {meaning} *What to do:* {cure}\n", weight.name());
             }
         }

@@ -1,14 +1,14 @@
 //! Diagnoses why a node is unreachable or does not join its cluster. This is `beamline doctor` as a library.
 //!
-//! Each [`Rung`] tests one thing: the local configuration, the node name, DNS, epmd, the TCP port, the handshake, the
+//! Each [`Check`] tests one thing: the local configuration, the node name, DNS, epmd, the TCP port, the handshake, the
 //! cookie, the connections between nodes, and discovery. When a check fails, the checks that depend on it are skipped.
 //! Each problem is reported as a [`Finding`] with a stable [`Code`], evidence and suggested fixes.
 //!
 //! ```no_run
 //! # async fn example() {
-//! use beamline_doctor::{Cookies, Doctor, Options, Source};
+//! use beamline_doctor::{Cookies, Doctor, Options, CookieSource};
 //!
-//! let cookie = Source::new("the variable BEAMLINE_COOKIE", "secret".into());
+//! let cookie = CookieSource::new("the variable BEAMLINE_COOKIE", "secret".into());
 //! let doctor = Doctor::new(Options::new(Cookies::from(cookie)));
 //! let report = doctor.examine(&"app@db1".parse().expect("valid node name")).await;
 //! for finding in report.findings() {
@@ -23,19 +23,21 @@
 //! The doctor never joins the cluster. It connects as a guest (a hidden node with a dynamic name), or as a hidden node
 //! with a name that you choose. Reports never contain a cookie, only its length and the first digits of its hash.
 
+mod check;
 pub mod code;
+mod deprecated;
 mod doctor;
-mod here;
+mod local;
 mod options;
 pub mod render;
 pub mod report;
-mod rung;
-mod select;
+mod selection;
 
-pub use code::{Code, Weight};
+pub use check::Check;
+pub use code::{Code, Severity};
+pub use deprecated::*;
 pub use doctor::Doctor;
-pub use here::{node_of_this_host, nodes_of_this_host};
-pub use options::{Cookies, Options, Source};
-pub use report::{Checked, Examination, Finding, State, Summary};
-pub use rung::Rung;
-pub use select::{Selection, UnknownCheck};
+pub use local::{find_local_node, local_nodes};
+pub use options::{CookieSource, Cookies, Options};
+pub use report::{CheckResult, Examination, Finding, State, Summary};
+pub use selection::{Selection, UnknownCheck};

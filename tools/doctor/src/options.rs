@@ -10,7 +10,7 @@ use crate::Selection;
 /// A cookie, and where it came from.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Source {
+pub struct CookieSource {
     /// A description of the source, such as `the variable BEAMLINE_COOKIE` or `/home/me/.erlang.cookie`.
     pub place: String,
     /// The cookie.
@@ -19,19 +19,19 @@ pub struct Source {
     pub in_the_open: bool,
 }
 
-impl Source {
+impl CookieSource {
     /// Creates a source from its description and its cookie.
-    pub fn new(place: impl Into<String>, cookie: Cookie) -> Source {
-        Source { place: place.into(), cookie, in_the_open: false }
+    pub fn new(place: impl Into<String>, cookie: Cookie) -> CookieSource {
+        CookieSource { place: place.into(), cookie, in_the_open: false }
     }
 
     /// Marks the cookie as visible to other users.
-    pub fn in_the_open(self) -> Source {
-        Source { in_the_open: true, ..self }
+    pub fn in_the_open(self) -> CookieSource {
+        CookieSource { in_the_open: true, ..self }
     }
 
     /// Describes the cookie without revealing it: its source, its length and six digits of its hash.
-    pub fn shown(&self) -> String {
+    pub fn describe(&self) -> String {
         let (length, hash) = (self.cookie.len(), self.cookie.fingerprint());
         let plural = if length == 1 { "" } else { "s" };
         format!("{}: {length} byte{plural}, sha256 {hash}…", self.place)
@@ -43,17 +43,17 @@ impl Source {
 #[non_exhaustive]
 pub struct Cookies {
     /// The cookie to connect with.
-    pub used: Option<Source>,
+    pub used: Option<CookieSource>,
     /// Whether the user chose that cookie explicitly. If so, the others only matter when the node rejects it.
     pub chosen: bool,
     /// The reason why the preferred cookie source could not be used.
     pub refused: Option<String>,
     /// The cookies from sources with lower precedence.
-    pub ignored: Vec<Source>,
+    pub ignored: Vec<CookieSource>,
 }
 
-impl From<Source> for Cookies {
-    fn from(used: Source) -> Cookies {
+impl From<CookieSource> for Cookies {
+    fn from(used: CookieSource) -> Cookies {
         Cookies { used: Some(used), ..Cookies::default() }
     }
 }
@@ -99,7 +99,7 @@ impl Options {
     }
 
     /// Returns the timeout for a single step.
-    pub(crate) fn step(&self) -> Duration {
+    pub(crate) fn step_timeout(&self) -> Duration {
         self.timeout / 4
     }
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use beamline_node::NodeName;
 
-use crate::{Code, Rung, Weight};
+#[allow(deprecated)]
+pub use crate::deprecated::Checked;
+use crate::{Check, Code, Severity};
 
 /// The results of all checks against one node.
 #[derive(Debug, Clone)]
@@ -15,15 +17,15 @@ pub struct Examination {
     /// The name that the doctor connected with, or `None` if it connected as a guest.
     pub own: Option<NodeName>,
     /// The results of the selected checks, in the order they ran.
-    pub rungs: Vec<Checked>,
+    pub rungs: Vec<CheckResult>,
 }
 
 /// The result of one check.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Checked {
+pub struct CheckResult {
     /// The check that this result belongs to.
-    pub rung: Rung,
+    pub rung: Check,
     /// Whether the check passed, failed or did not run.
     pub state: State,
     /// The problems that the check found.
@@ -43,7 +45,7 @@ pub enum State {
     /// The check found an error.
     Failed,
     /// The check did not run because the given check failed.
-    Skipped(Rung),
+    Skipped(Check),
     /// There was nothing to check.
     Empty,
     /// The time limit expired before the check finished.
@@ -57,7 +59,7 @@ pub struct Finding {
     /// The diagnostic code.
     pub code: &'static Code,
     /// The severity, which is usually the code's default.
-    pub weight: Weight,
+    pub weight: Severity,
     /// A one-sentence description of the problem.
     pub what: String,
     /// Supporting details, as pairs of label and text.
@@ -83,7 +85,7 @@ impl Finding {
     }
 
     pub(crate) fn warning(mut self) -> Finding {
-        self.weight = Weight::Warning;
+        self.weight = Severity::Warning;
         self
     }
 }
@@ -106,16 +108,16 @@ impl Summary {
     /// Adds up the results of several examinations.
     pub fn of(examinations: &[Examination]) -> Summary {
         let mut summary = Summary::default();
-        for checked in examinations.iter().flat_map(|examination| &examination.rungs) {
-            match checked.state {
+        for check_result in examinations.iter().flat_map(|examination| &examination.rungs) {
+            match check_result.state {
                 State::Skipped(_) => summary.skipped += 1,
                 State::Unfinished => summary.unfinished += 1,
                 _ => {}
             }
-            for finding in &checked.findings {
+            for finding in &check_result.findings {
                 match finding.weight {
-                    Weight::Error => summary.errors += 1,
-                    Weight::Warning => summary.warnings += 1,
+                    Severity::Error => summary.errors += 1,
+                    Severity::Warning => summary.warnings += 1,
                 }
             }
         }
@@ -136,7 +138,7 @@ impl Summary {
 impl Examination {
     /// Returns the findings of all checks.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
-        self.rungs.iter().flat_map(|checked| &checked.findings)
+        self.rungs.iter().flat_map(|check_result| &check_result.findings)
     }
 }
 
@@ -145,7 +147,7 @@ mod tests {
     use super::*;
 
     fn examination(states: &[(State, &[&str])]) -> Examination {
-        let rungs = Rung::ALL.into_iter().zip(states).map(|(rung, (state, codes))| Checked {
+        let rungs = Check::ALL.into_iter().zip(states).map(|(rung, (state, codes))| CheckResult {
             rung,
             state: *state,
             findings: codes.iter().map(|id| Finding::new(id, "x")).collect(),
@@ -160,8 +162,8 @@ mod tests {
         let code = |states: &[(State, &[&str])]| Summary::of(&[examination(states)]).exit_code();
         assert_eq!(code(&[(State::Passed, &[]), (State::Empty, &[])]), 0);
         assert_eq!(code(&[(State::Passed, &["BL108"])]), 0);
-        assert_eq!(code(&[(State::Failed, &["BL201"]), (State::Skipped(Rung::Config), &[])]), 1);
+        assert_eq!(code(&[(State::Failed, &["BL201"]), (State::Skipped(Check::Config), &[])]), 1);
         assert_eq!(code(&[(State::Passed, &[]), (State::Unfinished, &[])]), 3);
-        assert_eq!(code(&[(State::Skipped(Rung::Dns), &[])]), 3);
+        assert_eq!(code(&[(State::Skipped(Check::Dns), &[])]), 3);
     }
 }

@@ -1,7 +1,7 @@
 //! Codes for epmd (3xx) and the network (4xx).
 
 use super::{Code, error};
-use crate::Rung::{Epmd, Handshake, Tcp};
+use crate::Check::{Epmd, Handshake, Tcp};
 
 pub(super) const CODES: &[Code] = &[
     error(

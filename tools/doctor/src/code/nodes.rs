@@ -1,7 +1,7 @@
 //! Codes for the handshake (5xx) and the cluster (6xx).
 
 use super::{Code, error, warning};
-use crate::Rung::{Cookie, Handshake, Mesh, Strategy};
+use crate::Check::{Cookie, Handshake, Mesh, Strategy};
 
 pub(super) const CODES: &[Code] = &[
     error(

@@ -1,7 +1,7 @@
 //! Codes for the local setup (1xx) and names (2xx).
 
 use super::{Code, error, warning};
-use crate::Rung::{Config, Cookie, Dns, Name};
+use crate::Check::{Config, Cookie, Dns, Name};
 
 pub(super) const CODES: &[Code] = &[
     error(

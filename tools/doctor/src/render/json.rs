@@ -1,8 +1,8 @@
-//! The JSON report. Its format extends that of `linkerd entry -o json`.
+//! The JSON report. Its format extends that of `linkerd check -o json`.
 
 use serde::Serialize;
 
-use crate::{Checked, Examination, Finding, State, Summary, Weight};
+use crate::{CheckResult, Examination, Finding, Severity, State, Summary};
 
 #[derive(Serialize)]
 struct Document<'a> {
@@ -46,13 +46,14 @@ struct Evidence<'a> {
 
 /// Renders the report as one JSON document.
 ///
-/// The top level is `{schema_version, success, exit_code, errors, .., categories: [{categoryName, node,
-/// checks}]}`. Each entry has a `description`, an `error`, a `hint` and a `result` (`success`, `warning`, `error`, `skipped` or `unfinished`). Findings also fill in `code`, `evidence`, `fix` and `doc`.
+/// The top level is `{schema_version, success, exit_code, errors, .., categories: [{categoryName, node, checks}]}`.
+/// Each check has a `description`, an `error`, a `hint` and a `result` (`success`, `warning`, `error`, `skipped` or
+/// `unfinished`). Findings also fill in `code`, `evidence`, `fix` and `doc`.
 pub fn json(examinations: &[Examination]) -> String {
     let summary = Summary::of(examinations);
     let categories = examinations
         .iter()
-        .flat_map(|examination| examination.rungs.iter().map(|checked| category(examination, checked)))
+        .flat_map(|examination| examination.rungs.iter().map(|check_result| category(examination, check_result)))
         .collect();
     let document = Document {
         schema_version: 1,
@@ -70,14 +71,14 @@ pub fn json(examinations: &[Examination]) -> String {
     text
 }
 
-fn category<'a>(examination: &'a Examination, checked: &'a Checked) -> Category<'a> {
+fn category<'a>(examination: &'a Examination, check_result: &'a CheckResult) -> Category<'a> {
     let node = examination.node.as_str();
-    let mut checks: Vec<_> = checked.findings.iter().map(|finding| entry(node, checked, finding)).collect();
+    let mut checks: Vec<_> = check_result.findings.iter().map(|finding| entry(node, check_result, finding)).collect();
     if checks.is_empty() {
-        let (result, description) = match checked.state {
+        let (result, description) = match check_result.state {
             State::Skipped(root) => ("skipped", format!("skipped because {} failed", root.name())),
             State::Unfinished => ("unfinished", "timed out".to_owned()),
-            _ => ("success", checked.facts.join("; ")),
+            _ => ("success", check_result.facts.join("; ")),
         };
         checks.push(Entry {
             description,
@@ -89,28 +90,28 @@ fn category<'a>(examination: &'a Examination, checked: &'a Checked) -> Category<
             evidence: Vec::new(),
             fix: &[],
             doc: None,
-            duration_ms: checked.took.as_millis(),
+            duration_ms: check_result.took.as_millis(),
         });
     }
-    Category { category_name: checked.rung.name(), node, checks }
+    Category { category_name: check_result.rung.name(), node, checks }
 }
 
-fn entry<'a>(node: &'a str, checked: &Checked, finding: &'a Finding) -> Entry<'a> {
+fn entry<'a>(node: &'a str, check_result: &CheckResult, finding: &'a Finding) -> Entry<'a> {
     let command = format!("beamline doctor --explain {}", finding.code.id);
     Entry {
         description: finding.code.title.to_owned(),
         hint: finding.fix.first().cloned().unwrap_or_else(|| command.clone()),
         error: &finding.what,
         result: match finding.weight {
-            Weight::Error => "error",
-            Weight::Warning => "warning",
+            Severity::Error => "error",
+            Severity::Warning => "warning",
         },
         code: Some(finding.code.id),
         node,
         evidence: finding.evidence.iter().map(|(label, text)| Evidence { label, text }).collect(),
         fix: &finding.fix,
         doc: Some(command),
-        duration_ms: checked.took.as_millis(),
+        duration_ms: check_result.took.as_millis(),
     }
 }
 
@@ -119,22 +120,22 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::Rung;
+    use crate::Check;
 
     #[test]
     fn renders_findings_and_skipped_checks() {
         let finding = Finding::new("BL201", "no \"address\"").evidence("says", "nxdomain").fix("x");
         let rungs = vec![
-            Checked {
-                rung: Rung::Dns,
+            CheckResult {
+                rung: Check::Dns,
                 state: State::Failed,
                 findings: vec![finding],
                 facts: Vec::new(),
                 took: Duration::from_millis(3),
             },
-            Checked {
-                rung: Rung::Epmd,
-                state: State::Skipped(Rung::Dns),
+            CheckResult {
+                rung: Check::Epmd,
+                state: State::Skipped(Check::Dns),
                 findings: Vec::new(),
                 facts: Vec::new(),
                 took: Duration::ZERO,

@@ -6,9 +6,13 @@ mod text;
 
 pub use json::json;
 pub use short::short;
-pub use text::{Look, evidence_heading, text};
+pub use text::{TextStyle, evidence_heading, text};
 
 use crate::Summary;
+
+/// A deprecated name for [`TextStyle`].
+#[deprecated(since = "0.2.0", note = "use `TextStyle`")]
+pub type Look = TextStyle;
 
 /// Formats the closing line, with the number of errors and warnings.
 fn counts(summary: Summary) -> String {

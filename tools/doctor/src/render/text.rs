@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use super::counts;
-use crate::{Checked, Examination, Finding, State, Summary, Weight};
+use crate::{CheckResult, Examination, Finding, Severity, State, Summary};
 
 /// The display options for the text report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Look {
+pub struct TextStyle {
     /// Whether to use ANSI colours.
     pub color: bool,
     /// Whether to use only ASCII symbols.
@@ -17,30 +17,30 @@ pub struct Look {
     pub verbose: bool,
 }
 
-impl Look {
+impl TextStyle {
     /// The default style: no colours, Unicode symbols and no extra details.
-    pub const PLAIN: Look = Look { color: false, ascii: false, verbose: false };
+    pub const PLAIN: TextStyle = TextStyle { color: false, ascii: false, verbose: false };
 
     /// Enables or disables ANSI colours.
-    pub fn color(self, color: bool) -> Look {
-        Look { color, ..self }
+    pub fn color(self, color: bool) -> TextStyle {
+        TextStyle { color, ..self }
     }
 
     /// Enables or disables ASCII-only symbols.
-    pub fn ascii(self, ascii: bool) -> Look {
-        Look { ascii, ..self }
+    pub fn ascii(self, ascii: bool) -> TextStyle {
+        TextStyle { ascii, ..self }
     }
 
     /// Enables or disables details of checks that passed.
-    pub fn verbose(self, verbose: bool) -> Look {
-        Look { verbose, ..self }
+    pub fn verbose(self, verbose: bool) -> TextStyle {
+        TextStyle { verbose, ..self }
     }
 
-    fn mark(self, weight: Option<Weight>) -> String {
-        let (sign, plain, color) = match weight {
+    fn mark(self, severity: Option<Severity>) -> String {
+        let (sign, plain, color) = match severity {
             None => ("√", "ok", 32),
-            Some(Weight::Warning) => ("‼", "!!", 33),
-            Some(Weight::Error) => ("×", "xx", 31),
+            Some(Severity::Warning) => ("‼", "!!", 33),
+            Some(Severity::Error) => ("×", "xx", 31),
         };
         self.paint(if self.ascii { plain } else { sign }, color)
     }
@@ -51,7 +51,7 @@ impl Look {
 }
 
 /// Renders the full report as text.
-pub fn text(examinations: &[Examination], style: Look) -> String {
+pub fn text(examinations: &[Examination], style: TextStyle) -> String {
     let mut out = String::new();
     for examination in examinations {
         write_examination(&mut out, examination, style);
@@ -68,30 +68,30 @@ fn to_ascii(text: &str) -> String {
     text.replace('→', "->").replace('…', "..")
 }
 
-fn write_examination(out: &mut String, examination: &Examination, style: Look) {
+fn write_examination(out: &mut String, examination: &Examination, style: TextStyle) {
     let own = examination
         .own
         .as_ref()
         .map_or_else(|| "this machine (as a guest)".to_owned(), |own| format!("{own} (hidden)"));
     let _ = writeln!(out, "{} from {own}", examination.node);
-    let mut passed: Vec<&Checked> = Vec::new();
-    for checked in &examination.rungs {
-        match checked.state {
-            State::Passed if checked.findings.is_empty() => passed.push(checked),
+    let mut passed: Vec<&CheckResult> = Vec::new();
+    for check_result in &examination.rungs {
+        match check_result.state {
+            State::Passed if check_result.findings.is_empty() => passed.push(check_result),
             State::Passed | State::Failed => {
                 flush_passed(out, &mut passed, style);
-                checked.findings.iter().for_each(|finding| write_finding(out, checked, finding, style));
+                check_result.findings.iter().for_each(|finding| write_finding(out, check_result, finding, style));
             }
             State::Unfinished => {
                 flush_passed(out, &mut passed, style);
-                let _ = writeln!(out, "{} {}: timed out", style.mark(Some(Weight::Error)), checked.rung.name());
+                let _ = writeln!(out, "{} {}: timed out", style.mark(Some(Severity::Error)), check_result.rung.name());
             }
             State::Skipped(_) | State::Empty => {}
         }
     }
     flush_passed(out, &mut passed, style);
-    let skipped = |checked: &Checked| match checked.state {
-        State::Skipped(root) => Some((root, checked.rung.name())),
+    let skipped = |check_result: &CheckResult| match check_result.state {
+        State::Skipped(root) => Some((root, check_result.rung.name())),
         _ => None,
     };
     let skipped: Vec<_> = examination.rungs.iter().filter_map(skipped).collect();
@@ -102,19 +102,19 @@ fn write_examination(out: &mut String, examination: &Examination, style: Look) {
 }
 
 /// Writes one line for a run of passed checks, followed by their details in verbose mode, and clears the list.
-fn flush_passed(out: &mut String, passed: &mut Vec<&Checked>, style: Look) {
+fn flush_passed(out: &mut String, passed: &mut Vec<&CheckResult>, style: TextStyle) {
     if passed.is_empty() {
         return;
     }
-    let names: Vec<_> = passed.iter().map(|checked| checked.rung.name()).collect();
-    let took: std::time::Duration = passed.iter().map(|checked| checked.took).sum();
+    let names: Vec<_> = passed.iter().map(|check_result| check_result.rung.name()).collect();
+    let took: std::time::Duration = passed.iter().map(|check_result| check_result.took).sum();
     let plural = if names.len() == 1 { "" } else { "s" };
     let checks = format!("{} check{plural}, {} ms", names.len(), took.as_millis());
     let _ = writeln!(out, "{} {} ({checks})", style.mark(None), names.join(", "));
     if style.verbose {
-        for checked in passed.iter() {
-            checked.facts.iter().for_each(|fact| {
-                let _ = writeln!(out, "    {}: {fact}", checked.rung.name());
+        for check_result in passed.iter() {
+            check_result.facts.iter().for_each(|fact| {
+                let _ = writeln!(out, "    {}: {fact}", check_result.rung.name());
             });
         }
     }
@@ -139,9 +139,9 @@ pub fn evidence_heading(label: &str) -> &str {
     }
 }
 
-fn write_finding(out: &mut String, checked: &Checked, finding: &Finding, style: Look) {
-    let id = style.paint(finding.code.id, if finding.weight == Weight::Error { 31 } else { 33 });
-    let _ = writeln!(out, "{} {id} {}: {}", style.mark(Some(finding.weight)), checked.rung.name(), finding.what);
+fn write_finding(out: &mut String, check_result: &CheckResult, finding: &Finding, style: TextStyle) {
+    let id = style.paint(finding.code.id, if finding.weight == Severity::Error { 31 } else { 33 });
+    let _ = writeln!(out, "{} {id} {}: {}", style.mark(Some(finding.weight)), check_result.rung.name(), finding.what);
     for (label, text) in &finding.evidence {
         let _ = writeln!(out, "    {:<8} {text}", format!("{}:", evidence_heading(label)));
     }
@@ -150,7 +150,7 @@ fn write_finding(out: &mut String, checked: &Checked, finding: &Finding, style: 
     }
     let _ = writeln!(out, "    {:<8} beamline doctor --explain {}", "more:", finding.code.id);
     if style.verbose {
-        checked.facts.iter().for_each(|fact| {
+        check_result.facts.iter().for_each(|fact| {
             let _ = writeln!(out, "    {:<8} {fact}", "detail:");
         });
     }
@@ -161,11 +161,11 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::Rung;
+    use crate::Check;
 
     #[test]
     fn collapses_passed_checks() {
-        let checked = |rung, state, findings| Checked {
+        let check_result = |rung, state, findings| CheckResult {
             rung,
             state,
             findings,
@@ -174,10 +174,10 @@ mod tests {
         };
         let finding = Finding::new("BL501", "the peer rejected our cookie").evidence("used", "x").fix("y").fix("z");
         let rungs = vec![
-            checked(Rung::Name, State::Passed, Vec::new()),
-            checked(Rung::Dns, State::Passed, Vec::new()),
-            checked(Rung::Cookie, State::Failed, vec![finding]),
-            checked(Rung::Mesh, State::Skipped(Rung::Cookie), Vec::new()),
+            check_result(Check::Name, State::Passed, Vec::new()),
+            check_result(Check::Dns, State::Passed, Vec::new()),
+            check_result(Check::Cookie, State::Failed, vec![finding]),
+            check_result(Check::Mesh, State::Skipped(Check::Cookie), Vec::new()),
         ];
         let examinations = [Examination { node: "app@db1".parse().unwrap(), own: "me@mac".parse().ok(), rungs }];
         let expected = "app@db1 from me@mac (hidden)\n\
@@ -186,8 +186,8 @@ mod tests {
                         more:    beamline doctor --explain BL501\n  \
                         skipped because cookie failed: mesh\n\
                         1 error, 0 warnings, 1 skipped                                   exit 1\n";
-        assert_eq!(text(&examinations, Look::PLAIN), expected);
-        let verbose = text(&examinations, Look::PLAIN.ascii(true).verbose(true));
+        assert_eq!(text(&examinations, TextStyle::PLAIN), expected);
+        let verbose = text(&examinations, TextStyle::PLAIN.ascii(true).verbose(true));
         assert!(verbose.contains("dns: epmd: app -> 39183") && verbose.is_ascii(), "{verbose}");
     }
 }

@@ -5,61 +5,61 @@ use beamline_node::Cookie;
 use beamline_node::probe::ProbeError;
 
 use super::handshake::{explain, probe};
-use super::{Outcome, Visit, config};
-use crate::{Finding, Source};
+use super::{Context, Outcome, config};
+use crate::{CookieSource, Finding};
 
-pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let Some(used) = visit.options.cookies.used.clone() else {
+pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    let Some(used) = context.options.cookies.used.clone() else {
         // The config check has already reported the missing cookie.
         return Outcome::empty();
     };
-    let Some(challenge) = visit.challenge.take() else { return Outcome::empty() };
+    let Some(challenge) = context.challenge.take() else { return Outcome::empty() };
     match challenge.authenticate().await {
         Ok(()) => {
-            visit.cookie = Some(used.cookie);
+            context.cookie = Some(used.cookie);
             Outcome::default().fact("the cookies match")
         }
         Err(ProbeError::Failed(cause)) if cause.code() == "BL501" => {
-            diagnose_rejection(visit, &used, &cause.to_string()).await.into()
+            diagnose_rejection(context, &used, &cause.to_string()).await.into()
         }
-        Err(error) => explain(visit, &error).into(),
+        Err(error) => explain(context, &error).into(),
     }
 }
 
-async fn diagnose_rejection(visit: &Visit<'_>, used: &Source, message: &str) -> Finding {
-    let finding = |id: &str, message: String| Finding::new(id, message).evidence("used", used.shown());
+async fn diagnose_rejection(context: &Context<'_>, used: &CookieSource, message: &str) -> Finding {
+    let finding = |id: &str, message: String| Finding::new(id, message).evidence("used", used.describe());
     if let Some(trimmed) = used.cookie.trimmed()
-        && accepts(visit, trimmed).await
+        && accepts(context, trimmed).await
     {
         let message = "the local cookie has a stray newline or spaces, and works without them".to_owned();
         return finding("BL106", message)
             .fix(format!("remove the whitespace from {}", used.place))
             .fix("recreate the cookie with printf '%s' (for a Kubernetes Secret, use `echo -n` or `stringData`)");
     }
-    if accepts(visit, used.cookie.with_newline()).await {
+    if accepts(context, used.cookie.with_newline()).await {
         let message = "the node's cookie ends with a newline, because its cookie file was read without trimming";
         return finding("BL106", message.to_owned())
             .fix("on the node, use String.trim(File.read!(path)), or let Erlang read ~/.erlang.cookie")
             .fix("write the file without a newline: printf '%s' COOKIE > FILE");
     }
-    for other in &visit.options.cookies.ignored {
-        if other.cookie != used.cookie && accepts(visit, other.cookie.clone()).await {
+    for other in &context.options.cookies.ignored {
+        if other.cookie != used.cookie && accepts(context, other.cookie.clone()).await {
             return finding(
                 "BL501",
                 "the node rejected this cookie, but accepts another one on this machine".to_owned(),
             )
-            .evidence("right", other.shown())
+            .evidence("right", other.describe())
             .fix(format!("use the cookie from {}", other.place));
         }
     }
     finding("BL501", message.to_owned())
-        .fix(config::other_cookie(visit))
+        .fix(config::cookie_advice(context))
         .fix("run `beamline doctor -v` on the node's machine and compare the cookie hashes")
 }
 
 /// Returns whether the node accepts `cookie`.
-async fn accepts(visit: &Visit<'_>, cookie: Cookie) -> bool {
-    let Some(probe) = probe(visit) else { return false };
+async fn accepts(context: &Context<'_>, cookie: Cookie) -> bool {
+    let Some(probe) = probe(context) else { return false };
     match probe.connect(cookie).await {
         Ok(challenge) => challenge.authenticate().await.is_ok(),
         Err(_) => false,

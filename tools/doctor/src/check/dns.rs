@@ -5,20 +5,20 @@ use std::net::IpAddr;
 use beamline_node::{Family, HostResolver};
 use tokio::time::timeout;
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
-pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let host = visit.target.host();
+pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    let host = context.target.host();
     let literal = host.parse::<IpAddr>();
     let family = if matches!(literal, Ok(IpAddr::V6(_))) { Family::V6 } else { Family::V4 };
-    let step = visit.options.step();
-    let addresses = match timeout(step, HostResolver::new(family).addresses(host)).await {
+    let step_timeout = context.options.step_timeout();
+    let addresses = match timeout(step_timeout, HostResolver::new(family).addresses(host)).await {
         Ok(Ok(addresses)) if !addresses.is_empty() => addresses,
-        Ok(Ok(_)) => return unresolvable(visit, "the lookup returned no addresses").into(),
-        Ok(Err(error)) => return unresolvable(visit, &error.to_string()).into(),
+        Ok(Ok(_)) => return unresolvable(context, "the lookup returned no addresses").into(),
+        Ok(Err(error)) => return unresolvable(context, &error.to_string()).into(),
         Err(_) => {
-            return Finding::new("BL203", format!("the DNS lookup of {host:?} timed out after {step:?}"))
+            return Finding::new("BL203", format!("the DNS lookup of {host:?} timed out after {step_timeout:?}"))
                 .fix("check that this machine can reach the name servers in /etc/resolv.conf")
                 .into();
         }
@@ -38,14 +38,14 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
             );
         }
     }
-    visit.addresses = addresses;
+    context.addresses = addresses;
     outcome
 }
 
-fn unresolvable(visit: &Visit<'_>, reason: &str) -> Finding {
-    let host = visit.target.host();
+fn unresolvable(context: &Context<'_>, reason: &str) -> Finding {
+    let host = context.target.host();
     let mut finding = Finding::new("BL201", format!("cannot resolve the host {host:?}")).evidence("says", reason);
-    if visit.target.is_long() {
+    if context.target.is_long() {
         finding = finding.fix("check the part of the name after the '@'").fix("add the host to DNS or /etc/hosts");
     } else {
         finding = finding

@@ -1,6 +1,6 @@
 //! Selects checks and codes for `--only` and `--skip`.
 
-use crate::{Code, Rung};
+use crate::{Check, Code};
 
 /// A filter that selects which checks run and which codes are reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,14 +11,14 @@ pub struct Selection {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Filter {
-    Rung(Rung),
+    Check(Check),
     /// A code or a code prefix, such as `BL5`.
     Codes(String),
 }
 
 /// The error returned for a filter that is neither a check name nor a code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown check {text:?}; use one of {}, or a code from `--list`", Rung::ALL.map(Rung::name).join(", "))]
+#[error("unknown check {text:?}; use one of {}, or a code from `--list`", Check::ALL.map(Check::name).join(", "))]
 pub struct UnknownCheck {
     /// The invalid filter.
     pub text: String,
@@ -26,8 +26,8 @@ pub struct UnknownCheck {
 
 fn parse_filter(text: &str) -> Result<Filter, UnknownCheck> {
     let text = text.trim();
-    if let Some(rung) = Rung::ALL.into_iter().find(|rung| rung.name().eq_ignore_ascii_case(text)) {
-        return Ok(Filter::Rung(rung));
+    if let Some(check) = Check::ALL.into_iter().find(|check| check.name().eq_ignore_ascii_case(text)) {
+        return Ok(Filter::Check(check));
     }
     let prefix = text.to_ascii_uppercase().trim_end_matches("XX").to_owned();
     let is_code = prefix.len() > 2 && Code::all().any(|code| code.id.starts_with(&prefix));
@@ -37,7 +37,7 @@ fn parse_filter(text: &str) -> Result<Filter, UnknownCheck> {
 impl Filter {
     fn matches(&self, code: &Code) -> bool {
         match self {
-            Filter::Rung(rung) => code.rung == *rung,
+            Filter::Check(check) => code.rung == *check,
             Filter::Codes(prefix) => code.id.starts_with(prefix),
         }
     }
@@ -55,19 +55,19 @@ impl Selection {
         Ok(Selection { only: parse(only)?, skip: parse(skip)? })
     }
 
-    pub(crate) fn wants_code(&self, code: &Code) -> bool {
+    pub(crate) fn includes_code(&self, code: &Code) -> bool {
         (self.only.is_empty() || self.only.iter().any(|filter| filter.matches(code)))
             && !self.skip.iter().any(|filter| filter.matches(code))
     }
 
     /// Returns whether any code of this check is selected.
-    pub(crate) fn wants(&self, rung: Rung) -> bool {
-        Code::all().any(|code| code.rung == rung && self.wants_code(code))
+    pub(crate) fn includes(&self, check: Check) -> bool {
+        Code::all().any(|code| code.rung == check && self.includes_code(code))
     }
 
     /// Returns whether the check is selected or a selected check depends on it.
-    pub(crate) fn climbs(&self, rung: Rung) -> bool {
-        Rung::ALL.into_iter().any(|other| self.wants(other) && (other == rung || other.needs(rung)))
+    pub(crate) fn must_run(&self, check: Check) -> bool {
+        Check::ALL.into_iter().any(|other| self.includes(other) && (other == check || other.needs(check)))
     }
 }
 
@@ -78,14 +78,19 @@ mod tests {
     #[test]
     fn selects_by_check_name_and_code_prefix() {
         let all = Selection::default();
-        assert!(Rung::ALL.into_iter().all(|rung| all.wants(rung) && all.climbs(rung)));
+        assert!(Check::ALL.into_iter().all(|check| all.includes(check) && all.must_run(check)));
         let dns = Selection::new(&["dns"], &[]).unwrap();
-        assert!(dns.wants(Rung::Dns) && !dns.wants(Rung::Name) && dns.climbs(Rung::Name) && !dns.climbs(Rung::Epmd));
+        assert!(
+            dns.includes(Check::Dns)
+                && !dns.includes(Check::Name)
+                && dns.must_run(Check::Name)
+                && !dns.must_run(Check::Epmd)
+        );
         let codes = Selection::new(&["BL5xx"], &["bl502"]).unwrap();
-        let wants = |id: &str| codes.wants_code(Code::get(id).unwrap());
-        assert!(wants("BL501") && !wants("BL502") && !wants("BL401"));
+        let includes = |id: &str| codes.includes_code(Code::get(id).unwrap());
+        assert!(includes("BL501") && !includes("BL502") && !includes("BL401"));
         let no_mesh = Selection::new(&[], &["mesh"]).unwrap();
-        assert!(no_mesh.climbs(Rung::Cookie) && !no_mesh.wants(Rung::Mesh));
+        assert!(no_mesh.must_run(Check::Cookie) && !no_mesh.includes(Check::Mesh));
         assert!(Selection::new(&["BL"], &[]).is_err() && Selection::new(&["BL999"], &[]).is_err());
     }
 }

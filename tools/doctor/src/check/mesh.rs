@@ -11,7 +11,7 @@ use beamline_term::{Atom, Term, atom};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
 const MAX_QUERIED_NODES: usize = 100;
@@ -24,8 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(400);
 /// The connected peers of each node.
 type PeerLists = BTreeMap<NodeName, BTreeSet<NodeName>>;
 
-pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let guest = match start_guest(visit).await {
+pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    let guest = match start_guest(context).await {
         Ok(Some(guest)) => guest,
         Ok(None) => return Outcome::empty(),
         Err(StartError::Guest(error)) => {
@@ -35,29 +35,29 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
         }
         Err(error) => return Finding::new("BL602", ErrorChain(&error).to_string()).into(),
     };
-    visit.guest = Some(guest.clone());
-    let step = visit.options.step();
-    let begin = Instant::now();
+    context.guest = Some(guest.clone());
+    let step_timeout = context.options.step_timeout();
+    let started = Instant::now();
     let mut rounds = 0;
     loop {
         rounds += 1;
-        let (peer_lists, unreachable) = match query_cluster(&guest, visit.target, step).await {
+        let (peer_lists, unreachable) = match query_cluster(&guest, context.target, step_timeout).await {
             Ok(replies) => replies,
             Err(error) => {
                 let message = format!("cannot list the node's peers: {}", ErrorChain(&error));
                 return Finding::new("BL602", message).fix("check that the node allows calls to erlang:nodes/0").into();
             }
         };
-        visit.company = peer_lists.get(visit.target).map_or(0, BTreeSet::len);
+        context.peer_count = peer_lists.get(context.target).map_or(0, BTreeSet::len);
         let (disconnected_pairs, missing) =
-            (disconnected_pairs(&peer_lists), missing(&guest, visit, &peer_lists, step).await);
-        if !(disconnected_pairs.is_empty() && missing.is_empty()) && rounds < 3 && begin.elapsed() < step {
+            (disconnected_pairs(&peer_lists), missing(&guest, context, &peer_lists, step_timeout).await);
+        if !(disconnected_pairs.is_empty() && missing.is_empty()) && rounds < 3 && started.elapsed() < step_timeout {
             sleep(RETRY_DELAY).await;
             continue;
         }
         let mut outcome = Outcome::default();
         let queried = peer_lists.len();
-        outcome.facts.push(match visit.company {
+        outcome.facts.push(match context.peer_count {
             0 => "not connected to any other node".to_owned(),
             others => format!("connected peers: {others}, nodes queried: {queried} of {}", others + 1),
         });
@@ -66,20 +66,20 @@ pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
             outcome.findings.push(partial_mesh(&disconnected_pairs));
         }
         if !missing.is_empty() {
-            outcome.findings.push(missing_peers_finding(visit.target, &missing));
+            outcome.findings.push(missing_peers_finding(context.target, &missing));
         }
         return outcome;
     }
 }
 
 /// Connects to the target as a guest. Returns `None` if no cookie has been accepted.
-async fn start_guest(visit: &Visit<'_>) -> Result<Option<Node>, StartError> {
-    let Some(cookie) = visit.cookie.clone() else { return Ok(None) };
+async fn start_guest(context: &Context<'_>) -> Result<Option<Node>, StartError> {
+    let Some(cookie) = context.cookie.clone() else { return Ok(None) };
     let mut limits = Limits::default();
-    limits.setup_time = visit.options.step();
+    limits.setup_time = context.options.step_timeout();
     let mut builder =
-        Node::guest(visit.target).cookie(cookie).epmd(Epmd::on_port(visit.options.epmd_port)).limits(limits);
-    if let Some(port) = visit.options.peer_port {
+        Node::guest(context.target).cookie(cookie).epmd(Epmd::on_port(context.options.epmd_port)).limits(limits);
+    if let Some(port) = context.options.peer_port {
         builder = builder.peer_port(port);
     }
     builder.start().await.map(Some)
@@ -89,14 +89,14 @@ async fn start_guest(visit: &Visit<'_>) -> Result<Option<Node>, StartError> {
 async fn query_cluster(
     guest: &Node,
     target: &NodeName,
-    step: Duration,
+    step_timeout: Duration,
 ) -> Result<(PeerLists, Vec<(NodeName, String)>), CallError> {
-    let peers = names(guest.call(target, ("erlang", "nodes"), ()).timeout(step).await?);
+    let peers = names(guest.call(target, ("erlang", "nodes"), ()).timeout(step_timeout).await?);
     let mut queries = JoinSet::new();
     for member in peers.iter().take(MAX_QUERIED_NODES).cloned() {
         let (guest, target) = (guest.clone(), target.clone());
         queries.spawn(async move {
-            let reply = query_peers(&guest, &target, &member, step).await;
+            let reply = query_peers(&guest, &target, &member, step_timeout).await;
             (member, reply)
         });
     }
@@ -116,14 +116,14 @@ async fn query_peers(
     guest: &Node,
     target: &NodeName,
     member: &NodeName,
-    step: Duration,
+    step_timeout: Duration,
 ) -> Result<BTreeSet<NodeName>, String> {
-    let direct_error = match guest.call(member, ("erlang", "nodes"), ()).timeout(step / 2).await {
+    let direct_error = match guest.call(member, ("erlang", "nodes"), ()).timeout(step_timeout / 2).await {
         Ok(reply) => return Ok(names(reply)),
         Err(error) => error,
     };
     let arguments = (member.to_atom(), atom("erlang"), atom("nodes"), Term::nil());
-    match guest.call(target, ("erpc", "call"), arguments).timeout(step / 2).await {
+    match guest.call(target, ("erpc", "call"), arguments).timeout(step_timeout / 2).await {
         Ok(reply) => Ok(names(reply)),
         Err(_) => Err(match direct_error {
             CallError::Connect(error) => format!("{} ({})", error.cause(), error.cause().code()),
@@ -145,13 +145,13 @@ fn disconnected_pairs(peer_lists: &PeerLists) -> Vec<(&NodeName, &NodeName)> {
 }
 
 /// Returns the expected peers that the target is not connected to, even as hidden nodes.
-async fn missing(guest: &Node, visit: &Visit<'_>, peer_lists: &PeerLists, step: Duration) -> Vec<NodeName> {
-    let peers = peer_lists.get(visit.target);
-    let others = visit.options.together.iter().filter(|other| *other != visit.target);
+async fn missing(guest: &Node, context: &Context<'_>, peer_lists: &PeerLists, step_timeout: Duration) -> Vec<NodeName> {
+    let peers = peer_lists.get(context.target);
+    let others = context.options.together.iter().filter(|other| *other != context.target);
     let mut missing: Vec<NodeName> =
         others.filter(|other| peers.is_none_or(|peers| !peers.contains(*other))).cloned().collect();
     if !missing.is_empty() {
-        let all = guest.call(visit.target, ("erlang", "nodes"), (atom("connected"),)).timeout(step / 2).await;
+        let all = guest.call(context.target, ("erlang", "nodes"), (atom("connected"),)).timeout(step_timeout / 2).await;
         let all = all.map(names).unwrap_or_default();
         missing.retain(|other| !all.contains(other));
     }

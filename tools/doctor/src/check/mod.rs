@@ -16,12 +16,12 @@ use beamline_node::probe::Challenge;
 use beamline_node::{Cookie, Node, NodeName};
 use tokio::time::Instant;
 
-use crate::{Finding, Options, Weight};
+use crate::{Finding, Options, Severity};
 
 /// One of the doctor's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum Rung {
+pub enum Check {
     /// The local cookie and discovery configuration are valid.
     Config,
     /// The local and remote node names are compatible.
@@ -42,60 +42,60 @@ pub enum Rung {
     Strategy,
 }
 
-impl Rung {
+impl Check {
     /// All checks, in the order they run.
-    pub const ALL: [Rung; 9] = [
-        Rung::Config,
-        Rung::Name,
-        Rung::Dns,
-        Rung::Epmd,
-        Rung::Tcp,
-        Rung::Handshake,
-        Rung::Cookie,
-        Rung::Mesh,
-        Rung::Strategy,
+    pub const ALL: [Check; 9] = [
+        Check::Config,
+        Check::Name,
+        Check::Dns,
+        Check::Epmd,
+        Check::Tcp,
+        Check::Handshake,
+        Check::Cookie,
+        Check::Mesh,
+        Check::Strategy,
     ];
 
     /// Returns the name used in reports and in `--only` and `--skip`.
     pub const fn name(self) -> &'static str {
         match self {
-            Rung::Config => "config",
-            Rung::Name => "name",
-            Rung::Dns => "dns",
-            Rung::Epmd => "epmd",
-            Rung::Tcp => "tcp",
-            Rung::Handshake => "handshake",
-            Rung::Cookie => "cookie",
-            Rung::Mesh => "mesh",
-            Rung::Strategy => "strategy",
+            Check::Config => "config",
+            Check::Name => "name",
+            Check::Dns => "dns",
+            Check::Epmd => "epmd",
+            Check::Tcp => "tcp",
+            Check::Handshake => "handshake",
+            Check::Cookie => "cookie",
+            Check::Mesh => "mesh",
+            Check::Strategy => "strategy",
         }
     }
 
     /// Returns the check that must pass before this one can run.
-    pub const fn before(self) -> Option<Rung> {
+    pub const fn prerequisite(self) -> Option<Check> {
         match self {
             // Discovery can be checked without reaching the node, and is worth checking when the node is unreachable.
-            Rung::Config | Rung::Name | Rung::Strategy => None,
-            Rung::Dns => Some(Rung::Name),
-            Rung::Epmd => Some(Rung::Dns),
-            Rung::Tcp => Some(Rung::Epmd),
-            Rung::Handshake => Some(Rung::Tcp),
-            Rung::Cookie => Some(Rung::Handshake),
-            Rung::Mesh => Some(Rung::Cookie),
+            Check::Config | Check::Name | Check::Strategy => None,
+            Check::Dns => Some(Check::Name),
+            Check::Epmd => Some(Check::Dns),
+            Check::Tcp => Some(Check::Epmd),
+            Check::Handshake => Some(Check::Tcp),
+            Check::Cookie => Some(Check::Handshake),
+            Check::Mesh => Some(Check::Cookie),
         }
     }
 
     /// Returns whether this check depends on `other`, directly or indirectly, or uses its results.
-    pub fn needs(self, other: Rung) -> bool {
-        if self == Rung::Strategy {
-            return other != Rung::Strategy;
+    pub fn needs(self, other: Check) -> bool {
+        if self == Check::Strategy {
+            return other != Check::Strategy;
         }
-        let mut before = self.before();
-        while let Some(rung) = before {
-            if rung == other {
+        let mut prerequisite = self.prerequisite();
+        while let Some(check) = prerequisite {
+            if check == other {
                 return true;
             }
-            before = rung.before();
+            prerequisite = check.prerequisite();
         }
         false
     }
@@ -121,7 +121,7 @@ impl Outcome {
     }
 
     pub(crate) fn is_fatal(&self) -> bool {
-        self.findings.iter().any(|finding| finding.weight == Weight::Error)
+        self.findings.iter().any(|finding| finding.weight == Severity::Error)
     }
 }
 
@@ -132,7 +132,7 @@ impl From<Finding> for Outcome {
 }
 
 /// The state of one examination, which earlier checks fill in for later ones.
-pub(crate) struct Visit<'a> {
+pub(crate) struct Context<'a> {
     pub(crate) options: &'a Options,
     pub(crate) target: &'a NodeName,
     pub(crate) addresses: Vec<IpAddr>,
@@ -147,13 +147,13 @@ pub(crate) struct Visit<'a> {
     pub(crate) cookie: Option<Cookie>,
     pub(crate) guest: Option<Node>,
     /// The number of nodes that the target is connected to.
-    pub(crate) company: usize,
-    pub(crate) begin: Instant,
+    pub(crate) peer_count: usize,
+    pub(crate) started: Instant,
 }
 
-impl<'a> Visit<'a> {
-    pub(crate) fn new(options: &'a Options, target: &'a NodeName) -> Visit<'a> {
-        Visit {
+impl<'a> Context<'a> {
+    pub(crate) fn new(options: &'a Options, target: &'a NodeName) -> Context<'a> {
+        Context {
             options,
             target,
             addresses: Vec::new(),
@@ -163,14 +163,14 @@ impl<'a> Visit<'a> {
             challenge: None,
             cookie: None,
             guest: None,
-            company: 0,
-            begin: Instant::now(),
+            peer_count: 0,
+            started: Instant::now(),
         }
     }
 }
 
 /// Returns whether an address belongs to this machine, by binding a socket to it.
-pub(crate) fn is_here(address: IpAddr) -> bool {
+pub(crate) fn is_local_address(address: IpAddr) -> bool {
     std::net::UdpSocket::bind((address, 0)).is_ok()
 }
 
@@ -180,11 +180,12 @@ mod tests {
 
     #[test]
     fn checks_depend_only_on_earlier_checks() {
-        assert!(Rung::Mesh.needs(Rung::Name) && Rung::Cookie.needs(Rung::Handshake));
-        assert!(!Rung::Name.needs(Rung::Config) && !Rung::Dns.needs(Rung::Tcp));
-        for (index, rung) in Rung::ALL.into_iter().enumerate() {
-            let before = rung.before().map(|before| Rung::ALL.iter().position(|other| *other == before));
-            assert!(before.is_none_or(|before| before < Some(index)), "{rung:?}");
+        assert!(Check::Mesh.needs(Check::Name) && Check::Cookie.needs(Check::Handshake));
+        assert!(!Check::Name.needs(Check::Config) && !Check::Dns.needs(Check::Tcp));
+        for (index, check) in Check::ALL.into_iter().enumerate() {
+            let prerequisite =
+                check.prerequisite().map(|prerequisite| Check::ALL.iter().position(|other| *other == prerequisite));
+            assert!(prerequisite.is_none_or(|prerequisite| prerequisite < Some(index)), "{check:?}");
         }
     }
 }

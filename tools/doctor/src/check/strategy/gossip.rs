@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::super::{Outcome, Visit, is_here};
+use super::super::{Context, Outcome, is_local_address};
 use crate::{Finding, Options};
 
 /// Every node that uses gossip sends at least one heartbeat within this time.
@@ -28,9 +28,9 @@ const MAX_NODES: usize = 4096;
 const MAX_REJECTED_SENDERS: usize = 64;
 
 /// A set of heartbeat listeners, one for each gossip topology.
-pub(crate) struct Ear {
+pub(crate) struct GossipListener {
     topologies: Vec<(String, Result<Arc<HeartbeatLog>, String>)>,
-    begin: Instant,
+    started: Instant,
     _tasks: JoinSet<()>,
 }
 
@@ -46,9 +46,9 @@ struct State {
     rejected: Vec<(IpAddr, Refused)>,
 }
 
-impl Ear {
+impl GossipListener {
     /// Starts listening on every gossip topology in `options`.
-    pub(crate) fn open(options: &Options) -> Ear {
+    pub(crate) fn start(options: &Options) -> GossipListener {
         let mut tasks = JoinSet::new();
         let topologies = options.topologies.iter().filter_map(|topology| {
             let gossip = gossip_of(topology)?;
@@ -69,24 +69,24 @@ impl Ear {
             };
             Some((topology.name().to_owned(), log))
         });
-        Ear { topologies: topologies.collect(), begin: Instant::now(), _tasks: tasks }
+        GossipListener { topologies: topologies.collect(), started: Instant::now(), _tasks: tasks }
     }
 
     /// Checks the heartbeats received for a topology, waiting for one from the target if necessary.
-    pub(super) async fn check(&self, name: &str, visit: &Visit<'_>) -> Outcome {
+    pub(super) async fn check(&self, name: &str, context: &Context<'_>) -> Outcome {
         let log = match self.topologies.iter().find(|(topology, _)| topology == name) {
             Some((_, Ok(log))) => log,
             Some((_, Err(error))) => return Finding::new("BL626", error.clone()).into(),
             None => return Outcome::empty(),
         };
-        let deadline = self.begin + MAX_HEARTBEAT_WAIT.min(visit.options.timeout * 4 / 5);
+        let deadline = self.started + MAX_HEARTBEAT_WAIT.min(context.options.timeout * 4 / 5);
         // A node with peers has already found its cluster, so there is no need to wait.
-        while visit.company == 0 && !log.state().nodes.contains(visit.target) {
+        while context.peer_count == 0 && !log.state().nodes.contains(context.target) {
             if timeout_at(deadline, log.changed.notified()).await.is_err() {
                 break;
             }
         }
-        diagnose(name, visit, &log.state(), self.begin.elapsed())
+        diagnose(name, context, &log.state(), self.started.elapsed())
     }
 }
 
@@ -116,16 +116,16 @@ fn gossip_of(topology: &Topology) -> Option<&Gossip> {
     (topology.strategy() as &dyn std::any::Any).downcast_ref()
 }
 
-fn diagnose(name: &str, visit: &Visit<'_>, state: &State, elapsed: Duration) -> Outcome {
+fn diagnose(name: &str, context: &Context<'_>, state: &State, elapsed: Duration) -> Outcome {
     let mut outcome = Outcome::default();
     if !state.nodes.is_empty() {
-        let nodes: Vec<_> = state.nodes.iter().take(super::SHOWN).map(ToString::to_string).collect();
+        let nodes: Vec<_> = state.nodes.iter().take(super::MAX_SHOWN).map(ToString::to_string).collect();
         outcome.facts.push(format!("{name}: received heartbeats from {}", nodes.join(", ")));
     }
-    let has_heartbeat = state.nodes.contains(visit.target);
-    let is_local = visit.addresses.iter().any(|address| is_here(*address));
+    let has_heartbeat = state.nodes.contains(context.target);
+    let is_local = context.addresses.iter().any(|address| is_local_address(*address));
     // The target's heartbeats come from its address, or from any local address if it runs on this machine.
-    let is_from_target = |from: &IpAddr| visit.addresses.contains(from) || (is_local && is_here(*from));
+    let is_from_target = |from: &IpAddr| context.addresses.contains(from) || (is_local && is_local_address(*from));
     if let Some((from, refused)) =
         state.rejected.iter().find(|(from, _)| is_from_target(from)).or(state.rejected.first())
     {
@@ -138,10 +138,10 @@ fn diagnose(name: &str, visit: &Visit<'_>, state: &State, elapsed: Duration) -> 
             .evidence("from", from.to_string())
             .fix("set the same gossip `secret` on every node in the cluster, or on none")
             .fix("if the sender is in another cluster, use a different `port` or `multicast_addr` for this one");
-        let is_unrelated = has_heartbeat || visit.company > 0 || !is_from_target(from);
+        let is_unrelated = has_heartbeat || context.peer_count > 0 || !is_from_target(from);
         outcome.findings.push(if is_unrelated { finding.warning() } else { finding });
-    } else if !has_heartbeat && visit.company == 0 {
-        let message = format!("{name}: no heartbeat from {} within {elapsed:.1?}", visit.target);
+    } else if !has_heartbeat && context.peer_count == 0 {
+        let message = format!("{name}: no heartbeat from {} within {elapsed:.1?}", context.target);
         outcome.findings.push(
             Finding::new("BL625", message)
                 .fix("check that the node is running and uses gossip with the same `port` and `multicast_addr`")

@@ -17,7 +17,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// Fails if epmd does not reply.
-pub async fn nodes_of_this_host(epmd_port: u16) -> Result<Vec<NodeName>, EpmdError> {
+pub async fn local_nodes(epmd_port: u16) -> Result<Vec<NodeName>, EpmdError> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, epmd_port));
     let mut nodes = Vec::new();
     for listed in Client::new(address).deadline(STEP_TIMEOUT).names().await? {
@@ -34,7 +34,7 @@ pub async fn nodes_of_this_host(epmd_port: u16) -> Result<Vec<NodeName>, EpmdErr
 ///
 /// Only the node knows its host part, which may be the machine's host name, an alias or an address. The node is looked
 /// up in epmd, unless `peer_port` gives a fixed port.
-pub async fn node_of_this_host(name: &str, epmd_port: u16, peer_port: Option<u16>) -> Option<NodeName> {
+pub async fn find_local_node(name: &str, epmd_port: u16, peer_port: Option<u16>) -> Option<NodeName> {
     let guess: NodeName = format!("{name}@{}", Ipv4Addr::LOCALHOST).parse().ok()?;
     let port = match peer_port {
         Some(port) => port,

@@ -1,33 +1,33 @@
 //! Checks discovery: runs each locally configured strategy once, then asks the node for its discovery status.
 
-mod ask;
+mod dry_run;
 mod gossip;
-mod told;
+mod status;
 
 use beamline_cluster::Gossip;
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
-pub(crate) use gossip::Ear;
+pub(crate) use gossip::GossipListener;
 
-pub(crate) async fn check(visit: &mut Visit<'_>, ear: Option<&Ear>) -> Outcome {
+pub(crate) async fn run(context: &mut Context<'_>, listener: Option<&GossipListener>) -> Outcome {
     let mut outcome = Outcome::empty();
-    let topologies = &visit.options.topologies;
+    let topologies = &context.options.topologies;
     for topology in topologies.iter() {
         outcome.empty = false;
         let name = topology.name();
         let found = match (topology.strategy() as &dyn std::any::Any).downcast_ref::<Gossip>() {
-            Some(_) => match ear {
-                Some(ear) => ear.check(name, visit).await,
+            Some(_) => match listener {
+                Some(listener) => listener.check(name, context).await,
                 None => Outcome::default(),
             },
-            None => ask::once(topology, visit).await,
+            None => dry_run::run(topology, context).await,
         };
         outcome.facts.extend(found.facts);
         outcome.findings.extend(found.findings);
     }
-    let remote = told::check(visit, !outcome.findings.is_empty()).await;
+    let remote = status::run(context, !outcome.findings.is_empty()).await;
     outcome.empty &= remote.empty;
     outcome.facts.extend(remote.facts);
     outcome.findings.extend(remote.findings);
@@ -35,8 +35,8 @@ pub(crate) async fn check(visit: &mut Visit<'_>, ear: Option<&Ear>) -> Outcome {
 }
 
 /// Builds the finding for a target that is missing from the discovery result.
-fn not_named(topology: &str, visit: &Visit<'_>, discovered: &[String]) -> Finding {
-    let message = format!("the topology {topology:?} did not find {}", visit.target);
+fn not_discovered(topology: &str, context: &Context<'_>, discovered: &[String]) -> Finding {
+    let message = format!("the topology {topology:?} did not find {}", context.target);
     let finding = Finding::new("BL624", message);
     let finding = match discovered {
         [] => finding.evidence("names", "no nodes"),
@@ -45,4 +45,4 @@ fn not_named(topology: &str, visit: &Visit<'_>, discovered: &[String]) -> Findin
     finding.fix("check the topology's basename, mode and host, and that its selector, if any, matches the labels")
 }
 
-const SHOWN: usize = 12;
+const MAX_SHOWN: usize = 12;

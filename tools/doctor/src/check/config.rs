@@ -3,15 +3,15 @@
 use beamline_cluster::StrategyNotice;
 use beamline_node::ErrorChain;
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
-pub(crate) fn check(visit: &Visit<'_>) -> Outcome {
+pub(crate) fn run(context: &Context<'_>) -> Outcome {
     let mut outcome = Outcome::default();
-    let cookies = &visit.options.cookies;
+    let cookies = &context.options.cookies;
     match (&cookies.used, &cookies.refused) {
         (Some(used), _) => {
-            outcome.facts.push(format!("cookie from {}", used.shown()));
+            outcome.facts.push(format!("cookie from {}", used.describe()));
             if used.in_the_open {
                 let message = "the cookie is on the command line, where other users on this machine can see it";
                 outcome.findings.push(
@@ -37,16 +37,16 @@ pub(crate) fn check(visit: &Visit<'_>) -> Outcome {
         let message = "this machine has two different cookies, and the one a node uses depends on how it is started";
         outcome.findings.push(
             Finding::new("BL107", message)
-                .evidence("used", used.shown())
-                .evidence("ignored", other.shown())
+                .evidence("used", used.describe())
+                .evidence("ignored", other.describe())
                 .fix("make the cookies match, or remove the wrong one"),
         );
     }
-    let topologies = &visit.options.topologies;
+    let topologies = &context.options.topologies;
     let config_error = topologies
         .error()
         .map(|error| ErrorChain(error).to_string())
-        .or_else(|| visit.options.wrong_topologies.clone());
+        .or_else(|| context.options.wrong_topologies.clone());
     // The node may have been built with features that this program lacks.
     let is_missing_feature = |text: &str| text.lines().all(|line| line.contains("is not in this build"));
     if let Some(error) = config_error.as_deref().filter(|error| is_missing_feature(error)) {
@@ -64,8 +64,8 @@ pub(crate) fn check(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Returns the suggested fix for a rejected cookie.
-pub(super) fn other_cookie(visit: &Visit<'_>) -> String {
-    format!("use the node's cookie file: beamline doctor {} --cookie-file FILE", visit.target)
+pub(super) fn cookie_advice(context: &Context<'_>) -> String {
+    format!("use the node's cookie file: beamline doctor {} --cookie-file FILE", context.target)
 }
 
 #[cfg(test)]
@@ -74,13 +74,13 @@ mod tests {
     use beamline_node::NodeName;
 
     use super::*;
-    use crate::{Cookies, Options, Source};
+    use crate::{CookieSource, Cookies, Options};
 
     fn finding_codes(change: impl FnOnce(&mut Options)) -> Vec<&'static str> {
-        let mut options = Options::new(Cookies::from(Source::new("here", "hush".into())));
+        let mut options = Options::new(Cookies::from(CookieSource::new("here", "hush".into())));
         change(&mut options);
         let node: NodeName = "a@b".parse().unwrap();
-        let outcome = check(&Visit::new(&options, &node));
+        let outcome = run(&Context::new(&options, &node));
         let debug = format!("{outcome:?}");
         assert!(!debug.contains("hush"), "{debug}");
         outcome.findings.iter().map(|finding| finding.code.id).collect()
@@ -91,10 +91,10 @@ mod tests {
         assert_eq!(finding_codes(|_| {}), [""; 0]);
         assert_eq!(finding_codes(|options| options.cookies = Cookies::default()), ["BL103"]);
         assert_eq!(
-            finding_codes(|options| options.cookies.used = Some(Source::new("f", "hush".into()).in_the_open())),
+            finding_codes(|options| options.cookies.used = Some(CookieSource::new("f", "hush".into()).in_the_open())),
             ["BL108"]
         );
-        let other = || vec![Source::new("there", "hush2".into())];
+        let other = || vec![CookieSource::new("there", "hush2".into())];
         assert_eq!(finding_codes(|options| options.cookies.ignored = other()), ["BL107"]);
         let chosen = |options: &mut Options| (options.cookies.ignored, options.cookies.chosen) = (other(), true);
         assert_eq!(finding_codes(chosen), [""; 0]);

@@ -1,12 +1,12 @@
 //! Checks that the local and remote node names are compatible.
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
-pub(crate) fn check(visit: &Visit<'_>) -> Outcome {
-    let target = visit.target;
+pub(crate) fn run(context: &Context<'_>) -> Outcome {
+    let target = context.target;
     let kind = |long: bool| if long { "long" } else { "short" };
-    let Some(own) = &visit.options.own else {
+    let Some(own) = &context.options.own else {
         return Outcome::default().fact(format!("{} name", kind(target.is_long())));
     };
     if own == target {

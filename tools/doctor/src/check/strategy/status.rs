@@ -1,33 +1,33 @@
-//! Checks the discovery status that a node returns from `Beamline.Cluster.check()`. Only Beamline nodes export it.
+//! Checks the discovery status that a node returns from `Beamline.Cluster.status()`. Only Beamline nodes export it.
 
 use beamline_cluster::MODULE;
 use beamline_term::{Atom, Term};
 
-use super::super::{Outcome, Visit};
-use super::SHOWN;
-use crate::{Finding, Weight};
+use super::super::{Context, Outcome};
+use super::MAX_SHOWN;
+use crate::{Finding, Severity};
 
 /// Queries the target's status. `explained` is true if an earlier finding already explains why it has no peers.
-pub(super) async fn check(visit: &Visit<'_>, explained: bool) -> Outcome {
-    let Some(guest) = &visit.guest else { return Outcome::empty() };
-    let call = guest.call::<Vec<Term>>(visit.target, (MODULE, "status"), ()).timeout(visit.options.step());
+pub(super) async fn run(context: &Context<'_>, explained: bool) -> Outcome {
+    let Some(guest) = &context.guest else { return Outcome::empty() };
+    let call = guest.call::<Vec<Term>>(context.target, (MODULE, "status"), ()).timeout(context.options.step_timeout());
     match call.await {
-        Ok(topologies) if !topologies.is_empty() => diagnose(visit, &topologies, explained),
+        Ok(topologies) if !topologies.is_empty() => diagnose(context, &topologies, explained),
         // A BEAM node, or one without discovery.
         _ => Outcome::empty(),
     }
 }
 
-fn diagnose(visit: &Visit<'_>, topologies: &[Term], explained: bool) -> Outcome {
+fn diagnose(context: &Context<'_>, topologies: &[Term], explained: bool) -> Outcome {
     let mut outcome = Outcome::default();
     for topology in topologies {
         let name = text(topology, "topology");
         if let Some(error) = get(topology, "last_error").filter(|error| error.as_map().is_some()) {
-            let message = format!("discovery is failing on {} for the topology {name:?}", visit.target);
+            let message = format!("discovery is failing on {} for the topology {name:?}", context.target);
             outcome.findings.push(
                 Finding::new("BL627", message)
                     .evidence("says", text(error, "reason"))
-                    .fix(format!("beamline cluster status {}", visit.target)),
+                    .fix(format!("beamline cluster status {}", context.target)),
             );
         }
         let peers = get(topology, "peers").and_then(Term::as_list);
@@ -40,24 +40,24 @@ fn diagnose(visit: &Visit<'_>, topologies: &[Term], explained: bool) -> Outcome 
                 continue;
             }
             outcome.findings.push(
-                Finding::new("BL628", format!("{} discovered {node}, but cannot connect to it", visit.target))
+                Finding::new("BL628", format!("{} discovered {node}, but cannot connect to it", context.target))
                     .evidence("says", failure)
                     .fix(format!("on the node's machine: beamline doctor {node}")),
             );
         }
         outcome.facts.push(format!("{name} ({})", text(topology, "strategy")));
     }
-    if visit.company == 0 && !explained && outcome.findings.is_empty() {
-        outcome.findings.push(no_peers_finding(visit, topologies));
+    if context.peer_count == 0 && !explained && outcome.findings.is_empty() {
+        outcome.findings.push(no_peers_finding(context, topologies));
     }
     outcome
 }
 
 /// Builds the finding for a node that has no peers when no other finding explains why.
-fn no_peers_finding(visit: &Visit<'_>, topologies: &[Term]) -> Finding {
+fn no_peers_finding(context: &Context<'_>, topologies: &[Term]) -> Finding {
     let list = |topology, key| get(topology, key).and_then(Term::as_list).map(|list| list.to_vec()).unwrap_or_default();
     let mut finding =
-        Finding::new("BL629", format!("{} runs discovery, but is not connected to any other node", visit.target));
+        Finding::new("BL629", format!("{} runs discovery, but is not connected to any other node", context.target));
     for topology in topologies {
         for rejected in list(topology, "rejected") {
             finding = finding.evidence("heard", text(&rejected, "reason"));
@@ -72,8 +72,8 @@ fn no_peers_finding(visit: &Visit<'_>, topologies: &[Term]) -> Finding {
     if finding.evidence.is_empty() {
         return finding.fix("check that other nodes are running with the same strategy and settings");
     }
-    finding.evidence.truncate(SHOWN);
-    finding.weight = Weight::Error;
+    finding.evidence.truncate(MAX_SHOWN);
+    finding.weight = Severity::Error;
     finding.fix("use the same secret and cookie on every node in the cluster")
 }
 

@@ -6,45 +6,45 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use beamline_node::epmd::{Client, EpmdError, Name, NodeType};
 use beamline_node::{ErrorChain, NodeName};
 
-use super::{Outcome, Visit, is_here};
+use super::{Context, Outcome, is_local_address};
 use crate::Finding;
 
-pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    if let Some(port) = visit.options.peer_port {
-        visit.port = Some(port);
+pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    if let Some(port) = context.options.peer_port {
+        context.port = Some(port);
         return Outcome::default().fact(format!("not used, because every node listens on port {port}"));
     }
-    let epmd_port = visit.options.epmd_port;
-    let name = Name::from(visit.target);
+    let epmd_port = context.options.epmd_port;
+    let name = Name::from(context.target);
     let mut failure = None;
-    for address in visit.addresses.clone() {
-        let client = Client::new(SocketAddr::new(address, epmd_port)).deadline(visit.options.step());
+    for address in context.addresses.clone() {
+        let client = Client::new(SocketAddr::new(address, epmd_port)).deadline(context.options.step_timeout());
         match client.lookup(&name).await {
             Ok(info) => {
-                visit.port = Some(info.port);
-                visit.registered = true;
+                context.port = Some(info.port);
+                context.registered = true;
                 let kind = match info.node_type {
                     NodeType::Hidden => "hidden",
                     _ => "normal",
                 };
                 // Later checks only need the address where the node is registered.
-                visit.addresses.retain(|other| *other == address);
+                context.addresses.retain(|other| *other == address);
                 return Outcome::default().fact(format!("epmd: {} → {}, type {kind}", name.as_str(), info.port));
             }
             // epmd may be reachable on the host's next address.
             Err(error @ (EpmdError::Unreachable { .. } | EpmdError::TimedOut { .. })) => failure = Some(error),
-            Err(error) => return diagnose(visit, &error).await.into(),
+            Err(error) => return diagnose(context, &error).await.into(),
         }
     }
     match failure {
-        Some(error) => diagnose(visit, &error).await.into(),
+        Some(error) => diagnose(context, &error).await.into(),
         None => Finding::new("BL301", "cannot query epmd: the host has no address").into(),
     }
 }
 
-async fn diagnose(visit: &Visit<'_>, error: &EpmdError) -> Finding {
+async fn diagnose(context: &Context<'_>, error: &EpmdError) -> Finding {
     match error {
-        EpmdError::NotRegistered { address, registered, .. } => not_registered(visit.target, *address, registered),
+        EpmdError::NotRegistered { address, registered, .. } => not_registered(context.target, *address, registered),
         EpmdError::TimedOut { address, after } => {
             Finding::new("BL305", format!("epmd at {address} did not reply within {after:?}"))
                 .fix(format!("open TCP port {} in the host's firewall or security group", address.port()))
@@ -53,10 +53,10 @@ async fn diagnose(visit: &Visit<'_>, error: &EpmdError) -> Finding {
         EpmdError::Unreachable { address, source }
             if matches!(source.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) =>
         {
-            super::tcp::no_way(*address, source)
+            super::tcp::no_route(*address, source)
         }
         EpmdError::Unreachable { address, source } => {
-            if only_on_loopback(visit, address.ip()).await {
+            if only_on_loopback(context, address.ip()).await {
                 return Finding::new("BL303", format!("epmd listens on loopback only, not on {address}"))
                     .evidence("tried", format!("{address}: {source}"))
                     .evidence("but", format!("127.0.0.1:{} is reachable", address.port()))
@@ -65,7 +65,7 @@ async fn diagnose(visit: &Visit<'_>, error: &EpmdError) -> Finding {
             }
             let finding = Finding::new("BL301", format!("cannot connect to epmd at {address}"))
                 .evidence("says", source.to_string());
-            let finding = match is_here(address.ip()) {
+            let finding = match is_local_address(address.ip()) {
                 true => finding
                     .fix("start the node, which also starts epmd, or run `epmd -daemon` or `beamline epmd -daemon`"),
                 false => finding.fix("check that a node is running on that host and epmd listens on that address"),
@@ -81,12 +81,13 @@ async fn diagnose(visit: &Visit<'_>, error: &EpmdError) -> Finding {
 }
 
 /// Returns whether `address` is another address of this machine and epmd is reachable on loopback.
-async fn only_on_loopback(visit: &Visit<'_>, address: IpAddr) -> bool {
+async fn only_on_loopback(context: &Context<'_>, address: IpAddr) -> bool {
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-    if address == loopback || !is_here(address) {
+    if address == loopback || !is_local_address(address) {
         return false;
     }
-    let client = Client::new(SocketAddr::new(loopback, visit.options.epmd_port)).deadline(visit.options.step());
+    let client =
+        Client::new(SocketAddr::new(loopback, context.options.epmd_port)).deadline(context.options.step_timeout());
     client.names().await.is_ok()
 }
 

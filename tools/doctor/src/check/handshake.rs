@@ -3,40 +3,40 @@
 use beamline_node::probe::{Probe, ProbeError};
 use beamline_node::{Cause, Cookie, Side};
 
-use super::{Outcome, Visit};
+use super::{Context, Outcome};
 use crate::Finding;
 
-pub(crate) async fn check(visit: &mut Visit<'_>) -> Outcome {
-    let Some(probe) = probe(visit) else { return Finding::new("BL401", "no address to connect to").into() };
+pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    let Some(probe) = probe(context) else { return Finding::new("BL401", "no address to connect to").into() };
     // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
-    let cookie = visit.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
+    let cookie = context.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
     match probe.connect(cookie).await {
         Ok(challenge) => {
             let suffix = challenge
                 .assigned_name()
                 .map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
-            visit.challenge = Some(challenge);
-            Outcome::default().fact(format!("{} replied{suffix}", visit.target))
+            context.challenge = Some(challenge);
+            Outcome::default().fact(format!("{} replied{suffix}", context.target))
         }
-        Err(error) => explain(visit, &error).into(),
+        Err(error) => explain(context, &error).into(),
     }
 }
 
-pub(super) fn probe<'v>(visit: &Visit<'v>) -> Option<Probe<'v>> {
-    let options = visit.options;
-    let address = visit.address?;
-    Some(Probe::new(visit.target, address, options.step()).local_name(options.own.as_ref()))
+pub(super) fn probe<'v>(context: &Context<'v>) -> Option<Probe<'v>> {
+    let options = context.options;
+    let address = context.address?;
+    Some(Probe::new(context.target, address, options.step_timeout()).local_name(options.own.as_ref()))
 }
 
 /// Converts a failed handshake into a finding.
-pub(super) fn explain(visit: &Visit<'_>, error: &ProbeError) -> Finding {
-    let target = visit.target;
-    let location = visit.address.map_or_else(|| target.to_string(), |address| address.to_string());
+pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
+    let target = context.target;
+    let location = context.address.map_or_else(|| target.to_string(), |address| address.to_string());
     let cause = match error {
-        ProbeError::AlreadyConnected => return name_clash(visit),
-        ProbeError::ForeignProtocol(bytes) => return foreign_protocol(visit, &location, bytes),
+        ProbeError::AlreadyConnected => return name_clash(context),
+        ProbeError::ForeignProtocol(bytes) => return foreign_protocol(context, &location, bytes),
         ProbeError::Closed => {
-            return not_a_node(visit, format!("the program at {location} closed the connection without replying"))
+            return not_a_node(context, format!("the program at {location} closed the connection without replying"))
                 .fix("if a proxy or load balancer is in between, check that the node behind it is running")
                 .fix("check the node's log for a certificate or allow list that blocks the connection");
         }
@@ -59,14 +59,14 @@ pub(super) fn explain(visit: &Visit<'_>, error: &ProbeError) -> Finding {
         }
         Cause::Flags { .. } => finding
             .fix("check the node's log; if it uses -kernel dist_auto_connect or net_kernel:allow/1, allow this node"),
-        Cause::NameClash => name_clash(visit),
+        Cause::NameClash => name_clash(context),
         Cause::NoNameGiven => finding
             .fix(format!("beamline doctor {target} --name doctor@{}", target.host()))
             .fix("upgrade the node, which is older than OTP 23 and not supported"),
         Cause::TimedOut { .. } => finding
             .evidence("address", location)
             .fix("check that the node is not hung or paused")
-            .fix(port_advice(visit)),
+            .fix(port_advice(context)),
         _ => finding.evidence("address", location),
     }
 }
@@ -85,14 +85,15 @@ fn describe(cause: &Cause) -> String {
     }
 }
 
-fn name_clash(visit: &Visit<'_>) -> Finding {
-    let other = visit.options.own.as_ref().map_or_else(|| "with this name".to_owned(), |name| format!("named {name}"));
-    Finding::new("BL503", format!("{} is already connected to a node {other}", visit.target))
+fn name_clash(context: &Context<'_>) -> Finding {
+    let other =
+        context.options.own.as_ref().map_or_else(|| "with this name".to_owned(), |name| format!("named {name}"));
+    Finding::new("BL503", format!("{} is already connected to a node {other}", context.target))
         .fix("rename this node, or stop the other one")
         .fix("if the other node has just gone down, wait a minute for its connection to time out")
 }
 
-fn foreign_protocol(visit: &Visit<'_>, location: &str, bytes: &[u8]) -> Finding {
+fn foreign_protocol(context: &Context<'_>, location: &str, bytes: &[u8]) -> Finding {
     let start = String::from_utf8_lossy(&bytes[..bytes.len().min(24)]).into_owned();
     let kind = match bytes {
         // A TLS alert: the node expected a ClientHello.
@@ -104,16 +105,16 @@ fn foreign_protocol(visit: &Visit<'_>, location: &str, bytes: &[u8]) -> Finding 
         [b'S', b'S', b'H', ..] => "an SSH server",
         _ => "another program",
     };
-    not_a_node(visit, format!("found {kind} at {location}, not an Erlang node"))
+    not_a_node(context, format!("found {kind} at {location}, not an Erlang node"))
         .evidence("begins", format!("{start:?}"))
 }
 
-fn not_a_node(visit: &Visit<'_>, message: String) -> Finding {
-    Finding::new("BL505", message).fix(port_advice(visit))
+fn not_a_node(context: &Context<'_>, message: String) -> Finding {
+    Finding::new("BL505", message).fix(port_advice(context))
 }
 
-fn port_advice(visit: &Visit<'_>) -> &'static str {
-    match visit.registered {
+fn port_advice(context: &Context<'_>) -> &'static str {
+    match context.registered {
         true => "restart the node if it has stopped; another program may now be using the port that epmd lists",
         false => "check that this is the distribution port; see the node's log, or run `epmd -names` on its host",
     }

@@ -8,19 +8,19 @@ use beamline_cluster::{Kubernetes, strategy::kubernetes::KubernetesError};
 use beamline_node::{ConnectError, ErrorChain, NodeName};
 use tokio::time::{Instant, sleep};
 
-use super::super::{Outcome, Visit, is_here};
+use super::super::{Context, Outcome, is_local_address};
 use crate::Finding;
 
 /// The interval at which to poll for the strategy's first result.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(super) async fn once(topology: &Topology, visit: &Visit<'_>) -> Outcome {
-    let local_name = local_name(visit);
+pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
+    let local_name = local_name(context);
     #[cfg(feature = "kubernetes")]
     if let Some(kubernetes) = (topology.strategy() as &dyn std::any::Any).downcast_ref::<Kubernetes>() {
-        let result = tokio::time::timeout(visit.options.step(), kubernetes.ask(&local_name)).await;
+        let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.ask(&local_name)).await;
         return match result {
-            Ok(Ok(names)) => check_discovered(topology.name(), visit, names),
+            Ok(Ok(names)) => check_discovered(topology.name(), context, names),
             Ok(Err(error)) => kubernetes_finding(topology.name(), &error).into(),
             Err(_) => {
                 let message = format!("{}: the Kubernetes API request timed out", topology.name());
@@ -30,22 +30,22 @@ pub(super) async fn once(topology: &Topology, visit: &Visit<'_>) -> Outcome {
     }
     // `LocalEpmd` appends the local node's host to names from the local epmd, so it cannot find remote nodes.
     let is_local = (topology.strategy() as &dyn std::any::Any).is::<LocalEpmd>();
-    if is_local && !visit.addresses.iter().any(|address| is_here(*address)) {
-        return super::not_named(topology.name(), visit, &[]).into();
+    if is_local && !context.addresses.iter().any(|address| is_local_address(*address)) {
+        return super::not_discovered(topology.name(), context, &[]).into();
     }
-    let topologies = Topologies::from_iter([topology.clone()]).with_epmd_port(visit.options.epmd_port);
+    let topologies = Topologies::from_iter([topology.clone()]).with_epmd_port(context.options.epmd_port);
     let cluster = match Cluster::builder(&DryRunConnector(local_name), topologies).start().await {
         Ok(cluster) => cluster,
         Err(error) => return Finding::new("BL626", ErrorChain(&error).to_string()).into(),
     };
-    let deadline = Instant::now() + visit.options.step();
+    let deadline = Instant::now() + context.options.step_timeout();
     while Instant::now() < deadline {
         for status in cluster.status().topologies {
             if let Some((reason, _)) = status.last_error {
                 return Finding::new("BL623", format!("{}: {reason}", topology.name())).into();
             }
             if let Some((names, _)) = status.last_answer {
-                return check_discovered(topology.name(), visit, names);
+                return check_discovered(topology.name(), context, names);
             }
             if status.last_sighting.is_some() {
                 return Outcome::default().fact(format!("{}: the strategy is finding nodes", topology.name()));
@@ -57,19 +57,19 @@ pub(super) async fn once(topology: &Topology, visit: &Visit<'_>) -> Outcome {
 }
 
 /// Returns the node name to run the strategy with. Some strategies derive peer names from its host.
-fn local_name(visit: &Visit<'_>) -> NodeName {
-    let generated = || format!("doctor_{}@{}", std::process::id(), visit.target.host()).parse();
-    visit.options.own.clone().or_else(|| generated().ok()).unwrap_or_else(|| visit.target.clone())
+fn local_name(context: &Context<'_>) -> NodeName {
+    let generated = || format!("doctor_{}@{}", std::process::id(), context.target.host()).parse();
+    context.options.own.clone().or_else(|| generated().ok()).unwrap_or_else(|| context.target.clone())
 }
 
-fn check_discovered(topology: &str, visit: &Visit<'_>, names: impl IntoIterator<Item = NodeName>) -> Outcome {
+fn check_discovered(topology: &str, context: &Context<'_>, names: impl IntoIterator<Item = NodeName>) -> Outcome {
     let names: Vec<_> = names.into_iter().collect();
-    let shown: Vec<String> = names.iter().take(super::SHOWN).map(ToString::to_string).collect();
-    if names.contains(visit.target) {
+    let shown: Vec<String> = names.iter().take(super::MAX_SHOWN).map(ToString::to_string).collect();
+    if names.contains(context.target) {
         let plural = if names.len() == 1 { "" } else { "s" };
         return Outcome::default().fact(format!("{topology}: found {} node{plural}, including this one", names.len()));
     }
-    super::not_named(topology, visit, &shown).into()
+    super::not_discovered(topology, context, &shown).into()
 }
 
 #[cfg(feature = "kubernetes")]
