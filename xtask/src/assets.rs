@@ -46,7 +46,7 @@ pub(crate) fn packages() -> &'static [(&'static str, &'static str)] {
 
 /// Returns the environment variables that point tests to the available assets.
 pub(crate) fn variables() -> Vec<(&'static str, PathBuf)> {
-    let kube = Some(cache_path("kube")).filter(|cache_path| is_whole(cache_path));
+    let kube = Some(cache_path("kube")).filter(|cache_path| is_complete(cache_path));
     let elixir = Some(cache_path("elixir")).filter(|cache_path| cache_path.is_dir());
     let paths =
         [(KUBE_VARIABLE, kube), (ELIXIR_VARIABLE, elixir), (KUBERNETES_VARIABLE, folder("kubernetes", "start.sh"))];
@@ -56,7 +56,7 @@ pub(crate) fn variables() -> Vec<(&'static str, PathBuf)> {
 /// Unpacks and compiles the available assets, unless the cache is up to date.
 pub(crate) fn unpack() {
     if let Some(folder) = kube_folder()
-        && !(is_whole(&cache_path("kube"))
+        && !(is_complete(&cache_path("kube"))
             && FILES.iter().all(|file| same_contents(&folder.join(file), &cache_path("kube").join(file))))
         && let Err(reason) = build(&cache_path("kube"), |staging| unpack_kube(&folder, staging))
     {
@@ -85,7 +85,7 @@ fn cache_path(name: &str) -> PathBuf {
     Path::new(CACHE).join(name)
 }
 
-fn is_whole(cache_path: &Path) -> bool {
+fn is_complete(cache_path: &Path) -> bool {
     PROGRAMS.iter().all(|program| cache_path.join("bin").join(program).is_file())
         && FILES.iter().all(|file| cache_path.join(file).is_file())
 }
@@ -153,10 +153,10 @@ mod tests {
         for program in PROGRAMS {
             fs::write(folder.path().join("bin").join(program), "").unwrap();
         }
-        assert!(!is_whole(folder.path()));
+        assert!(!is_complete(folder.path()));
         for file in FILES {
             fs::write(folder.path().join(file), "").unwrap();
         }
-        assert!(is_whole(folder.path()));
+        assert!(is_complete(folder.path()));
     }
 }

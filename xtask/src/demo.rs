@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 
-use crate::run::{cargo, root, succeeds, until};
+use crate::run::{cargo, poll_until, root, succeeds};
 
 const USAGE: &str = "\
 Run a local gossip cluster of three app_a and three app_b nodes. Press Ctrl-C to stop.
@@ -58,14 +58,14 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
             }
         }
     }
-    if build && let Err(problem) = build_programs() {
-        eprintln!("demo: {problem}");
+    if build && let Err(error) = build_programs() {
+        eprintln!("demo: {error}");
         return ExitCode::FAILURE;
     }
     match demo(cookie, once) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => {
-            eprintln!("demo: {problem}");
+        Err(error) => {
+            eprintln!("demo: {error}");
             ExitCode::FAILURE
         }
     }
@@ -90,7 +90,7 @@ fn demo(cookie: &str, once: bool) -> Result<(), String> {
         Epmd::Absent(port) => {
             let mut command = program("beamline");
             processes.start("epmd", command.args(["epmd", "-port", &port.to_string()]))?;
-            until(STARTUP_TIMEOUT, Duration::from_millis(20), || TcpStream::connect((HOST, port)).ok())
+            poll_until(STARTUP_TIMEOUT, Duration::from_millis(20), || TcpStream::connect((HOST, port)).ok())
                 .ok_or_else(|| format!("epmd did not start listening on port {port}"))?;
             println!("Started beamline epmd on port {port}");
         }
@@ -363,7 +363,7 @@ mod tests {
         writeln!(processes.watchdog.stdin.as_mut().unwrap(), "{}", sleeper.id()).unwrap();
         // Simulate being killed: close the pipe without sending `done`.
         drop(processes.watchdog.stdin.take());
-        let status = until(Duration::from_secs(10), Duration::from_millis(10), || sleeper.try_wait().unwrap());
+        let status = poll_until(Duration::from_secs(10), Duration::from_millis(10), || sleeper.try_wait().unwrap());
         assert!(status.is_some_and(|status| !status.success()));
     }
 

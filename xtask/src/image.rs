@@ -50,15 +50,15 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     };
     match built {
         Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => {
-            eprintln!("image: {problem}");
+        Err(error) => {
+            eprintln!("image: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
 /// Returns whether a Docker engine is reachable.
-pub(crate) fn engine() -> bool {
+pub(crate) fn has_docker() -> bool {
     output(Command::new("docker").args(["info", "--format", "{{.ServerVersion}}"])).is_some()
 }
 
@@ -115,7 +115,7 @@ fn import_libraries(program: &Path) -> Result<(), String> {
 fn build_images(base: &str) -> Result<(), String> {
     let context = context();
     add_files(&context)?;
-    if !engine() {
+    if !has_docker() {
         return Err(format!(
             "cannot reach a Docker engine (the build context is in {}); run `docker info` for details",
             context.display()

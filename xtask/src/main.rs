@@ -4,11 +4,11 @@
 //! links to their crates.
 
 mod assets;
+mod bench;
 mod checks;
 mod demo;
 mod fuzz;
 mod image;
-mod measure;
 mod report;
 mod run;
 mod suite;
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
     match (command.as_str(), rest.as_slice()) {
         ("demo", rest) => demo::main(rest),
         ("test", rest) => suite::main(rest),
-        ("bench", rest) => measure::bench(rest),
+        ("bench", rest) => bench::main(rest),
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
         ("tidy", []) => tidy::main(),

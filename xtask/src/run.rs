@@ -59,7 +59,7 @@ pub(crate) struct Outcome {
 }
 
 /// Runs a command, printing and capturing each line as it arrives.
-pub(crate) fn watched(command: &mut Command) -> Outcome {
+pub(crate) fn run_and_capture(command: &mut Command) -> Outcome {
     let mut outcome = Outcome { success: false, lines: Vec::new() };
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = match child {
@@ -113,7 +113,7 @@ fn read_lines(pipe: Box<dyn Read + Send>, sender: &mpsc::Sender<String>) {
 }
 
 /// Calls `attempt` until it returns a value or `limit` has passed.
-pub(crate) fn until<T>(limit: Duration, interval: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
+pub(crate) fn poll_until<T>(limit: Duration, interval: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + limit;
     loop {
         if let Some(found) = attempt() {

@@ -12,7 +12,7 @@ use crate::checks;
 use crate::fuzz;
 use crate::image;
 use crate::report::{Report, Runner};
-use crate::run::{self, cargo, output, watched};
+use crate::run::{self, cargo, output, run_and_capture};
 use crate::tools;
 
 const USAGE: &str = "\
@@ -108,13 +108,13 @@ fn build(report: &mut Report, scope: Scope) -> bool {
     if !run::succeeds(cargo().args(["build", "--workspace", "--all-features", "--all-targets", "--quiet"])) {
         return false;
     }
-    if scope == Scope::Quick || !image::engine() {
+    if scope == Scope::Quick || !image::has_docker() {
         return true;
     }
     report.stage("images");
     let images = if scope == Scope::Long { image::build() } else { image::build_for_tests() };
-    if let Err(problem) = &images {
-        println!("cannot build the images: {problem}");
+    if let Err(error) = &images {
+        println!("cannot build the images: {error}");
     }
     images.is_ok()
 }
@@ -170,7 +170,7 @@ fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, log: &P
         command.env("PROPTEST_CASES", "64");
     }
     let failed = report.failed.len();
-    let outcome = watched(command);
+    let outcome = run_and_capture(command);
     outcome.lines.iter().for_each(|line| report.read_line(runner, line));
     if !outcome.success && report.failed.len() == failed {
         // The runner failed without naming a test.

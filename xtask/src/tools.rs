@@ -55,7 +55,7 @@ fn install_validator() {
 pub(crate) fn main() -> ExitCode {
     install(false);
     let missing = missing_packages(false);
-    if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_whole(&chroot(suite))) {
+    if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_complete(&chroot(suite))) {
         println!("All tools are installed.");
         return ExitCode::SUCCESS;
     }
@@ -85,7 +85,7 @@ pub(crate) fn install(quick: bool) {
 fn install_programs(quick: bool) {
     let missing = missing_packages(quick);
     let chroots: Vec<&str> =
-        CHROOTS.iter().map(|(suite, _)| *suite).filter(|suite| !quick && !is_whole(&chroot(suite))).collect();
+        CHROOTS.iter().map(|(suite, _)| *suite).filter(|suite| !quick && !is_complete(&chroot(suite))).collect();
     if missing.is_empty() && chroots.is_empty() {
         println!("all required packages are installed");
         return;
@@ -129,7 +129,7 @@ fn chroot(suite: &str) -> PathBuf {
 }
 
 /// Returns whether debootstrap finished. An interrupted run leaves packages missing or unconfigured.
-fn is_whole(chroot: &Path) -> bool {
+fn is_complete(chroot: &Path) -> bool {
     !chroot.join("debootstrap").exists()
         && ["usr/bin/erl", "usr/bin/epmd", "usr/bin/elixir"].iter().all(|program| {
             // Symlinks may only resolve inside the chroot, so do not follow them.
@@ -150,7 +150,7 @@ fn create_chroot(suite: &str) -> Result<(), String> {
         command.env("http_proxy", proxy);
     }
     // On failure, only the end of the log is useful.
-    let succeeded = succeeds(&mut command) && is_whole(&staging);
+    let succeeded = succeeds(&mut command) && is_complete(&staging);
     if !succeeded {
         let log = fs::read_to_string(staging.join("debootstrap/debootstrap.log")).unwrap_or_default();
         let tail: Vec<&str> = log.lines().rev().take(5).collect();
@@ -216,13 +216,13 @@ mod tests {
     #[test]
     fn partly_built_chroot_is_incomplete() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(!is_whole(folder.path()));
+        assert!(!is_complete(folder.path()));
         fs::create_dir_all(folder.path().join("usr/bin")).unwrap();
         for program in ["erl", "epmd", "elixir"] {
             fs::write(folder.path().join("usr/bin").join(program), "").unwrap();
         }
-        assert!(is_whole(folder.path()));
+        assert!(is_complete(folder.path()));
         fs::create_dir(folder.path().join("debootstrap")).unwrap();
-        assert!(!is_whole(folder.path()));
+        assert!(!is_complete(folder.path()));
     }
 }

@@ -13,7 +13,7 @@ const SUITES: [&str; 7] = ["calls", "mixed", "oneway", "connect", "memory", "mes
 ///
 /// `terms` fails if Beamline is not the fastest codec, and `serde` fails if serde is slower than using terms directly.
 /// All other arguments, including `--help`, are passed to the benchmark driver.
-pub(crate) fn bench(rest: &[&str]) -> ExitCode {
+pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
         _ => {
