@@ -9,9 +9,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 #[cfg(feature = "cli")]
 pub(crate) use super::{
+    client::ClientArguments,
     observer::ObserverArguments,
     site::arguments::{DashboardArguments, SiteArguments},
-    visit::VisitArguments,
 };
 
 const MAIN_HELP: &str = "\
@@ -105,19 +105,19 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Evaluate an Elixir expression on a node and print the result
     #[command(after_help = RPC_HELP)]
-    Rpc(Rpc),
+    Rpc(RpcArguments),
     /// Open an interactive shell on a remote node or a new local node
     #[command(visible_alias = "remsh", after_help = SHELL_HELP)]
     Shell(Box<ShellArguments>),
     /// List the nodes that a node is connected to
-    Nodes(Target),
+    Nodes(TargetArguments),
     /// Check whether a node is reachable (prints pong or pang)
-    Ping(Target),
+    Ping(TargetArguments),
     /// Inspect peer discovery on a Beamline node
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Diagnose why a node is unreachable or does not join its cluster
-    Doctor(Box<Doctor>),
+    Doctor(Box<DoctorArguments>),
     /// Monitor a cluster in the terminal
     #[cfg(feature = "cli")]
     Observer(Box<ObserverArguments>),
@@ -131,7 +131,7 @@ pub(crate) enum Command {
     #[command(subcommand, name = "k8s")]
     K8s(K8sCommand),
     /// Run a standalone node until you press Ctrl-C
-    Node(Plain),
+    Node(NodeArguments),
     /// Show the settings that a node reads from the environment
     Env(EnvArguments),
     /// Run or query the Erlang port mapper (takes the same options as epmd)
@@ -163,7 +163,7 @@ pub(crate) enum EnvFormat {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Show discovery settings, the last result, and the state of each peer
-    Status(Target),
+    Status(TargetArguments),
 }
 
 #[cfg(feature = "cli")]
@@ -171,19 +171,19 @@ pub(crate) enum ClusterCommand {
 pub(crate) enum NotebookCommand {
     /// Run every cell of a notebook without a browser
     #[command(after_help = NOTEBOOK_RUN_HELP)]
-    Run(Box<NotebookRun>),
+    Run(Box<NotebookRunArguments>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum K8sCommand {
     /// Find mistakes that would prevent nodes from connecting (exits with 1 on errors)
-    Check(K8sCheck),
+    Check(K8sCheckArguments),
 }
 
 /// The arguments of `beamline doctor`.
 #[derive(Debug, Args)]
 #[command(after_help = DOCTOR_HELP)]
-pub(crate) struct Doctor {
+pub(crate) struct DoctorArguments {
     /// Nodes to check, as NAME@HOST or just NAME for a local node. If you list several, they must be connected to each
     /// other [default: all nodes registered with the local epmd]
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
@@ -201,14 +201,14 @@ pub(crate) struct Doctor {
     #[command(flatten)]
     pub(crate) topologies: TopologyFlags,
     /// Time limit for each node. A single step may take a quarter of it
-    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]
     pub(crate) timeout: Duration,
     /// Retry for up to this long, until there are no errors
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
     /// Output format
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
-    pub(crate) output: ReportForm,
+    pub(crate) output: ReportFormat,
     /// Also show details of checks that passed
     #[arg(short, long)]
     pub(crate) verbose: bool,
@@ -231,7 +231,7 @@ pub(crate) struct Doctor {
 
 /// The output format of `doctor`. It does not affect the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum ReportForm {
+pub(crate) enum ReportFormat {
     /// Human-readable report
     Text,
     /// One line per finding
@@ -242,7 +242,7 @@ pub(crate) enum ReportForm {
 
 /// The arguments of `beamline k8s check`.
 #[derive(Debug, Args)]
-pub(crate) struct K8sCheck {
+pub(crate) struct K8sCheckArguments {
     /// Folder that contains the .yaml and .yml manifests
     #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
@@ -282,7 +282,7 @@ pub(crate) struct ShellArguments {
 /// The arguments of `beamline notebook run`.
 #[cfg(feature = "cli")]
 #[derive(Debug, Args)]
-pub(crate) struct NotebookRun {
+pub(crate) struct NotebookRunArguments {
     /// The .livemd file to run. The file is not modified
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
@@ -294,9 +294,9 @@ pub(crate) struct NotebookRun {
     pub(crate) set: Vec<(String, String)>,
     /// Print the results to stdout in this format [default: no output]
     #[arg(short, long, value_enum, value_name = "FORMAT")]
-    pub(crate) output: Option<NotebookForm>,
+    pub(crate) output: Option<NotebookFormat>,
     /// Time limit for the whole notebook, such as 30s or 10m [default: no limit]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) cookie: CookieArguments,
@@ -307,7 +307,7 @@ pub(crate) struct NotebookRun {
 /// The output format of `notebook run`. It does not affect the exit code.
 #[cfg(feature = "cli")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum NotebookForm {
+pub(crate) enum NotebookFormat {
     /// The notebook, including cell outputs
     Livemd,
     /// One JSON document
@@ -331,13 +331,13 @@ pub(crate) struct NotebookArguments {
     #[command(subcommand)]
     pub(crate) command: Option<NotebookCommand>,
     #[command(flatten)]
-    pub(crate) opened: Opened,
+    pub(crate) serve: ServeArguments,
 }
 
 /// The arguments for serving notebooks to a browser.
 #[cfg(feature = "cli")]
 #[derive(Debug, Args)]
-pub(crate) struct Opened {
+pub(crate) struct ServeArguments {
     /// A .livemd file, a folder of notebooks, or @new to create a notebook
     #[arg(value_name = "FILE|FOLDER|@new", default_value = ".")]
     pub(crate) path: String,
@@ -345,14 +345,14 @@ pub(crate) struct Opened {
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) node: Option<String>,
     #[command(flatten)]
-    pub(crate) visit: VisitArguments,
+    pub(crate) client: ClientArguments,
     #[command(flatten)]
     pub(crate) site: SiteArguments,
 }
 
 /// The arguments of `beamline node`.
 #[derive(Debug, Args)]
-pub(crate) struct Plain {
+pub(crate) struct NodeArguments {
     #[command(flatten)]
     pub(crate) flags: NodeFlags,
     #[command(flatten)]
@@ -361,16 +361,16 @@ pub(crate) struct Plain {
 
 /// The arguments of commands that query a single node.
 #[derive(Debug, Args)]
-pub(crate) struct Target {
+pub(crate) struct TargetArguments {
     /// Target node, as NAME@HOST or just NAME for a local node
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) node: String,
     #[command(flatten)]
-    pub(crate) way: Way,
+    pub(crate) connection: ConnectArguments,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Rpc {
+pub(crate) struct RpcArguments {
     /// Target node, as NAME@HOST or just NAME for a local node. Use @all for every node in a cluster
     #[arg(value_name = "NODE")]
     pub(crate) node: String,
@@ -379,17 +379,17 @@ pub(crate) struct Rpc {
     pub(crate) expression: Option<String>,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
-    pub(crate) output: Written,
+    pub(crate) output: ValueFormat,
     /// With @all, get the list of cluster members from this node
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) via: Option<String>,
     #[command(flatten)]
-    pub(crate) way: Way,
+    pub(crate) connection: ConnectArguments,
 }
 
 /// The output format of `rpc`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub(crate) enum Written {
+pub(crate) enum ValueFormat {
     /// Elixir syntax, like inspect/1
     #[default]
     Elixir,
@@ -401,13 +401,13 @@ pub(crate) enum Written {
 
 /// The arguments that control the connection to the target node.
 #[derive(Debug, Args)]
-pub(crate) struct Way {
+pub(crate) struct ConnectArguments {
     #[command(flatten)]
     pub(crate) cookie: CookieArguments,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     /// Total time limit for connecting and getting the reply, such as 500ms, 5s or 1m
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
     pub(crate) timeout: Duration,
 }
 
@@ -434,7 +434,7 @@ pub(crate) struct PortArguments {
 }
 
 /// Parses a duration such as `500ms`, `5s` or `1m`. A number without a unit is in seconds.
-pub(super) fn time(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let number: u64 = digits.parse().map_err(|_| "expected a duration such as 500ms, 5s or 1m".to_owned())?;
     match &text[digits.len()..] {
@@ -496,8 +496,8 @@ mod tests {
             panic!("expected the rpc command");
         };
         assert_eq!((rpc.node.as_str(), rpc.expression.as_deref()), ("b", Some("AppB.hello")));
-        assert_eq!(rpc.output, Written::Elixir);
-        assert_eq!(rpc.way.timeout, Duration::from_millis(500));
+        assert_eq!(rpc.output, ValueFormat::Elixir);
+        assert_eq!(rpc.connection.timeout, Duration::from_millis(500));
         let Command::Epmd { arguments } = read("beamline epmd -port 1 -names").unwrap().command else {
             panic!("expected the epmd command");
         };

@@ -7,21 +7,22 @@ use beamline::node::{CallError, Node, NodeName};
 use beamline::term::{Atom, Term};
 use beamline_console::Kind;
 
-use super::arguments::Target;
+use super::arguments::TargetArguments;
 use super::exit::Exit;
-use super::remote::{ask, print};
+use super::output::print;
+use super::remote::with_guest;
 
 /// Queries the node and prints each of its topologies.
-pub(crate) async fn status(target: &Target) -> Exit {
-    let timeout = target.way.timeout;
+pub(crate) async fn status(target: &TargetArguments) -> Exit {
+    let timeout = target.connection.timeout;
     let mut exit = Exit::Ok;
-    let connection_exit = ask(&target.node, &target.way, async |node, peer| {
+    let connection_exit = with_guest(&target.node, &target.connection, async |node, peer| {
         match node.call::<Vec<Term>>(peer, (MODULE, "status"), ()).timeout(timeout).await {
             Ok(topologies) if topologies.is_empty() => print("no topologies"),
             Ok(topologies) => topologies.iter().flat_map(lines).for_each(|line| print(&line)),
             Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => {
                 eprintln!("{}", explain_missing_status(node, peer, timeout).await?);
-                exit = Exit::Remote;
+                exit = Exit::Failure;
             }
             Err(error) => return Err(error),
         }

@@ -5,11 +5,11 @@ use beamline_doctor::Options;
 use beamline_web::{Recording, Web};
 
 use super::arguments::DashboardArguments;
+use super::client::start_client;
 use super::doctor::cookies;
 use super::exit::{Exit, fail};
-use super::nodes::named_or_here;
-use super::site::Prepared;
-use super::visit::start_client;
+use super::site::SiteServer;
+use super::targets::resolve_targets;
 
 /// Serves the dashboard until Ctrl-C.
 pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
@@ -20,16 +20,16 @@ pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
 }
 
 async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
-    let prepared = Prepared::new(&arguments.site).await?;
-    let epmd_port = arguments.visit.ports.epmd_port.unwrap_or(DEFAULT_PORT);
-    let targets = named_or_here(&arguments.nodes, &arguments.visit.ports, "dashboard")
+    let server = SiteServer::new(&arguments.site).await?;
+    let epmd_port = arguments.client.ports.epmd_port.unwrap_or(DEFAULT_PORT);
+    let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard")
         .await
         .map_err(|error| fail(&error, error.exit_code()))?;
     // Start recording first, because the node registers its metrics when it starts.
     let recording = Recording::begin().map_err(|error| fail(&error, Exit::Config))?;
-    let mut doctor = Options::new(cookies(&arguments.visit.cookie));
-    (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.visit.ports.peer_port);
-    let node = start_client(arguments.visit, &targets, "dashboard").await?;
+    let mut doctor = Options::new(cookies(&arguments.client.cookie));
+    (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.client.ports.peer_port);
+    let node = start_client(arguments.client, &targets, "dashboard").await?;
     let mut web = targets.into_iter().fold(Web::new(&node), Web::target);
     web = web.doctor(doctor).metrics(move || recording.render());
     if arguments.reveal {
@@ -38,7 +38,7 @@ async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
     if arguments.allow_destructive {
         web = web.allow_destructive();
     }
-    let served = prepared.serve(web, "dashboard").await;
+    let served = server.serve(web, "dashboard").await;
     node.stop().await;
     served
 }

@@ -7,19 +7,19 @@ use beamline::cluster::Topologies;
 use beamline::flags::{cookie, short_host};
 use beamline::node::epmd::DEFAULT_PORT;
 use beamline::node::{ErrorChain, NodeName};
-use beamline_doctor::render::{self, Look};
-use beamline_doctor::{Code, Cookies, Examination, Options, Selection, Source, Summary};
+use beamline_doctor::render::{self, TextStyle};
+use beamline_doctor::{Code, CookieSource, Cookies, Examination, Options, Selection, Summary};
 
-use super::arguments::{CookieArguments, Doctor, PortArguments, ReportForm};
+use super::arguments::{CookieArguments, DoctorArguments, PortArguments, ReportFormat};
 use super::exit::{Exit, fail};
-use super::nodes::{Unknown, named_or_here, with_host};
-use super::remote::{print, write};
+use super::output::{print, write};
+use super::targets::{TargetError, resolve_targets, with_host};
 
 /// The delay between attempts with `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the checks and prints the report.
-pub(crate) async fn run(arguments: Box<Doctor>) -> Exit {
+pub(crate) async fn run(arguments: Box<DoctorArguments>) -> Exit {
     if let Some(id) = &arguments.explain {
         return explain(id);
     }
@@ -32,32 +32,35 @@ pub(crate) async fn run(arguments: Box<Doctor>) -> Exit {
     let epmd_port = arguments.ports.epmd_port.unwrap_or(DEFAULT_PORT);
     let options = match options(&arguments, epmd_port) {
         Ok(options) => options,
-        Err(problem) => {
-            eprintln!("{problem}");
+        Err(error) => {
+            eprintln!("{error}");
             return Exit::Usage;
         }
     };
     let examinations = match examine_with_retries(options, &arguments).await {
         Ok(examinations) => examinations,
         Err(error) => {
-            return fail(&error, if matches!(error, Unknown::Name(_)) { Exit::Usage } else { Exit::Unfinished });
+            return fail(&error, if matches!(error, TargetError::Name(_)) { Exit::Usage } else { Exit::Unfinished });
         }
     };
     let report = match arguments.output {
-        ReportForm::Text => render::text(&examinations, text_style(&arguments)),
-        ReportForm::Short => render::short(&examinations),
-        ReportForm::Json => render::json(&examinations),
+        ReportFormat::Text => render::text(&examinations, text_style(&arguments)),
+        ReportFormat::Short => render::short(&examinations),
+        ReportFormat::Json => render::json(&examinations),
     };
     write(&report);
     match Summary::of(&examinations).exit_code() {
         0 => Exit::Ok,
-        1 => Exit::Remote,
+        1 => Exit::Failure,
         _ => Exit::Unfinished,
     }
 }
 
 /// Runs the checks once or, with `--wait`, until they pass or the time runs out.
-async fn examine_with_retries(mut options: Options, arguments: &Doctor) -> Result<Vec<Examination>, Unknown> {
+async fn examine_with_retries(
+    mut options: Options,
+    arguments: &DoctorArguments,
+) -> Result<Vec<Examination>, TargetError> {
     let (started, wait) = (Instant::now(), arguments.wait.unwrap_or_default());
     let show_progress = std::io::stderr().is_terminal();
     let mut attempt = 1;
@@ -68,7 +71,7 @@ async fn examine_with_retries(mut options: Options, arguments: &Doctor) -> Resul
                 summary if summary.exit_code() == 0 => None,
                 summary => Some(format!("{} errors", summary.errors)),
             },
-            Err(Unknown::Name(_)) => None,
+            Err(TargetError::Name(_)) => None,
             Err(_) => Some("no local nodes found yet".to_owned()),
         };
         let remaining = wait.saturating_sub(started.elapsed());
@@ -89,8 +92,12 @@ async fn examine_with_retries(mut options: Options, arguments: &Doctor) -> Resul
 }
 
 /// Checks the named nodes, or all local nodes. The list is resolved on every attempt, because it can change.
-async fn examine(options: &mut Options, names: &[String], ports: &PortArguments) -> Result<Vec<Examination>, Unknown> {
-    let nodes = named_or_here(names, ports, "doctor").await?;
+async fn examine(
+    options: &mut Options,
+    names: &[String],
+    ports: &PortArguments,
+) -> Result<Vec<Examination>, TargetError> {
+    let nodes = resolve_targets(names, ports, "doctor").await?;
     // Local nodes may belong to different clusters.
     options.together = if names.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
     let doctor = beamline_doctor::Doctor::new(options.clone());
@@ -101,7 +108,7 @@ async fn examine(options: &mut Options, names: &[String], ports: &PortArguments)
     Ok(examinations)
 }
 
-fn options(arguments: &Doctor, epmd_port: u16) -> Result<Options, String> {
+fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, String> {
     let mut options = Options::new(cookies(&arguments.cookie));
     options.own = local_name(arguments)?;
     options.epmd_port = epmd_port;
@@ -120,7 +127,7 @@ fn options(arguments: &Doctor, epmd_port: u16) -> Result<Options, String> {
 }
 
 /// Returns the node name from `--name` or `--sname`.
-fn local_name(arguments: &Doctor) -> Result<Option<NodeName>, String> {
+fn local_name(arguments: &DoctorArguments) -> Result<Option<NodeName>, String> {
     match (&arguments.name, &arguments.sname) {
         (Some(name), _) if !name.contains('@') => Err(format!("--name {name} has no host; use {name}@HOST")),
         (Some(name), _) => with_host(name, "").map(Some),
@@ -144,23 +151,23 @@ pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
     cookies.chosen = given.is_some() || file.is_some();
     match found.next() {
         Some((place, Ok(cookie))) => {
-            let source = Source::new(place, cookie);
+            let source = CookieSource::new(place, cookie);
             cookies.used = Some(if given.is_some() { source.in_the_open() } else { source });
         }
         Some((_, Err(error))) => cookies.refused = Some(ErrorChain(&error).to_string()),
         None => {}
     }
-    let others = found.filter_map(|(place, cookie)| Some(Source::new(place, cookie.ok()?)));
+    let others = found.filter_map(|(place, cookie)| Some(CookieSource::new(place, cookie.ok()?)));
     cookies.ignored = others.collect();
     cookies
 }
 
 /// Chooses colours and symbols from the flags and the terminal's capabilities.
-fn text_style(arguments: &Doctor) -> Look {
+fn text_style(arguments: &DoctorArguments) -> TextStyle {
     let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
     let color = set("CLICOLOR_FORCE") || (std::io::stdout().is_terminal() && !dumb && !set("NO_COLOR"));
-    Look::PLAIN.color(color).ascii(arguments.ascii || dumb).verbose(arguments.verbose)
+    TextStyle::PLAIN.color(color).ascii(arguments.ascii || dumb).verbose(arguments.verbose)
 }
 
 fn explain(id: &str) -> Exit {

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::arguments::{EnvArguments, EnvFormat};
 use super::exit::{Exit, fail};
-use super::remote::{print_json, write};
+use super::output::{print_json, write};
 
 /// One setting, such as the tick time.
 #[derive(Serialize)]

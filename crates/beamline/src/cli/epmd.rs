@@ -11,7 +11,7 @@ use beamline::node::ErrorChain;
 use beamline::node::epmd::{Client, DEFAULT_PORT, EpmdError, Name, Server, ServerOptions, parse_addresses};
 
 use super::exit::Exit;
-use super::remote::print;
+use super::output::print;
 use super::start::interrupted;
 
 const USAGE: &str = "\
@@ -100,8 +100,8 @@ fn addresses(option: &str, text: Option<String>) -> Result<Option<Vec<IpAddr>>, 
 pub(crate) async fn run(arguments: &[String]) -> Exit {
     let options = match parse(arguments, |name| std::env::var(name).ok()) {
         Ok(options) => options,
-        Err(problem) => {
-            eprintln!("{problem}\n\n{USAGE}");
+        Err(error) => {
+            eprintln!("{error}\n\n{USAGE}");
             return Exit::Usage;
         }
     };
@@ -121,11 +121,11 @@ pub(crate) async fn run(arguments: &[String]) -> Exit {
         Ok(()) => Exit::Ok,
         Err(EpmdError::KillRefused { .. }) => {
             print("Killing not allowed - living nodes in database.");
-            Exit::Remote
+            Exit::Failure
         }
         Err(error) => {
             eprintln!("epmd: {}", ErrorChain(&error));
-            Exit::Remote
+            Exit::Failure
         }
     }
 }
@@ -172,11 +172,11 @@ async fn stop(client: &Client, name: &str) -> Exit {
         Ok(false) => print("NOEXIST"),
         Err(EpmdError::Closed { address }) => {
             eprintln!("epmd: the server at {address} refused -stop; restart it with -relaxed_command_check");
-            return Exit::Remote;
+            return Exit::Failure;
         }
         Err(error) => {
             eprintln!("epmd: {}", ErrorChain(&error));
-            return Exit::Remote;
+            return Exit::Failure;
         }
     }
     Exit::Ok
@@ -238,8 +238,8 @@ mod tests {
         for (line, words) in
             [("-port", "needs a value"), ("-port x", "a number"), ("--names", "--names"), ("-address home", "home")]
         {
-            let problem = options(line).unwrap_err();
-            assert!(problem.contains(words), "{problem}");
+            let error = options(line).unwrap_err();
+            assert!(error.contains(words), "{error}");
         }
     }
 }

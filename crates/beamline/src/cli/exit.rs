@@ -11,7 +11,7 @@ pub(crate) enum Exit {
     /// The command succeeded.
     Ok = 0,
     /// The remote function raised an exception, a request was refused, or a check found errors.
-    Remote = 1,
+    Failure = 1,
     /// The arguments are invalid.
     Usage = 2,
     /// The doctor could not finish.

@@ -1,6 +1,8 @@
 //! The `beamline` program, with one module per command. Results go to stdout and diagnostics go to stderr.
 
 mod arguments;
+#[cfg(feature = "cli")]
+mod client;
 mod cluster;
 #[cfg(feature = "cli")]
 mod dashboard;
@@ -9,20 +11,19 @@ mod env;
 mod epmd;
 mod exit;
 mod k8s;
-mod nodes;
+mod node;
 #[cfg(feature = "cli")]
 mod notebook;
 #[cfg(feature = "cli")]
 mod observer;
-mod plain;
+mod output;
 mod remote;
 mod rpc;
 mod shell;
 #[cfg(feature = "cli")]
 mod site;
 mod start;
-#[cfg(feature = "cli")]
-mod visit;
+mod targets;
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -71,7 +72,7 @@ pub(crate) async fn main() -> ExitCode {
         Command::Dashboard(arguments) => dashboard::run(*arguments).await,
         #[cfg(feature = "cli")]
         Command::Notebook(arguments) => notebook::notebook(*arguments).await,
-        Command::Node(arguments) => plain::run(arguments).await,
+        Command::Node(arguments) => node::run(arguments).await,
     };
     exit.into()
 }

@@ -8,12 +8,12 @@ use beamline_observe::trouble::Trouble;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
-use super::arguments::{VisitArguments, time};
+use super::arguments::{ClientArguments, parse_duration};
+use super::client::start_client;
 use super::exit::{Exit, fail};
-use super::nodes::named_or_here;
-use super::remote::write;
+use super::output::write;
 use super::start::interrupted;
-use super::visit::start_client;
+use super::targets::resolve_targets;
 
 const OBSERVER_HELP: &str = "\
 The observer loads no code into the nodes. Press ? to see the key bindings.
@@ -40,12 +40,12 @@ pub(crate) struct ObserverArguments {
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     nodes: Vec<String>,
     #[command(flatten)]
-    visit: VisitArguments,
+    client: ClientArguments,
     /// View to show first
     #[arg(long, value_name = "VIEW", default_value = View::default().name(), value_parser = view_parser())]
     view: View,
     /// Refresh interval, such as 500ms or 5s
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     interval: Duration,
     /// Print this view once and exit
     #[arg(long, value_name = "VIEW", conflicts_with = "view", value_parser = view_parser())]
@@ -80,11 +80,11 @@ fn view_parser() -> impl TypedValueParser<Value = View> {
 
 /// Runs the observer until the user quits.
 pub(crate) async fn run(arguments: ObserverArguments) -> Exit {
-    let targets = match named_or_here(&arguments.nodes, &arguments.visit.ports, "observer").await {
+    let targets = match resolve_targets(&arguments.nodes, &arguments.client.ports, "observer").await {
         Ok(targets) => targets,
         Err(error) => return fail(&error, error.exit_code()),
     };
-    let node = match start_client(arguments.visit, &targets, "observer").await {
+    let node = match start_client(arguments.client, &targets, "observer").await {
         Ok(node) => node,
         Err(exit) => return exit,
     };
@@ -133,7 +133,7 @@ async fn once(observer: &Observer, output: OutputFormat) -> Exit {
                 Trouble::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
                 Trouble::Unreachable { .. } | Trouble::Lost { .. } => Exit::Unreachable,
                 Trouble::Late { .. } => Exit::Timeout,
-                _ => Exit::Remote,
+                _ => Exit::Failure,
             }
         }
     }

@@ -2,24 +2,22 @@
 //!
 //! These commands connect as a guest, with a name that the target assigns, and disconnect after the reply.
 
-use std::io::Write;
-
 use beamline::flags::short_host;
 use beamline::node::{CallError, Cause, ErrorChain, Limits, Node, StartError};
 use beamline::proto::NodeName;
 use beamline::term::Atom;
-use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
-use super::arguments::{Target, Way, tool_flags};
+use super::arguments::{ConnectArguments, TargetArguments, tool_flags};
 use super::exit::{Exit, fail};
-use super::nodes::{full_name, with_host};
-use super::start::failed;
+use super::output::print;
+use super::start::report_call_error;
+use super::targets::{full_name, with_host};
 
 /// Runs `beamline nodes NODE`.
-pub(crate) async fn nodes(target: &Target) -> Exit {
-    ask(&target.node, &target.way, async |node, peer| {
-        let names: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(target.way.timeout).await?;
+pub(crate) async fn nodes(target: &TargetArguments) -> Exit {
+    with_guest(&target.node, &target.connection, async |node, peer| {
+        let names: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(target.connection.timeout).await?;
         names.iter().for_each(|name| print(name.as_str()));
         Ok(())
     })
@@ -27,8 +25,8 @@ pub(crate) async fn nodes(target: &Target) -> Exit {
 }
 
 /// Runs `beamline ping NODE`.
-pub(crate) async fn ping(target: &Target) -> Exit {
-    let exit = ask(&target.node, &target.way, async |node, peer| {
+pub(crate) async fn ping(target: &TargetArguments) -> Exit {
+    let exit = with_guest(&target.node, &target.connection, async |node, peer| {
         node.ping(peer).await?;
         print("pong");
         Ok(())
@@ -40,60 +38,37 @@ pub(crate) async fn ping(target: &Target) -> Exit {
     exit
 }
 
-/// Writes a line to stdout.
-pub(super) fn print(line: &str) {
-    write(&format!("{line}\n"));
-}
-
-/// Writes a value to stdout as one line of JSON.
-pub(super) fn print_json(value: &impl Serialize) {
-    print(&serde_json::to_string(value).expect("output types serialise to JSON"));
-}
-
-/// Writes to stdout. A closed pipe (`| head`) is ignored. Any other error exits with status 1, so that truncated output
-/// is not mistaken for success.
-pub(super) fn write(text: &str) {
-    let mut out = std::io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            eprintln!("cannot write to stdout: {error}");
-            std::process::exit(1);
-        }
-        _ => {}
-    }
-}
-
 /// Connects to `target` as a guest, runs `request`, and prints any error.
-pub(super) async fn ask<F>(target: &str, way: &Way, request: F) -> Exit
+pub(super) async fn with_guest<F>(target: &str, connection: &ConnectArguments, request: F) -> Exit
 where
     F: AsyncFnOnce(&Node, &NodeName) -> Result<(), CallError>,
 {
     // `--timeout` covers everything, including resolving the name and connecting.
-    let deadline = Instant::now() + way.timeout;
+    let deadline = Instant::now() + connection.timeout;
     // If resolving uses up the time, the timeout message still needs a node name.
-    let found = timeout_at(deadline, full_name(target, &way.ports)).await;
+    let found = timeout_at(deadline, full_name(target, &connection.ports)).await;
     let peer = match found.unwrap_or_else(|_| with_host(target, &short_host())) {
         Ok(peer) => peer,
-        Err(problem) => {
-            eprintln!("{problem}");
+        Err(error) => {
+            eprintln!("{error}");
             return Exit::Usage;
         }
     };
     let mut limits = Limits::default();
     // Let a slow connection step time out before the overall deadline, so that the error can name the step.
-    limits.setup_time = limits.setup_time.min(way.timeout * 4 / 5);
-    let builder = match tool_flags(&way.cookie, &way.ports).guest(&peer) {
+    limits.setup_time = limits.setup_time.min(connection.timeout * 4 / 5);
+    let builder = match tool_flags(&connection.cookie, &connection.ports).guest(&peer) {
         Ok(builder) => builder.limits(limits),
         Err(error) => return fail(&error, Exit::Config),
     };
     let timed_out = |_| {
-        let after = way.timeout;
+        let after = connection.timeout;
         eprintln!("no reply from {peer} within {after:?}; increase --timeout, or run: beamline doctor {peer}");
         Exit::Timeout
     };
     let node = match timeout_at(deadline, builder.start()).await {
         Ok(Ok(node)) => node,
-        Ok(Err(StartError::Guest(error))) => return failed(&CallError::Connect(error)),
+        Ok(Err(StartError::Guest(error))) => return report_call_error(&CallError::Connect(error)),
         Ok(Err(error)) => return fail(&error, Exit::Config),
         Err(elapsed) => return timed_out(elapsed),
     };
@@ -101,13 +76,13 @@ where
     node.stop().await;
     match result {
         Ok(Ok(())) => Exit::Ok,
-        Ok(Err(error)) => failed(&error),
+        Ok(Err(error)) => report_call_error(&error),
         Err(elapsed) => timed_out(elapsed),
     }
 }
 
 /// Formats a failed call. Exceptions are formatted as Elixir prints them.
-pub(super) fn told(error: &CallError) -> String {
+pub(super) fn format_call_error(error: &CallError) -> String {
     let reason = match error {
         CallError::Raised { reason, .. } => reason,
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
@@ -128,7 +103,7 @@ pub(super) fn told(error: &CallError) -> String {
     }
 }
 
-pub(super) fn exit_of(error: &CallError) -> Exit {
+pub(super) fn call_exit_code(error: &CallError) -> Exit {
     match error {
         CallError::Connect(error) => match error.cause() {
             Cause::Cookie { .. } => Exit::Cookie,
@@ -137,6 +112,6 @@ pub(super) fn exit_of(error: &CallError) -> Exit {
         },
         CallError::NodeDown { .. } => Exit::Unreachable,
         CallError::Timeout { .. } | CallError::NotSent { .. } => Exit::Timeout,
-        _ => Exit::Remote,
+        _ => Exit::Failure,
     }
 }

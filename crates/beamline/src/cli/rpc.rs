@@ -13,15 +13,16 @@ use serde_json::value::RawValue;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::arguments::{Rpc, Written};
+use super::arguments::{RpcArguments, ValueFormat};
 use super::exit::{Exit, fail};
-use super::remote::{ask, exit_of, print, print_json, told};
+use super::output::{print, print_json};
+use super::remote::{call_exit_code, format_call_error, with_guest};
 
 /// The target that selects every node in a cluster.
 const ALL_NODES: &str = "@all";
 
 /// Runs `beamline rpc NODE EXPR`.
-pub(crate) async fn rpc(rpc: Rpc) -> Exit {
+pub(crate) async fn rpc(rpc: RpcArguments) -> Exit {
     let expression = match &rpc.expression {
         Some(expression) => expression.clone(),
         None if rpc.node.contains('(') => {
@@ -40,22 +41,19 @@ pub(crate) async fn rpc(rpc: Rpc) -> Exit {
         return fail(&error, Exit::Usage);
     }
     let oneshot = Oneshot::new(&expression).format(match rpc.output {
-        Written::Elixir => Format::Elixir,
-        Written::Erlang => Format::Erlang,
-        Written::Json => Format::Json,
+        ValueFormat::Elixir => Format::Elixir,
+        ValueFormat::Erlang => Format::Erlang,
+        ValueFormat::Json => Format::Json,
     });
     if rpc.node == ALL_NODES {
         return run_on_all(&rpc, oneshot.one_line()).await;
     }
     let mut exit = Exit::Ok;
-    let connection_exit = ask(&rpc.node, &rpc.way, async |node, peer| {
-        match oneshot.evaluate(node, peer, rpc.way.timeout).await {
+    let connection_exit = with_guest(&rpc.node, &rpc.connection, async |node, peer| {
+        match oneshot.evaluate(node, peer, rpc.connection.timeout).await {
             Ok(value) => print(&value),
             Err(OneshotError::Call(error)) => return Err(error),
-            Err(error) => {
-                exit = evaluation_exit(&error);
-                eprintln!("{}", ErrorChain(&error));
-            }
+            Err(error) => exit = fail(&error, evaluation_exit(&error)),
         }
         Ok(())
     })
@@ -65,16 +63,16 @@ pub(crate) async fn rpc(rpc: Rpc) -> Exit {
 
 /// Evaluates on all nodes concurrently and prints one line per node, sorted by name. The first failure in that order
 /// determines the exit code.
-async fn run_on_all(rpc: &Rpc, oneshot: Oneshot) -> Exit {
+async fn run_on_all(rpc: &RpcArguments, oneshot: Oneshot) -> Exit {
     let Some(via) = &rpc.via else {
         eprintln!("{ALL_NODES} needs a node to list the cluster's members; pass --via NODE or set BEAMLINE_NODE");
         return Exit::Usage;
     };
-    let timeout = rpc.way.timeout;
+    let timeout = rpc.connection.timeout;
     // Stop just before the overall deadline, to leave time to print the replies that did arrive.
     let deadline = Instant::now() + timeout - timeout / 20;
     let mut exit = Exit::Ok;
-    let connection_exit = ask(via, &rpc.way, async |node, peer| {
+    let connection_exit = with_guest(via, &rpc.connection, async |node, peer| {
         let connected: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(timeout).await?;
         let connected = connected.iter().filter_map(|name| NodeName::from_atom(name).ok());
         let timed_out = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: timeout }.into());
@@ -107,15 +105,15 @@ async fn evaluate(node: Node, peer: NodeName, oneshot: Oneshot, timeout: Duratio
     (peer, result)
 }
 
-fn print_result(peer: &NodeName, result: &Evaluation, output: Written) {
+fn print_result(peer: &NodeName, result: &Evaluation, output: ValueFormat) {
     let failure = |error: &OneshotError| match error {
-        OneshotError::Call(error) => told(error),
+        OneshotError::Call(error) => format_call_error(error),
         error => ErrorChain(error).to_string(),
     };
     let node = peer.as_str();
     match (result, output) {
-        (Ok(value), Written::Json) => print_json(&JsonLine::value(node, value)),
-        (Err(error), Written::Json) => print_json(&JsonLine::Error { node, error: failure(error) }),
+        (Ok(value), ValueFormat::Json) => print_json(&JsonLine::value(node, value)),
+        (Err(error), ValueFormat::Json) => print_json(&JsonLine::Error { node, error: failure(error) }),
         (Ok(value), _) => print(&format!("{peer}: {value}")),
         (Err(error), _) => failure(error).lines().for_each(|line| eprintln!("{peer}: {line}")),
     }
@@ -142,8 +140,8 @@ impl<'a> JsonLine<'a> {
 fn evaluation_exit(error: &OneshotError) -> Exit {
     match error {
         OneshotError::Wrong(_) => Exit::Usage,
-        OneshotError::Call(error) => exit_of(error),
-        _ => Exit::Remote,
+        OneshotError::Call(error) => call_exit_code(error),
+        _ => Exit::Failure,
     }
 }
 

@@ -7,8 +7,8 @@ use beamline_console::{Shell, ShellError};
 
 use super::arguments::ShellArguments;
 use super::exit::{Exit, fail};
-use super::nodes::full_name;
-use super::start::{failed, start};
+use super::start::{report_call_error, start};
+use super::targets::full_name;
 
 /// Runs the shell until Ctrl-D.
 pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
@@ -16,8 +16,8 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
     if let Some(name) = &arguments.remsh {
         match full_name(name, &arguments.ports).await {
             Ok(name) => target = Some(name),
-            Err(problem) => {
-                eprintln!("{problem}");
+            Err(error) => {
+                eprintln!("{error}");
                 return Exit::Usage;
             }
         }
@@ -58,7 +58,7 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
     node.stop().await;
     match result {
         Ok(()) => Exit::Ok,
-        Err(ShellError::Call(error)) => failed(&error),
+        Err(ShellError::Call(error)) => report_call_error(&error),
         Err(error @ ShellError::Lost(_)) => fail(&error, Exit::Unreachable),
         Err(error) => fail(&error, Exit::Config),
     }

@@ -4,22 +4,22 @@ use beamline::flags::FlagError;
 use beamline::node::{CallError, Node, NodeBuilder, StartError};
 
 use super::exit::{Exit, fail};
-use super::remote::{exit_of, told};
+use super::remote::{call_exit_code, format_call_error};
 
 /// Starts the node. On failure, prints the error and returns the exit code.
 pub(crate) async fn start(builder: Result<NodeBuilder, FlagError>) -> Result<Node, Exit> {
     let builder = builder.map_err(|error| fail(&error, Exit::Config))?;
     match builder.start().await {
         Ok(node) => Ok(node),
-        Err(StartError::Guest(error)) => Err(failed(&CallError::Connect(error))),
+        Err(StartError::Guest(error)) => Err(report_call_error(&CallError::Connect(error))),
         Err(error) => Err(fail(&error, Exit::Config)),
     }
 }
 
 /// Prints a failed call's error and returns the matching exit code.
-pub(crate) fn failed(error: &CallError) -> Exit {
-    eprintln!("{}", told(error));
-    exit_of(error)
+pub(crate) fn report_call_error(error: &CallError) -> Exit {
+    eprintln!("{}", format_call_error(error));
+    call_exit_code(error)
 }
 
 /// Waits for Ctrl-C or SIGTERM.

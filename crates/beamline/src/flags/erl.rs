@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::ops::{Deref, DerefMut};
 use std::str::FromStr;
 
+use beamline_node::ErrorChain;
 use beamline_node::environment::ErlFlagError;
 use clap::builder::{TypedValueParser, ValueParser, ValueParserFactory};
 use clap::error::ErrorKind;
@@ -64,6 +65,6 @@ impl TypedValueParser for ErlFlagsParser {
                 .with_cmd(command)
         };
         let text = value.to_str().ok_or_else(|| invalid("not valid UTF-8".to_owned()))?;
-        text.parse().map_err(|error: ErlFlagError| invalid(error.to_string()))
+        text.parse().map_err(|error: ErlFlagError| invalid(ErrorChain(&error).to_string()))
     }
 }

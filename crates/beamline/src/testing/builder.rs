@@ -8,13 +8,13 @@ use beamline_proto::NodeName;
 
 use super::cluster::LocalCluster;
 use super::error::{BoxError, Error};
-use super::member::{Member, Recipe};
-use super::network::{Network, OUTSIDE};
+use super::member::{Launcher, Member};
+use super::network::{CLIENT, Network};
 use super::program::Program;
-use super::started::{Start, Started};
+use super::started::{StartFn, Started};
 
 /// The default time limit for a node to start, and for a program to exit after SIGTERM.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The host part of every node name.
 const HOST: &str = "127.0.0.1";
@@ -24,13 +24,13 @@ const HOST: &str = "127.0.0.1";
 pub struct Builder {
     groups: Vec<Group>,
     discovery: bool,
-    patience: Duration,
+    timeout: Duration,
 }
 
 struct Group {
     base: String,
     count: usize,
-    recipe: Recipe,
+    launcher: Launcher,
 }
 
 impl fmt::Debug for Builder {
@@ -42,7 +42,7 @@ impl fmt::Debug for Builder {
 
 impl Builder {
     pub(super) fn new() -> Builder {
-        Builder { groups: Vec::new(), discovery: true, patience: PATIENCE }
+        Builder { groups: Vec::new(), discovery: true, timeout: DEFAULT_TIMEOUT }
     }
 
     /// Adds `count` in-process nodes, named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on.
@@ -66,13 +66,13 @@ impl Builder {
         S: Into<Started>,
         E: Into<BoxError>,
     {
-        self.groups.push(Group { base: base.to_owned(), count, recipe: Recipe::Node(Start::new(start)) });
+        self.groups.push(Group { base: base.to_owned(), count, launcher: Launcher::Node(StartFn::new(start)) });
         self
     }
 
     /// Adds `count` child processes, with nodes named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on.
     pub fn programs(mut self, base: &str, count: usize, program: Program) -> Builder {
-        self.groups.push(Group { base: base.to_owned(), count, recipe: Recipe::Program(program) });
+        self.groups.push(Group { base: base.to_owned(), count, launcher: Launcher::Program(program) });
         self
     }
 
@@ -86,8 +86,8 @@ impl Builder {
     }
 
     /// Sets the time limit for a node to start, and for a program to exit after SIGTERM. Defaults to 30 seconds.
-    pub fn patience(mut self, patience: Duration) -> Builder {
-        self.patience = patience;
+    pub fn timeout(mut self, timeout: Duration) -> Builder {
+        self.timeout = timeout;
         self
     }
 
@@ -100,7 +100,7 @@ impl Builder {
     pub async fn start(self) -> Result<LocalCluster, Error> {
         let network = Network::new().await.map_err(Error::Listen)?;
         let cookie = format!("{:032x}", rand::random::<u128>());
-        let outside = start_client(&network, &cookie).await?;
+        let client = start_client(&network, &cookie).await?;
         let mut members: Vec<Member> = Vec::new();
         for group in self.groups {
             for number in 1..=group.count {
@@ -108,11 +108,11 @@ impl Builder {
                 if members.iter().any(|member| member.name == name) {
                     return Err(Error::SameName(name));
                 }
-                let place = network.add(Some((&name).into())).await.map_err(Error::Listen)?;
-                members.push(Member::new(name, number, place, group.recipe.clone()));
+                let endpoint = network.add(Some((&name).into())).await.map_err(Error::Listen)?;
+                members.push(Member::new(name, number, endpoint, group.launcher.clone()));
             }
         }
-        let cluster = LocalCluster::new(members, network, outside, cookie, self.discovery, self.patience);
+        let cluster = LocalCluster::new(members, network, client, cookie, self.discovery, self.timeout);
         cluster.start_all().await?;
         Ok(cluster)
     }
@@ -125,7 +125,7 @@ fn name(base: &str, number: usize) -> Result<NodeName, Error> {
 
 /// Starts the hidden client node. It ticks often, so that nodes with a short `net_ticktime` do not disconnect it.
 async fn start_client(network: &Network, cookie: &str) -> Result<Node, Error> {
-    let epmd = Epmd::External(([127, 0, 0, 1], network.epmd_port(OUTSIDE)).into());
+    let epmd = Epmd::External(([127, 0, 0, 1], network.epmd_port(CLIENT)).into());
     let name = format!("outside_{:016x}@{HOST}", rand::random::<u64>());
     let builder = Node::builder(name).cookie(cookie).epmd(epmd).listen(Listen::Off).net_tickintensity(240);
     builder.start().await.map_err(Error::Outside)

@@ -13,24 +13,24 @@ use serde::de::DeserializeOwned;
 
 use super::builder::Builder;
 use super::error::Error;
-use super::life::FLUSH;
-use super::member::{Body, Member};
-use super::network::{Network, OUTSIDE};
+use super::lifecycle::FLUSH_TIMEOUT;
+use super::member::{Member, Runtime};
+use super::network::{CLIENT, Network};
 use super::program::Program;
-use super::which::Which;
+use super::selector::NodeSelector;
 
 /// A cluster of local nodes for use in a test. See the [module documentation](super) for an overview.
 ///
 /// Dropping the cluster stops all of its nodes, even if the test panics.
 pub struct LocalCluster {
     pub(super) members: Vec<Member>,
-    pub(super) outside: Node,
+    pub(super) client: Node,
     pub(super) network: Network,
     pub(super) cookie: String,
     pub(super) discovery: bool,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     /// Whether any method has returned an error.
-    troubled: AtomicBool,
+    had_error: AtomicBool,
 }
 
 impl fmt::Debug for LocalCluster {
@@ -43,12 +43,12 @@ impl LocalCluster {
     pub(super) fn new(
         members: Vec<Member>,
         network: Network,
-        outside: Node,
+        client: Node,
         cookie: String,
         discovery: bool,
-        patience: Duration,
+        timeout: Duration,
     ) -> LocalCluster {
-        LocalCluster { members, outside, network, cookie, discovery, patience, troubled: AtomicBool::new(false) }
+        LocalCluster { members, client, network, cookie, discovery, timeout, had_error: AtomicBool::new(false) }
     }
 
     /// Starts `count` in-process nodes that discover each other, named `BASE1@127.0.0.1` and so on.
@@ -88,8 +88,8 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not in the cluster.
-    pub fn name(&self, which: impl Into<Which>) -> Result<NodeName, Error> {
-        self.member(which).map(|member| member.name.clone())
+    pub fn name(&self, selector: impl Into<NodeSelector>) -> Result<NodeName, Error> {
+        self.member(selector).map(|member| member.name.clone())
     }
 
     /// Returns the cluster's randomly generated cookie.
@@ -100,23 +100,23 @@ impl LocalCluster {
     /// Returns the port of an epmd that lists all nodes. Use it to run tools against the cluster:
     /// `ERL_EPMD_PORT=.. beamline nodes app_a1@127.0.0.1`.
     pub fn epmd_port(&self) -> u16 {
-        self.network.epmd_port(OUTSIDE)
+        self.network.epmd_port(CLIENT)
     }
 
     /// Returns the hidden client node that [`call`](Self::call) uses. Partitions do not affect it.
-    pub fn outside(&self) -> &Node {
-        &self.outside
+    pub fn client(&self) -> &Node {
+        &self.client
     }
 
     /// Returns a handle to an in-process node.
     ///
     /// # Errors
     /// Fails if the node is not running or is a child process.
-    pub fn node(&self, which: impl Into<Which>) -> Result<Node, Error> {
-        let member = self.member(which)?;
-        let runs = member.life().is_some();
-        let error = if runs { Error::NotInProcess } else { Error::NotRunning };
-        member.node().ok_or_else(|| self.trouble(error(member.name.clone())))
+    pub fn node(&self, selector: impl Into<NodeSelector>) -> Result<Node, Error> {
+        let member = self.member(selector)?;
+        let is_running = member.instance().is_some();
+        let error = if is_running { Error::NotInProcess } else { Error::NotRunning };
+        member.node().ok_or_else(|| self.record_error(error(member.name.clone())))
     }
 
     /// Returns a program's stdout and stderr so far. At least the last 256 KiB are kept. In-process nodes have no
@@ -124,12 +124,12 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not in the cluster.
-    pub fn output(&self, which: impl Into<Which>) -> Result<String, Error> {
-        Ok(self.member(which)?.output.text())
+    pub fn output(&self, selector: impl Into<NodeSelector>) -> Result<String, Error> {
+        Ok(self.member(selector)?.output.text())
     }
 
     /// Calls a function on a node from the hidden client node, like `:rpc.call`, with a timeout of 5 seconds. For more
-    /// options, use [`outside`](Self::outside) directly.
+    /// options, use [`client`](Self::client) directly.
     ///
     /// ```
     /// # use beamline::testing::{Error, LocalCluster};
@@ -146,12 +146,12 @@ impl LocalCluster {
     /// Fails if the node is not in the cluster, the call fails, or the reply cannot be decoded as `T`.
     pub async fn call<T: DeserializeOwned + Send + 'static>(
         &self,
-        which: impl Into<Which>,
+        selector: impl Into<NodeSelector>,
         function: impl Into<FunctionName>,
         arguments: impl Serialize,
     ) -> Result<T, Error> {
-        let member = self.member(which)?;
-        self.outside.call(&member.name, function, arguments).await.map_err(|error| self.trouble(error.into()))
+        let member = self.member(selector)?;
+        self.client.call(&member.name, function, arguments).await.map_err(|error| self.record_error(error.into()))
     }
 
     /// Partitions two groups of nodes. Connections between the groups close, and new ones fail until the partition is
@@ -162,7 +162,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if a node is not in the cluster.
-    pub fn partition<A: Into<Which>, B: Into<Which>>(
+    pub fn partition<A: Into<NodeSelector>, B: Into<NodeSelector>>(
         &self,
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
@@ -174,7 +174,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if a node is not in the cluster.
-    pub fn heal<A: Into<Which>, B: Into<Which>>(
+    pub fn heal<A: Into<NodeSelector>, B: Into<NodeSelector>>(
         &self,
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
@@ -187,44 +187,44 @@ impl LocalCluster {
         self.network.heal();
     }
 
-    fn cut<A: Into<Which>, B: Into<Which>>(
+    fn cut<A: Into<NodeSelector>, B: Into<NodeSelector>>(
         &self,
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
         cut: bool,
     ) -> Result<(), Error> {
-        let one = one.into_iter().map(|which| self.member(which)).collect::<Result<Vec<_>, _>>()?;
-        let other = other.into_iter().map(|which| self.member(which)).collect::<Result<Vec<_>, _>>()?;
-        let pairs = one.iter().flat_map(|a| other.iter().map(move |b| (a.place, b.place)));
+        let one = one.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
+        let other = other.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
+        let pairs = one.iter().flat_map(|a| other.iter().map(move |b| (a.endpoint, b.endpoint)));
         pairs.filter(|(a, b)| a != b).for_each(|(a, b)| self.network.cut(a, b, cut));
         Ok(())
     }
 
-    pub(super) fn member(&self, which: impl Into<Which>) -> Result<&Member, Error> {
-        let which = which.into();
+    pub(super) fn member(&self, selector: impl Into<NodeSelector>) -> Result<&Member, Error> {
+        let selector = selector.into();
         let mut members = self.members.iter().enumerate();
-        let found = members.find(|(index, member)| which.is(*index, &member.name));
+        let found = members.find(|(index, member)| selector.matches(*index, &member.name));
         found
             .map(|(_, member)| member)
-            .ok_or_else(|| self.trouble(Error::NoNode { wanted: which.to_string(), there: self.names() }))
+            .ok_or_else(|| self.record_error(Error::NoNode { wanted: selector.to_string(), there: self.names() }))
     }
 
     /// Records that an error occurred, so that program output is printed on drop.
-    pub(super) fn trouble(&self, error: Error) -> Error {
-        self.troubled.store(true, Ordering::Relaxed);
+    pub(super) fn record_error(&self, error: Error) -> Error {
+        self.had_error.store(true, Ordering::Relaxed);
         error
     }
 }
 
 impl Drop for LocalCluster {
     fn drop(&mut self) {
-        let show = thread::panicking() || self.troubled.load(Ordering::Relaxed);
+        let show = thread::panicking() || self.had_error.load(Ordering::Relaxed);
         for member in &self.members {
-            let life = member.life().take();
-            let is_program = matches!(&life, Some(life) if matches!(life.body, Body::Program(_)));
-            drop(life);
+            let instance = member.instance().take();
+            let is_program = matches!(&instance, Some(instance) if matches!(instance.runtime, Runtime::Program(_)));
+            drop(instance);
             if show && is_program {
-                member.output.settle(FLUSH);
+                member.output.wait_until_complete(FLUSH_TIMEOUT);
             }
             let output = member.output.text();
             if show && (is_program || !output.is_empty()) {

@@ -7,57 +7,57 @@ use std::task::{Context, Waker};
 use beamline_node::Node;
 use beamline_proto::NodeName;
 
-use super::network::Place;
-use super::program::{Output, Program, Running};
-use super::started::{Start, Started};
+use super::network::Endpoint;
+use super::program::{ChildProcess, Output, Program};
+use super::started::{StartFn, Started};
 
 /// The program or closure that starts and restarts a node.
 #[derive(Clone)]
-pub(super) enum Recipe {
+pub(super) enum Launcher {
     Program(Program),
-    Node(Start),
+    Node(StartFn),
 }
 
 pub(super) struct Member {
     pub(super) name: NodeName,
     /// The node's position in its group, starting at 1.
     pub(super) number: usize,
-    pub(super) place: Place,
-    pub(super) recipe: Recipe,
+    pub(super) endpoint: Endpoint,
+    pub(super) launcher: Launcher,
     pub(super) output: Output,
-    life: Mutex<Option<Life>>,
+    instance: Mutex<Option<Instance>>,
 }
 
 /// One run of a node, from launch until it is stopped or killed.
-pub(super) struct Life {
-    pub(super) body: Body,
+pub(super) struct Instance {
+    pub(super) runtime: Runtime,
     pub(super) paused: bool,
 }
 
-pub(super) enum Body {
-    Program(Running),
+pub(super) enum Runtime {
+    Program(ChildProcess),
     Node(Started, Option<beamline_cluster::Cluster>),
 }
 
 impl Member {
-    pub(super) fn new(name: NodeName, number: usize, place: Place, recipe: Recipe) -> Member {
-        Member { name, number, place, recipe, output: Output::default(), life: Mutex::default() }
+    pub(super) fn new(name: NodeName, number: usize, endpoint: Endpoint, launcher: Launcher) -> Member {
+        Member { name, number, endpoint, launcher, output: Output::default(), instance: Mutex::default() }
     }
 
-    pub(super) fn life(&self) -> MutexGuard<'_, Option<Life>> {
-        self.life.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn instance(&self) -> MutexGuard<'_, Option<Instance>> {
+        self.instance.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether the node is running and not paused.
-    pub(super) fn is_awake(&self) -> bool {
-        self.runs() && self.life().as_ref().is_some_and(|life| !life.paused)
+    pub(super) fn is_active(&self) -> bool {
+        self.is_running() && self.instance().as_ref().is_some_and(|instance| !instance.paused)
     }
 
     /// Returns whether the node was started and has not stopped since.
-    pub(super) fn runs(&self) -> bool {
-        match self.life().as_mut().map(|life| &mut life.body) {
-            Some(Body::Program(program)) => program.ended().is_none(),
-            Some(Body::Node(started, _)) => {
+    pub(super) fn is_running(&self) -> bool {
+        match self.instance().as_mut().map(|instance| &mut instance.runtime) {
+            Some(Runtime::Program(program)) => program.exit_status().is_none(),
+            Some(Runtime::Node(started, _)) => {
                 let stopped = std::pin::pin!(started.node.stopped());
                 stopped.poll(&mut Context::from_waker(Waker::noop())).is_pending()
             }
@@ -66,18 +66,18 @@ impl Member {
     }
 
     /// Returns the exit status if the node's program has exited by itself.
-    pub(super) fn ended(&self) -> Option<ExitStatus> {
-        match &mut self.life().as_mut()?.body {
-            Body::Program(program) => program.ended(),
-            Body::Node(..) => None,
+    pub(super) fn exit_status(&self) -> Option<ExitStatus> {
+        match &mut self.instance().as_mut()?.runtime {
+            Runtime::Program(program) => program.exit_status(),
+            Runtime::Node(..) => None,
         }
     }
 
     /// Returns the node if it runs in this process.
     pub(super) fn node(&self) -> Option<Node> {
-        match &self.life().as_ref()?.body {
-            Body::Node(started, _) => Some(started.node.clone()),
-            Body::Program(_) => None,
+        match &self.instance().as_ref()?.runtime {
+            Runtime::Node(started, _) => Some(started.node.clone()),
+            Runtime::Program(_) => None,
         }
     }
 }

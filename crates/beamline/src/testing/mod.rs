@@ -64,18 +64,20 @@
 
 mod builder;
 mod cluster;
+mod deprecated;
 mod error;
-mod life;
+mod lifecycle;
 mod member;
 mod network;
 mod program;
+mod selector;
 mod started;
 mod wait;
-mod which;
 
 pub use builder::Builder;
 pub use cluster::LocalCluster;
+pub use deprecated::*;
 pub use error::{BoxError, Error};
 pub use program::Program;
+pub use selector::NodeSelector;
 pub use started::Started;
-pub use which::Which;

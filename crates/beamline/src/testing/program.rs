@@ -98,36 +98,37 @@ impl Program {
     }
 
     /// Spawns the program and starts capturing its output.
-    pub(super) fn run(&self, seat: &Seat) -> Result<Running, Error> {
+    pub(super) fn run(&self, launch_options: &LaunchOptions) -> Result<ChildProcess, Error> {
         let program = find(&self.program)?;
         let mut command = Command::new(&program);
         for variable in NOT_INHERITED {
             command.env_remove(variable);
         }
-        command.env("ERL_EPMD_PORT", seat.epmd_port.to_string());
-        if seat.discovery {
+        command.env("ERL_EPMD_PORT", launch_options.epmd_port.to_string());
+        if launch_options.discovery {
             command.env("LIBCLUSTER_STRATEGY", "local_epmd");
         }
-        command.args(self.arguments.iter().map(|argument| seat.expand(argument)));
-        for (placeholder, flag, value) in
-            [("{name}", "--name", seat.name.as_str()), ("{cookie}", "--cookie", seat.cookie.as_str())]
-        {
+        command.args(self.arguments.iter().map(|argument| launch_options.expand(argument)));
+        for (placeholder, flag, value) in [
+            ("{name}", "--name", launch_options.name.as_str()),
+            ("{cookie}", "--cookie", launch_options.cookie.as_str()),
+        ] {
             let values = self.environment.iter().map(|(_, value)| value);
             if !self.arguments.iter().chain(values).any(|text| text.contains(placeholder)) {
                 command.args([flag, value]);
             }
         }
-        command.envs(self.environment.iter().map(|(variable, value)| (variable, seat.expand(value))));
+        command.envs(self.environment.iter().map(|(variable, value)| (variable, launch_options.expand(value))));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|source| Error::Run { program, source })?;
-        capture(child.stdout.take(), &seat.output);
-        capture(child.stderr.take(), &seat.output);
-        Ok(Running(child))
+        capture(child.stdout.take(), &launch_options.output);
+        capture(child.stderr.take(), &launch_options.output);
+        Ok(ChildProcess(child))
     }
 }
 
 /// The per-node settings for launching a program.
-pub(super) struct Seat {
+pub(super) struct LaunchOptions {
     pub(super) name: NodeName,
     /// The node's position in its group, starting at 1.
     pub(super) number: usize,
@@ -137,7 +138,7 @@ pub(super) struct Seat {
     pub(super) output: Output,
 }
 
-impl Seat {
+impl LaunchOptions {
     fn expand(&self, text: &str) -> String {
         let text = text.replace("{name}", self.name.as_str()).replace("{cookie}", &self.cookie);
         text.replace("{number}", &self.number.to_string())
@@ -178,14 +179,14 @@ impl Output {
     }
 
     /// Returns whether the program has exited and all of its output has been read.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.0.open_pipes.load(Ordering::Acquire) == 0
     }
 
     /// Blocks until the output is complete or `limit` has passed.
-    pub(super) fn settle(&self, limit: Duration) {
+    pub(super) fn wait_until_complete(&self, limit: Duration) {
         let deadline = Instant::now() + limit;
-        while !self.is_whole() && Instant::now() < deadline {
+        while !self.is_complete() && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(5));
         }
     }
@@ -218,17 +219,17 @@ fn capture(pipe: Option<impl Read + Send + 'static>, output: &Output) {
 
 /// A child process that is killed on drop.
 #[derive(Debug)]
-pub(super) struct Running(Child);
+pub(super) struct ChildProcess(Child);
 
-impl Running {
+impl ChildProcess {
     /// Returns the exit status if the process has exited.
-    pub(super) fn ended(&mut self) -> Option<ExitStatus> {
+    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().ok().flatten()
     }
 
     /// Sends a signal. The child has not been reaped at that point, so its pid cannot have been reused.
     pub(super) fn signal(&mut self, signal: Signal) -> io::Result<()> {
-        if self.ended().is_some() {
+        if self.exit_status().is_some() {
             return Err(io::ErrorKind::NotFound.into());
         }
         kill_process(Pid::from_child(&self.0), signal).map_err(io::Error::from)
@@ -242,7 +243,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
         self.kill();
     }

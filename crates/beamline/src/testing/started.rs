@@ -38,17 +38,17 @@ type StartFuture = Pin<Box<dyn Future<Output = Result<Started, BoxError>> + Send
 
 /// A reusable closure that starts an in-process node.
 #[derive(Clone)]
-pub(super) struct Start(Arc<dyn Fn(NodeBuilder) -> StartFuture + Send + Sync>);
+pub(super) struct StartFn(Arc<dyn Fn(NodeBuilder) -> StartFuture + Send + Sync>);
 
-impl Start {
-    pub(super) fn new<F, Fut, S, E>(start: F) -> Start
+impl StartFn {
+    pub(super) fn new<F, Fut, S, E>(start: F) -> StartFn
     where
         F: Fn(NodeBuilder) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<S, E>> + Send + 'static,
         S: Into<Started>,
         E: Into<BoxError>,
     {
-        Start(Arc::new(move |builder| {
+        StartFn(Arc::new(move |builder| {
             let starting = start(builder);
             Box::pin(async move { starting.await.map(Into::into).map_err(Into::into) })
         }))

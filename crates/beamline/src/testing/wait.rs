@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::cluster::LocalCluster;
 use super::error::Error;
 use super::member::Member;
-use super::which::Which;
+use super::selector::NodeSelector;
 
-pub(super) const PAUSE: Duration = Duration::from_millis(20);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time that a node has to reply to one poll.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +31,8 @@ impl LocalCluster {
     /// let cluster = LocalCluster::start("app_a", 2).await?;
     /// cluster
     ///     .wait_for("app_a1 has a peer", Duration::from_secs(20), async || {
-    ///         let peers: Vec<String> = cluster.call(0, ("erlang", "nodes"), ()).await.map_err(|error| error.to_string())?;
+    ///         let reply = cluster.call(0, ("erlang", "nodes"), ()).await;
+    ///         let peers: Vec<String> = reply.map_err(|error| beamline::node::ErrorChain(&error).to_string())?;
     ///         if peers.is_empty() { Err("none yet".to_owned()) } else { Ok(peers) }
     ///     })
     ///     .await?;
@@ -57,9 +58,9 @@ impl LocalCluster {
             }
             if Instant::now() >= end {
                 let last = last.unwrap_or_else(|| "the first poll did not finish".to_owned());
-                return Err(self.trouble(Error::Deadline { what: what.to_owned(), after: deadline, last }));
+                return Err(self.record_error(Error::Deadline { what: what.to_owned(), after: deadline, last }));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -70,7 +71,7 @@ impl LocalCluster {
     pub async fn wait_until_connected(&self, deadline: Duration) -> Result<(), Error> {
         let what = "all running nodes are connected";
         self.wait_for(what, deadline, async || {
-            let active: Vec<&Member> = self.members.iter().filter(|member| member.is_awake()).collect();
+            let active: Vec<&Member> = self.members.iter().filter(|member| member.is_active()).collect();
             let mut mismatches = Vec::new();
             for member in &active {
                 let others = active.iter().map(|other| &other.name).filter(|name| **name != member.name);
@@ -85,13 +86,13 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if a node is not in the cluster. On timeout, returns [`Error::Deadline`] with the node's last peer list.
-    pub async fn wait_until_lists<W: Into<Which>>(
+    pub async fn wait_until_lists<W: Into<NodeSelector>>(
         &self,
-        which: impl Into<Which>,
+        selector: impl Into<NodeSelector>,
         others: impl IntoIterator<Item = W>,
         deadline: Duration,
     ) -> Result<(), Error> {
-        let member = self.member(which)?;
+        let member = self.member(selector)?;
         let others = others.into_iter().map(|other| self.name(other)).collect::<Result<BTreeSet<_>, _>>()?;
         let what = format!("{} lists {}", member.name, format_names(&others));
         self.wait_for(&what, deadline, async || match self.mismatch(member, &others).await {
@@ -105,13 +106,13 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not in the cluster or does not reply.
-    pub async fn list(&self, which: impl Into<Which>) -> Result<Vec<NodeName>, Error> {
-        let peers = self.peers(self.member(which)?).await.map_err(|error| self.trouble(error.into()))?;
+    pub async fn list(&self, selector: impl Into<NodeSelector>) -> Result<Vec<NodeName>, Error> {
+        let peers = self.peers(self.member(selector)?).await.map_err(|error| self.record_error(error.into()))?;
         Ok(peers.into_iter().collect())
     }
 
     async fn peers(&self, member: &Member) -> Result<BTreeSet<NodeName>, CallError> {
-        let nodes: Vec<Atom> = self.outside.call(&member.name, ("erlang", "nodes"), ()).timeout(POLL_TIMEOUT).await?;
+        let nodes: Vec<Atom> = self.client.call(&member.name, ("erlang", "nodes"), ()).timeout(POLL_TIMEOUT).await?;
         Ok(nodes.iter().filter_map(|node| NodeName::from_atom(node).ok()).collect())
     }
 

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::yaml::Place;
+use super::yaml::Location;
 
 /// The severity of a finding. An error prevents nodes from connecting, and a warning might.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Weight {
+pub(super) enum Severity {
     Error,
     Warning,
 }
@@ -41,7 +41,7 @@ pub(super) enum Code {
     /// The container does not declare the distribution port.
     PortNotExposed,
     /// The strategy finds a pod that does not run a node.
-    NoNode,
+    NonNodePod,
     /// A headless service without ports has no SRV records.
     NoPorts,
     /// Gossip needs a network that supports multicast.
@@ -70,7 +70,7 @@ impl Code {
             Self::Namespace => "K11",
             Self::PortNotFixed => "K12",
             Self::PortNotExposed => "K13",
-            Self::NoNode => "K14",
+            Self::NonNodePod => "K14",
             Self::NoPorts => "K15",
             Self::Multicast => "K16",
             Self::Strategy => "K17",
@@ -79,12 +79,12 @@ impl Code {
         }
     }
 
-    pub(super) fn weight(self) -> Weight {
+    pub(super) fn severity(self) -> Severity {
         match self {
-            Self::PortNotFixed | Self::PortNotExposed | Self::NoNode | Self::NoPorts | Self::Multicast => {
-                Weight::Warning
+            Self::PortNotFixed | Self::PortNotExposed | Self::NonNodePod | Self::NoPorts | Self::Multicast => {
+                Severity::Warning
             }
-            _ => Weight::Error,
+            _ => Severity::Error,
         }
     }
 }
@@ -93,43 +93,50 @@ impl Code {
 #[derive(Debug, Clone)]
 pub(super) struct Finding {
     pub(super) code: Code,
-    pub(super) place: Place,
+    pub(super) location: Location,
     /// The name of the affected workload, if any.
     pub(super) workload: Option<String>,
-    pub(super) weight: Weight,
+    pub(super) severity: Severity,
     text: String,
     fix: String,
 }
 
 impl Finding {
-    pub(super) fn new(code: Code, place: &Place, text: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { code, place: place.clone(), workload: None, weight: code.weight(), text: text.into(), fix: fix.into() }
+    pub(super) fn new(code: Code, location: &Location, text: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self {
+            code,
+            location: location.clone(),
+            workload: None,
+            severity: code.severity(),
+            text: text.into(),
+            fix: fix.into(),
+        }
     }
 
     /// Associates the finding with a workload.
-    pub(super) fn about(self, workload: &str) -> Self {
+    pub(super) fn for_workload(self, workload: &str) -> Self {
         Self { workload: Some(workload.to_owned()), ..self }
     }
 
     /// Downgrades the finding to a warning.
     pub(super) fn warning(self) -> Self {
-        Self { weight: Weight::Warning, ..self }
+        Self { severity: Severity::Warning, ..self }
     }
 
     /// Returns the key used to sort findings and remove duplicates.
-    pub(super) fn order(&self) -> (&Place, Code) {
-        (&self.place, self.code)
+    pub(super) fn sort_key(&self) -> (&Location, Code) {
+        (&self.location, self.code)
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let weight = match self.weight {
-            Weight::Error => "error",
-            Weight::Warning => "warning",
+        let severity = match self.severity {
+            Severity::Error => "error",
+            Severity::Warning => "warning",
         };
-        let Self { place, text, fix, .. } = self;
-        writeln!(f, "{}:{}: {weight} {}: {text}", place.file, place.line, self.code.id())?;
+        let Self { location, text, fix, .. } = self;
+        writeln!(f, "{}:{}: {severity} {}: {text}", location.file, location.line, self.code.id())?;
         write!(f, "    fix: {fix}")
     }
 }

@@ -17,11 +17,11 @@ fn article_folder(folder: &str) -> PathBuf {
 
 /// Formats each finding as `code file:line`, without the file's folder.
 fn locations(findings: &[Finding]) -> Vec<String> {
-    let place = |finding: &Finding| {
-        let file = Path::new(&*finding.place.file).file_name().unwrap_or_default().to_string_lossy();
-        format!("{} {file}:{}", finding.code.id(), finding.place.line)
+    let location = |finding: &Finding| {
+        let file = Path::new(&*finding.location.file).file_name().unwrap_or_default().to_string_lossy();
+        format!("{} {file}:{}", finding.code.id(), finding.location.line)
     };
-    findings.iter().map(place).collect()
+    findings.iter().map(location).collect()
 }
 
 #[test]
@@ -66,8 +66,8 @@ fn broken(folder: &str, file: &str, from: &str, to: &str) -> tempfile::TempDir {
 /// Returns each finding's code and the text of the line that it points to.
 fn found(folder: &Path, config: Option<&Path>) -> Vec<(String, String)> {
     let code_and_line = |finding: Finding| {
-        let text = fs::read_to_string(&*finding.place.file).unwrap();
-        let line = text.lines().nth(finding.place.line - 1).unwrap_or_default().trim().to_owned();
+        let text = fs::read_to_string(&*finding.location.file).unwrap();
+        let line = text.lines().nth(finding.location.line - 1).unwrap_or_default().trim().to_owned();
         (finding.code.id().to_owned(), line)
     };
     findings(folder, config).unwrap().into_iter().map(code_and_line).collect()

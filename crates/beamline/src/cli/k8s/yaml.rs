@@ -8,7 +8,7 @@ use saphyr::{LoadableYamlNode, MarkedYamlOwned, ScalarOwned, YamlDataOwned};
 
 /// A line in a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub(super) file: Rc<str>,
     /// The line number, starting at 1.
     pub(super) line: usize,
@@ -17,7 +17,7 @@ pub(super) struct Place {
 /// A YAML value. Numbers and booleans are kept as text, because the key determines their meaning.
 #[derive(Debug, Clone)]
 pub(super) struct Yaml {
-    pub(super) place: Place,
+    pub(super) location: Location,
     value: Value,
 }
 
@@ -113,7 +113,7 @@ fn indent_closing_brackets(text: &str) -> String {
 }
 
 fn convert(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
-    let place = Place { file: file.clone(), line: yaml.span.start.line() };
+    let location = Location { file: file.clone(), line: yaml.span.start.line() };
     let value = match yaml.data {
         YamlDataOwned::Value(scalar) => text(scalar),
         YamlDataOwned::Representation(text, ..) => Value::Text(text),
@@ -123,7 +123,7 @@ fn convert(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
                 let line = key.span.start.line();
                 let mut value = convert(value, file);
                 // A block starts on the line after its key, but findings should point to the key.
-                value.place.line = line;
+                value.location.line = line;
                 (convert(key, file).text().unwrap_or_default().to_owned(), value)
             });
             Value::Map(entries.collect())
@@ -131,7 +131,7 @@ fn convert(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
         YamlDataOwned::Tagged(_, inner) => return convert(*inner, file),
         YamlDataOwned::Alias(_) | YamlDataOwned::BadValue => Value::Null,
     };
-    Yaml { place, value }
+    Yaml { location, value }
 }
 
 fn text(scalar: ScalarOwned) -> Value {

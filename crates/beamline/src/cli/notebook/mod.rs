@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use beamline_web::Web;
 use beamline_web::livemd::Notebook;
 
-use super::arguments::{NotebookArguments, NotebookCommand, Opened};
+use super::arguments::{NotebookArguments, NotebookCommand, ServeArguments};
+use super::client::start_client;
 use super::exit::{Exit, fail};
-use super::nodes::named_or_here;
-use super::site::Prepared;
-use super::visit::start_client;
+use super::site::SiteServer;
+use super::targets::resolve_targets;
 
 /// The error returned when a notebook path cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -30,17 +30,17 @@ pub(crate) async fn notebook(arguments: NotebookArguments) -> Exit {
     if let Some(NotebookCommand::Run(arguments)) = arguments.command {
         return run::run(*arguments).await;
     }
-    match prepare_and_serve(arguments.opened).await {
+    match prepare_and_serve(arguments.serve).await {
         Ok(()) => Exit::Ok,
         Err(exit) => exit,
     }
 }
 
-async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
-    let prepared = Prepared::new(&arguments.site).await?;
+async fn prepare_and_serve(arguments: ServeArguments) -> Result<(), Exit> {
+    let server = SiteServer::new(&arguments.site).await?;
     let (folder, path) = resolve_path(&arguments.path).map_err(|error| fail(&error, Exit::Usage))?;
     let names: Vec<String> = arguments.node.into_iter().filter(|node| !node.is_empty()).collect();
-    let found = named_or_here(&names, &arguments.visit.ports, "notebook").await;
+    let found = resolve_targets(&names, &arguments.client.ports, "notebook").await;
     let (targets, offered) = match (names.is_empty(), found) {
         (false, Ok(targets)) => (targets.clone(), targets),
         (false, Err(error)) => {
@@ -49,14 +49,14 @@ async fn prepare_and_serve(arguments: Opened) -> Result<(), Exit> {
         // No node was given. Offer the local nodes in the browser, but do not require any to be reachable.
         (true, found) => (Vec::new(), found.unwrap_or_default()),
     };
-    let node = start_client(arguments.visit, &targets, "notebook").await?;
+    let node = start_client(arguments.client, &targets, "notebook").await?;
     let web = offered.into_iter().fold(Web::new(&node), Web::target);
     let web = web.notebooks(&folder, &path);
     let mut web = web.map_err(|source| fail(&PathError::Io { action: "read", path: folder, source }, Exit::Config))?;
     if let Some(target) = targets.into_iter().next() {
         web = web.runtime(target);
     }
-    let served = prepared.serve(web, "notebook").await;
+    let served = server.serve(web, "notebook").await;
     node.stop().await;
     served
 }

@@ -6,15 +6,15 @@ use beamline::proto::NodeName;
 use beamline_web::headless::{Report, Run, RunError};
 use beamline_web::livemd::Notebook;
 
-use crate::cli::arguments::{NotebookForm, NotebookRun, tool_flags};
+use crate::cli::arguments::{NotebookFormat, NotebookRunArguments, tool_flags};
+use crate::cli::client::random_cookie;
 use crate::cli::exit::{Exit, fail};
-use crate::cli::nodes::full_name;
-use crate::cli::remote::print;
+use crate::cli::output::print;
 use crate::cli::start::{interrupted, start};
-use crate::cli::visit::new_cookie;
+use crate::cli::targets::full_name;
 
 /// Runs the notebook. Progress goes to stderr, and the final report goes to stdout in the requested format.
-pub(crate) async fn run(arguments: NotebookRun) -> Exit {
+pub(crate) async fn run(arguments: NotebookRunArguments) -> Exit {
     let notebook = match std::fs::read(&arguments.file).map(String::from_utf8) {
         Ok(Ok(text)) => Notebook::read(&text),
         Ok(Err(_)) => return read_failed(&arguments, "the file is not valid UTF-8"),
@@ -27,8 +27,8 @@ pub(crate) async fn run(arguments: NotebookRun) -> Exit {
     if let Some(name) = arguments.node.as_deref().filter(|node| !node.is_empty()) {
         match full_name(name, &arguments.ports).await {
             Ok(name) => target = Some(name),
-            Err(problem) => {
-                eprintln!("{problem}");
+            Err(error) => {
+                eprintln!("{error}");
                 return Exit::Usage;
             }
         }
@@ -41,20 +41,20 @@ pub(crate) async fn run(arguments: NotebookRun) -> Exit {
         exit = run_on(&node, target, notebook, &arguments) => exit,
         () = interrupted() => {
             eprintln!("interrupted: stopped the running cells");
-            Exit::Remote
+            Exit::Failure
         }
     };
     node.stop().await;
     exit
 }
 
-fn read_failed(arguments: &NotebookRun, problem: &str) -> Exit {
-    eprintln!("cannot read {}: {problem}", arguments.file.display());
+fn read_failed(arguments: &NotebookRunArguments, error: &str) -> Exit {
+    eprintln!("cannot read {}: {error}", arguments.file.display());
     Exit::Usage
 }
 
 /// Starts a guest of the target node, or a standalone node if no target is given.
-async fn start_client(arguments: &NotebookRun, target: Option<&NodeName>) -> Result<Node, Exit> {
+async fn start_client(arguments: &NotebookRunArguments, target: Option<&NodeName>) -> Result<Node, Exit> {
     let flags = tool_flags(&arguments.cookie, &arguments.ports);
     start(match target {
         Some(target) => flags.guest(target),
@@ -67,12 +67,12 @@ async fn start_client(arguments: &NotebookRun, target: Option<&NodeName>) -> Res
 fn standalone_builder(mut flags: NodeFlags) -> Result<NodeBuilder, FlagError> {
     flags.name = Some(format!("notebook-{:08x}@127.0.0.1", rand::random::<u32>()));
     // Without the user's cookie, the node cannot connect anywhere, so a random one will do.
-    flags.cookie = Some(flags.find_cookie().unwrap_or_else(|_| new_cookie()));
+    flags.cookie = Some(flags.find_cookie().unwrap_or_else(|_| random_cookie()));
     let epmd = Epmd::on_port(flags.epmd_port());
     flags.builder().map(|builder| builder.listen(Listen::Off).epmd(epmd))
 }
 
-async fn run_on(node: &Node, target: Option<NodeName>, notebook: Notebook, arguments: &NotebookRun) -> Exit {
+async fn run_on(node: &Node, target: Option<NodeName>, notebook: Notebook, arguments: &NotebookRunArguments) -> Exit {
     let mut run = Run::new(node, notebook);
     if let Some(target) = target {
         run = run.at(target);
@@ -93,7 +93,7 @@ async fn run_on(node: &Node, target: Option<NodeName>, notebook: Notebook, argum
     }
 }
 
-fn print_report(report: Report, format: Option<NotebookForm>) -> Exit {
+fn print_report(report: Report, format: Option<NotebookFormat>) -> Exit {
     eprintln!("{}", report.summary());
     if let Some(reason) = report.lost() {
         eprintln!("{reason}");
@@ -105,12 +105,12 @@ fn print_report(report: Report, format: Option<NotebookForm>) -> Exit {
         }
         () if report.lost().is_some() => Exit::Unreachable,
         () if report.is_success() => Exit::Ok,
-        () => Exit::Remote,
+        () => Exit::Failure,
     };
     match format {
-        Some(NotebookForm::Livemd) => print(report.livemd().trim_end_matches('\n')),
-        Some(NotebookForm::Json) => print(&report.json()),
-        Some(NotebookForm::Junit) => print(report.junit().trim_end_matches('\n')),
+        Some(NotebookFormat::Livemd) => print(report.livemd().trim_end_matches('\n')),
+        Some(NotebookFormat::Json) => print(&report.json()),
+        Some(NotebookFormat::Junit) => print(report.junit().trim_end_matches('\n')),
         None => {}
     }
     exit

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::visit::VisitArguments;
+use crate::cli::client::ClientArguments;
 
 const DASHBOARD_HELP: &str = "\
 The dashboard prints a sign-in link that contains an access token. To use a
@@ -32,7 +32,7 @@ pub(crate) struct DashboardArguments {
     #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
-    pub(crate) visit: VisitArguments,
+    pub(crate) client: ClientArguments,
     #[command(flatten)]
     pub(crate) site: SiteArguments,
     /// Also show process messages, dictionaries and state, which may contain secrets

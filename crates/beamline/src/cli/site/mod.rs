@@ -1,7 +1,7 @@
 //! The web server setup shared by `beamline dashboard` and `beamline notebook`: listener, authentication and shutdown.
 
 pub(super) mod arguments;
-mod files;
+mod secrets;
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,9 +12,9 @@ use tokio::net::TcpListener;
 
 use crate::cli::arguments::SiteArguments;
 use crate::cli::exit::{Exit, fail};
-use crate::cli::remote::print;
+use crate::cli::output::print;
 use crate::cli::start::interrupted;
-use files::{FileError, TokenFiles};
+use secrets::{FileError, TokenFiles};
 
 /// The error returned when the web server cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -37,14 +37,14 @@ fn advice(error: &io::Error, address: SocketAddr) -> String {
 }
 
 /// A bound listener and its credentials, set up before the node starts.
-pub(super) struct Prepared<'a> {
+pub(super) struct SiteServer<'a> {
     arguments: &'a SiteArguments,
     listener: TcpListener,
     password: Option<Password>,
     token: Option<Token>,
 }
 
-impl<'a> Prepared<'a> {
+impl<'a> SiteServer<'a> {
     /// Loads the credentials and binds the listener. On failure, prints the error and returns the exit code.
     pub(super) async fn new(arguments: &'a SiteArguments) -> Result<Self, Exit> {
         Self::read(arguments).await.map_err(|error| {
@@ -53,8 +53,8 @@ impl<'a> Prepared<'a> {
     }
 
     async fn read(arguments: &'a SiteArguments) -> Result<Self, SetupError> {
-        let password = files::password(|name| std::env::var(name).ok())?;
-        let token = arguments.token_file.as_deref().map(files::kept_token).transpose()?;
+        let password = secrets::password(|name| std::env::var(name).ok())?;
+        let token = arguments.token_file.as_deref().map(secrets::load_or_create_token).transpose()?;
         let address = arguments.listen;
         if !address.ip().is_loopback() && password.is_none() && !arguments.insecure_listen {
             return Err(ServeError::Exposed(address).into());

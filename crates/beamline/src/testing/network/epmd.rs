@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{Place, Shared};
+use super::{Endpoint, Shared};
 
 /// The time that a client has to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,12 +20,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const NAME_TAKEN: u8 = 1;
 
 /// Serves requests until the network is dropped.
-pub(super) async fn serve(door: TcpListener, place: Place, shared: Arc<Shared>) {
+pub(super) async fn serve(listener: TcpListener, endpoint: Endpoint, shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = door.accept() => match accepted {
-                Ok((stream, _)) => drop(connections.spawn(handle_request(stream, place, Arc::clone(&shared)))),
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => drop(connections.spawn(handle_request(stream, endpoint, Arc::clone(&shared)))),
                 // Probably out of file descriptors. Wait for other connections to close.
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             },
@@ -34,16 +34,16 @@ pub(super) async fn serve(door: TcpListener, place: Place, shared: Arc<Shared>) 
     }
 }
 
-async fn handle_request(mut stream: TcpStream, place: Place, shared: Arc<Shared>) {
+async fn handle_request(mut stream: TcpStream, endpoint: Endpoint, shared: Arc<Shared>) {
     let Ok(Some(request)) = timeout(REQUEST_TIMEOUT, read(&mut stream)).await else { return };
     let reply = match request {
-        Request::Alive2(info) => return register(stream, info, place, &shared).await,
+        Request::Alive2(info) => return register(stream, info, endpoint, &shared).await,
         Request::PortPlease2(name) => {
-            encode_port(shared.state().seen_from(place).iter().find(|info| info.name == name))
+            encode_port(shared.state().visible_from(endpoint).iter().find(|info| info.name == name))
         }
         Request::Names => {
             let state = shared.state();
-            encode_names(state.places[place].epmd_port, &state.seen_from(place))
+            encode_names(state.endpoints[endpoint].epmd_port, &state.visible_from(endpoint))
         }
         // Nodes do not need the administrative requests.
         _ => return,
@@ -55,9 +55,9 @@ async fn handle_request(mut stream: TcpStream, place: Place, shared: Arc<Shared>
 }
 
 /// Registers the name until the connection closes.
-async fn register(mut stream: TcpStream, info: NodeInfo, place: Place, shared: &Shared) {
+async fn register(mut stream: TcpStream, info: NodeInfo, endpoint: Endpoint, shared: &Shared) {
     let highest = info.highest;
-    let registered = Registration::new(info, place, shared);
+    let registered = Registration::new(info, endpoint, shared);
     let reply = match &registered {
         Some(_) => Alive::Registered { creation: rand::random_range(4..=u32::MAX) },
         None => Alive::Refused { result: NAME_TAKEN },
@@ -71,28 +71,28 @@ async fn register(mut stream: TcpStream, info: NodeInfo, place: Place, shared: &
 struct Registration<'a> {
     name: Name,
     number: u64,
-    place: Place,
+    endpoint: Endpoint,
     shared: &'a Shared,
 }
 
 impl<'a> Registration<'a> {
-    fn new(info: NodeInfo, place: Place, shared: &'a Shared) -> Option<Registration<'a>> {
+    fn new(info: NodeInfo, endpoint: Endpoint, shared: &'a Shared) -> Option<Registration<'a>> {
         let mut state = shared.state();
-        if state.seen_from(place).iter().any(|other| other.name == info.name) {
+        if state.visible_from(endpoint).iter().any(|other| other.name == info.name) {
             return None;
         }
         state.registrations += 1;
         let (name, number) = (info.name.clone(), state.registrations);
-        state.places[place].registered.insert(name.clone(), (number, info));
+        state.endpoints[endpoint].registered.insert(name.clone(), (number, info));
         drop(state);
-        Some(Registration { name, number, place, shared })
+        Some(Registration { name, number, endpoint, shared })
     }
 }
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
         let mut state = self.shared.state();
-        let registered = &mut state.places[self.place].registered;
+        let registered = &mut state.endpoints[self.endpoint].registered;
         if registered.get(&self.name).is_some_and(|(number, _)| *number == self.number) {
             registered.remove(&self.name);
         }

@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Mode, Place, Shared};
+use super::{Endpoint, Mode, Shared};
 
 /// Accepts connections until the network is dropped.
-pub(super) async fn serve(door: TcpListener, to: Place, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
+pub(super) async fn serve(listener: TcpListener, to: Endpoint, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = door.accept() => match accepted {
+            accepted = listener.accept() => match accepted {
                 Ok((inbound, _)) => drop(connections.spawn(connection(inbound, to, mode.clone(), Arc::clone(&shared)))),
                 // Probably out of file descriptors. Wait for other connections to close.
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
@@ -28,7 +28,7 @@ pub(super) async fn serve(door: TcpListener, to: Place, mode: watch::Receiver<Mo
 }
 
 /// Relays one connection until either side closes it or the link is cut.
-async fn connection(inbound: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
+async fn connection(inbound: TcpStream, to: Endpoint, mode: watch::Receiver<Mode>, shared: Arc<Shared>) {
     let mut cut = mode.clone();
     tokio::select! {
         // Check for a cut first, so that held data is discarded.
@@ -39,7 +39,7 @@ async fn connection(inbound: TcpStream, to: Place, mode: watch::Receiver<Mode>, 
     }
 }
 
-async fn relay(inbound: TcpStream, to: Place, mode: watch::Receiver<Mode>, shared: &Shared) -> io::Result<()> {
+async fn relay(inbound: TcpStream, to: Endpoint, mode: watch::Receiver<Mode>, shared: &Shared) -> io::Result<()> {
     let port = shared.state().port_of(to).ok_or(io::ErrorKind::ConnectionRefused)?;
     let outbound = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
     inbound.set_nodelay(true)?;

@@ -18,10 +18,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The index of a node or the client in the network.
-pub(super) type Place = usize;
+pub(super) type Endpoint = usize;
 
 /// The endpoint of the test's client node.
-pub(super) const OUTSIDE: Place = 0;
+pub(super) const CLIENT: Endpoint = 0;
 
 /// The state of the link between two endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,16 +44,16 @@ struct Shared(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    places: Vec<PlaceState>,
+    endpoints: Vec<EndpointState>,
     /// The relays, keyed by connecting and accepting endpoint.
-    links: HashMap<(Place, Place), Link>,
+    links: HashMap<(Endpoint, Endpoint), Link>,
     /// The partitioned pairs, with the lower index first.
-    cuts: HashSet<(Place, Place)>,
+    cuts: HashSet<(Endpoint, Endpoint)>,
     registrations: u64,
 }
 
 #[derive(Default)]
-struct PlaceState {
+struct EndpointState {
     /// The node's name, or `None` for the client.
     name: Option<Name>,
     epmd_port: u16,
@@ -77,28 +77,28 @@ impl Network {
     }
 
     /// Adds an endpoint for the named node.
-    pub(super) async fn add(&self, name: Option<Name>) -> io::Result<Place> {
-        let (door, epmd_port) = listen().await?;
-        let place = {
+    pub(super) async fn add(&self, name: Option<Name>) -> io::Result<Endpoint> {
+        let (listener, epmd_port) = listen().await?;
+        let endpoint = {
             let mut state = self.shared.state();
-            state.places.push(PlaceState { name, epmd_port, ..PlaceState::default() });
-            state.places.len() - 1
+            state.endpoints.push(EndpointState { name, epmd_port, ..EndpointState::default() });
+            state.endpoints.len() - 1
         };
-        self.spawn(epmd::serve(door, place, Arc::clone(&self.shared)));
-        for other in 0..place {
-            self.link(other, place).await?;
-            if other != OUTSIDE {
-                self.link(place, other).await?;
+        self.spawn(epmd::serve(listener, endpoint, Arc::clone(&self.shared)));
+        for other in 0..endpoint {
+            self.link(other, endpoint).await?;
+            if other != CLIENT {
+                self.link(endpoint, other).await?;
             }
         }
-        Ok(place)
+        Ok(endpoint)
     }
 
-    async fn link(&self, from: Place, to: Place) -> io::Result<()> {
-        let (door, port) = listen().await?;
+    async fn link(&self, from: Endpoint, to: Endpoint) -> io::Result<()> {
+        let (listener, port) = listen().await?;
         let (mode, mode_receiver) = watch::channel(Mode::Open);
         self.shared.state().links.insert((from, to), Link { port, mode });
-        self.spawn(link::serve(door, to, mode_receiver, Arc::clone(&self.shared)));
+        self.spawn(link::serve(listener, to, mode_receiver, Arc::clone(&self.shared)));
         Ok(())
     }
 
@@ -106,16 +106,16 @@ impl Network {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(task);
     }
 
-    pub(super) fn epmd_port(&self, place: Place) -> u16 {
-        self.shared.state().places[place].epmd_port
+    pub(super) fn epmd_port(&self, endpoint: Endpoint) -> u16 {
+        self.shared.state().endpoints[endpoint].epmd_port
     }
 
-    pub(super) fn is_registered(&self, place: Place) -> bool {
-        self.shared.state().port_of(place).is_some()
+    pub(super) fn is_registered(&self, endpoint: Endpoint) -> bool {
+        self.shared.state().port_of(endpoint).is_some()
     }
 
     /// Cuts or heals a pair.
-    pub(super) fn cut(&self, one: Place, other: Place, cut: bool) {
+    pub(super) fn cut(&self, one: Endpoint, other: Endpoint, cut: bool) {
         let mut state = self.shared.state();
         let pair = (one.min(other), one.max(other));
         if cut {
@@ -134,16 +134,16 @@ impl Network {
     }
 
     /// Holds or releases all traffic to and from an endpoint.
-    pub(super) fn hold(&self, place: Place, held: bool) {
+    pub(super) fn hold(&self, endpoint: Endpoint, held: bool) {
         let mut state = self.shared.state();
-        state.places[place].held = held;
+        state.endpoints[endpoint].held = held;
         state.update_links();
     }
 
     /// Cuts or restores all of an endpoint's links, including the one from the client.
-    pub(super) fn cut_off(&self, place: Place, isolated: bool) {
+    pub(super) fn isolate(&self, endpoint: Endpoint, isolated: bool) {
         let mut state = self.shared.state();
-        state.places[place].isolated = isolated;
+        state.endpoints[endpoint].isolated = isolated;
         state.update_links();
     }
 }
@@ -155,11 +155,13 @@ impl Shared {
 }
 
 impl State {
-    fn mode(&self, from: Place, to: Place) -> Mode {
-        let any = |predicate: fn(&PlaceState) -> bool| [from, to].iter().any(|place| predicate(&self.places[*place]));
-        if self.cuts.contains(&(from.min(to), from.max(to))) || any(|place| place.isolated) {
+    fn mode(&self, from: Endpoint, to: Endpoint) -> Mode {
+        let any = |predicate: fn(&EndpointState) -> bool| {
+            [from, to].iter().any(|endpoint| predicate(&self.endpoints[*endpoint]))
+        };
+        if self.cuts.contains(&(from.min(to), from.max(to))) || any(|endpoint| endpoint.isolated) {
             Mode::Cut
-        } else if any(|place| place.held) {
+        } else if any(|endpoint| endpoint.held) {
             Mode::Held
         } else {
             Mode::Open
@@ -175,16 +177,16 @@ impl State {
     }
 
     /// Returns the real port of the endpoint's node.
-    fn port_of(&self, place: Place) -> Option<u16> {
-        let place = self.places.get(place)?;
-        place.registered.get(place.name.as_ref()?).map(|(_, info)| info.port)
+    fn port_of(&self, endpoint: Endpoint) -> Option<u16> {
+        let endpoint = self.endpoints.get(endpoint)?;
+        endpoint.registered.get(endpoint.name.as_ref()?).map(|(_, info)| info.port)
     }
 
     /// Returns the nodes that an endpoint's epmd lists: local ones with their real ports, and others with relay ports.
-    fn seen_from(&self, from: Place) -> Vec<NodeInfo> {
-        let own = self.places[from].registered.values().map(|(_, info)| info.clone());
-        let others = self.places.iter().enumerate().filter(|(to, _)| *to != from).filter_map(|(to, place)| {
-            let (_, info) = place.registered.get(place.name.as_ref()?)?;
+    fn visible_from(&self, from: Endpoint) -> Vec<NodeInfo> {
+        let own = self.endpoints[from].registered.values().map(|(_, info)| info.clone());
+        let others = self.endpoints.iter().enumerate().filter(|(to, _)| *to != from).filter_map(|(to, endpoint)| {
+            let (_, info) = endpoint.registered.get(endpoint.name.as_ref()?)?;
             let link = self.links.get(&(from, to))?;
             Some(NodeInfo { port: link.port, ..info.clone() })
         });
@@ -193,7 +195,7 @@ impl State {
 }
 
 async fn listen() -> io::Result<(TcpListener, u16)> {
-    let door = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
-    let port = door.local_addr()?.port();
-    Ok((door, port))
+    let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
+    let port = listener.local_addr()?.port();
+    Ok((listener, port))
 }

@@ -1,10 +1,10 @@
 //! Checks that selectors match pod labels.
 
 use crate::cli::k8s::finding::{Code, Finding};
-use crate::cli::k8s::object::{Folder, Workload, selects, shown};
+use crate::cli::k8s::resource::{Manifests, Workload, format_labels, selects};
 
-pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
-    for workload in &folder.workloads {
+pub(super) fn check(manifests: &Manifests, findings: &mut Vec<Finding>) {
+    for workload in &manifests.workloads {
         let Some(selector) = &workload.selector else { continue };
         let pod_labels = &workload.labels.value;
         if !selects(&selector.value, pod_labels) {
@@ -12,17 +12,17 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
                 "{} {} selects {}, but its pods are labelled {}, so the API will reject it",
                 workload.kind,
                 workload.name,
-                shown(&selector.value),
-                shown(pod_labels)
+                format_labels(&selector.value),
+                format_labels(pod_labels)
             );
             findings.push(Finding::new(
                 Code::OwnSelector,
-                &selector.place,
+                &selector.location,
                 text,
-                format!("add {} to spec.template.metadata.labels", shown(&selector.value)),
+                format!("add {} to spec.template.metadata.labels", format_labels(&selector.value)),
             ));
         }
-        let overlaps = folder.workloads.iter().find(|other| {
+        let overlaps = manifests.workloads.iter().find(|other| {
             other.name != workload.name
                 && other.namespace == workload.namespace
                 && other.selector.is_some()
@@ -38,7 +38,7 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
                 "{} {} selects {}, which also matches the pods of {} {}",
                 workload.kind,
                 workload.name,
-                shown(&selector.value),
+                format_labels(&selector.value),
                 other.kind,
                 other.name
             );
@@ -46,13 +46,13 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
                 Some(label) => format!("select a label that is unique to this workload: {label}"),
                 None => "add a unique label to the pods and select it".to_owned(),
             };
-            findings.push(Finding::new(Code::Overlap, &selector.place, text, fix));
+            findings.push(Finding::new(Code::Overlap, &selector.location, text, fix));
         }
     }
-    for service in folder.services.iter().filter(|service| !service.selector.value.is_empty()) {
+    for service in manifests.services.iter().filter(|service| !service.selector.value.is_empty()) {
         let selector = &service.selector;
         let same_namespace = |workload: &&Workload| workload.namespace == service.namespace;
-        if folder
+        if manifests
             .workloads
             .iter()
             .filter(same_namespace)
@@ -60,11 +60,11 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
         {
             continue;
         }
-        let elsewhere = folder.workloads.iter().find(|workload| selects(&selector.value, &workload.labels.value));
+        let elsewhere = manifests.workloads.iter().find(|workload| selects(&selector.value, &workload.labels.value));
         let finding = match elsewhere {
             Some(workload) => Finding::new(
                 Code::Namespace,
-                &service.place,
+                &service.location,
                 format!(
                     "service {} is in namespace {}, but the {} pods that it selects are in {}",
                     service.name, service.namespace, workload.name, workload.namespace
@@ -73,11 +73,11 @@ pub(super) fn check(folder: &Folder, findings: &mut Vec<Finding>) {
             ),
             None => Finding::new(
                 Code::ServiceSelectsNone,
-                &selector.place,
+                &selector.location,
                 format!(
                     "service {} selects {}, which matches no pod in these manifests",
                     service.name,
-                    shown(&selector.value)
+                    format_labels(&selector.value)
                 ),
                 "change the selector or the pod labels so that they match",
             ),

@@ -6,34 +6,34 @@ mod name;
 mod node;
 mod service;
 
+use super::discovery::Discovery;
 use super::finding::Finding;
-use super::object::Folder;
-use super::wanted::Wanted;
+use super::resource::Manifests;
 
 /// Runs every check. If `config` is given, all nodes use those topologies regardless of their environment variables.
-pub(super) fn all(folder: &Folder, config: Option<&[Wanted]>) -> Vec<Finding> {
+pub(super) fn all(manifests: &Manifests, config: Option<&[Discovery]>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    labels::check(folder, &mut findings);
-    service::check(folder, &mut findings);
-    for (workload, node) in folder.nodes() {
+    labels::check(manifests, &mut findings);
+    service::check(manifests, &mut findings);
+    for (workload, node) in manifests.nodes() {
         node::check(workload, node, &mut findings);
-        if !node.is_known() {
+        if !node.has_known_name() {
             continue;
         }
-        name::check(folder, workload, node, &mut findings);
-        let from_env: Vec<Wanted>;
-        let wanted = match config {
+        name::check(manifests, workload, node, &mut findings);
+        let from_env: Vec<Discovery>;
+        let discovery = match config {
             Some(config) => config,
             None => {
                 from_env = node::strategy(workload, node, &mut findings).into_iter().collect();
                 &from_env
             }
         };
-        for wanted in wanted {
-            name::check_wanted(folder, workload, node, wanted, &mut findings);
-            access::check(folder, workload, wanted, &mut findings);
+        for discovery in discovery {
+            name::check_discovery(manifests, workload, node, discovery, &mut findings);
+            access::check(manifests, workload, discovery, &mut findings);
         }
     }
-    node::cookies(folder, &mut findings);
+    node::cookies(manifests, &mut findings);
     findings
 }

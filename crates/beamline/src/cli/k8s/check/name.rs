@@ -1,9 +1,11 @@
 //! Checks node names against the pods' DNS names and against the names that the strategy generates.
 
-use super::service::headless;
+use super::service::check_headless;
+use crate::cli::k8s::discovery::{Discovery, Mode, Strategy, parse_selector};
 use crate::cli::k8s::finding::{Code, Finding};
-use crate::cli::k8s::object::{Folder, Labels, Node, POD_IP, POD_NAME, POD_NAMESPACE, Spot, Workload, selects, shown};
-use crate::cli::k8s::wanted::{Mode, Wanted, Way, equalities};
+use crate::cli::k8s::resource::{
+    Labels, Located, Manifests, NodeContainer, POD_IP, POD_NAME, POD_NAMESPACE, Workload, format_labels, selects,
+};
 
 /// A host of the form POD.SERVICE.NAMESPACE.svc.DOMAIN.
 struct ServiceHost<'n> {
@@ -14,7 +16,7 @@ struct ServiceHost<'n> {
 }
 
 impl<'n> ServiceHost<'n> {
-    fn of(host: &'n str) -> Option<Self> {
+    fn parse(host: &'n str) -> Option<Self> {
         // The pod name placeholder itself contains a dot.
         let (pod, rest) = if let Some(rest) = host.strip_prefix(POD_NAME) {
             (POD_NAME, rest.strip_prefix('.')?)
@@ -28,11 +30,11 @@ impl<'n> ServiceHost<'n> {
 }
 
 /// Checks that the host in the node name resolves to the pod.
-pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings: &mut Vec<Finding>) {
-    let place = &node.name.place;
+pub(super) fn check(manifests: &Manifests, workload: &Workload, node: &NodeContainer, findings: &mut Vec<Finding>) {
+    let location = &node.name.location;
     let host = node.host();
     let mut add = |code, text: String, fix: String| {
-        findings.push(Finding::new(code, place, text, fix).about(&workload.name));
+        findings.push(Finding::new(code, location, text, fix).for_workload(&workload.name));
     };
     if host == POD_IP || host.contains(".pod.") {
         return;
@@ -47,7 +49,7 @@ pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings:
     };
     let domain = format!("{}.{}.svc.cluster.local", service.value, workload.namespace);
     let suggestion = format!("--name {}@$(POD_NAME).{domain}", node.base());
-    let Some(parts) = ServiceHost::of(host) else {
+    let Some(parts) = ServiceHost::parse(host) else {
         add(Code::Host, format!("{host:?} is not the DNS name of a pod of {}", workload.name), suggestion);
         return;
     };
@@ -60,9 +62,9 @@ pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings:
         );
         add(Code::Host, text, suggestion);
         // Either service could be the intended one, so check this one too.
-        let named = Spot { value: parts.service.to_owned(), place: place.clone() };
-        if folder.service(parts.service, &workload.namespace).is_none() {
-            headless(folder, workload, &named, "the node names use it", findings);
+        let named = Located { value: parts.service.to_owned(), location: location.clone() };
+        if manifests.service(parts.service, &workload.namespace).is_none() {
+            check_headless(manifests, workload, &named, "the node names use it", findings);
         }
     } else if parts.namespace != workload.namespace && parts.namespace != POD_NAMESPACE {
         let text = format!(
@@ -74,69 +76,69 @@ pub(super) fn check(folder: &Folder, workload: &Workload, node: &Node, findings:
 }
 
 /// Returns the name of the service that gives the pods their DNS names.
-fn service_of(workload: &Workload) -> Option<&Spot<String>> {
+fn service_of(workload: &Workload) -> Option<&Located<String>> {
     workload.subdomain.as_ref().or(workload.service_name.as_ref().filter(|_| workload.kind == "StatefulSet"))
 }
 
 /// Checks that the strategy finds the pods and generates their actual node names.
-pub(super) fn check_wanted(
-    folder: &Folder,
+pub(super) fn check_discovery(
+    manifests: &Manifests,
     workload: &Workload,
-    node: &Node,
-    wanted: &Wanted,
+    node: &NodeContainer,
+    discovery: &Discovery,
     findings: &mut Vec<Finding>,
 ) {
-    match &wanted.way {
-        Way::Other => {}
-        Way::Gossip => findings.push(
+    match &discovery.strategy {
+        Strategy::Other => {}
+        Strategy::Gossip => findings.push(
             Finding::new(
                 Code::Multicast,
-                &wanted.place,
+                &discovery.location,
                 format!("{} uses multicast gossip, which many Kubernetes networks do not support", workload.name),
                 "use kubernetes or kubernetes.dns; if multicast works, annotate the pods with beamline/checked: K16",
             )
-            .about(&workload.name),
+            .for_workload(&workload.name),
         ),
-        Way::Kubernetes { base, selector, service, mode, cluster_name, .. } => {
+        Strategy::Kubernetes { base, selector, service, mode, cluster_name, .. } => {
             check_basename(workload, node, base, findings);
             check_host_format(workload, node, *mode, findings);
             if *mode == Mode::Hostname {
-                check_service_name(folder, workload, node, service.as_ref(), cluster_name, findings);
+                check_service_name(manifests, workload, node, service.as_ref(), cluster_name, findings);
             }
-            if let Some(labels) = equalities(&selector.value) {
+            if let Some(labels) = parse_selector(&selector.value) {
                 if !selects(&labels, &workload.labels.value) {
                     let text = format!(
                         "the strategy selects {}, which does not match the pods of {}",
                         selector.value, workload.name
                     );
                     let fix = format!("add {} to spec.template.metadata.labels", selector.value);
-                    findings.push(Finding::new(Code::StrategySelectsNone, &workload.labels.place, text, fix));
+                    findings.push(Finding::new(Code::StrategySelectsNone, &workload.labels.location, text, fix));
                 }
-                check_non_node_pods(folder, &labels, "the strategy's selector", base, findings);
+                check_non_node_pods(manifests, &labels, "the strategy's selector", base, findings);
             }
         }
-        Way::Dns { base, service } => {
+        Strategy::Dns { base, service } => {
             check_basename(workload, node, base, findings);
             check_host_format(workload, node, Mode::Ip, findings);
-            check_dns_service(folder, workload, service, base, findings);
+            check_dns_service(manifests, workload, service, base, findings);
         }
-        Way::DnsSrv { base, service, namespace } => {
+        Strategy::DnsSrv { base, service, namespace } => {
             check_basename(workload, node, base, findings);
             check_host_format(workload, node, Mode::Hostname, findings);
-            check_dns_service(folder, workload, service, base, findings);
+            check_dns_service(manifests, workload, service, base, findings);
             if namespace.value != workload.namespace {
                 let text = format!(
                     "the strategy queries namespace {}, but {} is in {}",
                     namespace.value, workload.name, workload.namespace
                 );
                 let fix = format!("namespace = {:?}", workload.namespace);
-                findings.push(Finding::new(Code::Namespace, &namespace.place, text, fix));
+                findings.push(Finding::new(Code::Namespace, &namespace.location, text, fix));
             }
         }
     }
 }
 
-fn check_basename(workload: &Workload, node: &Node, base: &Spot<String>, findings: &mut Vec<Finding>) {
+fn check_basename(workload: &Workload, node: &NodeContainer, base: &Located<String>, findings: &mut Vec<Finding>) {
     if node.base() == base.value {
         return;
     }
@@ -147,7 +149,7 @@ fn check_basename(workload: &Workload, node: &Node, base: &Spot<String>, finding
         base.value
     );
     let fix = format!("--name {}@{}", base.value, manifest_syntax(node.host()));
-    findings.push(Finding::new(Code::BaseName, &node.name.place, text, fix).about(&workload.name));
+    findings.push(Finding::new(Code::BaseName, &node.name.location, text, fix).for_workload(&workload.name));
 }
 
 /// Replaces the placeholders in a host with the variables that a manifest would use.
@@ -155,12 +157,12 @@ fn manifest_syntax(host: &str) -> String {
     host.replace(POD_IP, "$(POD_IP)").replace(POD_NAME, "$(POD_NAME)").replace(POD_NAMESPACE, "$(POD_NAMESPACE)")
 }
 
-fn check_host_format(workload: &Workload, node: &Node, mode: Mode, findings: &mut Vec<Finding>) {
+fn check_host_format(workload: &Workload, node: &NodeContainer, mode: Mode, findings: &mut Vec<Finding>) {
     let host = node.host();
     let (matches, names, suggestion) = match mode {
         Mode::Ip => (host == POD_IP, "IP addresses", format!("{}@$(POD_IP)", node.base())),
         Mode::Hostname => (
-            ServiceHost::of(host).is_some(),
+            ServiceHost::parse(host).is_some(),
             "host names",
             format!("{}@$(POD_NAME).SERVICE.NAMESPACE.svc.cluster.local", node.base()),
         ),
@@ -175,20 +177,20 @@ fn check_host_format(workload: &Workload, node: &Node, mode: Mode, findings: &mu
         manifest_syntax(&node.name.value)
     );
     let fix = if mode == Mode::Dns { suggestion } else { format!("--name {suggestion}") };
-    findings.push(Finding::new(Code::Mode, &node.name.place, text, fix).about(&workload.name));
+    findings.push(Finding::new(Code::Mode, &node.name.location, text, fix).for_workload(&workload.name));
 }
 
 /// Checks that node names use the strategy's service and domain, as mode `hostname` requires.
 fn check_service_name(
-    folder: &Folder,
+    manifests: &Manifests,
     workload: &Workload,
-    node: &Node,
-    service: Option<&Spot<String>>,
+    node: &NodeContainer,
+    service: Option<&Located<String>>,
     cluster_name: &str,
     findings: &mut Vec<Finding>,
 ) {
     let Some(service) = service else { return };
-    headless(folder, workload, service, "the strategy uses it in node names", findings);
+    check_headless(manifests, workload, service, "the strategy uses it in node names", findings);
     if let Some(service_name) = &workload.service_name
         && service_name.value != service.value
     {
@@ -197,52 +199,58 @@ fn check_service_name(
             workload.name, service_name.value, service.value
         );
         findings.push(
-            Finding::new(Code::Host, &service_name.place, text, format!("serviceName: {}", service.value))
-                .about(&workload.name),
+            Finding::new(Code::Host, &service_name.location, text, format!("serviceName: {}", service.value))
+                .for_workload(&workload.name),
         );
     }
     let domain = format!("{cluster_name}.local");
-    if let Some(host) = ServiceHost::of(node.host()).filter(|host| host.domain != domain) {
+    if let Some(host) = ServiceHost::parse(node.host()).filter(|host| host.domain != domain) {
         let text = format!("the node name uses domain {}, but the strategy uses {domain}", host.domain);
         let fix = format!("use --name ..svc.{domain}, or set kubernetes_cluster_name");
-        findings.push(Finding::new(Code::Host, &node.name.place, text, fix).about(&workload.name));
+        findings.push(Finding::new(Code::Host, &node.name.location, text, fix).for_workload(&workload.name));
     }
 }
 
 /// Checks the service that a DNS strategy looks up, and the pods that it selects.
 fn check_dns_service(
-    folder: &Folder,
+    manifests: &Manifests,
     workload: &Workload,
-    service: &Spot<String>,
-    base: &Spot<String>,
+    service: &Located<String>,
+    base: &Located<String>,
     findings: &mut Vec<Finding>,
 ) {
     // A name with dots includes a namespace or is fully qualified.
     let name = service.value.split('.').next().unwrap_or_default();
-    let name = Spot { value: name.to_owned(), place: service.place.clone() };
-    headless(folder, workload, &name, "the strategy looks it up in DNS", findings);
-    if let Some(service) = folder.service(&name.value, &workload.namespace) {
-        check_non_node_pods(folder, &service.selector.value, &format!("the service {}", service.name), base, findings);
+    let name = Located { value: name.to_owned(), location: service.location.clone() };
+    check_headless(manifests, workload, &name, "the strategy looks it up in DNS", findings);
+    if let Some(service) = manifests.service(&name.value, &workload.namespace) {
+        check_non_node_pods(
+            manifests,
+            &service.selector.value,
+            &format!("the service {}", service.name),
+            base,
+            findings,
+        );
     }
 }
 
 /// Reports pods that discovery finds but that do not run a node.
 fn check_non_node_pods(
-    folder: &Folder,
+    manifests: &Manifests,
     selector: &Labels,
     subject: &str,
-    base: &Spot<String>,
+    base: &Located<String>,
     findings: &mut Vec<Finding>,
 ) {
-    for other in folder.workloads.iter().filter(|other| other.node.is_none()) {
+    for other in manifests.workloads.iter().filter(|other| other.node.is_none()) {
         if selects(selector, &other.labels.value) {
             let text = format!(
                 "{subject} also matches {} {}, which does not appear to run a node, so every node will keep trying to \
                  connect to {}@.. there",
                 other.kind, other.name, base.value
             );
-            let fix = format!("remove {} from its labels", shown(selector));
-            findings.push(Finding::new(Code::NoNode, &other.labels.place, text, fix).about(&other.name));
+            let fix = format!("remove {} from its labels", format_labels(selector));
+            findings.push(Finding::new(Code::NonNodePod, &other.labels.location, text, fix).for_workload(&other.name));
         }
     }
 }

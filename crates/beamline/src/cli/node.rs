@@ -4,12 +4,12 @@
 use beamline::cluster::Cluster;
 use beamline::node::NodeEvent;
 
-use super::arguments::Plain;
+use super::arguments::NodeArguments;
 use super::exit::{Exit, fail};
 use super::start::{interrupted, start};
 
 /// Runs the node until Ctrl-C or SIGTERM.
-pub(crate) async fn run(Plain { flags, topologies }: Plain) -> Exit {
+pub(crate) async fn run(NodeArguments { flags, topologies }: NodeArguments) -> Exit {
     let topologies = match topologies.read(&flags) {
         Ok(topologies) => topologies,
         Err(error) => return fail(&error, Exit::Config),

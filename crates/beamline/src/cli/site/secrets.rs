@@ -34,7 +34,7 @@ pub(super) fn password(variable: impl Fn(&str) -> Option<String>) -> Result<Opti
 }
 
 /// Reads the token from a file, or creates the file with a new token.
-pub(super) fn kept_token(path: &Path) -> Result<Token, FileError> {
+pub(super) fn load_or_create_token(path: &Path) -> Result<Token, FileError> {
     let io_error = |source| FileError::File { path: path.to_owned(), source };
     if !path.try_exists().map_err(io_error)? {
         let token = Token::random();
@@ -170,9 +170,9 @@ mod tests {
     fn token_file_is_created_once_and_reused() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
-        let created = kept_token(&path).unwrap();
+        let created = load_or_create_token(&path).unwrap();
         assert_eq!(mode_of(&fs::metadata(&path).unwrap()), 0o600);
-        assert_eq!(kept_token(&path).unwrap().reveal(), created.reveal());
+        assert_eq!(load_or_create_token(&path).unwrap().reveal(), created.reveal());
     }
 
     #[test]

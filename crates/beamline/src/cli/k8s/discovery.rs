@@ -8,28 +8,28 @@ use beamline::cluster::{ConfigError, Topologies};
 use beamline::node::ErrorChain;
 use toml::de::{DeTable, DeValue};
 
-use super::object::{Labels, Spot};
-use super::yaml::Place;
+use super::resource::{Labels, Located};
+use super::yaml::Location;
 
 /// A discovery strategy and the location where it is configured.
 #[derive(Debug, Clone)]
-pub(super) struct Wanted {
-    pub(super) place: Place,
-    pub(super) way: Way,
+pub(super) struct Discovery {
+    pub(super) location: Location,
+    pub(super) strategy: Strategy,
 }
 
 /// A strategy's settings for finding and naming nodes.
 #[derive(Debug, Clone)]
-pub(super) enum Way {
+pub(super) enum Strategy {
     Gossip,
     /// Queries the Kubernetes API.
     Kubernetes {
-        base: Spot<String>,
-        selector: Spot<String>,
+        base: Located<String>,
+        selector: Located<String>,
         /// `None` means the pod's namespace.
-        namespace: Option<Spot<String>>,
+        namespace: Option<Located<String>>,
         /// The service used in node names in mode `hostname`.
-        service: Option<Spot<String>>,
+        service: Option<Located<String>>,
         mode: Mode,
         /// The resource to list: `pods`, `endpoints` or `endpointslices`.
         resource: String,
@@ -37,14 +37,14 @@ pub(super) enum Way {
     },
     /// Looks up the A records of a headless service.
     Dns {
-        base: Spot<String>,
-        service: Spot<String>,
+        base: Located<String>,
+        service: Located<String>,
     },
     /// Looks up the SRV records of a headless service.
     DnsSrv {
-        base: Spot<String>,
-        service: Spot<String>,
-        namespace: Spot<String>,
+        base: Located<String>,
+        service: Located<String>,
+        namespace: Located<String>,
     },
     /// A strategy that is unrelated to Kubernetes.
     Other,
@@ -58,32 +58,32 @@ pub(super) enum Mode {
     Dns,
 }
 
-impl Wanted {
+impl Discovery {
     /// Returns the preset topology for a `LIBCLUSTER_STRATEGY` value, or `None` if the value is unknown.
-    pub(super) fn of_variable(strategy: &Spot<String>) -> Option<Self> {
-        let spot = |value: &str| Spot { value: value.to_owned(), place: strategy.place.clone() };
-        let way = match strategy.value.strip_prefix("Elixir.").unwrap_or(&strategy.value) {
-            "gossip" | "Cluster.Strategy.Gossip" => Way::Gossip,
-            "local_epmd" | "Cluster.Strategy.LocalEpmd" | "dns_cluster" | "DNSCluster" => Way::Other,
-            "kubernetes" | "Cluster.Strategy.Kubernetes" => Way::Kubernetes {
-                base: spot("cluster-app"),
-                selector: spot("cluster=beam"),
+    pub(super) fn from_variable(variable: &Located<String>) -> Option<Self> {
+        let located = |value: &str| Located { value: value.to_owned(), location: variable.location.clone() };
+        let strategy = match variable.value.strip_prefix("Elixir.").unwrap_or(&variable.value) {
+            "gossip" | "Cluster.Strategy.Gossip" => Strategy::Gossip,
+            "local_epmd" | "Cluster.Strategy.LocalEpmd" | "dns_cluster" | "DNSCluster" => Strategy::Other,
+            "kubernetes" | "Cluster.Strategy.Kubernetes" => Strategy::Kubernetes {
+                base: located("cluster-app"),
+                selector: located("cluster=beam"),
                 namespace: None,
-                service: Some(spot("beam-cluster")),
+                service: Some(located("beam-cluster")),
                 mode: Mode::Hostname,
                 resource: "pods".to_owned(),
                 cluster_name: "cluster".to_owned(),
             },
             "kubernetes.dns" | "Cluster.Strategy.Kubernetes.DNS" => {
-                Way::Dns { base: spot("cluster-app"), service: spot("beam-cluster") }
+                Strategy::Dns { base: located("cluster-app"), service: located("beam-cluster") }
             }
             _ => return None,
         };
-        Some(Self { place: strategy.place.clone(), way })
+        Some(Self { location: variable.location.clone(), strategy })
     }
 
     /// Reads the topologies from a configuration file.
-    pub(super) fn of_file(path: &Path) -> Result<Vec<Self>, String> {
+    pub(super) fn from_file(path: &Path) -> Result<Vec<Self>, String> {
         let name = path.display().to_string();
         match Topologies::from_file(path) {
             // A strategy that this build cannot run can still be checked. Any other error is fatal.
@@ -97,10 +97,10 @@ impl Wanted {
             }
         }
         let text = fs::read_to_string(path).map_err(|error| format!("cannot read {name}: {error}"))?;
-        Self::of_toml(&text, &name)
+        Self::from_toml(&text, &name)
     }
 
-    pub(super) fn of_toml(text: &str, name: &str) -> Result<Vec<Self>, String> {
+    pub(super) fn from_toml(text: &str, name: &str) -> Result<Vec<Self>, String> {
         let document = DeTable::parse(text).map_err(|error| format!("{name}: {}", error.message()))?;
         let file = ConfigFile { text, name: name.into() };
         let topologies = document.get_ref().get("topologies").and_then(|topologies| topologies.get_ref().as_table());
@@ -115,24 +115,25 @@ struct ConfigFile<'t> {
 }
 
 impl ConfigFile<'_> {
-    fn place(&self, offset: usize) -> Place {
-        Place { file: self.name.clone(), line: 1 + self.text[..offset].matches('\n').count() }
+    fn location(&self, offset: usize) -> Location {
+        Location { file: self.name.clone(), line: 1 + self.text[..offset].matches('\n').count() }
     }
 
-    fn topology(&self, offset: usize, topology: &DeValue<'_>) -> Option<Wanted> {
+    fn topology(&self, offset: usize, topology: &DeValue<'_>) -> Option<Discovery> {
         let strategy = topology.get("strategy")?.get_ref().as_str()?;
         let config = topology.get("config").map(toml::Spanned::get_ref);
         let optional = |key: &str| {
             let value = config?.get(key)?;
             let text = value.get_ref().as_str()?.to_owned();
-            Some(Spot { value: text, place: self.place(value.span().start) })
+            Some(Located { value: text, location: self.location(value.span().start) })
         };
         // Missing required keys were already reported when the file was loaded.
-        let required = |key| optional(key).unwrap_or_else(|| Spot { value: String::new(), place: self.place(offset) });
-        let text = |key: &str| optional(key).map(|spot| spot.value);
-        let way = match strategy.strip_prefix("Elixir.").unwrap_or(strategy) {
-            "gossip" | "Cluster.Strategy.Gossip" => Way::Gossip,
-            "kubernetes" | "Cluster.Strategy.Kubernetes" => Way::Kubernetes {
+        let required =
+            |key| optional(key).unwrap_or_else(|| Located { value: String::new(), location: self.location(offset) });
+        let text = |key: &str| optional(key).map(|located| located.value);
+        let strategy = match strategy.strip_prefix("Elixir.").unwrap_or(strategy) {
+            "gossip" | "Cluster.Strategy.Gossip" => Strategy::Gossip,
+            "kubernetes" | "Cluster.Strategy.Kubernetes" => Strategy::Kubernetes {
                 base: required("kubernetes_node_basename"),
                 selector: required("kubernetes_selector"),
                 namespace: optional("kubernetes_namespace"),
@@ -146,21 +147,21 @@ impl ConfigFile<'_> {
                 cluster_name: text("kubernetes_cluster_name").unwrap_or_else(|| "cluster".to_owned()),
             },
             "kubernetes.dns" | "Cluster.Strategy.Kubernetes.DNS" => {
-                Way::Dns { base: required("application_name"), service: required("service") }
+                Strategy::Dns { base: required("application_name"), service: required("service") }
             }
-            "kubernetes.dns_srv" | "Cluster.Strategy.Kubernetes.DNSSRV" => Way::DnsSrv {
+            "kubernetes.dns_srv" | "Cluster.Strategy.Kubernetes.DNSSRV" => Strategy::DnsSrv {
                 base: required("application_name"),
                 service: required("service"),
                 namespace: required("namespace"),
             },
-            _ => Way::Other,
+            _ => Strategy::Other,
         };
-        Some(Wanted { place: self.place(offset), way })
+        Some(Discovery { location: self.location(offset), strategy })
     }
 }
 
 /// Parses an equality selector such as `a=b,c=d`. Returns `None` if the selector uses other operators.
-pub(super) fn equalities(selector: &str) -> Option<Labels> {
+pub(super) fn parse_selector(selector: &str) -> Option<Labels> {
     let parts = selector.split(',').map(str::trim).filter(|part| !part.is_empty());
     let pairs = parts.map(|part| {
         let (key, value) = part.split_once("==").or_else(|| part.split_once('='))?;

@@ -4,7 +4,7 @@ use beamline::flags::short_host;
 use beamline::node::Environment;
 use beamline::node::epmd::{DEFAULT_PORT, EpmdError};
 use beamline::proto::NodeName;
-use beamline_doctor::{node_of_this_host, nodes_of_this_host};
+use beamline_doctor::{find_local_node, local_nodes};
 
 use super::arguments::PortArguments;
 #[cfg(feature = "cli")]
@@ -12,7 +12,7 @@ use super::exit::Exit;
 
 /// The error returned when the target nodes cannot be determined.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unknown {
+pub(crate) enum TargetError {
     /// A node name is invalid. Holds the complete message.
     #[error("{0}")]
     Name(String),
@@ -23,30 +23,30 @@ pub(crate) enum Unknown {
 }
 
 #[cfg(feature = "cli")]
-impl Unknown {
+impl TargetError {
     pub(crate) fn exit_code(&self) -> Exit {
-        if matches!(self, Unknown::Name(_)) { Exit::Usage } else { Exit::Unreachable }
+        if matches!(self, TargetError::Name(_)) { Exit::Usage } else { Exit::Unreachable }
     }
 }
 
 /// Resolves the given names, or returns all nodes registered with the local epmd if no names are given.
-pub(crate) async fn named_or_here(
+pub(crate) async fn resolve_targets(
     names: &[String],
     ports: &PortArguments,
     command: &'static str,
-) -> Result<Vec<NodeName>, Unknown> {
+) -> Result<Vec<NodeName>, TargetError> {
     let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
     let mut nodes = Vec::new();
     for name in names.iter().filter(|name| !name.is_empty()) {
-        nodes.push(full_name(name, ports).await.map_err(Unknown::Name)?);
+        nodes.push(full_name(name, ports).await.map_err(TargetError::Name)?);
     }
     if !nodes.is_empty() {
         return Ok(nodes);
     }
-    match nodes_of_this_host(epmd_port).await {
-        Ok(nodes) if nodes.is_empty() => Err(Unknown::NoLocalNodes { port: epmd_port, command }),
+    match local_nodes(epmd_port).await {
+        Ok(nodes) if nodes.is_empty() => Err(TargetError::NoLocalNodes { port: epmd_port, command }),
         Ok(nodes) => Ok(nodes),
-        Err(source) => Err(Unknown::Epmd { source, command }),
+        Err(source) => Err(TargetError::Epmd { source, command }),
     }
 }
 
@@ -59,7 +59,7 @@ pub(crate) async fn full_name(name: &str, ports: &PortArguments) -> Result<NodeN
         let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
         let in_environment = || Environment::read().ok()?.flags().erl_epmd_port;
         let peer_port = ports.peer_port.or_else(in_environment);
-        if let Some(found) = node_of_this_host(name, epmd_port, peer_port).await {
+        if let Some(found) = find_local_node(name, epmd_port, peer_port).await {
             return Ok(found);
         }
     }

@@ -11,17 +11,17 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::LocalCluster;
 use super::error::Error;
-use super::member::{Body, Life, Member, Recipe};
-use super::program::Seat;
-use super::started::{Start, Started};
-use super::wait::PAUSE;
-use super::which::Which;
+use super::member::{Instance, Launcher, Member, Runtime};
+use super::program::LaunchOptions;
+use super::selector::NodeSelector;
+use super::started::{StartFn, Started};
+use super::wait::POLL_INTERVAL;
 
 /// The interval at which in-process nodes poll for peers.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The time limit for reading a program's remaining output after it exits. Its children may keep the pipe open longer.
-pub(super) const FLUSH: Duration = Duration::from_millis(500);
+pub(super) const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The timeout for each call that checks whether a node has started.
 const READY_CALL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,12 +41,12 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is still running or fails to start.
-    pub async fn start_again(&self, which: impl Into<Which>) -> Result<(), Error> {
-        let member = self.member(which)?;
-        if member.runs() {
-            return Err(self.trouble(Error::Running(member.name.clone())));
+    pub async fn start_again(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        let member = self.member(selector)?;
+        if member.is_running() {
+            return Err(self.record_error(Error::Running(member.name.clone())));
         }
-        self.network.cut_off(member.place, false);
+        self.network.isolate(member.endpoint, false);
         self.wait_until_unregistered(member).await;
         self.launch(member).await?;
         self.wait_until_ready(member).await
@@ -58,35 +58,35 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not running, or if the program exits with an error or does not exit within the
-    /// [timeout](super::Builder::patience).
-    pub async fn stop(&self, which: impl Into<Which>) -> Result<(), Error> {
-        let member = self.member(which)?;
-        let life = self.take(member)?;
-        self.network.hold(member.place, false);
-        let stopped = match life.body {
-            Body::Program(mut program) => {
+    /// [timeout](super::Builder::timeout).
+    pub async fn stop(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        let member = self.member(selector)?;
+        let instance = self.take(member)?;
+        self.network.hold(member.endpoint, false);
+        let stopped = match instance.runtime {
+            Runtime::Program(mut program) => {
                 let signalled = program.signal(Signal::TERM);
-                let resumed = if life.paused { program.signal(Signal::CONT) } else { Ok(()) };
-                let ended = self.poll_until(self.patience, || program.ended()).await;
-                match (ended, signalled.and(resumed)) {
+                let resumed = if instance.paused { program.signal(Signal::CONT) } else { Ok(()) };
+                let exit_status = self.poll_until(self.timeout, || program.exit_status()).await;
+                match (exit_status, signalled.and(resumed)) {
                     (Some(status), Ok(())) if status.success() => Ok(()),
                     (Some(status), _) => Err(self.exit_error(member, status).await),
                     (None, Err(source)) => Err(Error::Signal { node: member.name.clone(), source }),
                     (None, Ok(())) => Err(Error::StillRuns {
                         node: member.name.clone(),
-                        after: self.patience,
+                        after: self.timeout,
                         output: member.output.text(),
                     }),
                 }
             }
-            Body::Node(started, cluster) => {
+            Runtime::Node(started, cluster) => {
                 drop(cluster);
                 stop_node(started).await;
                 Ok(())
             }
         };
         self.wait_until_unregistered(member).await;
-        stopped.map_err(|error| self.trouble(error))
+        stopped.map_err(|error| self.record_error(error))
     }
 
     /// Kills a node abruptly. A program receives SIGKILL. An in-process node has its connections cut and is then
@@ -94,18 +94,18 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not running.
-    pub async fn kill(&self, which: impl Into<Which>) -> Result<(), Error> {
-        let member = self.member(which)?;
-        let life = self.take(member)?;
-        match life.body {
-            Body::Program(mut program) => program.kill(),
-            Body::Node(started, cluster) => {
-                self.network.cut_off(member.place, true);
+    pub async fn kill(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        let member = self.member(selector)?;
+        let instance = self.take(member)?;
+        match instance.runtime {
+            Runtime::Program(mut program) => program.kill(),
+            Runtime::Node(started, cluster) => {
+                self.network.isolate(member.endpoint, true);
                 drop(cluster);
                 stop_node(started).await;
             }
         }
-        self.network.hold(member.place, false);
+        self.network.hold(member.endpoint, false);
         self.wait_until_unregistered(member).await;
         Ok(())
     }
@@ -117,66 +117,68 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the node is not running.
-    pub fn pause(&self, which: impl Into<Which>) -> Result<(), Error> {
-        self.set_paused(self.member(which)?, true)
+    pub fn pause(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        self.set_paused(self.member(selector)?, true)
     }
 
     /// Resumes a paused node.
     ///
     /// # Errors
     /// Fails if the node is not running.
-    pub fn resume(&self, which: impl Into<Which>) -> Result<(), Error> {
-        self.set_paused(self.member(which)?, false)
+    pub fn resume(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        self.set_paused(self.member(selector)?, false)
     }
 
     fn set_paused(&self, member: &Member, paused: bool) -> Result<(), Error> {
-        let mut life = member.life();
-        let Some(life) = life.as_mut() else { return Err(self.trouble(Error::NotRunning(member.name.clone()))) };
-        match &mut life.body {
-            Body::Program(program) => {
+        let mut instance = member.instance();
+        let Some(instance) = instance.as_mut() else {
+            return Err(self.record_error(Error::NotRunning(member.name.clone())));
+        };
+        match &mut instance.runtime {
+            Runtime::Program(program) => {
                 let signal = if paused { Signal::STOP } else { Signal::CONT };
-                let failed = |source: io::Error| self.trouble(Error::Signal { node: member.name.clone(), source });
+                let failed = |source: io::Error| self.record_error(Error::Signal { node: member.name.clone(), source });
                 program.signal(signal).map_err(failed)?;
             }
-            Body::Node(..) => self.network.hold(member.place, paused),
+            Runtime::Node(..) => self.network.hold(member.endpoint, paused),
         }
-        life.paused = paused;
+        instance.paused = paused;
         Ok(())
     }
 
     async fn launch(&self, member: &Member) -> Result<(), Error> {
-        let body = match &member.recipe {
-            Recipe::Program(program) => program.run(&self.seat(member)).map(Body::Program),
-            Recipe::Node(start) => self.launch_node(member, start).await,
+        let runtime = match &member.launcher {
+            Launcher::Program(program) => program.run(&self.launch_options(member)).map(Runtime::Program),
+            Launcher::Node(start) => self.launch_node(member, start).await,
         };
-        let body = body.map_err(|error| self.trouble(error))?;
-        *member.life() = Some(Life { body, paused: false });
+        let runtime = runtime.map_err(|error| self.record_error(error))?;
+        *member.instance() = Some(Instance { runtime, paused: false });
         Ok(())
     }
 
-    async fn launch_node(&self, member: &Member, start: &Start) -> Result<Body, Error> {
-        let epmd_port = self.network.epmd_port(member.place);
+    async fn launch_node(&self, member: &Member, start: &StartFn) -> Result<Runtime, Error> {
+        let epmd_port = self.network.epmd_port(member.endpoint);
         let builder = Node::builder(member.name.as_str()).cookie(self.cookie.as_str());
         let builder = builder.epmd(Epmd::External(([127, 0, 0, 1], epmd_port).into()));
         let failed = |source| Error::Start { node: member.name.clone(), source };
         let started = start.run(builder).await.map_err(failed)?;
         if !self.discovery {
-            return Ok(Body::Node(started, None));
+            return Ok(Runtime::Node(started, None));
         }
         let mut strategy = LocalEpmd::default();
         strategy.port = Some(epmd_port);
         strategy.polling_interval = DISCOVERY_INTERVAL;
         let cluster = Cluster::builder(&started.node, Topologies::new()).topology(Topology::new("testing", strategy));
         let cluster = cluster.start().await.map_err(|error| failed(error.into()))?;
-        Ok(Body::Node(started, Some(cluster)))
+        Ok(Runtime::Node(started, Some(cluster)))
     }
 
-    fn seat(&self, member: &Member) -> Seat {
-        Seat {
+    fn launch_options(&self, member: &Member) -> LaunchOptions {
+        LaunchOptions {
             name: member.name.clone(),
             number: member.number,
             cookie: self.cookie.clone(),
-            epmd_port: self.network.epmd_port(member.place),
+            epmd_port: self.network.epmd_port(member.endpoint),
             discovery: self.discovery,
             output: member.output.clone(),
         }
@@ -184,15 +186,15 @@ impl LocalCluster {
 
     /// Waits until the node replies to calls.
     async fn wait_until_ready(&self, member: &Member) -> Result<(), Error> {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.timeout;
         loop {
-            if let Some(status) = member.ended() {
+            if let Some(status) = member.exit_status() {
                 let error = self.exit_error(member, status).await;
-                return Err(self.trouble(error));
+                return Err(self.record_error(error));
             }
-            let last = if self.network.is_registered(member.place) {
+            let last = if self.network.is_registered(member.endpoint) {
                 let alive = self
-                    .outside
+                    .client
                     .call::<bool>(&member.name, ("erlang", "is_alive"), ())
                     .timeout(READY_CALL_TIMEOUT)
                     .await;
@@ -205,32 +207,32 @@ impl LocalCluster {
             };
             if Instant::now() >= deadline {
                 let what = format!("{} replies to calls", member.name);
-                return Err(self.trouble(Error::Deadline { what, after: self.patience, last }));
+                return Err(self.record_error(Error::Deadline { what, after: self.timeout, last }));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn exit_error(&self, member: &Member, status: ExitStatus) -> Error {
-        self.poll_until(FLUSH, || member.output.is_whole().then_some(())).await;
+        self.poll_until(FLUSH_TIMEOUT, || member.output.is_complete().then_some(())).await;
         Error::Ended { node: member.name.clone(), status, output: member.output.text() }
     }
 
-    fn take(&self, member: &Member) -> Result<Life, Error> {
-        let life = member.life().take();
-        life.ok_or_else(|| self.trouble(Error::NotRunning(member.name.clone())))
+    fn take(&self, member: &Member) -> Result<Instance, Error> {
+        let instance = member.instance().take();
+        instance.ok_or_else(|| self.record_error(Error::NotRunning(member.name.clone())))
     }
 
     /// Waits until the node's name is free. This is quick, because a registration ends when its node stops.
     async fn wait_until_unregistered(&self, member: &Member) {
-        self.poll_until(self.patience, || (!self.network.is_registered(member.place)).then_some(())).await;
+        self.poll_until(self.timeout, || (!self.network.is_registered(member.endpoint)).then_some(())).await;
     }
 
     async fn poll_until<T>(&self, limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
         let deadline = Instant::now() + limit;
         loop {
             match poll() {
-                None if Instant::now() < deadline => sleep(PAUSE).await,
+                None if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
                 found => return found,
             }
         }

@@ -8,14 +8,14 @@ use beamline::node::{CallError, Cookie, Epmd, Limits, Listen, Node};
 use beamline::proto::NodeName;
 use clap::Args;
 
-use super::arguments::{CookieArguments, PortArguments, time};
+use super::arguments::{CookieArguments, PortArguments, parse_duration};
 use super::exit::Exit;
-use super::remote::told;
-use super::start::{failed, start};
+use super::remote::format_call_error;
+use super::start::{report_call_error, start};
 
 /// The settings of a tool's client node. By default, the node is hidden and does not listen.
 #[derive(Debug, Args)]
-pub(crate) struct VisitArguments {
+pub(crate) struct ClientArguments {
     /// Name of this tool's node, with a full host name or IP address [default: a random name]
     #[arg(long, value_name = "NAME@HOST")]
     pub(crate) name: Option<String>,
@@ -30,7 +30,7 @@ pub(crate) struct VisitArguments {
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     /// Time limit for the initial connection, such as 500ms, 5s or 1m
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
     pub(crate) timeout: Duration,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct VisitArguments {
 const MAX_MESSAGE_SIZE: usize = 64 << 20;
 
 /// Starts a client node. If targets are given, at least one of them must be reachable.
-pub(super) async fn start_client(arguments: VisitArguments, targets: &[NodeName], tool: &str) -> Result<Node, Exit> {
+pub(super) async fn start_client(arguments: ClientArguments, targets: &[NodeName], tool: &str) -> Result<Node, Exit> {
     let is_long = targets.first().is_none_or(NodeName::is_long);
     let is_nameless = arguments.name.is_none() && arguments.sname.is_none();
     let mut flags = NodeFlags {
@@ -53,7 +53,7 @@ pub(super) async fn start_client(arguments: VisitArguments, targets: &[NodeName]
         peer_port: arguments.ports.peer_port,
     };
     if targets.is_empty() && matches!(flags.find_cookie(), Err(FlagError::Cookie(CookieError::Nowhere(_)))) {
-        flags.cookie = Some(new_cookie());
+        flags.cookie = Some(random_cookie());
     }
     let mut limits = Limits::default();
     limits.max_message = MAX_MESSAGE_SIZE;
@@ -64,30 +64,30 @@ pub(super) async fn start_client(arguments: VisitArguments, targets: &[NodeName]
     }
     let node = start(builder).await?;
     if let Err(error) = connect_to_any(&node, targets, arguments.timeout).await {
-        return Err(failed(&error));
+        return Err(report_call_error(&error));
     }
     Ok(node)
 }
 
 /// Connects to all targets concurrently. Succeeds if any connection does, and prints the errors of the others.
-async fn connect_to_any(node: &Node, targets: &[NodeName], within: Duration) -> Result<(), CallError> {
+async fn connect_to_any(node: &Node, targets: &[NodeName], timeout: Duration) -> Result<(), CallError> {
     let mut attempts = tokio::task::JoinSet::new();
     for target in targets {
         let (node, target) = (node.clone(), target.clone());
         attempts.spawn(async move {
-            match tokio::time::timeout(within, node.connect(&target)).await {
+            match tokio::time::timeout(timeout, node.connect(&target)).await {
                 Ok(connected) => connected.map_err(CallError::Connect),
-                Err(_) => Err(CallError::Timeout { node: target, after: within }),
+                Err(_) => Err(CallError::Timeout { node: target, after: timeout }),
             }
         });
     }
     let mut errors: Vec<CallError> = attempts.join_all().await.into_iter().filter_map(Result::err).collect();
     if errors.len() < targets.len() {
-        errors.iter().for_each(|error| eprintln!("{}", told(error)));
+        errors.iter().for_each(|error| eprintln!("{}", format_call_error(error)));
         return Ok(());
     }
     let last = errors.pop();
-    errors.iter().for_each(|error| eprintln!("{}", told(error)));
+    errors.iter().for_each(|error| eprintln!("{}", format_call_error(error)));
     last.map_or(Ok(()), Err)
 }
 
@@ -100,6 +100,6 @@ fn unique_name(tool: &str, is_long: bool) -> String {
 }
 
 /// Generates a random cookie for a node that does not need to connect to others.
-pub(super) fn new_cookie() -> Cookie {
+pub(super) fn random_cookie() -> Cookie {
     Cookie::from(format!("{:032x}", rand::random::<u128>()).as_str())
 }
