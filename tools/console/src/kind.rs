@@ -1,4 +1,4 @@
-//! What a node is: who evaluates an expression follows from it.
+//! Detects the kind of a node, which determines where expressions are evaluated.
 
 use std::time::Duration;
 
@@ -7,32 +7,33 @@ use beamline_proto::NodeName;
 use beamline_term::inspect::Elixir;
 use beamline_term::{Term, atom};
 
-/// What runs a node.
+/// The runtime of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
-    /// A BEAM with Elixir: it evaluates expressions itself.
+    /// A BEAM with Elixir. It evaluates expressions itself.
     Elixir(Elixir),
-    /// A BEAM without Elixir: expressions are evaluated here, and it is called.
+    /// A BEAM without Elixir. Expressions are evaluated locally, and their calls go to the node.
     Erlang,
-    /// A node of ours: the same.
+    /// A Beamline node. Expressions are evaluated locally, and their calls go to the node.
     Rust,
 }
 
 impl Kind {
-    /// Asks the node.
+    /// Detects the kind of `peer`.
     ///
     /// # Errors
-    /// It cannot be reached.
-    pub async fn of(node: &Node, peer: &NodeName, time: Duration) -> Result<Kind, CallError> {
-        let ask = ("erlang", "system_info");
-        let machine: Result<Term, CallError> = node.call(peer, ask, (atom("machine"),)).timeout(time).await;
+    /// Fails if the peer cannot be reached.
+    pub async fn of(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Kind, CallError> {
+        let function = ("erlang", "system_info");
+        let machine: Result<Term, CallError> = node.call(peer, function, (atom("machine"),)).timeout(timeout).await;
         match machine {
             Ok(machine) if machine.as_list().and_then(|list| list.to_text()).as_deref() == Some("BEAM") => {}
             Ok(_) | Err(CallError::Raised { .. }) => return Ok(Kind::Rust),
             Err(error) => return Err(error),
         }
-        let version: Result<String, CallError> = node.call(peer, ("Elixir.System", "version"), ()).timeout(time).await;
+        let version: Result<String, CallError> =
+            node.call(peer, ("Elixir.System", "version"), ()).timeout(timeout).await;
         match version {
             Ok(version) => Ok(Kind::Elixir(release(&version))),
             Err(CallError::Raised { .. }) => Ok(Kind::Erlang),
@@ -41,7 +42,7 @@ impl Kind {
     }
 }
 
-/// Whose way of printing a version has.
+/// Returns the Elixir release whose output format matches `version`.
 fn release(version: &str) -> Elixir {
     let minor = version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()).unwrap_or(0);
     match (version.starts_with("1."), minor) {
@@ -56,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_read() {
+    fn maps_versions_to_releases() {
         assert_eq!(release("1.14.0"), Elixir::V1_14);
         assert_eq!(release("1.18.4"), Elixir::V1_18);
         assert_eq!(release("1.20.0-rc.1"), Elixir::V1_20);

@@ -1,7 +1,9 @@
-//! The terminal programs: the shell, single expressions for scripts, and with the feature `observer` the cluster on a screen.
+//! Terminal tools: an interactive [`Shell`], [`Oneshot`] expressions for scripts and, with the `observer` feature, a
+//! cluster observer.
 //!
-//! Who evaluates follows from the node that is looked at ([`Kind`]): an Elixir node does it itself, hidden and with nothing
-//! loaded there; for others `beamline-elixir` does it here, and each call that is not of the language is one call to the node.
+//! Where code runs depends on the target's [`Kind`]. An Elixir node evaluates it itself, without loading any module.
+//! For other nodes, `beamline-elixir` evaluates it locally, and each call to a function that is not built in becomes
+//! one call to the node.
 
 mod evaluator;
 mod io_server;

@@ -1,8 +1,8 @@
-# Run by Code.eval_string/2 on the node that is asked, with `code`, `shown` and `width` bound. Nothing is loaded there.
+# Code.eval_string/2 runs this on the target node with `code`, `shown` and `width` bound. No module is loaded.
 
-# Who has asked waits no more when its node is gone: then this ends.
-asker = Process.group_leader()
-Process.link(asker)
+# The link stops the evaluation if the caller's node disconnects.
+caller = Process.group_leader()
+Process.link(caller)
 
 read =
   try do
@@ -17,8 +17,8 @@ evaluate = fn quoted ->
     {:value, if(shown, do: inspect(value, pretty: true, width: width), else: value)}
   catch
     kind, reason ->
-      ours = [:elixir, :elixir_eval, :erl_eval, :elixir_compiler, Code]
-      stack = Enum.take_while(__STACKTRACE__, fn entry -> elem(entry, 0) not in ours end)
+      internal = [:elixir, :elixir_eval, :erl_eval, :elixir_compiler, Code]
+      stack = Enum.take_while(__STACKTRACE__, fn entry -> elem(entry, 0) not in internal end)
       {:failed, Exception.format(kind, reason, stack)}
   end
 end
@@ -31,7 +31,7 @@ result =
         errors = for %{severity: :error, message: message} <- diagnostics, do: "error: #{message}\n"
 
         case result do
-          {:failed, told} -> {:failed, IO.iodata_to_binary([errors, told])}
+          {:failed, error_text} -> {:failed, IO.iodata_to_binary([errors, error_text])}
           other -> other
         end
       else
@@ -42,5 +42,5 @@ result =
       wrong
   end
 
-Process.unlink(asker)
+Process.unlink(caller)
 result

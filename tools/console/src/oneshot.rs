@@ -1,4 +1,4 @@
-//! One expression at a node, and its value as a script wants it: `beamline rpc`.
+//! Evaluates one expression on a node and formats the value for scripts. This implements `beamline rpc`.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -16,61 +16,62 @@ use crate::evaluator::{Outlet, Written};
 use crate::io_server::Device;
 use crate::kind::Kind;
 
-/// How long an expression may take: whoever runs the script ends it.
-const PATIENCE: Duration = Duration::from_secs(24 * 60 * 60);
+/// Effectively unlimited. The caller decides when to cancel.
+const EVAL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How a value is written.
+/// The output format of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Format {
-    /// As `inspect` of Elixir.
+    /// Elixir syntax, like `inspect`.
     #[default]
     Elixir,
-    /// As `~p` of Erlang.
+    /// Erlang syntax, like `~p`.
     Erlang,
-    /// As JSON; what JSON does not have is written as the text that Elixir shows.
+    /// JSON. Values without a JSON equivalent become strings in Elixir syntax.
     Json,
 }
 
-/// Why there is no value.
+/// An error from evaluating an expression.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OneshotError {
-    /// The text is no expression. Nothing ran.
+    /// The code is not a valid expression. Nothing was run.
     #[error("{0}")]
     Wrong(String),
-    /// It failed, in Elixir's words.
+    /// The expression failed. Contains the error as Elixir formats it.
     #[error("{0}")]
     Failed(String),
-    /// The node could not be asked.
+    /// The call to the node failed.
     #[error(transparent)]
     Call(#[from] CallError),
 }
 
-/// A text that is wrong wherever it is evaluated: it has no end.
+/// Checks for mistakes that would fail on any node.
 ///
 /// # Errors
-/// That it has none, and where.
+/// Fails if the expression is empty or incomplete. The error shows where it is incomplete.
 pub fn check(text: &str) -> Result<(), OneshotError> {
     match beamline_elixir::parse(text) {
         Err(error) if error.is_incomplete() => Err(OneshotError::Wrong(beamline_remsh::syntax(&error, text))),
         _ if Prompt::entered(text) == Entered::Nothing => {
-            Err(OneshotError::Wrong("there is no expression: give one, such as 'Node.list()'".into()))
+            Err(OneshotError::Wrong("no expression given; pass one, such as 'Node.list()'".into()))
         }
         _ => Ok(()),
     }
 }
 
-/// A text that is evaluated once, at whatever nodes.
+/// An expression to evaluate once on one or more nodes.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
-/// let five = std::time::Duration::from_secs(5);
-/// let nodes = beamline_console::Oneshot::new("Node.list()").evaluate(&node, &"app_a@127.0.0.1".parse()?, five).await?;
+/// let timeout = std::time::Duration::from_secs(5);
+/// let expression = beamline_console::Oneshot::new("Node.list()");
+/// let nodes = expression.evaluate(&node, &"app_a@127.0.0.1".parse()?, timeout).await?;
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Clone)]
-#[must_use = "nothing is evaluated until it is told where"]
+#[must_use = "an expression does nothing until you call `evaluate`"]
 pub struct Oneshot {
     text: String,
     format: Format,
@@ -79,69 +80,68 @@ pub struct Oneshot {
 }
 
 impl Oneshot {
-    /// That text. Its value is written as Elixir does, in lines of 80 columns, and what it prints goes to stdout.
+    /// Creates an expression. By default, its value is formatted as Elixir in 80 columns and its output goes to stdout.
     pub fn new(text: &str) -> Oneshot {
         Oneshot { text: text.to_owned(), format: Format::default(), width: Some(80), device: Arc::new(Stdout) }
     }
 
-    /// Writes the value like that.
+    /// Sets the output format of the value.
     pub fn format(mut self, format: Format) -> Oneshot {
         self.format = format;
         self
     }
 
-    /// Writes the value in one line, however long.
+    /// Formats the value on a single line, regardless of its length.
     pub fn one_line(mut self) -> Oneshot {
         self.width = None;
         self
     }
 
-    /// What it prints goes there.
+    /// Sends the expression's output to `device`.
     pub fn prints_to(mut self, device: Arc<dyn Device>) -> Oneshot {
         self.device = device;
         self
     }
 
-    /// Evaluates it at a node, and gives its value as it is to be written. The node has `time` to say what it is.
+    /// Evaluates the expression on `peer` and returns the formatted value. The timeout only applies to detecting the
+    /// kind of peer.
     ///
-    /// An Elixir node evaluates by itself, until it is done or `node` is gone. For others it is done here, and each call that is
-    /// not of the language is one call to the node.
+    /// An Elixir node evaluates the expression itself, until it finishes or `node` disconnects. For other nodes it is
+    /// evaluated locally, and each call to a function that is not built in becomes one call to the node.
     ///
     /// # Errors
-    /// There is no value.
-    pub async fn evaluate(&self, node: &Node, peer: &NodeName, time: Duration) -> Result<String, OneshotError> {
+    /// Fails if the expression is invalid or raises, or if the peer cannot be reached.
+    pub async fn evaluate(&self, node: &Node, peer: &NodeName, timeout: Duration) -> Result<String, OneshotError> {
         check(&self.text)?;
-        let kind = match Kind::of(node, peer, time).await {
+        let kind = match Kind::of(node, peer, timeout).await {
             Ok(kind) => kind,
             Err(error) => {
-                // Whoever mistyped does not want to hear about the node.
+                // A syntax error is more useful to the user than a connection error.
                 return Err(match beamline_elixir::parse(&self.text) {
-                    Err(wrong) => OneshotError::Wrong(beamline_remsh::syntax(&wrong, &self.text)),
+                    Err(syntax_error) => OneshotError::Wrong(beamline_remsh::syntax(&syntax_error, &self.text)),
                     Ok(_) => error.into(),
                 });
             }
         };
         match kind {
-            Kind::Elixir(_) => self.there(node, peer).await,
-            Kind::Erlang | Kind::Rust => self.here(node, peer).await,
+            Kind::Elixir(_) => self.evaluate_remotely(node, peer).await,
+            Kind::Erlang | Kind::Rust => self.evaluate_locally(node, peer).await,
         }
     }
 
-    /// Evaluated here.
-    async fn here(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
+    async fn evaluate_locally(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
         let outlet = Outlet::new(node, Arc::clone(&self.device));
         let prompt = Prompt::new(node, Reach::Other(peer.clone()), Limits::default());
         let mut prompt = prompt.led_by(outlet.leader().clone());
         match prompt.evaluate(&self.text, &mut Written(&self.device)).await {
-            Outcome::Value(value) => Ok(self.written(&value)),
-            Outcome::Failed { told, is_wrong: true, .. } => Err(OneshotError::Wrong(told)),
-            Outcome::Failed { told, .. } => Err(OneshotError::Failed(told)),
-            _ => Ok(self.written(&Term::atom("ok"))),
+            Outcome::Value(value) => Ok(self.format_value(&value)),
+            Outcome::Failed { told: message, is_wrong: true, .. } => Err(OneshotError::Wrong(message)),
+            Outcome::Failed { told: message, .. } => Err(OneshotError::Failed(message)),
+            _ => Ok(self.format_value(&Term::atom("ok"))),
         }
     }
 
-    /// Evaluated by the node.
-    async fn there(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
+    async fn evaluate_remotely(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
         let outlet = Outlet::new(node, Arc::clone(&self.device));
         let shown = self.format == Format::Elixir;
         let width = self.width.map_or_else(|| Term::atom("infinity"), |width| (width as u64).into());
@@ -149,22 +149,22 @@ impl Oneshot {
             [(atom("code"), self.text.as_str().into()), (atom("shown"), shown.into()), (atom("width"), width)];
         let arguments = vec![Term::from(include_str!("oneshot.exs")), Term::list(binding.map(Term::from))];
         let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(outlet.leader());
-        let answer: Term = call.timeout(PATIENCE).await?;
-        let result = match answer.as_tuple() {
+        let reply: Term = call.timeout(EVAL_TIMEOUT).await?;
+        let result = match reply.as_tuple() {
             Some([result, _]) => result.as_tuple().unwrap_or_default(),
             _ => &[],
         };
-        let text = |told: &Term| told.as_str().unwrap_or_default().to_owned();
+        let text = |message: &Term| message.as_str().unwrap_or_default().to_owned();
         match result {
             [tag, value] if tag.is_atom("value") && shown => Ok(text(value)),
-            [tag, value] if tag.is_atom("value") => Ok(self.written(value)),
-            [tag, told] if tag.is_atom("wrong") => Err(OneshotError::Wrong(text(told))),
-            [_, told] => Err(OneshotError::Failed(text(told))),
-            _ => Err(OneshotError::Failed(format!("{peer} gave no answer to that: {answer}"))),
+            [tag, value] if tag.is_atom("value") => Ok(self.format_value(value)),
+            [tag, message] if tag.is_atom("wrong") => Err(OneshotError::Wrong(text(message))),
+            [_, message] => Err(OneshotError::Failed(text(message))),
+            _ => Err(OneshotError::Failed(format!("unexpected reply from {peer}: {reply}"))),
         }
     }
 
-    fn written(&self, value: &Term) -> String {
+    fn format_value(&self, value: &Term) -> String {
         match (self.format, self.width) {
             (Format::Elixir, Some(width)) => Inspect::new(value).width(width).to_string(),
             (Format::Elixir, None) => Inspect::new(value).to_string(),
@@ -216,7 +216,7 @@ fn write_json(value: &Term, out: &mut String, depth: usize) {
             let elements = inner.map(|inner| inner.iter().map(|(element, _)| element.clone()).collect());
             list(&elements.unwrap_or_else(Vec::new), out);
         }
-        Term::Map(map) if let Some(text) = iso(value, map) => quoted(&text, out),
+        Term::Map(map) if let Some(text) = iso_8601(value, map) => quoted(&text, out),
         Term::Map(map) => {
             let pairs: Vec<(String, &Term)> = map
                 .iter()
@@ -229,9 +229,9 @@ fn write_json(value: &Term, out: &mut String, depth: usize) {
     }
 }
 
-/// The text of a date or a time, taken from how Elixir shows it: `~N[2024-02-29 10:00:00]`, or `#DateTime<2024-02-29
-/// 10:00:00+01:00 CET Europe/Berlin>`.
-fn iso(value: &Term, map: &Map) -> Option<String> {
+/// Formats a date or time as ISO 8601, based on its Elixir form: `~N[2024-02-29 10:00:00]` or
+/// `#DateTime<2024-02-29 10:00:00+01:00 CET Europe/Berlin>`.
+fn iso_8601(value: &Term, map: &Map) -> Option<String> {
     let name = map.struct_name()?.as_str().strip_prefix("Elixir.")?;
     if !["Date", "Time", "NaiveDateTime", "DateTime"].contains(&name) {
         return None;
@@ -249,16 +249,17 @@ fn key_text(key: &Term) -> String {
     }
 }
 
-/// A keyword list that is not empty, and in which no key stands twice: an object could hold only one of them.
+/// Returns the pairs of a non-empty keyword list. Returns `None` if a key repeats, because an object would lose a
+/// value.
 fn pairs(items: &[Term]) -> Option<Vec<(String, &Term)>> {
     if items.is_empty() {
         return None;
     }
-    let mut known = HashSet::new();
+    let mut keys = HashSet::new();
     items
         .iter()
         .map(|item| match item.as_tuple() {
-            Some([Term::Atom(key), value]) if known.insert(key) => Some((key.as_str().to_owned(), value)),
+            Some([Term::Atom(key), value]) if keys.insert(key) => Some((key.as_str().to_owned(), value)),
             _ => None,
         })
         .collect()
@@ -295,10 +296,10 @@ fn quoted(text: &str, out: &mut String) {
 
 struct Stdout;
 
-/// The script itself may have come from stdin: there is nothing to read.
+/// Provides no input, because the script itself may have come from stdin.
 impl Device for Stdout {
     fn print(&self, text: &str) {
-        // A reader that has seen enough is no error.
+        // A closed pipe is not an error.
         let mut out = std::io::stdout().lock();
         let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     }
@@ -310,7 +311,7 @@ mod tests {
     use beamline_term::term;
 
     #[test]
-    fn values_as_json() {
+    fn converts_basic_terms() {
         let value = term!(%{name: "a\"b", list: [1, 2.5, :ok, nil, true], "k" => {:error, "x"}});
         let text = json(&value);
         assert!(text.contains(r#""name":"a\"b""#) && text.contains(r#""list":[1,2.5,"ok",null,true]"#), "{text}");
@@ -322,24 +323,24 @@ mod tests {
     }
 
     #[test]
-    fn structs_of_elixir_as_json() {
+    fn converts_elixir_structs() {
         let date = term!(%Date{calendar: Elixir.Calendar.ISO, year: 2026, month: 12, day: 18});
         assert_eq!(json(&date), r#""2026-12-18""#);
-        let time = term!(%NaiveDateTime{
+        let timeout = term!(%NaiveDateTime{
             calendar: Elixir.Calendar.ISO, year: 2026, month: 1, day: 8, hour: 9, minute: 0, second: 5, microsecond: {0, 0}
         });
-        assert_eq!(json(&time), r#""2026-01-08T09:00:05""#);
-        // What is no date is an object like any other.
+        assert_eq!(json(&timeout), r#""2026-01-08T09:00:05""#);
+        // An invalid date becomes an ordinary object.
         assert_eq!(json(&term!(%Date{year: 1})), r#"{"year":1}"#);
-        // As Elixir 1.14 has sets, and as newer releases do.
+        // The set layouts of Elixir 1.14 and of later releases.
         for set in [term!(%MapSet{map: %{1 => []}, version: 2}), term!(%MapSet{map: %{1 => []}})] {
             assert_eq!(json(&set), "[1]");
         }
     }
 
     #[test]
-    fn what_has_no_end_is_wrong_before_anybody_is_asked() {
-        assert!(matches!(check("AppB.hello("), Err(OneshotError::Wrong(told)) if told.contains("column")));
+    fn rejects_incomplete_expression_without_connecting() {
+        assert!(matches!(check("AppB.hello("), Err(OneshotError::Wrong(message)) if message.contains("column")));
         assert!(matches!(check("  "), Err(OneshotError::Wrong(_))));
         assert!(check("AppB.hello()").is_ok());
     }

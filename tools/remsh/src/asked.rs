@@ -1,4 +1,4 @@
-//! Calls that read where the expressions are printed, which are not the node's business.
+//! Handles calls that read standard input. They use the prompt's terminal and are not sent to the node.
 
 use beamline_elixir::Call;
 use beamline_term::{Term, atom};
@@ -6,7 +6,7 @@ use beamline_term::{Term, atom};
 use crate::io_client::Line;
 use crate::prompt::Output;
 
-/// What a call reads where the expressions are printed.
+/// The amount of input to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wanted {
     Line,
@@ -14,14 +14,14 @@ pub(crate) enum Wanted {
     All,
 }
 
-/// What is wanted by a call of `IO.gets`, `IO.read` and their like, and its prompt.
+/// Recognises `IO.gets`, `IO.read` and similar calls, and returns the amount to read and the prompt.
 pub(crate) fn asked(call: &Call) -> Option<(Wanted, String)> {
-    let here = |device: &&Term| device.is_atom("stdio") || device.is_atom("standard_io");
+    let is_stdio = |device: &&Term| device.is_atom("stdio") || device.is_atom("standard_io");
     let (module, function) = (call.module.as_ref()?.as_str(), call.function.as_str());
     let arguments = call.arguments.as_slice();
     let arguments = match arguments {
-        // Of two, the first of `IO.getn` may be its prompt.
-        [device, rest @ ..] if Some(device).filter(here).is_some() => rest,
+        // The first argument is not always a device: for `IO.getn/2` it can be the prompt.
+        [device, rest @ ..] if Some(device).filter(is_stdio).is_some() => rest,
         _ => arguments,
     };
     let count = |count: &Term| Some(Wanted::Characters(usize::try_from(count.as_u64()?).ok()?));
@@ -29,8 +29,8 @@ pub(crate) fn asked(call: &Call) -> Option<(Wanted, String)> {
         ("Elixir.IO", "gets", [prompt]) | ("io", "get_line", [prompt]) => (Wanted::Line, prompt),
         ("Elixir.IO", "getn", [prompt]) => (Wanted::Characters(1), prompt),
         ("Elixir.IO", "getn", [prompt, number]) | ("io", "get_chars", [prompt, number]) => (count(number)?, prompt),
-        ("Elixir.IO", "read", [what]) if what.is_atom("line") => return Some((Wanted::Line, String::new())),
-        ("Elixir.IO", "read", [what]) if what.is_atom("eof") || what.is_atom("all") => {
+        ("Elixir.IO", "read", [mode]) if mode.is_atom("line") => return Some((Wanted::Line, String::new())),
+        ("Elixir.IO", "read", [mode]) if mode.is_atom("eof") || mode.is_atom("all") => {
             return Some((Wanted::All, String::new()));
         }
         ("Elixir.IO", "read", [number]) => return Some((count(number)?, String::new())),
@@ -44,20 +44,20 @@ pub(crate) fn asked(call: &Call) -> Option<(Wanted, String)> {
     Some((wanted, prompt))
 }
 
-/// Reads by lines. Who wants less leaves the rest of a line in `unread`, for the next of the same text that reads.
+/// Reads line by line. The unused rest of a line stays in `unread` for the next read in the same evaluation.
 pub(crate) async fn read(output: &mut impl Output, unread: &mut String, wanted: Wanted, prompt: &str) -> Term {
     let mut taken = String::new();
-    let mut left = match wanted {
+    let mut remaining = match wanted {
         Wanted::Characters(count) => count,
         _ => usize::MAX,
     };
     loop {
         let line = unread.find('\n').filter(|_| wanted == Wanted::Line).map(|end| end + 1);
-        let end = line.or_else(|| Some(unread.char_indices().nth(left)?.0)).unwrap_or(unread.len());
+        let end = line.or_else(|| Some(unread.char_indices().nth(remaining)?.0)).unwrap_or(unread.len());
         let part: String = unread.drain(..end).collect();
-        left -= part.chars().count();
+        remaining -= part.chars().count();
         taken.push_str(&part);
-        if left == 0 || line.is_some() {
+        if remaining == 0 || line.is_some() {
             return taken.into();
         }
         match output.read_line(prompt).await {
@@ -74,7 +74,7 @@ pub(crate) async fn read(output: &mut impl Output, unread: &mut String, wanted: 
 mod tests {
     use super::*;
 
-    /// Gives its lines one by one, and keeps the prompts.
+    /// Provides fixed input lines and records the prompts.
     struct Lines(Vec<&'static str>, Vec<String>);
 
     impl Output for Lines {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_wants_less_than_a_line_leaves_the_rest() {
+    async fn keeps_rest_of_line_for_next_read() {
         let (mut lines, mut unread) = (Lines(vec!["yes\n", "žádný\n", "last"], Vec::new()), String::new());
         let mut next = async |wanted| read(&mut lines, &mut unread, wanted, "? ").await;
         assert_eq!(next(Wanted::Characters(1)).await, "y".into());
@@ -95,6 +95,6 @@ mod tests {
         assert_eq!(next(Wanted::Characters(2)).await, "žá".into());
         assert_eq!(next(Wanted::All).await, "dný\nlast".into());
         assert_eq!(next(Wanted::All).await, Term::atom("eof"));
-        assert_eq!(lines.1.len(), 5, "nobody is asked for what is there");
+        assert_eq!(lines.1.len(), 5, "buffered input should not prompt again");
     }
 }

@@ -1,11 +1,12 @@
-//! What a prompt's calls come to: each is one call of the function table of a node, but for those about the prompt's own node.
+//! Dispatches the function calls of a prompt. Each becomes one call to a node's function table, except for a few that
+//! concern the prompt's own node.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_elixir::{Call, Exception};
-use beamline_node::{AliasKind, CallError, Node};
+use beamline_node::{AliasKind, CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term, atom};
 use tokio::sync::oneshot;
@@ -14,22 +15,22 @@ use crate::led::led_call;
 use crate::letters::Letters;
 use crate::wrappers::wrapped;
 
-/// How long a call may take. A prompt is patient: whoever sits there has Ctrl-C.
-const PATIENCE: Duration = Duration::from_secs(24 * 60 * 60);
+/// Effectively unlimited, because the user can press Ctrl-C.
+const CALL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// For whom a prompt makes its calls, and so what it may do.
+/// The target of a prompt's calls, and the permissions that they have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reach {
-    /// Whoever runs this node: its prompt also connects, calls other nodes and sends.
+    /// The operator of the local node. The prompt can also connect to nodes, call them and send messages.
     Own,
-    /// A tool that looks at another node: calls go there; `:rpc.call` goes from here to where it says.
+    /// A tool attached to another node. Calls go to that node, and `:rpc.call` goes directly to the node that it names.
     Other(NodeName),
-    /// A guest from that node at this node's prompt: it may call what that node may call here, and nothing elsewhere.
+    /// A remote user from the given node. The prompt can only call local functions that this peer is allowed to call.
     Guest(NodeName),
 }
 
-/// Makes the calls of a prompt.
+/// The dispatcher for the function calls of a prompt.
 #[derive(Debug, Clone)]
 pub struct Calls {
     node: Node,
@@ -43,17 +44,17 @@ impl Calls {
         Calls { node: node.clone(), reach, letters: Arc::new(Letters::start(node)), leader: None }
     }
 
-    /// That process gets what functions of other nodes print and ask.
+    /// Sets the group leader that handles the I/O of remote functions.
     pub(crate) fn led_by(self, leader: Pid) -> Calls {
         Calls { leader: Some(leader), ..self }
     }
 
-    /// What `self()` was sent.
+    /// Returns the mailbox of `self()`.
     pub(crate) fn letters(&self) -> &Letters {
         &self.letters
     }
 
-    /// The node that is looked at.
+    /// Returns the name of the target node.
     pub fn target(&self) -> &NodeName {
         match &self.reach {
             Reach::Other(target) => target,
@@ -61,29 +62,29 @@ impl Calls {
         }
     }
 
-    /// The node that makes the calls.
+    /// Returns the local node, which makes the calls.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// What it may do.
+    /// Returns the scope of the calls.
     pub fn reach(&self) -> &Reach {
         &self.reach
     }
 
-    /// Calls a function of a node, or of the target.
-    pub(crate) async fn at(
+    /// Calls a function on `node`, or on the target if `node` is `None`.
+    pub(crate) async fn call_on(
         &self,
         node: Option<&NodeName>,
         (module, function): (Atom, Atom),
         arguments: Vec<Term>,
-        time: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Result<Term, CallError> {
         let node = node.unwrap_or(self.target());
-        if let (Some(leader), None, true) = (&self.leader, time, node != self.node.name()) {
+        if let (Some(leader), None, true) = (&self.leader, timeout, node != self.node.name()) {
             return led_call(&self.node, node, leader, (module, function), arguments).await;
         }
-        let mut call = self.node.call(node, (module, function), arguments).timeout(time.unwrap_or(PATIENCE));
+        let mut call = self.node.call(node, (module, function), arguments).timeout(timeout.unwrap_or(CALL_TIMEOUT));
         if let Some(leader) = &self.leader {
             call = call.group_leader(leader);
         }
@@ -93,21 +94,21 @@ impl Calls {
         }
     }
 
-    /// Does what a call of a function that the language does not have asks for.
+    /// Performs a call to a function that is not built into the language.
     ///
     /// # Errors
-    /// The function failed, in Elixir's words; or the node cannot be reached.
+    /// Returns an Elixir exception if the function fails or the node cannot be reached.
     pub async fn call(&self, call: Call) -> Result<Term, Exception> {
         let Some(module) = &call.module else { return Err(call.undefined()) };
         let arguments = call.arguments.as_slice();
         match (module.as_str(), call.function.as_str(), arguments) {
             ("erlang", "self", []) => return Ok(self.letters.pid().clone().into()),
-            // Chance and references are the same everywhere, and not every node gives them.
-            ("rand", "uniform", [Term::Integer(most @ 1..)]) => {
-                return Ok((RandomState::new().hash_one(most) % most.unsigned_abs() + 1).into());
+            // Random numbers and references are generated locally, because not every node exports these functions.
+            ("rand", "uniform", [Term::Integer(max @ 1..)]) => {
+                return Ok((RandomState::new().hash_one(max) % max.unsigned_abs() + 1).into());
             }
-            ("erlang", "make_ref", []) => return self.reference().await,
-            // Only this node knows the process that is `self()`.
+            ("erlang", "make_ref", []) => return self.make_ref().await,
+            // The `self()` process only exists on the local node.
             ("Elixir.Process", "alive?", [Term::Pid(pid)]) | ("erlang", "is_process_alive", [Term::Pid(pid)])
                 if pid == self.letters.pid() =>
             {
@@ -117,82 +118,83 @@ impl Calls {
                 if pid == self.letters.pid() =>
             {
                 let (own, name) = (self.node.name(), (atom("erlang"), atom("process_info")));
-                let answer = self.at(Some(own), name, call.arguments.clone(), None).await;
-                return answer.map_err(|error| failed(&call, error));
+                let reply = self.call_on(Some(own), name, call.arguments.clone(), None).await;
+                return reply.map_err(|error| to_exception(&call, error));
             }
             ("erlang", "node", []) => return Ok(self.target().to_atom().into()),
             ("erlang", "node", [Term::Pid(pid)]) => return Ok(pid.node().clone().into()),
             ("erlang", "node", [Term::Reference(reference)]) => return Ok(reference.node().clone().into()),
             ("rpc" | "erpc", "call", [node, module, function, list] | [node, module, function, list, _]) => {
-                return self.elsewhere(&call, node, (module, function), list, arguments.get(4)).await;
+                return self.rpc_call(&call, node, (module, function), list, arguments.get(4)).await;
             }
             _ => {}
         }
         if self.reach == Reach::Own
-            && let Some(value) = self.own(&call).await
+            && let Some(value) = self.call_as_operator(&call).await
         {
             return value;
         }
         let name = (module.clone(), call.function.clone());
-        match self.at(None, name, call.arguments.clone(), None).await {
+        match self.call_on(None, name, call.arguments.clone(), None).await {
             Ok(value) => Ok(value),
-            Err(error) => self.another_way(&call, error).await,
+            Err(error) => self.try_erlang_equivalent(&call, error).await,
         }
     }
 
-    /// A reference that is like no other. Processes make them.
-    async fn reference(&self) -> Result<Term, Exception> {
-        let (tell, told) = oneshot::channel();
+    /// Creates a unique reference, which requires a process.
+    async fn make_ref(&self) -> Result<Term, Exception> {
+        let (sender, receiver) = oneshot::channel();
         self.node.spawn(move |me| async move {
-            // Who has given up in this moment takes none.
-            let _ = tell.send(me.alias(AliasKind::Explicit));
+            // The caller may have cancelled.
+            let _ = sender.send(me.alias(AliasKind::Explicit));
         });
-        let ended = |_| Exception::error("RuntimeError", "the node of this prompt has ended");
-        told.await.map(Term::from).map_err(ended)
+        let stopped = |_| Exception::error("RuntimeError", "the shell's node has stopped");
+        receiver.await.map(Term::from).map_err(stopped)
     }
 
-    /// A node without Elixir's modules may have the function under a name of Erlang's.
-    async fn another_way(&self, call: &Call, error: CallError) -> Result<Term, Exception> {
+    /// Retries an undefined Elixir function under its Erlang name, for nodes without Elixir.
+    async fn try_erlang_equivalent(&self, call: &Call, error: CallError) -> Result<Term, Exception> {
         let name = call.module.as_ref().map_or("", Atom::as_str);
         if let Some(wrapped) = wrapped(name, call.function.as_str(), call.arguments.len())
             && is_undefined(call, &error)
         {
             let name = (atom(wrapped.module), atom(wrapped.function));
-            match self.at(None, name.clone(), call.arguments.clone(), None).await {
-                Ok(value) => return Ok(wrapped.answer(value)),
+            match self.call_on(None, name.clone(), call.arguments.clone(), None).await {
+                Ok(value) => return Ok(wrapped.convert_result(value)),
                 Err(error) => {
-                    let asked = Call { module: Some(name.0), function: name.1, arguments: call.arguments.clone() };
-                    if !is_undefined(&asked, &error) {
-                        return Err(self.failed(None, &asked, error).await);
+                    let fallback = Call { module: Some(name.0), function: name.1, arguments: call.arguments.clone() };
+                    if !is_undefined(&fallback, &error) {
+                        return Err(self.explain_failure(None, &fallback, error).await);
                     }
                 }
             }
         }
-        Err(self.failed(None, call, error).await)
+        Err(self.explain_failure(None, call, error).await)
     }
 
-    /// What a call that failed says at a prompt; `node` is the one that was called, if not the target.
-    async fn failed(&self, node: Option<&NodeName>, call: &Call, error: CallError) -> Exception {
-        let CallError::Raised { reason, stack, .. } = &error else { return failed(call, error) };
+    /// Converts a call error into an exception, with suggestions if a function is undefined. `node` defaults to the
+    /// target.
+    async fn explain_failure(&self, node: Option<&NodeName>, call: &Call, error: CallError) -> Exception {
+        let CallError::Raised { reason, stack, .. } = &error else { return to_exception(call, error) };
         if !reason.is_atom("undef") {
-            return failed(call, error);
+            return to_exception(call, error);
         }
-        // What is missing may be deep inside of what was called.
-        let (module, function, arity) = top(stack)
+        // The undefined function can be a nested call rather than the one that was typed.
+        let (module, function, arity) = top_frame(stack)
             .or_else(|| Some((call.module.clone()?, call.function.clone(), call.arguments.len())))
             .unwrap_or((atom("nil"), call.function.clone(), call.arguments.len()));
         let exports = self.exports_of(node, &module).await;
         Exception::undefined(module.as_str(), function.as_str(), arity, &exports)
     }
 
-    /// `:rpc.call` and `:erpc.call`.
-    async fn elsewhere(
+    /// Implements `:rpc.call` and `:erpc.call`.
+    async fn rpc_call(
         &self,
         call: &Call,
         node: &Term,
         (module, function): (&Term, &Term),
         list: &Term,
-        time: Option<&Term>,
+        timeout: Option<&Term>,
     ) -> Result<Term, Exception> {
         let (Some(node), Some(module), Some(function), Some(list)) =
             (node.as_atom(), module.as_atom(), function.as_atom(), list.as_list())
@@ -204,24 +206,27 @@ impl Calls {
         };
         let node = NodeName::from_atom(node).map_err(|error| Exception::error("ArgumentError", error.to_string()))?;
         if matches!(self.reach, Reach::Guest(_)) && node != *self.node.name() {
-            let told = format!("this prompt of {} calls no other nodes; call {node} from your own", self.node.name());
-            return Err(Exception::error("RuntimeError", told));
+            let message = format!(
+                "a remote shell on {} cannot call other nodes; call {node} from your own node",
+                self.node.name()
+            );
+            return Err(Exception::error("RuntimeError", message));
         }
-        let time = time.and_then(Term::as_u64).map(Duration::from_millis);
-        let result = self.at(Some(&node), (module.clone(), function.clone()), list.to_vec(), time).await;
+        let timeout = timeout.and_then(Term::as_u64).map(Duration::from_millis);
+        let result = self.call_on(Some(&node), (module.clone(), function.clone()), list.to_vec(), timeout).await;
         match (result, call.module.as_ref().is_some_and(|module| module == "rpc")) {
             (Ok(value), _) => Ok(value),
             (Err(error), true) => Ok(badrpc(error)),
             (Err(error), false) => {
                 let (module, function) = (Some(module.clone()), function.clone());
                 let call = Call { module, function, arguments: list.to_vec() };
-                Err(self.failed(Some(&node), &call, error).await)
+                Err(self.explain_failure(Some(&node), &call, error).await)
             }
         }
     }
 
-    /// What only the prompt of the node itself may do.
-    async fn own(&self, call: &Call) -> Option<Result<Term, Exception>> {
+    /// Handles the calls that only the node's own prompt is allowed to make.
+    async fn call_as_operator(&self, call: &Call) -> Option<Result<Term, Exception>> {
         let module = call.module.as_ref()?.as_str();
         let peer = || NodeName::from_atom(call.arguments.first()?.as_atom()?).ok();
         Some(Ok(match (module, call.function.as_str(), call.arguments.as_slice()) {
@@ -257,7 +262,7 @@ impl Calls {
         }))
     }
 
-    /// `true`, `false`, as `Node.connect` has it.
+    /// Connects to `peer` and returns `true` or `false`, like `Node.connect`.
     async fn connect(&self, peer: &NodeName) -> Term {
         if peer == self.node.name() {
             return true.into();
@@ -265,14 +270,14 @@ impl Calls {
         match self.node.connect(peer).await {
             Ok(()) => true.into(),
             Err(error) => {
-                tracing::warn!("{error}");
+                tracing::warn!("{}", ErrorChain(&error));
                 false.into()
             }
         }
     }
 
     async fn send(&self, to: &Term, message: &Term) -> Result<Term, Exception> {
-        let no_destination = || Exception::error("ArgumentError", format!("nobody to send to: {to}"));
+        let no_destination = || Exception::error("ArgumentError", format!("invalid destination: {to}"));
         let sent = match (to, to.as_tuple()) {
             (Term::Pid(pid), _) => self.node.send(pid, message).await,
             (Term::Atom(name), _) if self.node.whereis(name.as_str()).is_none() => return Err(no_destination()),
@@ -283,15 +288,15 @@ impl Calls {
             }
             _ => return Err(no_destination()),
         };
-        // Who does not exist gets nothing; who cannot be reached neither, as in Erlang.
+        // As in Erlang, sending to a dead or unreachable process does not fail.
         if let Err(error) = sent {
-            tracing::warn!("{error}");
+            tracing::warn!("{}", ErrorChain(&error));
         }
         Ok(message.clone())
     }
 }
 
-/// What `:rpc.call` gives in place of a value.
+/// Converts a call error into the value that `:rpc.call` returns.
 fn badrpc(error: CallError) -> Term {
     let exit = |reason: Term| Term::from((atom("EXIT"), reason));
     let reason = match error {
@@ -301,13 +306,13 @@ fn badrpc(error: CallError) -> Term {
         CallError::Timeout { .. } | CallError::NotSent { .. } => Term::atom("timeout"),
         CallError::Refused { reason, .. } => reason.into(),
         CallError::Connect(_) | CallError::NodeDown { .. } => Term::atom("nodedown"),
-        other => exit(other.to_string().into()),
+        other => exit(ErrorChain(&other).to_string().into()),
     };
     (atom("badrpc"), reason).into()
 }
 
-/// The function at the top of a stack, and how many arguments it takes.
-fn top(stack: &Term) -> Option<(Atom, Atom, usize)> {
+/// Returns the module, function and arity of the top stack frame.
+fn top_frame(stack: &Term) -> Option<(Atom, Atom, usize)> {
     let first = stack.as_list()?.iter().next()?;
     let [Term::Atom(module), Term::Atom(function), last, ..] = first.as_tuple()? else { return None };
     let arity = match last.as_list() {
@@ -317,27 +322,27 @@ fn top(stack: &Term) -> Option<(Atom, Atom, usize)> {
     Some((module.clone(), function.clone(), arity))
 }
 
-/// Whether the node has no such function, which is another thing than that it calls one.
+/// Returns whether the called function itself is undefined, rather than one that it calls.
 fn is_undefined(call: &Call, error: &CallError) -> bool {
     let CallError::Raised { reason, stack, .. } = error else { return false };
     reason.is_atom("undef")
-        && top(stack).is_none_or(|(module, function, arity)| {
+        && top_frame(stack).is_none_or(|(module, function, arity)| {
             Some(&module) == call.module.as_ref() && function == call.function && arity == call.arguments.len()
         })
 }
 
-/// What a call that failed says at a prompt.
-fn failed(call: &Call, error: CallError) -> Exception {
+/// Converts a call error into an exception.
+fn to_exception(call: &Call, error: CallError) -> Exception {
     match error {
-        CallError::Raised { reason, .. } => raised(call, &reason),
+        CallError::Raised { reason, .. } => raised_exception(call, &reason),
         CallError::Thrown { value, .. } => Exception::Throw(value),
         CallError::Exited { reason, .. } => Exception::Exit(reason),
-        other => Exception::error("ErlangError", format!("the call could not be made: {other}")),
+        other => Exception::error("ErlangError", format!("the call failed: {}", ErrorChain(&other))),
     }
 }
 
-/// Erlang's reasons in the words of Elixir's exceptions.
-fn raised(call: &Call, reason: &Term) -> Exception {
+/// Converts an Erlang error reason into the matching Elixir exception.
+fn raised_exception(call: &Call, reason: &Term) -> Exception {
     if let Some(map) = reason.as_map()
         && let Some(name) = map.struct_name()
     {
@@ -361,7 +366,7 @@ fn raised(call: &Call, reason: &Term) -> Exception {
             Exception::error("FunctionClauseError", format!("no function clause matching in {name}{given}"))
         }
         Some("access_denied") => {
-            Exception::error("RuntimeError", "the node lets this function be called by others only (access_denied)")
+            Exception::error("RuntimeError", "you are not allowed to call this function (access_denied)")
         }
         _ => Exception::error("ErlangError", format!("Erlang error: {reason}")),
     }

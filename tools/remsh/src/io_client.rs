@@ -1,31 +1,31 @@
-//! The client's half of the Erlang I/O protocol: what a process asks of its group leader, which here is a terminal elsewhere.
+//! The client side of the Erlang I/O protocol, used to talk to a terminal on another node.
 
 use beamline_node::{Message, Process};
 use beamline_term::{Pid, Term, atom};
 
 use crate::prompt::Output;
 
-/// What a line that was asked for came to.
+/// The result of reading a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Line {
-    /// A line, its end included.
+    /// A line, including its newline.
     Text(String),
-    /// Whoever sits there gave it up, by Ctrl-G and `i`.
+    /// The user interrupted the read with Ctrl-G and `i`.
     Interrupted,
-    /// There is no more: Ctrl-D, or the terminal has gone.
+    /// The end of input: the user pressed Ctrl-D or the terminal closed.
     End,
-    /// There is nobody to ask.
+    /// Input is not supported.
     Refused,
 }
 
-/// A terminal on some node.
+/// A remote terminal, reached through its group leader.
 pub(crate) struct Terminal {
     pub(crate) me: Process,
     pub(crate) leader: Pid,
 }
 
 impl Terminal {
-    /// Sends a request and waits for its answer; `None` if nobody is there any more.
+    /// Sends a request and waits for the reply. Returns `None` if the terminal has closed.
     async fn request(&mut self, request: Term) -> Option<Term> {
         let mark = self.me.mark();
         let reference = self.me.monitor(&self.leader);
@@ -45,45 +45,45 @@ impl Terminal {
         }
         self.me.demonitor_flush(&reference).await;
         match reply.term().ok()?.as_tuple() {
-            Some([_, _, answer]) => Some(answer.clone()),
+            Some([_, _, result]) => Some(result.clone()),
             _ => None,
         }
     }
 
-    /// Lines come as binaries of UTF-8 from now on, and Tab calls this function, if the terminal can.
+    /// Requests input as UTF-8 binaries, and sets the Tab completion function if the terminal supports one.
     pub(crate) async fn set_up(&mut self, expand: Option<Term>) {
         let options = [(atom("binary"), Term::from(true)), (atom("encoding"), Term::atom("unicode"))];
         let options = options.into_iter().chain(expand.map(|expand| (atom("expand_fun"), expand)));
         let options = Term::list(options.map(Term::from));
-        // One that cannot sends lists, which are read too.
+        // A terminal that rejects the options sends charlists, which also work.
         let _ = self.request((atom("setopts"), options).into()).await;
     }
 
-    /// Prints a text; false if nobody is there any more.
+    /// Prints text. Returns `false` if the terminal has closed.
     pub(crate) async fn print(&mut self, text: &str) -> bool {
         self.request((atom("put_chars"), atom("unicode"), text).into()).await.is_some()
     }
 
     /// Reads a line.
     pub(crate) async fn read_line(&mut self, prompt: &str) -> Line {
-        let answer = self.request((atom("get_line"), atom("unicode"), prompt).into()).await;
-        let Some(answer) = answer else { return Line::End };
-        let text = match &answer {
+        let reply = self.request((atom("get_line"), atom("unicode"), prompt).into()).await;
+        let Some(reply) = reply else { return Line::End };
+        let text = match &reply {
             Term::Binary(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
             Term::List(list) => list.to_text(),
             _ => None,
         };
-        match (text, answer.as_tuple()) {
+        match (text, reply.as_tuple()) {
             (Some(text), _) => Line::Text(text),
             (None, Some([_, reason])) if reason.is_atom("interrupted") => Line::Interrupted,
             _ => Line::End,
         }
     }
 
-    /// How wide it is.
+    /// Returns the terminal's width.
     pub(crate) async fn columns(&mut self) -> usize {
-        let answer = self.request((atom("get_geometry"), atom("columns")).into()).await;
-        let columns = answer.and_then(|answer| usize::try_from(answer.as_u64()?).ok());
+        let reply = self.request((atom("get_geometry"), atom("columns")).into()).await;
+        let columns = reply.and_then(|reply| usize::try_from(reply.as_u64()?).ok());
         columns.map_or(80, |columns| columns.clamp(20, 500))
     }
 }

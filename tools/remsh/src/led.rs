@@ -1,17 +1,18 @@
-//! Calls whose functions run under a group leader of the caller's choice: what they print goes there. So they do by
-//! `Call::group_leader` of the node, but that knows no pid of what serves it, and so leaves it running when nobody waits any more;
-//! here a process of its own starts it, and ends it when somebody at a prompt gives up.
+//! Cancellable remote calls with a custom group leader.
+//!
+//! `Call::group_leader` also redirects output, but it does not know the remote pid, so the function keeps running after
+//! the call is dropped. Here a local process spawns the remote one, and kills it if the user cancels.
 
 use beamline_node::{AliasKind, CallError, Down, FunctionName, Node, Process, Spawned};
 use beamline_proto::NodeName;
 use beamline_term::{Pid, Reference, Term, atom};
 use tokio::sync::oneshot;
 
-/// Calls a function of another node, as `:erpc.call` without a deadline, in a process there whose group leader is `leader`.
-/// Dropping the future ends that process.
+/// Calls a function on `peer` like `:erpc.call` without a timeout, in a process whose group leader is `leader`.
+/// Dropping the future kills that process.
 ///
 /// # Errors
-/// As those of [`Node::call`].
+/// Fails for the same reasons as [`Node::call`].
 pub async fn led_call(
     node: &Node,
     peer: &NodeName,
@@ -19,29 +20,29 @@ pub async fn led_call(
     function: impl Into<FunctionName>,
     arguments: Vec<Term>,
 ) -> Result<Term, CallError> {
-    let (tell, told) = oneshot::channel();
-    let call = Led { peer: peer.clone(), leader: leader.clone(), function: function.into(), arguments };
-    node.spawn(move |me| call.run(me, tell));
-    told.await.map_err(|_| CallError::NodeDown { node: peer.clone() })?
+    let (sender, receiver) = oneshot::channel();
+    let call = RemoteCall { peer: peer.clone(), leader: leader.clone(), function: function.into(), arguments };
+    node.spawn(move |me| call.run(me, sender));
+    receiver.await.map_err(|_| CallError::NodeDown { node: peer.clone() })?
 }
 
-struct Led {
+struct RemoteCall {
     peer: NodeName,
     leader: Pid,
     function: FunctionName,
     arguments: Vec<Term>,
 }
 
-impl Led {
-    async fn run(self, mut me: Process, mut tell: oneshot::Sender<Result<Term, CallError>>) {
+impl RemoteCall {
+    async fn run(self, mut me: Process, mut sender: oneshot::Sender<Result<Term, CallError>>) {
         me.set_group_leader(&self.leader, &me.pid().clone());
         let alias = me.alias(AliasKind::Explicit);
         let FunctionName { module, function } = self.function;
         let list = (alias.clone(), module, function, Term::list(self.arguments));
         let result = match me.spawn_monitor_on(&self.peer, ("erpc", "execute_call"), list).await {
             Ok(Spawned { pid, monitor: Some(monitor), .. }) => tokio::select! {
-                down = me.receive_down(&monitor) => answer(&self.peer, &alias, down),
-                () = tell.closed() => {
+                down = me.receive_down(&monitor) => parse_exit_reason(&self.peer, &alias, down),
+                () = sender.closed() => {
                     me.send_exit(&pid, atom("kill"));
                     return;
                 }
@@ -49,13 +50,13 @@ impl Led {
             Ok(_) => Err(CallError::NodeDown { node: self.peer }),
             Err(error) => Err(error),
         };
-        // Who has given up in this moment takes no answer.
-        let _ = tell.send(result);
+        // The caller may have cancelled.
+        let _ = sender.send(result);
     }
 }
 
-/// The answer in the reason with which the process ended.
-fn answer(peer: &NodeName, alias: &Reference, down: Option<Down>) -> Result<Term, CallError> {
+/// Extracts the result of the call from the exit reason of its process.
+fn parse_exit_reason(peer: &NodeName, alias: &Reference, down: Option<Down>) -> Result<Term, CallError> {
     let node = peer.clone();
     let Some(down) = down.filter(|down| !down.reason.is_atom("noconnection")) else {
         return Err(CallError::NodeDown { node });

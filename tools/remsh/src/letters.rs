@@ -1,4 +1,4 @@
-//! The process that is `self()` at a prompt: what is sent to it is kept until `flush()` shows it, as in IEx.
+//! The process behind `self()` at a prompt. As in IEx, its messages are kept until `flush()` prints them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,30 +7,29 @@ use beamline_node::{Message, Node};
 use beamline_term::{Pid, Term};
 use tokio::sync::oneshot;
 
-/// So many messages are kept, and so many bytes of them; what comes after that is only counted.
-const KEPT: usize = 1000;
-const KEPT_BYTES: usize = 8 << 20;
+/// Messages beyond these limits are counted and dropped.
+const MAX_MESSAGES: usize = 1000;
+const MAX_BYTES: usize = 8 << 20;
 
-/// The messages of a prompt. Its process ends when this is dropped.
+/// The mailbox of a prompt. Its process exits when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Letters {
     pid: Pid,
-    kept: Arc<Mutex<Kept>>,
+    buffer: Arc<Mutex<Buffer>>,
     _open: oneshot::Sender<()>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Buffer {
     messages: VecDeque<Message>,
     bytes: usize,
-    /// How many there was no room for.
-    lost: usize,
+    dropped: usize,
 }
 
-impl Kept {
+impl Buffer {
     fn add(&mut self, message: Message) {
-        if self.messages.len() >= KEPT || self.bytes + message.len() > KEPT_BYTES {
-            self.lost += 1;
+        if self.messages.len() >= MAX_MESSAGES || self.bytes + message.len() > MAX_BYTES {
+            self.dropped += 1;
             return;
         }
         self.bytes += message.len();
@@ -40,31 +39,31 @@ impl Kept {
 
 impl Letters {
     pub(crate) fn start(node: &Node) -> Letters {
-        let kept = Arc::new(Mutex::new(Kept::default()));
+        let buffer = Arc::new(Mutex::new(Buffer::default()));
         let (open, mut closed) = oneshot::channel();
-        let letters = Arc::clone(&kept);
+        let shared = Arc::clone(&buffer);
         let pid = node.spawn(move |mut me| async move {
             loop {
                 tokio::select! {
                     message = me.receive() => match message {
-                        Some(message) => letters.lock().unwrap_or_else(PoisonError::into_inner).add(message),
+                        Some(message) => shared.lock().unwrap_or_else(PoisonError::into_inner).add(message),
                         None => return,
                     },
                     _ = &mut closed => return,
                 }
             }
         });
-        Letters { pid, kept, _open: open }
+        Letters { pid, buffer, _open: open }
     }
 
     pub(crate) fn pid(&self) -> &Pid {
         &self.pid
     }
 
-    /// Takes out what has come, and how many more there was no room for.
+    /// Removes and returns the stored messages, with the number that were dropped.
     pub(crate) fn take(&self) -> (Vec<Term>, usize) {
-        let kept = std::mem::take(&mut *self.kept.lock().unwrap_or_else(PoisonError::into_inner));
-        // What cannot be read cannot be shown.
-        (kept.messages.iter().filter_map(|message| message.term().ok()).collect(), kept.lost)
+        let buffer = std::mem::take(&mut *self.buffer.lock().unwrap_or_else(PoisonError::into_inner));
+        // Messages that cannot be decoded are skipped.
+        (buffer.messages.iter().filter_map(|message| message.term().ok()).collect(), buffer.dropped)
     }
 }

@@ -1,5 +1,5 @@
-//! A session of expressions at one node: bindings, values so far, helpers. Whoever has the terminal, ours or that of an
-//! `iex --remsh`, reads the lines and prints what comes of them.
+//! A shell session: its bindings, value history and helpers. The owner of the terminal, local or `iex --remsh`, reads
+//! the lines and prints the results.
 
 use std::future::Future;
 
@@ -10,59 +10,59 @@ use beamline_term::{Atom, Pid, Term};
 
 use crate::asked::{asked, read};
 use crate::calls::{Calls, Reach};
+use crate::error_format;
 use crate::helpers::{ABSENT, HELPERS, Helped, help};
 use crate::io_client::Line;
-use crate::told;
 
-/// So many values `v(n)` remembers.
-const VALUES: usize = 20;
+/// The number of values kept for `v(n)`.
+const HISTORY_SIZE: usize = 20;
 
-/// Where the output of expressions goes while they run.
+/// The input and output of running expressions.
 pub trait Output: Send {
-    /// Writes a text, which is UTF-8 unless the expression wrote bytes that are not.
+    /// Writes output. It is UTF-8 unless the expression wrote raw bytes.
     fn write(&mut self, text: &[u8]) -> impl Future<Output = ()> + Send;
 
-    /// Reads a line for `IO.gets`, after printing the prompt. Unless overwritten there is nothing to read.
+    /// Prints the prompt and reads a line for `IO.gets`. The default implementation reports the end of input.
     fn read_line(&mut self, _prompt: &str) -> impl Future<Output = Line> + Send {
         std::future::ready(Line::End)
     }
 }
 
-/// What a text that was entered is.
+/// The state of the input typed so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entered {
-    /// Nothing but blanks.
+    /// The input is blank.
     Nothing,
-    /// More lines are to come.
+    /// The expression needs more lines.
     More,
-    /// An expression, or something that is wrong already.
+    /// The input is a complete expression, or already has a syntax error.
     Whole,
 }
 
-/// What came of an expression.
+/// The result of evaluating an expression.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// A value, to be printed.
+    /// A value to print.
     Value(Term),
-    /// Nothing to be printed: a helper has said it all.
+    /// Nothing to print, because a helper has already written its output.
     Silent,
-    /// It failed: the text to print, in Elixir's words.
+    /// The expression failed.
     Failed {
-        /// What is printed.
+        /// The error as Elixir formats it.
         told: String,
-        /// Whether the text itself is wrong, so that nothing ran.
+        /// Whether the code is invalid, in which case nothing was run.
         is_wrong: bool,
-        /// The line of the text that it is about, or on which the expression begins that failed; counted from 1.
+        /// The line of the error, or the first line of the failing expression, counted from 1.
         line: usize,
     },
-    /// The screen is to be cleared.
+    /// The screen should be cleared.
     Clear,
-    /// The session is as new.
+    /// The session was reset.
     Respawned,
 }
 
-/// A session at a node. A clone goes its own way from there.
+/// A shell session on a node. A clone starts with the same bindings and then changes independently.
 #[derive(Clone)]
 pub struct Prompt {
     session: Session,
@@ -72,20 +72,21 @@ pub struct Prompt {
 }
 
 impl Prompt {
-    /// A session whose calls `node` makes. What is sent to its `self()` is kept for `flush()`, up to 1000 messages.
+    /// Creates a session that makes its calls through `node`. Up to 1000 messages sent to `self()` are kept for
+    /// `flush()`.
     pub fn new(node: &Node, reach: Reach, limits: Limits) -> Prompt {
         let mut session = Session::new().with_limits(limits);
         for (name, arities, _) in HELPERS {
             arities.iter().for_each(|arity| session.offer(name, *arity));
         }
-        for (names, why) in ABSENT {
-            names.iter().for_each(|name| session.refuse(name, why));
+        for (names, reason) in ABSENT {
+            names.iter().for_each(|name| session.refuse(name, reason));
         }
         Prompt { session, calls: Calls::new(node, reach), values: Vec::new(), counter: 1 }
     }
 
-    /// What functions of the node print and ask goes to that process, a group leader. They are ended when an evaluation is
-    /// given up.
+    /// Sets the group leader for the I/O of remote functions. Those functions are killed if the evaluation is
+    /// cancelled.
     pub fn led_by(self, leader: Pid) -> Prompt {
         Prompt { calls: self.calls.led_by(leader), ..self }
     }
@@ -93,37 +94,37 @@ impl Prompt {
     /// Binds a variable to a term.
     ///
     /// # Errors
-    /// The term is deeper or larger than the limits allow values to be.
+    /// Fails if the term exceeds the depth or size limit.
     pub fn bind(&mut self, name: &str, value: &Term) -> Result<(), Exception> {
         self.session.bind(name, value)
     }
 
-    /// The number of the next expression.
+    /// Returns the number of the next expression.
     pub fn counter(&self) -> usize {
         self.counter
     }
 
-    /// Gives the next expression another number.
+    /// Sets the number of the next expression.
     pub fn number(&mut self, counter: usize) {
         self.counter = counter;
     }
 
-    /// The node that is looked at.
+    /// Returns the name of the target node.
     pub fn target(&self) -> &NodeName {
         self.calls.target()
     }
 
-    /// The bindings.
+    /// Returns the session, which holds the bindings.
     pub fn session(&self) -> &Session {
         &self.session
     }
 
-    /// Who makes its calls.
+    /// Returns the dispatcher that makes this prompt's calls.
     pub fn calls(&self) -> &Calls {
         &self.calls
     }
 
-    /// Whether a text is whole. `#iex:break` on a line of its own gives up an open text.
+    /// Returns whether the input is complete. A last line of `#iex:break` ends an incomplete expression.
     pub fn entered(text: &str) -> Entered {
         if text.trim().is_empty() {
             return Entered::Nothing;
@@ -137,25 +138,25 @@ impl Prompt {
         }
     }
 
-    /// Evaluates a text. Dropping the future gives it up; the bindings are then as they were.
+    /// Evaluates code. Dropping the future cancels the evaluation and leaves the bindings unchanged.
     pub async fn evaluate(&mut self, text: &str, output: &mut impl Output) -> Outcome {
         if text.lines().last().is_some_and(|line| line.trim() == "#iex:break") {
-            let told = "** (TokenMissingError) the open expression was given up by #iex:break".to_owned();
-            return Outcome::Failed { told, is_wrong: true, line: text.lines().count() };
+            let message = "** (TokenMissingError) incomplete expression discarded by #iex:break".to_owned();
+            return Outcome::Failed { told: message, is_wrong: true, line: text.lines().count() };
         }
-        // A variable may be called `h`.
+        // A variable named `h` takes precedence over the helper.
         let is_variable = text.trim() == "h" && self.session.get("h").is_some();
         if let Some(topic) = topic(text).filter(|_| !is_variable) {
-            let told = if topic.is_empty() { help() } else { self.calls.topic(topic).await };
+            let message = if topic.is_empty() { help() } else { self.calls.topic(topic).await };
             self.counter += 1;
-            output.write(told.as_bytes()).await;
+            output.write(message.as_bytes()).await;
             return Outcome::Silent;
         }
         let text = continued(text);
-        let (mut silent, mut place) = (None, 0);
-        let result = self.run(&text, output, &mut silent, &mut place).await;
-        let is_of_helper = || result.as_ref().is_ok_and(|value| value.to_shown() == Term::from(SHOWN));
-        let silent = silent.filter(|outcome| *outcome != Outcome::Silent || is_of_helper());
+        let (mut silent, mut offset) = (None, 0);
+        let result = self.run(&text, output, &mut silent, &mut offset).await;
+        let is_helper_result = || result.as_ref().is_ok_and(|value| value.to_shown() == Term::from(DO_NOT_SHOW));
+        let silent = silent.filter(|outcome| *outcome != Outcome::Silent || is_helper_result());
         match (result, silent) {
             (Ok(_), Some(outcome)) => {
                 self.counter += 1;
@@ -169,7 +170,7 @@ impl Prompt {
             (Ok(value), None) => {
                 let shown = value.to_shown();
                 self.values.push((self.counter, value));
-                if self.values.len() > VALUES {
+                if self.values.len() > HISTORY_SIZE {
                     self.values.remove(0);
                 }
                 self.counter += 1;
@@ -177,7 +178,7 @@ impl Prompt {
             }
             (Err(error), _) => {
                 self.counter += usize::from(!matches!(error, EvalError::Syntax(_)));
-                told::failed(error, &text, place, self.session.elixir())
+                error_format::failed(error, &text, offset, self.session.elixir())
             }
         }
     }
@@ -187,16 +188,16 @@ impl Prompt {
         text: &str,
         output: &mut impl Output,
         silent: &mut Option<Outcome>,
-        place: &mut usize,
+        offset: &mut usize,
     ) -> Result<Value, EvalError> {
         let mut evaluation = self.session.start(text)?;
         let mut unread = String::new();
         loop {
             let event = evaluation.resume();
-            *place = evaluation.place();
+            *offset = evaluation.place();
             match event {
                 Event::Call(call) => {
-                    // What a helper prints is its value only if nothing else becomes of it.
+                    // A helper only determines the outcome if no other call follows it.
                     *silent = None;
                     let result = match &call.module {
                         Some(_) => match asked(&call) {
@@ -215,8 +216,8 @@ impl Prompt {
     }
 }
 
-/// What a helper that prints gives; a prompt does not print it.
-const SHOWN: Atom = Atom::from_static("do not show this result in output");
+/// The value returned by helpers that print. The prompt does not show it.
+const DO_NOT_SHOW: Atom = Atom::from_static("do not show this result in output");
 
 async fn helper(
     calls: &Calls,
@@ -240,7 +241,7 @@ async fn helper(
         }
         ("clear", _) => *silent = Some(Outcome::Clear),
         ("respawn", _) => *silent = Some(Outcome::Respawned),
-        (name, arguments) => match calls.help(name, arguments).await? {
+        (name, arguments) => match calls.run_helper(name, arguments).await? {
             Helped::Value(value) => return Ok(value),
             Helped::Text(text) => {
                 output.write(text.as_bytes()).await;
@@ -248,17 +249,17 @@ async fn helper(
             }
         },
     }
-    Ok(SHOWN.into())
+    Ok(DO_NOT_SHOW.into())
 }
 
-/// `v(number)`: of that line, or so many back.
+/// Implements `v(number)`. A positive number is a line, and a negative one counts back from the last value.
 fn value(values: &[(usize, Value)], number: i64) -> Result<Term, Exception> {
     let found = match usize::try_from(number) {
-        Ok(line) => values.iter().find(|(of, _)| *of == line),
+        Ok(line) => values.iter().find(|(stored, _)| *stored == line),
         Err(_) => usize::try_from(number.unsigned_abs())
             .ok()
             .and_then(|back| values.len().checked_sub(back))
-            .and_then(|place| values.get(place)),
+            .and_then(|index| values.get(index)),
     };
     let (line, value) = found.ok_or_else(|| {
         Exception::error(
@@ -266,12 +267,13 @@ fn value(values: &[(usize, Value)], number: i64) -> Result<Term, Exception> {
             format!("v({number}) is out of bounds, the currently preserved history has {} values", values.len()),
         )
     })?;
-    let made_here =
-        |_| format!("the value of line {line} has a function that was made here; bind it to a variable instead");
-    value.to_term().map_err(|error| Exception::error("ArgumentError", made_here(error)))
+    let local_function = |_| {
+        format!("the value of line {line} contains a function defined in this shell; bind it to a variable instead")
+    };
+    value.to_term().map_err(|error| Exception::error("ArgumentError", local_function(error)))
 }
 
-/// `h Enum.map`: what follows `h`, which is no expression.
+/// Returns the topic of a help request such as `h Enum.map`. The topic is not evaluated.
 fn topic(text: &str) -> Option<&str> {
     let rest = text.trim().strip_prefix('h')?;
     let inner = match rest.strip_prefix('(') {
@@ -284,18 +286,19 @@ fn topic(text: &str) -> Option<&str> {
     (inner.chars().all(plain) && !inner.starts_with('(')).then_some(inner)
 }
 
-/// Operators that can stand at the beginning of a line, which then goes on with the last value.
-const CONTINUE: [&str; 20] = [
+/// A line that starts with one of these operators continues from the last value.
+const CONTINUATION_OPERATORS: [&str; 20] = [
     "|>", "<>", "++", "--", "&&", "||", "==", "!=", "=~", "<=", ">=", "**", "..", "|||", "&&&", "<", ">", "*", "/",
     "and ",
 ];
 
-/// `|> Enum.sort()` goes on with the last value: a text that begins with an operator gets `v()` before it.
+/// Prepends `v()` to code that starts with an operator, so that `|> Enum.sort()` applies to the last value.
 pub fn continued(text: &str) -> String {
     let start = text.trim_start();
-    let goes_on = CONTINUE.iter().any(|operator| start.starts_with(operator)) || start.starts_with("or ");
-    // `<<1, 2>>` is a binary, and `..` alone a range.
-    if goes_on && !start.starts_with("<<") && start.trim() != ".." { format!("v() {start}") } else { text.to_owned() }
+    let continues =
+        CONTINUATION_OPERATORS.iter().any(|operator| start.starts_with(operator)) || start.starts_with("or ");
+    // `<<1, 2>>` is a binary, and `..` alone is a range.
+    if continues && !start.starts_with("<<") && start.trim() != ".." { format!("v() {start}") } else { text.to_owned() }
 }
 
 #[cfg(test)]
@@ -303,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_texts_are_told_from_those_that_go_on() {
+    fn detects_incomplete_input() {
         for (text, entered) in [
             ("  ", Entered::Nothing),
             ("Node.list()", Entered::Whole),
@@ -320,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_begin_with_an_operator_go_on_with_the_last_value() {
+    fn leading_operator_continues_from_last_value() {
         assert_eq!(continued("|> hd()"), "v() |> hd()");
         assert_eq!(continued("* 2"), "v() * 2");
         for text in ["<<1>>", "-1", "[1] ++ [2]", "x |> y", "..", "&(&1)"] {
@@ -329,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn the_topic_of_help_is_no_expression() {
+    fn recognises_help_topics() {
         assert_eq!(topic("h"), Some(""));
         assert_eq!(topic("h()"), Some(""));
         assert_eq!(topic("h Enum.map/2"), Some("Enum.map/2"));

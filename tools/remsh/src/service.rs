@@ -1,6 +1,7 @@
-//! `iex --remsh` into this node: the functions that it calls here, and the session behind each.
+//! Serves `iex --remsh`: exports the functions that it calls, and runs a session for each client.
 //!
-//! What it calls was observed of Elixir 1.14, 1.18 and 1.20; the terminal is then led over the io protocol.
+//! The calls were observed with Elixir 1.14, 1.18 and 1.20. After them, the session drives the client's terminal
+//! through the I/O protocol.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex as StdMutex, PoisonError};
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 use beamline_elixir::Limits;
 use beamline_elixir::complete::{Known, Place, cursor};
-use beamline_node::{Message, Module, Node, Origin, Process, Raise};
+use beamline_node::{ErrorChain, Message, Module, Node, Origin, Process, Raise};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Reference, Term, atom};
 use sha2::{Digest, Sha256};
@@ -19,11 +20,11 @@ use crate::calls::Reach;
 use crate::io_client::{Line, Terminal};
 use crate::prompt::{Entered, Outcome, Prompt};
 
-/// Lets `iex --remsh` open a prompt at a node. Off unless a program turns it on.
+/// A service that lets `iex --remsh` open a shell on this node. It is off unless the program calls [`Remsh::serve`].
 ///
-/// Whoever has the cookie gets a prompt whose expressions run in this node's process, within [limits](Remsh::limits), and
-/// whose calls are those that its node may make of the function table: nothing else can be reached. Each expression leaves one
-/// line in the log (target `beamline::remsh`): who, from which node, and a hash of the text.
+/// Any client with the cookie can open a shell. Its expressions run inside this process, within
+/// [limits](Remsh::limits), and can only call the exported functions that the client's node is allowed to call. Each
+/// expression is logged under the target `beamline::remsh`, with the client's pid, its node and a hash of the code.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) {
@@ -43,41 +44,42 @@ impl Default for Remsh {
     }
 }
 
-/// The prompts that are open, by their processes.
+/// The open prompts, by session pid.
 type Prompts = HashMap<Pid, (Atom, Arc<Mutex<Prompt>>)>;
-type Open = Arc<StdMutex<Prompts>>;
+type OpenPrompts = Arc<StdMutex<Prompts>>;
 
 #[derive(Clone)]
 struct Service {
     node: Node,
     settings: Remsh,
-    room: Arc<Semaphore>,
-    open: Open,
+    permits: Arc<Semaphore>,
+    open: OpenPrompts,
 }
 
 impl Remsh {
-    /// With the default limits.
+    /// Creates the service with the default limits.
     pub fn new() -> Remsh {
         Remsh::default()
     }
 
-    /// How many prompts may be open at once. Default 4.
+    /// Sets the maximum number of concurrent sessions. The default is 4.
     pub fn sessions(mut self, sessions: usize) -> Remsh {
         self.sessions = sessions;
         self
     }
 
-    /// What one expression may cost. Default 5 million steps and 32 MiB, the variables of its prompt included.
+    /// Sets the limits for each expression. The default is 5 million steps and 32 MiB, including the session's
+    /// variables.
     pub fn limits(mut self, limits: Limits) -> Remsh {
         self.limits = limits;
         self
     }
 
-    /// Exports what `iex --remsh` calls. Prompts do not keep the node running.
+    /// Exports the functions that `iex --remsh` calls. Open sessions do not keep the node running.
     pub fn serve(self, node: &Node) {
         let own = node.weak();
-        let room = Arc::new(Semaphore::new(self.sessions));
-        let service = Service { node: own.clone(), settings: self, room, open: Open::default() };
+        let permits = Arc::new(Semaphore::new(self.sessions));
+        let service = Service { node: own.clone(), settings: self, permits, open: OpenPrompts::default() };
         let start = || {
             let service = service.clone();
             move |origin: Origin, arguments: Vec<Term>| {
@@ -94,7 +96,7 @@ impl Remsh {
         };
         let erl = move |origin: Origin, _: Vec<Term>| {
             let node = own.clone();
-            async move { no_erlang(&node, origin) }
+            async move { reject_erlang_shell(&node, origin) }
         };
         node.export(Module::new("Elixir.IEx").function_from("start", 2, start()));
         node.export(Module::new("iex").function_from("start", 2, start()));
@@ -109,7 +111,7 @@ impl Remsh {
             2,
             expand(),
         ));
-        // Asked for the banner, whose default is in the question.
+        // The client calls this to look up the banner, and passes the default as an argument.
         node.export(
             Module::new("application")
                 .function("get_env", |_: Atom, _: Atom, default: Term| async move { Ok(default) }),
@@ -117,24 +119,25 @@ impl Remsh {
     }
 }
 
-/// `erl -remsh`: it would read Erlang, which nobody here does.
-fn no_erlang(node: &Node, origin: Origin) -> Result<Term, Raise> {
+/// Explains to an `erl -remsh` client that this node cannot evaluate Erlang.
+fn reject_erlang_shell(node: &Node, origin: Origin) -> Result<Term, Raise> {
     let leader = origin.group_leader.ok_or_else(|| Raise::error(atom("badarg")))?;
-    let told = format!(
-        "{} is a Rust node and reads no Erlang: use `iex --remsh {}` or `beamline shell --remsh {}`\n",
+    let message = format!(
+        "{} is a Rust node and cannot evaluate Erlang; use `iex --remsh {}` or `beamline shell --remsh {}`\n",
         node.name(),
         node.name(),
         node.name()
     );
     let pid = node.spawn(move |me| async move {
         let mut terminal = Terminal { me, leader };
-        terminal.print(&told).await;
+        terminal.print(&message).await;
     });
     Ok(pid.into())
 }
 
 impl Service {
-    /// `IEx.start(Options, {Module, Function, [Parent, Ref]})`: a process that leads the caller's terminal.
+    /// Implements `IEx.start(Options, {Module, Function, [Parent, Ref]})` by spawning a session for the caller's
+    /// terminal.
     fn start(&self, origin: Origin, arguments: &[Term]) -> Result<Term, Raise> {
         let leader = origin.group_leader.clone().ok_or_else(|| Raise::error(atom("badarg")))?;
         let begin = match arguments.get(1).and_then(Term::as_tuple) {
@@ -144,16 +147,16 @@ impl Service {
             },
             _ => None,
         };
-        let permit = Arc::clone(&self.room).try_acquire_owned().ok();
+        let permit = Arc::clone(&self.permits).try_acquire_owned().ok();
         let service = self.clone();
         let pid = self.node.spawn(move |me| async move {
             let terminal = Terminal { me, leader };
-            service.lead(terminal, origin, begin, permit).await;
+            service.run_session(terminal, origin, begin, permit).await;
         });
         Ok(pid.into())
     }
 
-    async fn lead(
+    async fn run_session(
         self,
         mut terminal: Terminal,
         origin: Origin,
@@ -161,13 +164,14 @@ impl Service {
         permit: Option<OwnedSemaphorePermit>,
     ) {
         let Ok(guest) = NodeName::from_atom(&origin.node) else { return };
-        // A function of the terminal's own node that asks here; one that has none completes by itself.
+        // Get a completion function from the client's node that calls back here. Without it, the terminal uses its
+        // default.
         let own = self.node.name().to_atom();
         let expand = self.node.call(&guest, ("Elixir.IEx.Autocomplete", "remsh"), (own,));
         let expand: Option<Term> = match expand.timeout(Duration::from_secs(2)).await {
             Ok(expand) => Some(expand),
             Err(error) => {
-                debug!(%error, "the terminal completes by itself");
+                debug!(error = %ErrorChain(&error), "using the terminal's default completion");
                 None
             }
         };
@@ -176,29 +180,29 @@ impl Service {
             greet(&mut terminal.me, &parent, &reference).await;
         }
         let Some(_permit) = permit else {
-            warn!(target: "beamline::remsh", node = %guest, "refused a prompt: all {} are in use", self.settings.sessions);
-            terminal.print("All prompts of this node are in use; try again when somebody has left.\n").await;
+            warn!(target: "beamline::remsh", node = %guest, "remote shell refused: all {} sessions are in use", self.settings.sessions);
+            terminal.print("All shell sessions on this node are in use. Try again later.\n").await;
             return;
         };
         let this = terminal.me.pid().clone();
         let prompt = Prompt::new(&self.node, Reach::Guest(guest.clone()), self.settings.limits.clone());
         let prompt = Arc::new(Mutex::new(prompt.led_by(terminal.leader.clone())));
         self.lock().insert(this.clone(), (origin.node.clone(), Arc::clone(&prompt)));
-        // Taken out however this process ends.
-        let _closed = Closed { open: Arc::clone(&self.open), pid: this };
-        info!(target: "beamline::remsh", node = %guest, "a prompt is open");
+        // The guard removes the entry however this process exits.
+        let _guard = OpenPromptGuard { open: Arc::clone(&self.open), pid: this };
+        info!(target: "beamline::remsh", node = %guest, "remote shell opened");
         let version = env!("CARGO_PKG_VERSION");
         let banner = format!(
-            "Interactive Elixir at {}, a Rust node (Beamline {version}) - press Ctrl+C to exit (type h() ENTER for help)\n",
+            "Interactive Elixir on {}, a Rust node (Beamline {version}) - press Ctrl+C to exit (type h() ENTER for help)\n",
             self.node.name()
         );
         if terminal.print(&banner).await {
-            self.converse(&mut terminal, &prompt, &guest).await;
+            self.read_eval_loop(&mut terminal, &prompt, &guest).await;
         }
-        info!(target: "beamline::remsh", node = %guest, "a prompt is closed");
+        info!(target: "beamline::remsh", node = %guest, "remote shell closed");
     }
 
-    async fn converse(&self, terminal: &mut Terminal, prompt: &Mutex<Prompt>, guest: &NodeName) {
+    async fn read_eval_loop(&self, terminal: &mut Terminal, prompt: &Mutex<Prompt>, guest: &NodeName) {
         let mut text = String::new();
         loop {
             let before = if text.is_empty() { "iex" } else { "..." };
@@ -224,19 +228,19 @@ impl Service {
             }
             let entered = std::mem::take(&mut text);
             let who = terminal.leader.clone();
-            let hash = data_of(&Sha256::digest(entered.as_bytes()));
-            info!(target: "beamline::remsh", %who, node = %guest, code = %hash, bytes = entered.len(), "evaluates");
+            let hash = short_hex(&Sha256::digest(entered.as_bytes()));
+            info!(target: "beamline::remsh", %who, node = %guest, code = %hash, bytes = entered.len(), "evaluating");
             let outcome = prompt.lock().await.evaluate(entered.trim_end(), terminal).await;
-            let told = match outcome {
+            let message = match outcome {
                 Outcome::Value(value) => {
                     let width = terminal.columns().await;
                     format!("{}\n", Inspect::new(&value).width(width.min(80)))
                 }
-                Outcome::Failed { told, .. } => format!("{told}\n"),
+                Outcome::Failed { told: message, .. } => format!("{message}\n"),
                 Outcome::Clear => "\u{1b}[2J\u{1b}[H".to_owned(),
                 Outcome::Silent | Outcome::Respawned => continue,
             };
-            if !terminal.print(&told).await {
+            if !terminal.print(&message).await {
                 return;
             }
         }
@@ -246,7 +250,7 @@ impl Service {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tab: `{yes | no, Insert, Matches}` for a line that is given backwards.
+    /// Handles Tab. Takes the line in reverse and returns `{yes | no, Insert, Matches}`.
     async fn expand(&self, origin: &Origin, arguments: &[Term]) -> Term {
         let nothing = || Term::from((atom("no"), Term::charlist(""), Term::nil()));
         let line = arguments.first().and_then(Term::as_list).and_then(|list| list.to_text()).unwrap_or_default();
@@ -254,9 +258,9 @@ impl Service {
         let shell = arguments.get(1).and_then(Term::as_pid);
         let found = {
             let open = self.lock();
-            let of = |pid: &Pid| open.get(pid).filter(|(node, _)| *node == origin.node).map(|(_, prompt)| prompt);
+            let by_pid = |pid: &Pid| open.get(pid).filter(|(node, _)| *node == origin.node).map(|(_, prompt)| prompt);
             let any = || open.values().find(|(node, _)| *node == origin.node).map(|(_, prompt)| prompt);
-            shell.and_then(of).or_else(any).cloned()
+            shell.and_then(by_pid).or_else(any).cloned()
         };
         let Some(prompt) = found else { return nothing() };
         let Ok(prompt) = prompt.try_lock() else { return nothing() };
@@ -269,11 +273,11 @@ impl Service {
     }
 }
 
-/// What Tab adds to a text, and what could stand there if that is nothing.
+/// Returns the text that Tab inserts, or the list of candidates if there is nothing to insert.
 async fn complete(prompt: &Prompt, before: &str) -> (String, Vec<String>) {
     let cursor = cursor(before);
-    let known = known(prompt, &cursor.place).await;
-    let candidates = prompt.session().complete(before, &known);
+    let names = known(prompt, &cursor.place).await;
+    let candidates = prompt.session().complete(before, &names);
     let typed = before.get(cursor.start..).unwrap_or_default();
     let common = candidates.iter().map(|candidate| candidate.text.as_str()).reduce(|common, text| {
         let same = common.char_indices().zip(text.chars()).take_while(|((_, one), other)| one == other);
@@ -289,7 +293,7 @@ async fn complete(prompt: &Prompt, before: &str) -> (String, Vec<String>) {
     (insert, matches)
 }
 
-/// What the node that is looked at knows of the word at the cursor.
+/// Fetches the module, function or node names from the target that could complete the word at the cursor.
 pub async fn known(prompt: &Prompt, place: &Place) -> Known {
     let calls = prompt.calls();
     match place {
@@ -307,7 +311,7 @@ pub async fn known(prompt: &Prompt, place: &Place) -> Known {
     }
 }
 
-/// The answer that a starting `iex` waits for: `{begin, Ref, Self}`, and it says `{done, Ref}`.
+/// Sends the `{begin, Ref, Self}` that a starting `iex` waits for, and waits for its `{done, Ref}`.
 async fn greet(me: &mut Process, parent: &Pid, reference: &Reference) {
     let greeting = Term::from((atom("begin"), reference.clone(), me.pid().clone()));
     if me.send(parent, &greeting).await.is_err() {
@@ -319,24 +323,24 @@ async fn greet(me: &mut Process, parent: &Pid, reference: &Reference) {
                 term.as_tuple().and_then(|tuple| tuple.get(1)).and_then(Term::as_reference) == Some(reference)
             })
     };
-    // One that says nothing is served all the same.
+    // Continue even if the client does not confirm.
     me.receive_matching_within(Duration::from_secs(2), done).await;
 }
 
-/// Takes a prompt out of the open ones.
-struct Closed {
-    open: Open,
+/// Removes a prompt from the open prompts when dropped.
+struct OpenPromptGuard {
+    open: OpenPrompts,
     pid: Pid,
 }
 
-impl Drop for Closed {
+impl Drop for OpenPromptGuard {
     fn drop(&mut self) {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.pid);
     }
 }
 
-/// The first half of a digest, in hexadecimal.
-fn data_of(digest: &[u8]) -> String {
+/// Returns the first half of a digest in hexadecimal.
+fn short_hex(digest: &[u8]) -> String {
     digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -347,11 +351,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_serves_prompts_ends_when_it_is_dropped() {
-        let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.expect("it starts");
+    async fn service_does_not_keep_node_alive() {
+        let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.expect("a node");
         Remsh::new().serve(&node);
         let weak = node.weak();
         drop(node);
-        tokio::time::timeout(Duration::from_secs(10), weak.stopped()).await.expect("in time");
+        tokio::time::timeout(Duration::from_secs(10), weak.stopped()).await.expect("the node should stop");
     }
 }

@@ -1,4 +1,4 @@
-//! `h`: what is said of a module or a function, here and on the node that is looked at.
+//! The `h` helper: documentation for built-in functions and for those on the target node.
 
 use beamline_elixir::{Documentation, Event, Session, documentation};
 use beamline_term::{Atom, Inspect, Term, atom};
@@ -6,14 +6,14 @@ use beamline_term::{Atom, Inspect, Term, atom};
 use crate::calls::Calls;
 use crate::helpers::{ABSENT, HELPERS, QUICK, columns};
 
-/// No text of a node is shown longer than this, in bytes.
-const LONGEST: usize = 64 << 10;
+/// Longer documentation from a node is truncated.
+const MAX_DOC_BYTES: usize = 64 << 10;
 
-/// What `h` is asked for.
+/// The argument of `h`.
 struct Topic<'a> {
-    /// The atom of the module.
+    /// The module's atom.
     module: String,
-    /// The same as it is written.
+    /// The module name as typed.
     shown: &'a str,
     function: Option<&'a str>,
     arity: Option<usize>,
@@ -43,70 +43,74 @@ impl<'a> Topic<'a> {
         Topic { module, shown, function, arity }
     }
 
-    fn wants(&self, name: &str, arity: usize) -> bool {
-        self.function.is_none_or(|function| function == name) && self.arity.is_none_or(|wanted| wanted == arity)
+    fn matches(&self, name: &str, arity: usize) -> bool {
+        self.function.is_none_or(|function| function == name) && self.arity.is_none_or(|expected| expected == arity)
     }
 }
 
 impl Calls {
-    /// What `h` tells of a topic: a module, or a function of one.
+    /// Returns the help text for a module or function.
     pub(crate) async fn topic(&self, text: &str) -> String {
         let topic = Topic::read(text);
         if let (Some(name), "Kernel") = (topic.function, topic.shown)
-            && let Some(told) = helper(name)
+            && let Some(help) = helper(name)
         {
-            return told;
+            return help;
         }
         let alias = topic.module.strip_prefix("Elixir.");
-        let ours: Vec<Documentation> = documentation()
-            .filter(|doc| Some(doc.module) == alias && doc.arities.clone().any(|arity| topic.wants(doc.name, arity)))
+        let builtin: Vec<Documentation> = documentation()
+            .filter(|doc| Some(doc.module) == alias && doc.arities.clone().any(|arity| topic.matches(doc.name, arity)))
             .collect();
-        let is_ours =
-            |name: &str, arity: usize| ours.iter().any(|doc| doc.name == name && doc.arities.contains(&arity));
-        let mut theirs = match Atom::new(&topic.module) {
+        let is_builtin =
+            |name: &str, arity: usize| builtin.iter().any(|doc| doc.name == name && doc.arities.contains(&arity));
+        let mut exported = match Atom::new(&topic.module) {
             Ok(module) => self.exports(&module).await,
             Err(_) => Vec::new(),
         };
-        theirs.retain(|(name, arity)| topic.wants(name, *arity) && !is_ours(name, *arity));
-        let told = match theirs.is_empty() {
-            true => Told::default(),
-            false => self.told(&topic.module).await,
+        exported.retain(|(name, arity)| topic.matches(name, *arity) && !is_builtin(name, *arity));
+        let module_docs = match exported.is_empty() {
+            true => ModuleDocs::default(),
+            false => self.module_docs(&topic.module).await,
         };
         let mut text = String::new();
         if topic.function.is_some() {
-            ours.iter().for_each(|doc| text.push_str(&described(doc)));
-            for (name, arity) in &theirs {
-                text.push_str(&told.described(topic.shown, name, *arity));
+            builtin.iter().for_each(|doc| text.push_str(&describe(doc)));
+            for (name, arity) in &exported {
+                text.push_str(&module_docs.describe(topic.shown, name, *arity));
             }
         } else {
-            if let Some(about) = &told.about {
-                text.push_str(&format!("{}\n\n{}\n\n", topic.shown, about.trim()));
+            if let Some(summary) = &module_docs.summary {
+                text.push_str(&format!("{}\n\n{}\n\n", topic.shown, summary.trim()));
             }
             let names: Vec<(String, usize)> =
-                ours.iter().flat_map(|doc| doc.arities.clone().map(|arity| (doc.name.to_owned(), arity))).collect();
+                builtin.iter().flat_map(|doc| doc.arities.clone().map(|arity| (doc.name.to_owned(), arity))).collect();
             if !names.is_empty() {
-                text.push_str(&format!("{}: evaluated here, as Elixir's\n{}", topic.shown, columns(&names)));
+                text.push_str(&format!("{}: built into this shell\n{}", topic.shown, columns(&names)));
             }
-            if !theirs.is_empty() {
-                text.push_str(&format!("{}: exported by {}\n{}", topic.shown, self.target(), columns(&theirs)));
+            if !exported.is_empty() {
+                text.push_str(&format!("{}: exported by {}\n{}", topic.shown, self.target(), columns(&exported)));
             }
         }
         match text.is_empty() {
-            true => format!("Nothing is known of {}: neither here nor on {}\n", topic.named(), self.target()),
+            true => format!(
+                "No documentation for {} was found in this shell or on {}\n",
+                topic.display_name(),
+                self.target()
+            ),
             false => text,
         }
     }
 
-    /// What the target says of a module, by `code:get_doc/1`. Many are without.
-    async fn told(&self, module: &str) -> Told {
-        let Ok(module) = Atom::new(module) else { return Told::default() };
-        let answer = self.at(None, (atom("code"), atom("get_doc")), vec![module.into()], Some(QUICK)).await;
-        answer.ok().and_then(|answer| Told::read(&answer)).unwrap_or_default()
+    /// Fetches a module's documentation from the target with `code:get_doc/1`. Many modules have none.
+    async fn module_docs(&self, module: &str) -> ModuleDocs {
+        let Ok(module) = Atom::new(module) else { return ModuleDocs::default() };
+        let reply = self.call_on(None, (atom("code"), atom("get_doc")), vec![module.into()], Some(QUICK)).await;
+        reply.ok().and_then(|reply| ModuleDocs::read(&reply)).unwrap_or_default()
     }
 }
 
 impl Topic<'_> {
-    fn named(&self) -> String {
+    fn display_name(&self) -> String {
         match self.function {
             Some(function) if self.shown != "Kernel" => format!("{}.{function}", self.shown),
             Some(function) => function.to_owned(),
@@ -115,18 +119,18 @@ impl Topic<'_> {
     }
 }
 
-/// A function of the prompt.
+/// Returns the help text for a shell helper.
 fn helper(name: &str) -> Option<String> {
-    if let Some((name, arities, what)) = HELPERS.iter().find(|helper| helper.0 == name) {
+    if let Some((name, arities, description)) = HELPERS.iter().find(|helper| helper.0 == name) {
         let arities: Vec<String> = arities.iter().map(|arity| format!("{name}/{arity}")).collect();
-        return Some(format!("* {}\n\n{what}\n", arities.join(", ")));
+        return Some(format!("* {}\n\n{description}\n", arities.join(", ")));
     }
-    let (.., why) = ABSENT.iter().find(|(names, ..)| names.contains(&name))?;
-    Some(format!("There is no {name} at this prompt: {why}\n"))
+    let (.., reason) = ABSENT.iter().find(|(names, ..)| names.contains(&name))?;
+    Some(format!("{name} is not available: {reason}\n"))
 }
 
-/// A function of the language: its example is run.
-fn described(doc: &Documentation) -> String {
+/// Formats the documentation of a built-in function, and runs its example to show the result.
+fn describe(doc: &Documentation) -> String {
     let prefix = if doc.module == "Kernel" { String::new() } else { format!("{}.", doc.module) };
     let mut text = format!("* {prefix}{}\n\n{}\n\n    iex> {}\n", doc.signature, doc.text, doc.example);
     let mut session = Session::new();
@@ -148,53 +152,54 @@ fn described(doc: &Documentation) -> String {
     text
 }
 
-/// What a node says of a module, as `docs_v1` of EEP 48 has it.
+/// A module's documentation, parsed from the EEP 48 `docs_v1` format.
 #[derive(Default)]
-struct Told {
-    about: Option<String>,
-    /// Name, how many arguments, and what is said.
+struct ModuleDocs {
+    summary: Option<String>,
+    /// The name, arity and documentation of each function.
     functions: Vec<(String, usize, String)>,
 }
 
-impl Told {
-    fn read(answer: &Term) -> Option<Told> {
-        let [_, docs] = answer.as_tuple()? else { return None };
-        let [tag, _, _, _, about, _, entries] = docs.as_tuple()? else { return None };
+impl ModuleDocs {
+    fn read(reply: &Term) -> Option<ModuleDocs> {
+        let [_, docs] = reply.as_tuple()? else { return None };
+        let [tag, _, _, _, summary, _, entries] = docs.as_tuple()? else { return None };
         if !tag.is_atom("docs_v1") {
             return None;
         }
         let entries = entries.as_list()?.to_vec();
         let functions = entries.iter().filter_map(|entry| {
-            let [key, _, _, said, _] = entry.as_tuple()? else { return None };
+            let [key, _, _, doc, _] = entry.as_tuple()? else { return None };
             let [kind, Term::Atom(name), arity] = key.as_tuple()? else { return None };
             let arity = usize::try_from(arity.as_u64()?).ok()?;
-            kind.is_atom("function").then_some((name.as_str().to_owned(), arity, said_in(said)?))
+            kind.is_atom("function").then_some((name.as_str().to_owned(), arity, doc_text(doc)?))
         });
-        Some(Told { about: said_in(about), functions: functions.collect() })
+        Some(ModuleDocs { summary: doc_text(summary), functions: functions.collect() })
     }
 
-    fn described(&self, module: &str, name: &str, arity: usize) -> String {
+    fn describe(&self, module: &str, name: &str, arity: usize) -> String {
         let head = format!("* {module}.{name}/{arity}\n");
-        match self.functions.iter().find(|(known, of, _)| known == name && *of == arity) {
-            Some((.., said)) => format!("{head}\n{}\n", said.trim()),
+        match self.functions.iter().find(|(entry_name, entry_arity, _)| entry_name == name && *entry_arity == arity) {
+            Some((.., doc)) => format!("{head}\n{}\n", doc.trim()),
             None => head,
         }
     }
 }
 
-/// The text in English, or in whatever language there is.
-fn said_in(texts: &Term) -> Option<String> {
+/// Returns the English text, or else the first available language.
+fn doc_text(texts: &Term) -> Option<String> {
     let map = texts.as_map()?;
     let text = map.get(&Term::from("en")).or_else(|| map.iter().next().map(|(_, text)| text))?;
-    let mut said = String::new();
-    write_plain(text, &mut said, 0);
-    said.truncate(said.floor_char_boundary(LONGEST));
-    Some(said)
+    let mut doc = String::new();
+    write_plain(text, &mut doc, 0);
+    doc.truncate(doc.floor_char_boundary(MAX_DOC_BYTES));
+    Some(doc)
 }
 
-/// Markdown as it is; of Erlang's HTML, which is nested tuples of tag, attributes and content, the text.
+/// Writes Markdown unchanged, or extracts the text from Erlang's HTML format of nested `{Tag, Attributes, Content}`
+/// tuples.
 fn write_plain(text: &Term, out: &mut String, depth: usize) {
-    if depth > 50 || out.len() > LONGEST {
+    if depth > 50 || out.len() > MAX_DOC_BYTES {
         return;
     }
     match (text, text.as_tuple()) {
@@ -215,7 +220,7 @@ mod tests {
     use beamline_term::term;
 
     #[test]
-    fn topics_are_modules_and_functions() {
+    fn parses_module_and_function_topics() {
         let read = |text: &str| {
             let topic = Topic::read(text);
             (topic.module.clone(), topic.function.map(str::to_owned), topic.arity)
@@ -231,16 +236,16 @@ mod tests {
     }
 
     #[test]
-    fn what_nodes_say_is_read_in_both_formats() {
+    fn reads_markdown_and_html_docs() {
         let docs = term!({:ok, {:docs_v1, 0, :erlang, "application/erlang+html", %{"en" => [{:p, [], ["About ", {:code, [], ["it"]}]}]}, %{}, [
             {{:function, :run, 1}, 0, ["run/1"], %{"en" => "Runs **it**."}, %{}},
             {{:function, :hidden, 0}, 0, [], :none, %{}},
             :nonsense
         ]}});
-        let told = Told::read(&docs).expect("documentation");
-        assert_eq!(told.about.as_deref(), Some("About it\n"));
-        assert_eq!(told.described("m", "run", 1), "* m.run/1\n\nRuns **it**.\n");
-        assert_eq!(told.described("m", "hidden", 0), "* m.hidden/0\n");
-        assert!(Told::read(&term!({:error, :missing})).is_none());
+        let module_docs = ModuleDocs::read(&docs).expect("documentation");
+        assert_eq!(module_docs.summary.as_deref(), Some("About it\n"));
+        assert_eq!(module_docs.describe("m", "run", 1), "* m.run/1\n\nRuns **it**.\n");
+        assert_eq!(module_docs.describe("m", "hidden", 0), "* m.hidden/0\n");
+        assert!(ModuleDocs::read(&term!({:error, :missing})).is_none());
     }
 }

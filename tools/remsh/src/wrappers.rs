@@ -1,17 +1,17 @@
-//! Functions of Elixir that are one of Erlang's under another name: where a node has none of Elixir's modules they are asked
-//! by that one. Who may call it is the node's to say, as for any call.
+//! Maps Elixir functions to the Erlang functions that they wrap, for nodes without Elixir. The node's access rules
+//! apply as for any other call.
 
 use beamline_term::{Term, atom};
 
-/// The function of Erlang that stands for one of Elixir, with its arguments, and what its answer is to Elixir.
+/// The Erlang function that an Elixir function wraps. It takes the same arguments.
 pub(crate) struct Wrapped {
     pub(crate) module: &'static str,
     pub(crate) function: &'static str,
-    /// `undefined` is `nil` to Elixir.
+    /// Whether Elixir converts `undefined` to `nil`.
     pub(crate) is_nillable: bool,
 }
 
-/// By the atom of the module, the function's name and how many arguments it gets.
+/// Looks up the Erlang equivalent by module atom, function name and arity.
 pub(crate) fn wrapped(module: &str, function: &str, arity: usize) -> Option<Wrapped> {
     let plain = |module, function| Some(Wrapped { module, function, is_nillable: false });
     let nillable = |module, function| Some(Wrapped { module, function, is_nillable: true });
@@ -36,8 +36,8 @@ pub(crate) fn wrapped(module: &str, function: &str, arity: usize) -> Option<Wrap
 }
 
 impl Wrapped {
-    /// An answer of Erlang's as Elixir's function gives it.
-    pub(crate) fn answer(&self, answer: Term) -> Term {
-        if self.is_nillable && answer.is_atom("undefined") { atom("nil").into() } else { answer }
+    /// Converts the Erlang result to what the Elixir function would return.
+    pub(crate) fn convert_result(&self, reply: Term) -> Term {
+        if self.is_nillable && reply.is_atom("undefined") { atom("nil").into() } else { reply }
     }
 }

@@ -1,4 +1,5 @@
-//! Evaluation here, for nodes that do not do it themselves: each call that is not of the language is one call to the node.
+//! Evaluates Elixir in this process, for nodes that cannot do it themselves. Each call to a function that is not built
+//! in becomes one call to the node.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,8 +15,8 @@ use tokio::sync::oneshot;
 use super::{Completion, Context, Evaluated, Lane, Outlet, Table, Text};
 use crate::io_server::Device;
 
-/// So many bytes of a value are shown.
-const LONGEST: usize = 200_000;
+/// Longer values are truncated.
+const MAX_VALUE_BYTES: usize = 200_000;
 
 pub(super) struct Here {
     node: Node,
@@ -34,83 +35,86 @@ impl Here {
         Here { node: node.clone(), reach, contexts: Mutex::default(), running: Mutex::default() }
     }
 
-    /// A session as it is after a context.
+    /// Returns a session with the bindings of a context.
     pub(super) fn prompt(&self, context: Option<Context>) -> Prompt {
-        let known = context.and_then(|context| lock(&self.contexts).get(&context).cloned());
+        let saved = context.and_then(|context| lock(&self.contexts).get(&context).cloned());
         let fresh = || Prompt::new(&self.node, self.reach.clone(), Limits::default());
-        known.unwrap_or_else(fresh)
+        saved.unwrap_or_else(fresh)
     }
 
     pub(super) async fn evaluate(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
         let mut prompt = self.prompt(text.above).led_by(outlet.leader.clone());
         prompt.number(text.line);
-        let mut written = Written(&outlet.device);
-        let outcome = match self.unless_ended(text.lane, prompt.evaluate(text.code, &mut written)).await {
+        let mut output = Written(&outlet.device);
+        let outcome = match self.unless_ended(text.lane, prompt.evaluate(text.code, &mut output)).await {
             Some(outcome) => outcome,
             None => {
                 self.keep(text, prompt, false);
-                return Evaluated::Ended("it was interrupted".into());
+                return Evaluated::Ended("interrupted".into());
             }
         };
         self.keep(text, prompt, !matches!(outcome, Outcome::Failed { .. }));
         match outcome {
             Outcome::Value(value) => {
                 let mut shown = Inspect::new(&value).width(text.width).to_string();
-                if shown.len() > LONGEST {
-                    shown.truncate(shown.floor_char_boundary(LONGEST));
+                if shown.len() > MAX_VALUE_BYTES {
+                    shown.truncate(shown.floor_char_boundary(MAX_VALUE_BYTES));
                     shown.push_str(" ...");
                 }
                 Evaluated::Value { text: shown, table: Table::of(&value, text.rows) }
             }
-            Outcome::Failed { told, line, .. } => Evaluated::Failed { told, line: Some(text.line.max(1) - 1 + line) },
+            Outcome::Failed { told: message, line, .. } => {
+                Evaluated::Failed { told: message, line: Some(text.line.max(1) - 1 + line) }
+            }
             Outcome::Clear => Evaluated::Clear,
             _ => Evaluated::Silent,
         }
     }
 
-    /// Keeps what there is after a text. What failed leaves no context, unless it is the one that goes on.
-    pub(super) fn keep(&self, text: &Text<'_>, prompt: Prompt, is_done: bool) {
+    /// Saves the bindings after an evaluation. A failed evaluation leaves no context, unless it continues its own
+    /// context.
+    pub(super) fn keep(&self, text: &Text<'_>, prompt: Prompt, succeeded: bool) {
         let mut contexts = lock(&self.contexts);
-        if is_done || text.above == Some(text.context) {
+        if succeeded || text.above == Some(text.context) {
             contexts.insert(text.context, prompt);
         } else {
             contexts.remove(&text.context);
         }
     }
 
-    /// Runs something of a lane; none if it was interrupted.
+    /// Runs a future in a lane. Returns `None` if the lane is interrupted.
     pub(super) async fn unless_ended<T>(&self, lane: Lane, run: impl Future<Output = T>) -> Option<T> {
-        let (end, ended) = oneshot::channel();
-        lock(&self.running).insert(lane, end);
-        let done = tokio::select! {
-            done = run => Some(done),
-            Ok(()) = ended => None,
+        let (interrupt, interrupted) = oneshot::channel();
+        lock(&self.running).insert(lane, interrupt);
+        let result = tokio::select! {
+            result = run => Some(result),
+            Ok(()) = interrupted => None,
         };
         lock(&self.running).remove(&lane);
-        done
+        result
     }
 
     pub(super) fn interrupt(&self, lane: Lane) {
-        if let Some(end) = lock(&self.running).remove(&lane) {
-            // It may be done in this moment.
-            let _ = end.send(());
+        if let Some(interrupt) = lock(&self.running).remove(&lane) {
+            // The evaluation may have just finished.
+            let _ = interrupt.send(());
         }
     }
 
-    pub(super) fn forget(&self, gone: &[Context]) {
-        lock(&self.contexts).retain(|context, _| !gone.contains(context));
+    pub(super) fn forget(&self, removed: &[Context]) {
+        lock(&self.contexts).retain(|context, _| !removed.contains(context));
     }
 
-    /// From what the language has and the node exports.
+    /// Returns completions from the built-in functions and the node's exports.
     pub(super) async fn complete(&self, context: Option<Context>, before: &str) -> Vec<Completion> {
         let (prompt, cursor) = (self.prompt(context), cursor(before));
-        let known = known(&prompt, &cursor.place).await;
-        let found = prompt.session().complete(before, &known).into_iter();
+        let names = known(&prompt, &cursor.place).await;
+        let found = prompt.session().complete(before, &names).into_iter();
         found.map(|found| Completion { start: cursor.start, text: found.text, shown: found.shown }).collect()
     }
 }
 
-/// Waits until a peer is down.
+/// Waits until a peer disconnects.
 pub(super) async fn down(node: &Node, peer: &NodeName) {
     let mut events = node.events();
     while node.is_connected(peer) {
@@ -122,7 +126,7 @@ pub(super) async fn down(node: &Node, peer: &NodeName) {
     }
 }
 
-/// What expressions that run here write and read.
+/// Connects the input and output of local evaluations to a device.
 pub(crate) struct Written<'a>(pub(crate) &'a Arc<dyn Device>);
 
 impl Output for Written<'_> {

@@ -1,8 +1,9 @@
-//! Evaluation at a node: texts in contexts that build on each other, several beside each other if need be. The shell has one
-//! context, which builds on itself; a notebook has one for each cell.
+//! Evaluates code on a node, in contexts that build on each other. Evaluations can run concurrently. The shell has one
+//! context that it keeps extending; a notebook has one per cell.
 //!
-//! An Elixir node evaluates by itself (`there`). For others it is done here (`here`), and each call that is not of the language
-//! is one call to the node; an Erlang node evaluates Erlang itself.
+//! An Elixir node evaluates the code itself (`remote`). For other nodes, Elixir is evaluated in this process (`local`),
+//! and each call to a function that is not built in becomes one call to the node. An Erlang node evaluates Erlang code
+//! itself.
 
 mod erlang;
 mod here;
@@ -24,225 +25,230 @@ pub(crate) use here::Written;
 pub use table::Table;
 use there::There;
 
-/// A context: what the texts so far have bound. The caller numbers them.
+/// The id of a set of bindings that earlier evaluations produced. The caller assigns the ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Context(pub u64);
 
-/// Texts of one lane are evaluated one after the other, by one process where there are processes. The caller numbers them.
+/// The id of a sequence of evaluations that run one after another, in a single process on an Elixir node. The caller
+/// assigns the ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lane(pub u64);
 
-/// In what a text is written.
+/// The language of a piece of code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Language {
     /// Elixir.
     Elixir,
-    /// Erlang expressions. They see Elixir's variables with a capital letter, `count` as `Count`, and bind such ones. A Rust node
-    /// evaluates none.
+    /// Erlang expressions. They share variables with Elixir under capitalised names, so `count` is `Count`. Rust nodes
+    /// cannot evaluate Erlang.
     Erlang,
 }
 
-/// A text that is to be evaluated, and how.
+/// A piece of code to evaluate, with its settings.
 #[derive(Debug, Clone)]
 pub struct Text<'a> {
-    /// The text.
+    /// The source code.
     pub code: &'a str,
-    /// In what it is written.
+    /// The language of the code.
     pub language: Language,
-    /// What stack traces call it.
+    /// The file name to use in stack traces.
     pub file: &'a str,
-    /// The number of its first line. If values are recalled, `v(line)` gives this one's.
+    /// The number of the first line. If value history is enabled, `v(line)` returns this evaluation's value.
     pub line: usize,
-    /// How many columns its value may take.
+    /// The line width for formatting the value.
     pub width: usize,
-    /// How many rows of a table are wanted, at most; none if no table is.
+    /// The maximum number of table rows to return, or 0 for no table.
     pub rows: usize,
-    /// In which lane.
+    /// The lane to run in.
     pub lane: Lane,
-    /// What its context is to be called. If it fails there is no such context, unless it is the one that it builds on.
+    /// The context that receives the resulting bindings. On failure it is removed, unless it is the same as `above`.
     pub context: Context,
-    /// The context on which it builds; without one, or if there is none of that number, it knows nothing.
+    /// The context to start from. If it is `None` or does not exist, the evaluation starts without bindings.
     pub above: Option<Context>,
 }
 
-/// What came of a text.
+/// The result of an evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evaluated {
-    /// A value.
+    /// The code returned a value.
     Value {
-        /// As `inspect` shows it.
+        /// The value, formatted like `inspect`.
         text: String,
-        /// The same as a table, if one was asked for and it is a list of like maps or keyword lists.
+        /// The value as a table, if rows were requested and it is a list of maps or keyword lists with similar keys.
         table: Option<Table>,
     },
-    /// A value that is not shown.
+    /// The code returned a value that should not be shown.
     Silent,
-    /// The screen is to be cleared.
+    /// The screen should be cleared.
     Clear,
-    /// It failed.
+    /// The code failed.
     Failed {
-        /// In the language's words, the stack included.
+        /// The error as its language formats it, including the stack trace.
         told: String,
-        /// The line of the text that failed.
+        /// The line that failed.
         line: Option<usize>,
     },
-    /// The process that evaluated it was ended: why.
+    /// The evaluation was interrupted or its process exited. Contains the reason.
     Ended(String),
-    /// The node, or the connection to it, has gone, and all contexts with it.
+    /// The node stopped or the connection closed. All contexts are lost.
     Lost,
 }
 
-/// A word to complete with.
+/// A completion candidate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Completion {
-    /// What is completed begins here, in bytes of the text.
+    /// The byte offset at which the replaced text starts.
     pub start: usize,
-    /// What it becomes.
+    /// The replacement text.
     pub text: String,
-    /// What a list shows.
+    /// The label to show in a completion menu.
     pub shown: String,
 }
 
-/// What an [`Evaluator`] does besides.
+/// Options for an [`Evaluator`].
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Style {
-    /// Whether values have colours.
+    /// Whether to format values with ANSI colours.
     pub colours: bool,
-    /// Whether `v()` gives values of before, which keeps them alive.
+    /// Whether `v()` returns earlier values. This keeps those values in memory.
     pub recalls: bool,
 }
 
-/// Evaluates texts at a node. A clone is the same one.
+/// A handle for evaluating code on a node. Clones share the same contexts.
 #[derive(Clone)]
 pub struct Evaluator {
     node: Node,
     kind: Kind,
     target: NodeName,
-    way: Way,
+    backend: Backend,
 }
 
 #[derive(Clone)]
-enum Way {
+enum Backend {
     Here(Arc<Here>),
     There(Arc<There>, Arc<Here>),
 }
 
-/// Where what is printed goes, and whoever prints there: a group leader on our node, ended when this is dropped.
+/// A group leader on the local node that connects remote I/O to a [`Device`]. The process exits when this is dropped.
 pub struct Outlet {
     device: Arc<dyn Device>,
     leader: Pid,
     as_binaries: AsBinaries,
-    _end: oneshot::Sender<()>,
+    _stop: oneshot::Sender<()>,
 }
 
 impl Outlet {
-    /// On that device.
+    /// Starts a group leader for `device`.
     pub fn new(node: &Node, device: Arc<dyn Device>) -> Outlet {
-        let (end, ended) = oneshot::channel();
+        let (stop, stopped) = oneshot::channel();
         let as_binaries = AsBinaries::new();
-        let leader = io_server::serve(node, Arc::clone(&device), as_binaries.clone(), ended);
-        Outlet { leader, device, as_binaries, _end: end }
+        let leader = io_server::serve(node, Arc::clone(&device), as_binaries.clone(), stopped);
+        Outlet { leader, device, as_binaries, _stop: stop }
     }
 
-    /// Its pid, for calls that it is to lead.
+    /// Returns the pid of the group leader.
     pub(crate) fn leader(&self) -> &Pid {
         &self.leader
     }
 
-    /// The device.
+    /// Returns the device.
     pub fn device(&self) -> &Arc<dyn Device> {
         &self.device
     }
 }
 
 impl Evaluator {
-    /// At a peer, which is asked what it is, or at the node itself.
+    /// Starts an evaluator for `target`, which can be the local node or a peer. The kind of peer is detected
+    /// automatically.
     ///
     /// # Errors
-    /// The peer cannot be reached within the time.
+    /// Fails if the peer cannot be reached within the timeout.
     pub async fn start(
         node: &Node,
         target: &NodeName,
         style: Style,
         outlet: &Outlet,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<Evaluator, CallError> {
         let here = || Arc::new(Here::new(node, target));
-        let (kind, way) = if target == node.name() {
-            (Kind::Rust, Way::Here(here()))
+        let (kind, backend) = if target == node.name() {
+            (Kind::Rust, Backend::Here(here()))
         } else {
-            match Kind::of(node, target, time).await? {
+            match Kind::of(node, target, timeout).await? {
                 kind @ Kind::Elixir(_) => {
-                    let there = There::start(node, target, &style, &outlet.leader, time).await?;
-                    (kind, Way::There(Arc::new(there), here()))
+                    let there = There::start(node, target, &style, &outlet.leader, timeout).await?;
+                    (kind, Backend::There(Arc::new(there), here()))
                 }
-                kind => (kind, Way::Here(here())),
+                kind => (kind, Backend::Here(here())),
             }
         };
-        Ok(Evaluator { node: node.clone(), kind, target: target.clone(), way })
+        Ok(Evaluator { node: node.clone(), kind, target: target.clone(), backend })
     }
 
-    /// What the node is.
+    /// Returns the kind of the target node.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// The node.
+    /// Returns the name of the target node.
     pub fn target(&self) -> &NodeName {
         &self.target
     }
 
-    /// Evaluates a text; what it prints goes to the outlet. It ends early by [`Evaluator::interrupt`]. Dropping the future may
-    /// leave it running.
+    /// Evaluates code and sends its output to the group leader.
+    ///
+    /// Use [`Evaluator::interrupt`] to stop it early. Dropping the future may leave the code running.
     pub async fn evaluate(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
-        // `io:get_line` gives a list of characters in Erlang's own shell, and a binary in Elixir's.
+        // `io:get_line` returns a charlist in the Erlang shell and a binary in IEx.
         outlet.as_binaries.set(text.language == Language::Elixir);
-        match &self.way {
-            Way::There(there, _) => there.evaluate(text, &outlet.leader).await,
-            Way::Here(here) if text.language == Language::Erlang => match self.kind {
+        match &self.backend {
+            Backend::There(there, _) => there.evaluate(text, &outlet.leader).await,
+            Backend::Here(here) if text.language == Language::Erlang => match self.kind {
                 Kind::Erlang => here.erlang(text, outlet).await,
                 _ => Evaluated::Failed {
-                    told: format!("{} evaluates no Erlang: it is a Rust node. Write it as Elixir", self.target),
+                    told: format!("cannot evaluate Erlang on {}: it is a Rust node; use Elixir instead", self.target),
                     line: None,
                 },
             },
-            Way::Here(here) => here.evaluate(text, outlet).await,
+            Backend::Here(here) => here.evaluate(text, outlet).await,
         }
     }
 
-    /// Ends what runs in a lane. The evaluation gives [`Evaluated::Ended`], unless it was done in the same moment, or
-    /// [`Evaluated::Lost`] if the node does not say within some seconds that it has ended.
+    /// Interrupts the evaluation in a lane.
+    ///
+    /// The evaluation returns [`Evaluated::Ended`] unless it has just finished, or [`Evaluated::Lost`] if the node does
+    /// not confirm the interruption within a few seconds.
     pub async fn interrupt(&self, lane: Lane) {
-        match &self.way {
-            Way::There(there, _) => there.interrupt(lane).await,
-            Way::Here(here) => here.interrupt(lane),
+        match &self.backend {
+            Backend::There(there, _) => there.interrupt(lane).await,
+            Backend::Here(here) => here.interrupt(lane),
         }
     }
 
-    /// Forgets contexts.
+    /// Discards contexts and their bindings.
     pub async fn forget(&self, contexts: &[Context]) {
-        match &self.way {
-            Way::There(there, _) => there.forget(contexts).await,
-            Way::Here(here) => here.forget(contexts),
+        match &self.backend {
+            Backend::There(there, _) => there.forget(contexts).await,
+            Backend::Here(here) => here.forget(contexts),
         }
     }
 
-    /// Waits until the node, or the connection to it, is gone; for ever at the node itself.
+    /// Waits until the node stops or the connection closes. Never returns if the target is the local node.
     pub async fn lost(&self) {
-        match &self.way {
-            Way::There(there, _) => there.lost().await,
-            Way::Here(_) if self.target == *self.node.name() => std::future::pending().await,
-            Way::Here(_) => here::down(&self.node, &self.target).await,
+        match &self.backend {
+            Backend::There(there, _) => there.lost().await,
+            Backend::Here(_) if self.target == *self.node.name() => std::future::pending().await,
+            Backend::Here(_) => here::down(&self.node, &self.target).await,
         }
     }
 
-    /// What could stand at the end of a text in a context.
+    /// Returns the completions for `before`, the code up to the cursor.
     pub async fn complete(&self, context: Option<Context>, before: &str) -> Vec<Completion> {
-        match &self.way {
-            Way::There(there, here) => match there.complete(context, before).await {
+        match &self.backend {
+            Backend::There(there, here) => match there.complete(context, before).await {
                 Some(found) => found,
                 None => {
                     let mut found = here.complete(None, before).await;
@@ -250,7 +256,7 @@ impl Evaluator {
                     found
                 }
             },
-            Way::Here(here) => here.complete(context, before).await,
+            Backend::Here(here) => here.complete(context, before).await,
         }
     }
 }

@@ -1,13 +1,14 @@
-# Evaluations at this node for a shell or a notebook elsewhere, run by Code.eval_string/2 with `owner`, `colours` and `recalls`
-# bound. Nothing is loaded here. This process keeps what is known between expressions, in contexts that build on each other;
-# others evaluate, one for each lane, so that what runs away can be ended.
-# `IEx.configure/1` and `break!` ask its processes, which `iex --remsh` starts as well.
+# The remote half of a shell or notebook session. Code.eval_string/2 runs it with `owner`, `colours` and `recalls`
+# bound, so no module is loaded. This process stores the contexts. Each lane evaluates in a separate process, so that
+# runaway code can be killed.
+#
+# `IEx.configure/1` and `break!` need the IEx application, which `iex --remsh` also starts.
 Application.ensure_all_started(:iex)
 Process.flag(:trap_exit, true)
-keeper = self()
+session = self()
 helpers = Code.ensure_loaded?(IEx.Helpers)
 silent = :"do not show this result in output"
-longest = 200_000
+max_length = 200_000
 
 env = Code.env_for_eval(file: "iex")
 
@@ -21,20 +22,20 @@ env =
 
 fresh = {%{}, env, []}
 
-# `v()` and `v(n)` by values of our own: IEx's history counts no expressions that failed.
+# `v()` and `v(n)` use a separate history, because the IEx history does not count failed expressions.
 recall = fn values, n ->
   found = if n < 0, do: Enum.at(values, -n - 1), else: List.keyfind(values, n, 0)
   if found, do: elem(found, 1), else: raise("v(#{n}) is out of bounds, #{length(values)} values are kept")
 end
 
-recalling = fn
+rewrite_v = fn
   {:v, _, []} -> quote(do: Process.get(:beamline_v).(-1))
   {:v, _, [n]} -> quote(do: Process.get(:beamline_v).(unquote(n)))
   other -> other
 end
 
-# As in IEx `self` is a call where there is no variable of that name.
-applying = fn
+# As in IEx, a bare `self` is a call unless a variable has that name.
+allow_bare_calls = fn
   {name, meta, context} when is_atom(name) and is_atom(context) ->
     {name, Keyword.put_new(meta, :if_undefined, :apply), context}
 
@@ -42,10 +43,10 @@ applying = fn
     other
 end
 
-# `v` and `i()` ask IEx's history for the last value, which is all that it gets.
+# `v` and `i()` read the last value from the IEx history, so only that value is stored there.
 history = fn values ->
   if helpers do
-    # Elixir 1.14 has `init/0`, and newer ones `init/1`.
+    # Elixir 1.14 has `init/0`, and later versions have `init/1`.
     Code.ensure_loaded(IEx.History)
     none = apply(IEx.History, :init, if(function_exported?(IEx.History, :init, 0), do: [], else: [1]))
     values |> Enum.take(1) |> Enum.reduce(none, &IEx.History.append(&2, &1, 1))
@@ -53,11 +54,11 @@ history = fn values ->
 end
 
 prune = fn stack ->
-  ours = [:elixir, :elixir_eval, :elixir_expand, :erl_eval, :elixir_compiler, Code]
-  Enum.take_while(stack, fn entry -> elem(entry, 0) not in ours end)
+  internal = [:elixir, :elixir_eval, :elixir_expand, :erl_eval, :elixir_compiler, Code]
+  Enum.take_while(stack, fn entry -> elem(entry, 0) not in internal end)
 end
 
-# Where in the file it failed: the innermost place there is, or where the expression begins that ran.
+# Returns the failing line: the innermost location in the file, or else the start of the running expression.
 line_of = fn reason, stack, file, at ->
   inner =
     Enum.find_value(stack, fn
@@ -71,7 +72,7 @@ line_of = fn reason, stack, file, at ->
   end
 end
 
-shorten = fn text -> if byte_size(text) > longest, do: String.slice(text, 0, longest) <> " ...", else: text end
+shorten = fn text -> if byte_size(text) > max_length, do: String.slice(text, 0, max_length) <> " ...", else: text end
 
 show = fn value, width ->
   syntax = if colours and function_exported?(IO.ANSI, :syntax_colors, 0), do: IO.ANSI.syntax_colors(), else: []
@@ -79,7 +80,7 @@ show = fn value, width ->
   shorten.(inspect(value, Keyword.merge([pretty: true, width: width, syntax_colors: syntax], configured)))
 end
 
-# A list of maps or keyword lists with like keys: the names of its columns, its first rows, and how many it has.
+# Converts a list of maps or keyword lists with similar keys into column names, the first rows and the row count.
 label = fn key -> if is_atom(key), do: Atom.to_string(key), else: inspect(key) end
 
 short = fn value ->
@@ -94,10 +95,10 @@ fields = fn
   _ -> []
 end
 
-table = fn value, most ->
-  with true <- most > 0 and is_list(value) and value != [],
+table = fn value, max_rows ->
+  with true <- max_rows > 0 and is_list(value) and value != [],
        true <- List.improper?(value) == false,
-       rows = value |> Enum.take(most) |> Enum.map(fields),
+       rows = value |> Enum.take(max_rows) |> Enum.map(fields),
        false <- Enum.any?(rows, &(&1 == [])),
        keys = rows |> Enum.flat_map(fn row -> Enum.map(row, &elem(&1, 0)) end) |> Enum.uniq(),
        true <- length(keys) <= 50 and Enum.all?(rows, &(2 * length(&1) >= length(keys))) do
@@ -121,9 +122,9 @@ elixir = fn code, file, line, {binding, env, values} ->
   Process.put(:beamline_v, fn n -> recall.(values, n) end)
   Process.put(:iex_history, history.(values))
   quoted = Code.string_to_quoted!(code, file: file, line: line)
-  # A module may have a function of that name.
-  quoted = if recalls and not (code =~ "defmodule"), do: Macro.prewalk(quoted, recalling), else: quoted
-  quoted = if recalls, do: Macro.prewalk(quoted, applying), else: quoted
+  # A module may define its own function named `v`.
+  quoted = if recalls and not (code =~ "defmodule"), do: Macro.prewalk(quoted, rewrite_v), else: quoted
+  quoted = if recalls, do: Macro.prewalk(quoted, allow_bare_calls), else: quoted
 
   all =
     case quoted do
@@ -131,26 +132,26 @@ elixir = fn code, file, line, {binding, env, values} ->
       one -> [one]
     end
 
-  # One by one: a release whose stacks have no lines of evaluated code can tell the expression's.
+  # Evaluate one expression at a time, so that the line is known even if stack traces omit evaluated code.
   Enum.reduce(all, {nil, Map.to_list(binding), %{env | file: file}}, fn one, {_, binding, env} ->
     with {_, meta, _} <- one, do: Process.put(:beamline_line, Keyword.get(meta, :line, line))
     Code.eval_quoted_with_env(one, binding, env)
   end)
 end
 
-printed = fn value, width ->
+show_erlang = fn value, width ->
   shorten.(:unicode.characters_to_binary(:io_lib.format("~*tp", [width, value])))
 end
 
-toggle = fn name, to ->
+map_first_letter = fn name, to ->
   <<first::utf8, rest::binary>> = Atom.to_string(name)
   String.to_atom(to.(<<first::utf8>>) <> rest)
 end
 
-# Variables are named `count` here and `Count` there.
+# Elixir's `count` is Erlang's `Count`.
 erlang = fn code, file, line, {binding, env, _} ->
-  refuse = fn at, module, what ->
-    raise(SyntaxError, file: file, line: at, column: 1, description: to_string(module.format_error(what)))
+  syntax_error = fn at, module, descriptor ->
+    raise(SyntaxError, file: file, line: at, column: 1, description: to_string(module.format_error(descriptor)))
   end
 
   at = fn
@@ -163,12 +164,12 @@ erlang = fn code, file, line, {binding, env, _} ->
   tokens =
     case :erl_scan.string(String.to_charlist(text), line) do
       {:ok, tokens, _} -> tokens
-      {:error, {where, module, what}, _} -> refuse.(at.(where), module, what)
+      {:error, {where, module, descriptor}, _} -> syntax_error.(at.(where), module, descriptor)
     end
 
-  theirs =
+  erl_bindings =
     for {name, value} <- binding, is_atom(name), reduce: :erl_eval.new_bindings() do
-      all -> :erl_eval.add_binding(toggle.(name, &String.upcase/1), value, all)
+      all -> :erl_eval.add_binding(map_first_letter.(name, &String.upcase/1), value, all)
     end
 
   forms =
@@ -180,19 +181,19 @@ erlang = fn code, file, line, {binding, env, _} ->
     |> Enum.flat_map(fn tokens ->
       case :erl_parse.parse_exprs(tokens) do
         {:ok, forms} -> forms
-        {:error, {where, module, what}} -> refuse.(at.(where), module, what)
+        {:error, {where, module, descriptor}} -> syntax_error.(at.(where), module, descriptor)
       end
     end)
 
-  {value, theirs} =
-    Enum.reduce(forms, {nil, theirs}, fn form, {_, theirs} ->
+  {value, erl_bindings} =
+    Enum.reduce(forms, {nil, erl_bindings}, fn form, {_, erl_bindings} ->
       Process.put(:beamline_line, at.(:erl_anno.location(elem(form, 1))))
-      {:value, value, theirs} = :erl_eval.expr(form, theirs)
-      {value, theirs}
+      {:value, value, erl_bindings} = :erl_eval.expr(form, erl_bindings)
+      {value, erl_bindings}
     end)
 
-  ours = for {name, value} <- :erl_eval.bindings(theirs), do: {toggle.(name, &String.downcase/1), value}
-  {value, ours, env}
+  elixir_binding = for {name, value} <- :erl_eval.bindings(erl_bindings), do: {map_first_letter.(name, &String.downcase/1), value}
+  {value, elixir_binding, env}
 end
 
 run = fn {language, code, file, line, width, rows, number}, {old, env, values} = state ->
@@ -204,39 +205,39 @@ run = fn {language, code, file, line, width, rows, number}, {old, env, values} =
 
     bound = Map.new(Enum.reject(binding, fn {name, value} -> match?(%{^name => ^value}, old) end))
     values = if recalls, do: Enum.take([{number, value} | values], 20), else: []
-    text = if language == :erlang, do: printed.(value, width), else: show.(value, width)
+    text = if language == :erlang, do: show_erlang.(value, width), else: show.(value, width)
     reply = if value == silent, do: :silent, else: {:value, text, table.(value, rows)}
     {reply, {bound, env, values}}
   catch
     kind, reason ->
       stack = __STACKTRACE__
-      # With the functions that may have been meant, and the clauses that were tried.
+      # Add "did you mean" suggestions and the attempted clauses.
       {blamed, pruned} =
         if kind == :error, do: Exception.blame(kind, reason, prune.(stack)), else: {reason, prune.(stack)}
 
-      told = shorten.(Exception.format(kind, blamed, pruned))
-      {{:failed, told, line_of.(reason, stack, file, Process.get(:beamline_line))}, {%{}, env, values}}
+      error_text = shorten.(Exception.format(kind, blamed, pruned))
+      {{:failed, error_text, line_of.(reason, stack, file, Process.get(:beamline_line))}, {%{}, env, values}}
   end
 end
 
-checked = fn {_, _, file, _, _, _, _} = job, state ->
+run_with_diagnostics = fn {_, _, file, _, _, _, _} = job, state ->
   if function_exported?(Code, :with_diagnostics, 1) do
     {{reply, state}, diagnostics} = Code.with_diagnostics(fn -> run.(job, state) end)
-    said = for %{severity: severity, message: message} <- diagnostics, do: "#{severity}: #{message}\n"
+    notes = for %{severity: severity, message: message} <- diagnostics, do: "#{severity}: #{message}\n"
 
     case reply do
-      {:failed, told, line} ->
-        placed =
+      {:failed, error_text, line} ->
+        error_line =
           Enum.find_value(diagnostics, fn
             %{severity: :error, file: at, position: {line, _}} -> if to_string(at) == file, do: line
             %{severity: :error, file: at, position: line} -> if to_string(at) == file, do: line
             _ -> nil
           end)
 
-        {{:failed, IO.iodata_to_binary([said, told]), placed || line}, state}
+        {{:failed, IO.iodata_to_binary([notes, error_text]), error_line || line}, state}
 
       other ->
-        if said != [], do: IO.write(said)
+        if notes != [], do: IO.write(notes)
         {other, state}
     end
   else
@@ -245,23 +246,23 @@ checked = fn {_, _, file, _, _, _, _} = job, state ->
 end
 
 evaluator = fn evaluator ->
-  # What it knew is the keeper's to keep: large values go as soon as they are forgotten there.
+  # Only the session process retains values, so that large ones are freed as soon as their context is discarded.
   for key <- [:beamline_v, :iex_history], do: Process.delete(key)
   :erlang.garbage_collect()
 
   receive do
-    {^keeper, :eval, id, leader, job, state} ->
+    {^session, :eval, id, leader, job, state} ->
       Process.group_leader(self(), leader)
-      {reply, state} = checked.(job, state)
-      send(keeper, {self(), :done, id, reply, state})
+      {reply, state} = run_with_diagnostics.(job, state)
+      send(session, {self(), :done, id, reply, state})
       evaluator.(evaluator)
   end
 end
 
 start = fn -> spawn_link(fn -> evaluator.(evaluator) end) end
 
-# IEx's completion asks the evaluator of a shell for variables and imports: here one that knows a context.
-answering = fn answering, {binding, env, _} = state ->
+# IEx completion queries the shell's evaluator for variables and imports. This process replies from a context.
+serve_completion = fn serve_completion, {binding, env, _} = state ->
   receive do
     {:variables_from_binding, _, ref, from, prefix} ->
       names = for {name, _} when is_atom(name) <- Map.to_list(binding), do: Atom.to_string(name)
@@ -280,12 +281,12 @@ answering = fn answering, {binding, env, _} = state ->
       send(from, {ref, Map.take(env, fields)})
   end
 
-  answering.(answering, state)
+  serve_completion.(serve_completion, state)
 end
 
 expand = fn id, line, state ->
   spawn(fn ->
-    Process.put(:evaluator, spawn_link(fn -> answering.(answering, state) end))
+    Process.put(:evaluator, spawn_link(fn -> serve_completion.(serve_completion, state) end))
 
     expanded =
       try do
@@ -299,55 +300,55 @@ expand = fn id, line, state ->
   end)
 end
 
-# `contexts` by their numbers, the processes of `lanes`, and what they run: the evaluation, its context, and what that builds on.
-keep = fn keep, contexts, lanes, running ->
+# `contexts` maps ids to state, `lanes` maps ids to pids, and `running` maps each busy pid to its evaluation.
+loop = fn loop, contexts, lanes, running ->
   receive do
-    {^owner, :eval, id, lane, context, above, leader, job} ->
+    {^owner, :eval, id, lane, context, parent, leader, job} ->
       pid = Map.get_lazy(lanes, lane, start)
-      state = Map.get(contexts, above, fresh)
-      send(pid, {keeper, :eval, id, leader, job, state})
-      keep.(keep, contexts, Map.put(lanes, lane, pid), Map.put(running, pid, {id, context, above, state}))
+      state = Map.get(contexts, parent, fresh)
+      send(pid, {session, :eval, id, leader, job, state})
+      loop.(loop, contexts, Map.put(lanes, lane, pid), Map.put(running, pid, {id, context, parent, state}))
 
     {^owner, :interrupt, lane} ->
       with %{^lane => pid} <- lanes, do: Process.exit(pid, :kill)
-      keep.(keep, contexts, Map.delete(lanes, lane), running)
+      loop.(loop, contexts, Map.delete(lanes, lane), running)
 
     {^owner, :expand, id, context, line} ->
       expand.(id, line, Map.get(contexts, context, fresh))
-      keep.(keep, contexts, lanes, running)
+      loop.(loop, contexts, lanes, running)
 
     {^owner, :forget, gone} ->
-      keep.(keep, Map.drop(contexts, gone), lanes, running)
+      loop.(loop, Map.drop(contexts, gone), lanes, running)
 
     {pid, :done, id, reply, {bound, env, values}} when is_map_key(running, pid) ->
-      {_, context, above, {binding, _, _}} = running[pid]
+      {_, context, parent, {binding, _, _}} = running[pid]
       state = {Map.merge(binding, bound), env, values}
-      # What fails has no variables of its own, unless its context goes on as it was.
-      failed = match?({:failed, _, _}, reply) and context != above
+      # A failed evaluation leaves no context, unless it continues its own context.
+      failed = match?({:failed, _, _}, reply) and context != parent
       contexts = if failed, do: Map.delete(contexts, context), else: Map.put(contexts, context, state)
       names = for {name, _} when is_atom(name) <- Map.to_list(elem(state, 0)), do: Atom.to_string(name)
       send(owner, {:done, id, reply, names})
-      keep.(keep, contexts, lanes, Map.delete(running, pid))
+      loop.(loop, contexts, lanes, Map.delete(running, pid))
 
     {:EXIT, ^owner, _} ->
       for {_, pid} <- lanes, do: Process.exit(pid, :kill)
       :ok
 
     {:EXIT, pid, reason} ->
-      told = shorten.(Exception.format_exit(reason))
+      error_text = shorten.(Exception.format_exit(reason))
 
       case running do
-        %{^pid => {id, _, _, _}} -> send(owner, {:ended, id, told})
-        # Something that it had started took it along later. Whoever prints may have to wait.
-        _ -> if pid in Map.values(lanes), do: spawn(fn -> IO.puts("** (EXIT from #{inspect(pid)}) #{told}") end)
+        %{^pid => {id, _, _, _}} -> send(owner, {:ended, id, error_text})
+        # A linked process took the idle lane down. Print from a new process, because printing can block.
+        _ -> if pid in Map.values(lanes), do: spawn(fn -> IO.puts("** (EXIT from #{inspect(pid)}) #{error_text}") end)
       end
 
       lanes = Map.reject(lanes, fn {_, other} -> other == pid end)
-      keep.(keep, contexts, lanes, Map.delete(running, pid))
+      loop.(loop, contexts, lanes, Map.delete(running, pid))
 
     _ ->
-      keep.(keep, contexts, lanes, running)
+      loop.(loop, contexts, lanes, running)
   end
 end
 
-keep.(keep, %{}, %{}, %{})
+loop.(loop, %{}, %{}, %{})

@@ -1,37 +1,36 @@
-//! A value as a table: a list of maps, or of keyword lists, with like keys.
+//! Converts a list of maps or keyword lists with similar keys into a table.
 
 use std::borrow::Cow;
 
 use beamline_term::{Inspect, Term};
 
-/// A value as a table.
+/// A value formatted as a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
     /// The names of the columns.
     pub columns: Vec<String>,
-    /// The first rows: a text for each column, empty where a row does not have it.
+    /// The first rows, with one string per column. Missing cells are empty.
     pub rows: Vec<Vec<String>>,
-    /// How many rows the value has.
+    /// The total number of rows in the value.
     pub total: u64,
 }
 
-/// More columns than this make no table.
-const COLUMNS: usize = 50;
-/// So many characters of a value are shown.
-const CHARACTERS: usize = 200;
+/// Values with more columns are not shown as tables.
+const MAX_COLUMNS: usize = 50;
+const MAX_CELL_CHARS: usize = 200;
 
 impl Table {
-    /// Of a value, with so many rows at most. Follows `table` of `session.exs`.
-    pub(super) fn of(value: &Term, most: usize) -> Option<Table> {
-        let list = value.as_list().filter(|list| most > 0 && !list.is_empty())?;
-        let first: Vec<Term> = list.iter().take(most).map(Cow::into_owned).collect();
+    /// Converts up to `max_rows` rows of a value. Keep this in sync with `table` in `session.exs`.
+    pub(super) fn of(value: &Term, max_rows: usize) -> Option<Table> {
+        let list = value.as_list().filter(|list| max_rows > 0 && !list.is_empty())?;
+        let first: Vec<Term> = list.iter().take(max_rows).map(Cow::into_owned).collect();
         let rows: Vec<Vec<(Term, Term)>> = first.iter().map(fields).collect::<Option<_>>()?;
         let mut keys: Vec<&Term> = Vec::new();
         for (key, _) in rows.iter().flatten() {
             if !keys.contains(&key) {
                 keys.push(key);
             }
-            if keys.len() > COLUMNS {
+            if keys.len() > MAX_COLUMNS {
                 return None;
             }
         }
@@ -39,14 +38,14 @@ impl Table {
             return None;
         }
         let find = |row: &Vec<(Term, Term)>, key: &Term| {
-            row.iter().find(|(own, _)| own == key).map(|(_, value)| short(value)).unwrap_or_default()
+            row.iter().find(|(own, _)| own == key).map(|(_, value)| cell_text(value)).unwrap_or_default()
         };
         let texts = rows.iter().map(|row| keys.iter().map(|key| find(row, key)).collect()).collect();
         Some(Table { columns: keys.into_iter().map(label).collect(), rows: texts, total: list.len() as u64 })
     }
 
-    /// As `session.exs` tells it: `{Columns, Rows, Total}`.
-    pub(super) fn told(term: &Term) -> Option<Table> {
+    /// Parses the `{Columns, Rows, Total}` that `session.exs` sends.
+    pub(super) fn from_reply(term: &Term) -> Option<Table> {
         let [columns, rows, total] = term.as_tuple()? else { return None };
         let texts = |list: &Term| -> Option<Vec<String>> {
             list.as_list()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
@@ -56,7 +55,7 @@ impl Table {
     }
 }
 
-/// The pairs of a map that is no struct, or of a keyword list; none has no pairs.
+/// Returns the pairs of a non-struct map or a keyword list, or `None` if there are no pairs.
 fn fields(row: &Term) -> Option<Vec<(Term, Term)>> {
     let pairs: Vec<(Term, Term)> = match row {
         Term::Map(map) if map.struct_name().is_none() => {
@@ -80,9 +79,9 @@ fn label(key: &Term) -> String {
     key.as_atom().map_or_else(|| Inspect::new(key).to_string(), |name| name.as_str().to_owned())
 }
 
-fn short(value: &Term) -> String {
+fn cell_text(value: &Term) -> String {
     let text = value.as_str().map_or_else(|| Inspect::new(value).to_string(), str::to_owned);
-    text.chars().take(CHARACTERS).collect()
+    text.chars().take(MAX_CELL_CHARS).collect()
 }
 
 #[cfg(test)]
@@ -92,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn like_rows_are_a_table() {
+    fn converts_rows_with_similar_keys() {
         let value = term!([%{name: "a", size: 1}, %{name: :b, size: 2}, %{name: "c"}]);
         let table = Table::of(&value, 2).expect("a table");
         assert_eq!(table.columns, ["name", "size"]);
@@ -103,12 +102,12 @@ mod tests {
     }
 
     #[test]
-    fn other_values_are_none() {
+    fn rejects_other_values() {
         for value in [term!([]), term!([1]), term!([%{}]), term!([%{a: 1}, 2]), term!(%{a: 1}), term!([[1]])] {
             assert_eq!(Table::of(&value, 9), None, "{value}");
         }
-        let unlike = term!([%{a: 1, b: 1}, %{c: 1, d: 1}, %{e: 1}]);
-        assert_eq!(Table::of(&unlike, 9), None);
+        let dissimilar = term!([%{a: 1, b: 1}, %{c: 1, d: 1}, %{e: 1}]);
+        assert_eq!(Table::of(&dissimilar, 9), None);
         assert_eq!(Table::of(&term!([%{a: 1}]), 0), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Evaluation by an Elixir node: `session.exs` runs there, and this is our end of it.
+//! Evaluates code on an Elixir node. This is the client for `session.exs`, which runs on that node.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,13 +14,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Completion, Context, Evaluated, Lane, Language, Style, Table, Text};
 
-/// How long the node may take to say that an evaluation was ended.
-const ENDS: Duration = Duration::from_secs(5);
+/// How long the node has to confirm an interruption.
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Our end of a session.
+/// A client for a remote session.
 pub(super) struct There {
     recalls: bool,
-    orders: mpsc::Sender<Order>,
+    commands: mpsc::Sender<Command>,
     number: AtomicU64,
     shared: Arc<Shared>,
 }
@@ -28,42 +28,42 @@ pub(super) struct There {
 #[derive(Default)]
 struct Shared {
     variables: Mutex<HashMap<Context, Vec<String>>>,
-    /// The evaluations that wait for their end, with their lanes.
-    waiting: Mutex<HashMap<u64, Waiting>>,
-    /// The completions that are asked for.
-    expanding: Mutex<HashMap<u64, oneshot::Sender<Term>>>,
+    /// The running evaluations, by request number.
+    pending: Mutex<HashMap<u64, PendingEvaluation>>,
+    /// The pending completion requests, by request number.
+    completions: Mutex<HashMap<u64, oneshot::Sender<Term>>>,
 }
 
-struct Waiting {
+struct PendingEvaluation {
     lane: Lane,
     context: Context,
-    tell: oneshot::Sender<Evaluated>,
+    sender: oneshot::Sender<Evaluated>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// For what somebody waits with a finger on a key.
-const QUICK: Duration = Duration::from_secs(2);
+/// Short, because the user is waiting at the keyboard.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A message for the session, but for its first element, which is its owner.
-type Order = Vec<Term>;
+/// The elements of a message to the session, without the leading owner pid.
+type Command = Vec<Term>;
 
 impl There {
-    /// Starts a session; what is printed outside evaluations goes to `leader`.
+    /// Starts a session. Output produced outside evaluations goes to `leader`.
     pub(super) async fn start(
         node: &Node,
         peer: &NodeName,
         style: &Style,
         leader: &Pid,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<There, CallError> {
-        let (send, orders) = mpsc::channel(64);
+        let (send, commands) = mpsc::channel(64);
         let (ready, started) = oneshot::channel();
         let shared = Arc::new(Shared::default());
         let owner = Owner { shared: Arc::clone(&shared) };
-        let (asked, leader, style, recalls) = (peer.clone(), leader.clone(), style.clone(), style.recalls);
+        let (target, leader, style, recalls) = (peer.clone(), leader.clone(), style.clone(), style.recalls);
         node.spawn(move |mut me| async move {
             me.trap_exit(true);
             me.set_group_leader(&leader, &me.pid().clone());
@@ -73,22 +73,22 @@ impl There {
                 (atom("recalls"), style.recalls.into()),
             ];
             let arguments = (include_str!("session.exs"), Term::list(binding.map(Term::from)));
-            let session = me.spawn_link_on(&asked, ("Elixir.Code", "eval_string"), arguments).timeout(time).await;
+            let session = me.spawn_link_on(&target, ("Elixir.Code", "eval_string"), arguments).timeout(timeout).await;
             match session {
                 Ok(session) => {
                     if ready.send(Ok(())).is_ok() {
-                        owner.run(&mut me, &session.pid, orders).await;
+                        owner.run(&mut me, &session.pid, commands).await;
                     }
                 }
-                // Who asked may have given up.
+                // The caller may have cancelled.
                 Err(error) => drop(ready.send(Err(error))),
             }
         });
         started.await.map_err(|_| CallError::NodeDown { node: peer.clone() })??;
-        Ok(There { recalls, orders: send, number: AtomicU64::new(0), shared })
+        Ok(There { recalls, commands: send, number: AtomicU64::new(0), shared })
     }
 
-    /// Evaluates a text. Dropping the future leaves it running.
+    /// Evaluates code. Dropping the future leaves the code running.
     pub(super) async fn evaluate(&self, text: &Text<'_>, leader: &Pid) -> Evaluated {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
         let language = match text.language {
@@ -107,7 +107,7 @@ impl There {
             line,
         ]);
         let above = text.above.map_or(Term::atom("nil"), |above| above.0.into());
-        let order = vec![
+        let command = vec![
             Term::atom("eval"),
             number.into(),
             text.lane.0.into(),
@@ -116,44 +116,45 @@ impl There {
             leader.clone().into(),
             job,
         ];
-        let (tell, told) = oneshot::channel();
-        lock(&self.shared.waiting).insert(number, Waiting { lane: text.lane, context: text.context, tell });
-        if self.orders.send(order).await.is_err() {
-            lock(&self.shared.waiting).remove(&number);
+        let (sender, receiver) = oneshot::channel();
+        lock(&self.shared.pending).insert(number, PendingEvaluation { lane: text.lane, context: text.context, sender });
+        if self.commands.send(command).await.is_err() {
+            lock(&self.shared.pending).remove(&number);
             return Evaluated::Lost;
         }
-        told.await.unwrap_or(Evaluated::Lost)
+        receiver.await.unwrap_or(Evaluated::Lost)
     }
 
-    /// Ends what runs in a lane, and waits for its end.
+    /// Interrupts the evaluation in a lane.
     pub(super) async fn interrupt(&self, lane: Lane) {
-        let in_lane = |waiting: &HashMap<u64, Waiting>| -> Vec<u64> {
-            waiting.iter().filter(|(_, waiting)| waiting.lane == lane).map(|(number, _)| *number).collect()
+        let in_lane = |pending: &HashMap<u64, PendingEvaluation>| -> Vec<u64> {
+            pending.iter().filter(|(_, pending)| pending.lane == lane).map(|(number, _)| *number).collect()
         };
-        let ended = in_lane(&lock(&self.shared.waiting));
-        if ended.is_empty() || self.orders.send(vec![Term::atom("interrupt"), lane.0.into()]).await.is_err() {
+        let interrupted = in_lane(&lock(&self.shared.pending));
+        if interrupted.is_empty() || self.commands.send(vec![Term::atom("interrupt"), lane.0.into()]).await.is_err() {
             return;
         }
         let shared = Arc::clone(&self.shared);
-        // A node that does not even answer to this is as good as gone.
+        // Treat the node as lost if it does not confirm in time.
         tokio::spawn(async move {
-            tokio::time::sleep(ENDS).await;
-            ended.iter().for_each(|number| drop(lock(&shared.waiting).remove(number)));
+            tokio::time::sleep(INTERRUPT_TIMEOUT).await;
+            interrupted.iter().for_each(|number| drop(lock(&shared.pending).remove(number)));
         });
     }
 
     pub(super) async fn forget(&self, contexts: &[Context]) {
         lock(&self.shared.variables).retain(|context, _| !contexts.contains(context));
         let numbers = Term::list(contexts.iter().map(|context| Term::from(context.0)));
-        // A session that has ended has forgotten all.
-        let _ = self.orders.send(vec![Term::atom("forget"), numbers]).await;
+        // If the session has exited, its contexts are already gone.
+        let _ = self.commands.send(vec![Term::atom("forget"), numbers]).await;
     }
 
     pub(super) async fn lost(&self) {
-        self.orders.closed().await;
+        self.commands.closed().await;
     }
 
-    /// By `IEx.Autocomplete.expand` of the node, which asks the session for variables and imports. None if it has none.
+    /// Completes with the node's `IEx.Autocomplete.expand`, which queries the session for variables and imports.
+    /// Returns `None` if that is unavailable.
     pub(super) async fn complete(&self, context: Option<Context>, before: &str) -> Option<Vec<Completion>> {
         let (insert, hints) = self.expand(context, before).await?;
         let start = cursor(before).start;
@@ -175,16 +176,16 @@ impl There {
         let line: String = before.chars().rev().collect();
         let number = self.number.fetch_add(1, Ordering::Relaxed);
         let context = context.map_or(Term::atom("nil"), |context| context.0.into());
-        let (tell, told) = oneshot::channel();
-        lock(&self.shared.expanding).insert(number, tell);
-        let order = vec![Term::atom("expand"), number.into(), context, Term::charlist(&line)];
-        let asked = self.orders.send(order).await;
-        let answer = tokio::time::timeout(QUICK, told).await;
-        lock(&self.shared.expanding).remove(&number);
-        asked.ok()?;
-        let answer = answer.ok()?.ok()?;
+        let (sender, receiver) = oneshot::channel();
+        lock(&self.shared.completions).insert(number, sender);
+        let command = vec![Term::atom("expand"), number.into(), context, Term::charlist(&line)];
+        let sent = self.commands.send(command).await;
+        let expansion = tokio::time::timeout(COMPLETION_TIMEOUT, receiver).await;
+        lock(&self.shared.completions).remove(&number);
+        sent.ok()?;
+        let expansion = expansion.ok()?.ok()?;
         let text = |term: &Term| term.as_list().and_then(|list| list.to_text());
-        match answer.as_tuple()? {
+        match expansion.as_tuple()? {
             [yes, insert, hints] if yes.is_atom("yes") => {
                 let hints = hints.as_list()?.to_vec();
                 Some((text(insert)?, hints.iter().filter_map(text).collect()))
@@ -194,7 +195,7 @@ impl There {
         }
     }
 
-    /// The variables of a context that begin with what is typed.
+    /// Returns the variables in a context that start with the typed prefix.
     pub(super) fn variables(&self, context: Option<Context>, before: &str) -> Vec<Completion> {
         let start = cursor(before).start;
         let typed = before.get(start..).unwrap_or_default();
@@ -207,61 +208,61 @@ impl There {
     }
 }
 
-/// The process that a session knows as its owner.
+/// The local process that owns a remote session.
 struct Owner {
     shared: Arc<Shared>,
 }
 
 impl Owner {
-    async fn run(self, me: &mut Process, session: &Pid, mut orders: mpsc::Receiver<Order>) {
+    async fn run(self, me: &mut Process, session: &Pid, mut commands: mpsc::Receiver<Command>) {
         loop {
-            let order = tokio::select! {
+            let command = tokio::select! {
                 message = me.receive() => {
                     let Some(message) = message else { return };
                     if message.as_exit().is_some_and(|exit| exit.from == *session) {
                         return;
                     }
                     if let Ok(term) = message.term() {
-                        self.hears(&term);
+                        self.handle_reply(&term);
                     }
                     continue;
                 }
-                order = orders.recv() => order,
+                command = commands.recv() => command,
             };
-            // Nobody uses it any more; the session there hears that this process has ended.
-            let Some(order) = order else { return };
-            let message = Term::tuple(std::iter::once(Term::from(me.pid().clone())).chain(order));
+            // The evaluator was dropped. The remote session is linked to this process and exits with it.
+            let Some(command) = command else { return };
+            let message = Term::tuple(std::iter::once(Term::from(me.pid().clone())).chain(command));
             if me.send(session, &message).await.is_err() {
                 return;
             }
         }
     }
 
-    /// `{done, Number, Reply, Variables}`, `{ended, Number, Reason}` or `{expanded, Number, Answer}`. Messages of others are
-    /// none.
-    fn hears(&self, message: &Term) -> Option<()> {
+    /// Handles `{done, Number, Reply, Variables}`, `{interrupted, Number, Reason}` or `{expanded, Number, Expansion}`.
+    /// Returns `None` for other messages.
+    fn handle_reply(&self, message: &Term) -> Option<()> {
         let [tag, number, rest @ ..] = message.as_tuple()? else { return None };
-        if let [answer] = rest
+        if let [expansion] = rest
             && tag.is_atom("expanded")
         {
-            // Whoever asked may have given up.
-            let _ = lock(&self.shared.expanding).remove(&number.as_u64()?)?.send(answer.clone());
+            // The caller may have cancelled.
+            let _ = lock(&self.shared.completions).remove(&number.as_u64()?)?.send(expansion.clone());
             return Some(());
         }
-        let waiting = lock(&self.shared.waiting).remove(&number.as_u64()?)?;
+        let pending = lock(&self.shared.pending).remove(&number.as_u64()?)?;
         let evaluated = match rest {
             [reason] if tag.is_atom("ended") => Evaluated::Ended(reason.as_str().unwrap_or_default().to_owned()),
             [reply, names] => {
                 let names = names.as_list().map(|names| names.to_vec()).unwrap_or_default();
                 let names = names.iter().filter_map(|name| name.as_str().map(str::to_owned)).collect();
-                lock(&self.shared.variables).insert(waiting.context, names);
+                lock(&self.shared.variables).insert(pending.context, names);
                 match reply.as_tuple() {
                     Some([tag, text, table]) if tag.is_atom("value") => Evaluated::Value {
                         text: text.as_str().unwrap_or_default().to_owned(),
-                        table: Table::told(table),
+                        table: Table::from_reply(table),
                     },
-                    Some([_, told, line]) => Evaluated::Failed {
-                        told: told.as_str().unwrap_or_default().to_owned(),
+                    Some([_, message, line]) => Evaluated::Failed {
+                        told: message.as_str().unwrap_or_default().to_owned(),
                         line: line.as_u64().and_then(|line| usize::try_from(line).ok()),
                     },
                     _ => Evaluated::Silent,
@@ -269,16 +270,16 @@ impl Owner {
             }
             _ => Evaluated::Lost,
         };
-        // Whoever asked may have given up.
-        let _ = waiting.tell.send(evaluated);
+        // The caller may have cancelled.
+        let _ = pending.sender.send(evaluated);
         Some(())
     }
 }
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        // Their senders go, which says that all is lost.
-        lock(&self.shared.waiting).clear();
-        lock(&self.shared.expanding).clear();
+        // Dropping the senders notifies all callers that the session is lost.
+        lock(&self.shared.pending).clear();
+        lock(&self.shared.completions).clear();
     }
 }

@@ -1,5 +1,5 @@
-//! The group leader of what runs for us on other nodes: what it prints comes here, and what it wants to read is asked here.
-//! The server's half of the Erlang I/O protocol, as `group` of kernel has it.
+//! The server side of the Erlang I/O protocol, modelled on kernel's `group`. It acts as group leader for remote code,
+//! and connects that code's input and output to a local device.
 
 mod read;
 mod request;
@@ -18,39 +18,39 @@ use read::Reader;
 pub(crate) use request::text;
 use request::{Characters, Request, refused};
 
-/// A line that is being asked for: its text, its end included, or none when there is no more. To drop it gives the question up.
+/// A future for one line of input, including its newline, or `None` at the end of input. Dropping it cancels the read.
 pub type Reading = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
-/// A terminal, or what stands for one.
+/// A terminal, or anything else that can show output and provide input.
 pub trait Device: Send + Sync + 'static {
-    /// Prints a text.
+    /// Prints text.
     fn print(&self, text: &str);
 
-    /// Reads a line, after printing the prompt. Unless overwritten there is nothing to read.
+    /// Prints the prompt and reads a line. The default implementation reports the end of input.
     fn read_line(self: Arc<Self>, _prompt: String) -> Reading {
         Box::pin(std::future::ready(None))
     }
 
-    /// Columns and rows, if it has any.
+    /// Returns the size in columns and rows, if the device has one.
     fn size(&self) -> Option<(u16, u16)> {
         None
     }
 
-    /// How long whoever has printed something is to wait before it goes on; no time unless it is overwritten.
+    /// Returns how long a process should pause after printing, for backpressure. The default is zero.
     fn pressure(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Whether there is anybody to read from. Who wants to read from a device without is told `enotsup`.
+    /// Returns whether the device supports input. If it does not, read requests fail with `enotsup`.
     fn reads(&self) -> bool {
         true
     }
 }
 
-/// What is printed and not yet taken may take so much memory. Whoever prints waits for the answer, but nothing makes it.
-const MAILBOX: usize = 32 << 20;
+/// The memory limit for queued output. Clients normally wait for each reply, but nothing forces them to.
+const MAILBOX_LIMIT: usize = 32 << 20;
 
-/// As what texts are read: as binaries, or as lists of characters.
+/// A shared flag that selects whether input is returned as binaries or charlists.
 #[derive(Debug, Clone)]
 pub(crate) struct AsBinaries(Arc<AtomicBool>);
 
@@ -68,55 +68,55 @@ impl AsBinaries {
     }
 }
 
-/// Starts a process that serves a device until `ended`, or until its node is gone.
+/// Spawns a process that serves `device` until `stopped` completes or the node stops.
 pub(crate) fn serve(
     node: &Node,
     device: Arc<dyn Device>,
     as_binaries: AsBinaries,
-    ended: oneshot::Receiver<()>,
+    stopped: oneshot::Receiver<()>,
 ) -> Pid {
-    let own = node.weak();
-    let printer = Printer { node: own.clone(), device: Arc::clone(&device) };
-    let mut server = Server { printer, reader: Reader::new(&own, device, as_binaries) };
+    let weak = node.weak();
+    let printer = Printer { node: weak.clone(), device: Arc::clone(&device) };
+    let mut server = Server { printer, reader: Reader::new(&weak, device, as_binaries) };
     node.spawn(move |mut me| async move {
-        me.set_mailbox_limit(MAILBOX);
+        me.set_mailbox_limit(MAILBOX_LIMIT);
         tokio::select! {
             () = server.run(&mut me) => {}
-            _ = ended => {}
+            _ = stopped => {}
         }
-        // With a reason of its own, so that what is linked to it because it works for us ends as well.
+        // Exit with a reason other than `normal`, so that linked workers exit too.
         match me.exit(atom("shutdown")).await {}
     })
 }
 
-/// Somebody's request, `{io_request, From, ReplyAs, Request}`.
-struct Asked {
+/// An `{io_request, From, ReplyAs, Request}` message.
+struct IoRequest {
     from: Pid,
     reply_as: Term,
     request: Term,
 }
 
-impl Asked {
-    fn read(message: &Message) -> Option<Asked> {
+impl IoRequest {
+    fn read(message: &Message) -> Option<IoRequest> {
         if !message.is_tagged("io_request", 4) {
             return None;
         }
         match message.term().ok()?.as_tuple()? {
             [_, Term::Pid(from), reply_as, request] => {
-                Some(Asked { from: from.clone(), reply_as: reply_as.clone(), request: request.clone() })
+                Some(IoRequest { from: from.clone(), reply_as: reply_as.clone(), request: request.clone() })
             }
             _ => None,
         }
     }
 
-    async fn answer(&self, me: &Process, answer: Term) {
-        let reply = Term::from((atom("io_reply"), self.reply_as.clone(), answer));
-        // Who has gone waits no more.
+    async fn reply(&self, me: &Process, result: Term) {
+        let reply = Term::from((atom("io_reply"), self.reply_as.clone(), result));
+        // The client may have exited.
         let _ = me.send(&self.from, &reply).await;
     }
 
-    /// Whether it only prints, so that it need not wait for who reads.
-    fn prints(&self) -> bool {
+    /// Returns whether this is an output request, which can be served while a read is pending.
+    fn is_output(&self) -> bool {
         matches!(Request::read(&self.request), Some(Request::Print { .. }))
     }
 }
@@ -129,16 +129,16 @@ struct Server {
 impl Server {
     async fn run(&mut self, me: &mut Process) {
         while let Some(message) = me.receive().await {
-            if let Some(asked) = Asked::read(&message)
-                && let Some(answer) = self.answer(me, &asked.from, &asked.request).await
+            if let Some(io_request) = IoRequest::read(&message)
+                && let Some(reply) = self.handle(me, &io_request.from, &io_request.request).await
             {
-                asked.answer(me, answer).await;
+                io_request.reply(me, reply).await;
             }
         }
     }
 
-    /// The answer to a request; none if who asked has ended meanwhile.
-    async fn answer(&mut self, me: &mut Process, from: &Pid, request: &Term) -> Option<Term> {
+    /// Handles a request and returns the reply, or `None` if the client exits first.
+    async fn handle(&mut self, me: &mut Process, from: &Pid, request: &Term) -> Option<Term> {
         let device = &self.printer.device;
         Some(match Request::read(request) {
             Some(Request::Print { characters, is_latin1 }) => self.printer.print(from, characters, is_latin1).await,
@@ -146,12 +146,12 @@ impl Server {
             Some(Request::Read { what, prompt, is_latin1 }) => {
                 let Server { printer, reader } = self;
                 let reading = reader.read(from, what, prompt, is_latin1);
-                return while_printing(me, printer, from, reading).await;
+                return print_while_reading(me, printer, from, reading).await;
             }
             Some(Request::Several(list)) => {
                 let mut last = Term::atom("ok");
                 for request in list {
-                    last = Box::pin(self.answer(me, from, &request)).await?;
+                    last = Box::pin(self.handle(me, from, &request)).await?;
                     if last.as_tuple().and_then(<[Term]>::first).is_some_and(|tag| tag.is_atom("error")) {
                         break;
                     }
@@ -173,30 +173,30 @@ impl Server {
     }
 }
 
-/// Waits for somebody's answer, and prints for others meanwhile. None if who asked ends before: the question is given up then.
-async fn while_printing(
+/// Waits for input while serving output requests. If the client exits first, cancels the read and returns `None`.
+async fn print_while_reading(
     me: &mut Process,
     printer: &Printer,
     from: &Pid,
     reading: impl Future<Output = Term>,
 ) -> Option<Term> {
-    let watch = me.monitor(from);
+    let monitor = me.monitor(from);
     let mut reading = pin!(reading);
-    let answer = loop {
-        let ends = |message: &Message| message.as_down().is_some_and(|down| down.reference == watch);
-        let prints = |message: &Message| Asked::read(message).is_some_and(|asked| asked.prints());
+    let reply = loop {
+        let is_down = |message: &Message| message.as_down().is_some_and(|down| down.reference == monitor);
+        let is_output = |message: &Message| IoRequest::read(message).is_some_and(|io_request| io_request.is_output());
         let message = tokio::select! {
-            answer = &mut reading => break Some(answer),
-            message = me.receive_matching(|message| ends(message) || prints(message)) => message?,
+            reply = &mut reading => break Some(reply),
+            message = me.receive_matching(|message| is_down(message) || is_output(message)) => message?,
         };
-        let Some(asked) = Asked::read(&message) else { break None };
-        if let Some(Request::Print { characters, is_latin1 }) = Request::read(&asked.request) {
-            let answer = printer.print(&asked.from, characters, is_latin1).await;
-            asked.answer(me, answer).await;
+        let Some(io_request) = IoRequest::read(&message) else { break None };
+        if let Some(Request::Print { characters, is_latin1 }) = Request::read(&io_request.request) {
+            let reply = printer.print(&io_request.from, characters, is_latin1).await;
+            io_request.reply(me, reply).await;
         }
     };
-    me.demonitor_flush(&watch).await;
-    answer
+    me.demonitor_flush(&monitor).await;
+    reply
 }
 
 struct Printer {
@@ -209,7 +209,7 @@ impl Printer {
         let characters = match characters {
             Characters::Told(characters) => Some(characters),
             Characters::Made { module, function, arguments } => {
-                // What formats it is code of the node that asks.
+                // The formatting function runs on the client's node.
                 let Ok(node) = NodeName::from_atom(from.node()) else { return refused("put_chars") };
                 self.node.call(&node, (module, function), arguments).await.ok()
             }
@@ -218,7 +218,7 @@ impl Printer {
             return refused("put_chars");
         };
         self.device.print(&text);
-        // The answer is late rather than the memory used up: whoever prints waits for it.
+        // Delay the reply to slow the client down, instead of buffering its output.
         let pressure = self.device.pressure();
         if !pressure.is_zero() {
             tokio::time::sleep(pressure).await;

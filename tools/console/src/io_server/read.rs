@@ -1,5 +1,5 @@
-//! Reading by lines, as `group` of kernel does it: who wants less than a line leaves the rest to the next who reads, and who
-//! wants more is asked again.
+//! Line-buffered input, like kernel's `group`. The unused rest of a line is kept for the next request, and longer
+//! requests read further lines.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{AsBinaries, Device};
 pub(super) struct Reader {
     node: Node,
     device: Arc<dyn Device>,
-    /// What has been read and is wanted by nobody yet.
+    /// Input that no request has consumed yet.
     unread: String,
     pub(super) as_binaries: AsBinaries,
 }
@@ -23,49 +23,49 @@ impl Reader {
         Reader { node: node.clone(), device, unread: String::new(), as_binaries }
     }
 
-    /// Reads what is wanted. To drop the future gives it up.
+    /// Serves a read request. Dropping the future cancels it.
     pub(super) async fn read(&mut self, from: &Pid, what: What, prompt: String, is_latin1: bool) -> Term {
         let read = match what {
             What::Line => self.line(&prompt).await,
             What::Characters(count) => self.characters(&prompt, count).await,
             What::Until { module, function, arguments } => {
                 let Ok(node) = NodeName::from_atom(from.node()) else { return refused("get_until") };
-                let mut known = Term::nil();
+                let mut continuation = Term::nil();
                 loop {
                     let line = self.line(&prompt).await;
                     let is_end = line.is_none();
                     let line = line.map_or(Term::atom("eof"), |line| Term::charlist(&line));
-                    let list: Vec<Term> = [known, line].into_iter().chain(arguments.iter().cloned()).collect();
-                    // What reads it is code of the node that asks.
-                    let answer = self.node.call(&node, (module.clone(), function.clone()), list).await;
-                    let answer: Term = answer.unwrap_or_else(|_| refused("get_until"));
-                    match answer.as_tuple() {
+                    let list: Vec<Term> = [continuation, line].into_iter().chain(arguments.iter().cloned()).collect();
+                    // The parsing function runs on the client's node.
+                    let reply = self.node.call(&node, (module.clone(), function.clone()), list).await;
+                    let reply: Term = reply.unwrap_or_else(|_| refused("get_until"));
+                    match reply.as_tuple() {
                         Some([done, result, rest]) if done.is_atom("done") => {
-                            // It may also be `eof`, which is not text.
+                            // The rest can also be the atom `eof`.
                             let rest = text(rest, false).filter(|_| rest.as_atom().is_none());
                             self.unread.insert_str(0, &rest.unwrap_or_default());
                             return match result {
                                 Term::List(list) => {
-                                    list.to_text().map_or(result.clone(), |text| self.told(&text, false))
+                                    list.to_text().map_or(result.clone(), |text| self.encode(&text, false))
                                 }
                                 _ => result.clone(),
                             };
                         }
-                        Some([more, next]) if more.is_atom("more") && !is_end => known = next.clone(),
+                        Some([more, next]) if more.is_atom("more") && !is_end => continuation = next.clone(),
                         _ => return refused("get_until"),
                     }
                 }
             }
         };
-        read.map_or(Term::atom("eof"), |read| self.told(&read, is_latin1))
+        read.map_or(Term::atom("eof"), |read| self.encode(&read, is_latin1))
     }
 
-    fn told(&self, text: &str, is_latin1: bool) -> Term {
+    fn encode(&self, text: &str, is_latin1: bool) -> Term {
         let bytes: Option<Vec<u8>> = text.chars().map(|next| u8::try_from(u32::from(next)).ok()).collect();
         match (self.as_binaries.get(), bytes) {
             (_, None) if is_latin1 => {
-                let why = (atom("no_translation"), atom("unicode"), atom("latin1"));
-                (atom("error"), Term::from(why)).into()
+                let reason = (atom("no_translation"), atom("unicode"), atom("latin1"));
+                (atom("error"), Term::from(reason)).into()
             }
             (true, Some(bytes)) if is_latin1 => Term::binary(bytes),
             (true, _) => text.into(),
@@ -78,7 +78,7 @@ impl Reader {
             if let Some(end) = self.unread.find('\n') {
                 return Some(self.unread.drain(..=end).collect());
             }
-            if !self.more(prompt).await {
+            if !self.fill_buffer(prompt).await {
                 return Some(std::mem::take(&mut self.unread)).filter(|rest| !rest.is_empty());
             }
         }
@@ -86,20 +86,20 @@ impl Reader {
 
     async fn characters(&mut self, prompt: &str, count: usize) -> Option<String> {
         let mut taken = String::new();
-        let mut wanted = count;
+        let mut remaining = count;
         loop {
-            let end = self.unread.char_indices().nth(wanted).map_or(self.unread.len(), |(end, _)| end);
+            let end = self.unread.char_indices().nth(remaining).map_or(self.unread.len(), |(end, _)| end);
             let part: String = self.unread.drain(..end).collect();
-            wanted -= part.chars().count();
+            remaining -= part.chars().count();
             taken.push_str(&part);
-            if wanted == 0 || !self.more(prompt).await {
+            if remaining == 0 || !self.fill_buffer(prompt).await {
                 return Some(taken).filter(|taken| !taken.is_empty() || count == 0);
             }
         }
     }
 
-    /// Asks for a line; false if there is no more.
-    async fn more(&mut self, prompt: &str) -> bool {
+    /// Reads one more line into the buffer. Returns `false` at the end of input.
+    async fn fill_buffer(&mut self, prompt: &str) -> bool {
         let line = Arc::clone(&self.device).read_line(prompt.to_owned()).await;
         self.unread.push_str(line.as_deref().unwrap_or_default());
         line.is_some()

@@ -1,8 +1,8 @@
-//! What is asked of a group leader, read from its terms.
+//! Parses I/O protocol requests.
 
 use beamline_term::{Atom, Encoding, Term, atom};
 
-/// A request that is known.
+/// A supported request.
 pub(super) enum Request {
     Print {
         characters: Characters,
@@ -13,7 +13,7 @@ pub(super) enum Request {
         prompt: String,
         is_latin1: bool,
     },
-    /// One after the other, up to the first that fails.
+    /// Requests to run in order, stopping at the first error.
     Several(Vec<Term>),
     Columns,
     Rows,
@@ -23,10 +23,10 @@ pub(super) enum Request {
     },
 }
 
-/// What is to be printed.
+/// The content of an output request.
 pub(super) enum Characters {
     Told(Term),
-    /// What a function of the node that asks makes of the arguments.
+    /// The result of calling a function on the client's node.
     Made {
         module: Atom,
         function: Atom,
@@ -34,11 +34,11 @@ pub(super) enum Characters {
     },
 }
 
-/// What is to be read.
+/// The amount of input to read.
 pub(super) enum What {
     Line,
     Characters(usize),
-    /// As much as a function of the node that asks wants, such as a term: it is given line after line until it has enough.
+    /// Lines are passed to a function on the client's node until it has enough, for example a complete term.
     Until {
         module: Atom,
         function: Atom,
@@ -55,10 +55,10 @@ impl Request {
         let (is_latin1, arguments) = match rest {
             [encoding, arguments @ ..] if encoding.is_atom("unicode") => (false, arguments),
             [encoding, arguments @ ..] if encoding.is_atom("latin1") => (true, arguments),
-            // The forms without an encoding are those of old.
+            // Legacy requests have no encoding.
             _ => (true, rest),
         };
-        let reads = |what, prompt| {
+        let read_request = |what, prompt| {
             let prompt = text(prompt, false).unwrap_or_default();
             Some(Request::Read { what, prompt, is_latin1 })
         };
@@ -67,18 +67,20 @@ impl Request {
                 Some(Request::Print { characters: Characters::Told(characters.clone()), is_latin1 })
             }
             ("put_chars", [Term::Atom(module), Term::Atom(function), arguments]) => {
-                let (module, function, arguments) = (module.clone(), function.clone(), listed(arguments));
+                let (module, function, arguments) = (module.clone(), function.clone(), to_vec(arguments));
                 Some(Request::Print { characters: Characters::Made { module, function, arguments }, is_latin1 })
             }
-            ("get_line", [prompt]) => reads(What::Line, prompt),
-            ("get_chars", [prompt, count]) => reads(What::Characters(usize::try_from(count.as_u64()?).ok()?), prompt),
-            ("get_until", [prompt, Term::Atom(module), Term::Atom(function), arguments]) => {
-                let (module, function, arguments) = (module.clone(), function.clone(), listed(arguments));
-                reads(What::Until { module, function, arguments }, prompt)
+            ("get_line", [prompt]) => read_request(What::Line, prompt),
+            ("get_chars", [prompt, count]) => {
+                read_request(What::Characters(usize::try_from(count.as_u64()?).ok()?), prompt)
             }
-            ("requests", [list]) => Some(Request::Several(listed(list))),
-            ("get_geometry", [what]) if what.is_atom("columns") => Some(Request::Columns),
-            ("get_geometry", [what]) if what.is_atom("rows") => Some(Request::Rows),
+            ("get_until", [prompt, Term::Atom(module), Term::Atom(function), arguments]) => {
+                let (module, function, arguments) = (module.clone(), function.clone(), to_vec(arguments));
+                read_request(What::Until { module, function, arguments }, prompt)
+            }
+            ("requests", [list]) => Some(Request::Several(to_vec(list))),
+            ("get_geometry", [dimension]) if dimension.is_atom("columns") => Some(Request::Columns),
+            ("get_geometry", [dimension]) if dimension.is_atom("rows") => Some(Request::Rows),
             ("setopts", [options]) => {
                 let as_binaries = |option: &Term| match option.as_tuple() {
                     Some([name, is_set]) if name.is_atom("binary") => Some(is_set.is_atom("true")),
@@ -86,14 +88,14 @@ impl Request {
                     _ if option.is_atom("list") => Some(false),
                     _ => None,
                 };
-                Some(Request::SetOptions { as_binaries: listed(options).iter().filter_map(as_binaries).next_back() })
+                Some(Request::SetOptions { as_binaries: to_vec(options).iter().filter_map(as_binaries).next_back() })
             }
             _ => None,
         }
     }
 }
 
-fn listed(list: &Term) -> Vec<Term> {
+fn to_vec(list: &Term) -> Vec<Term> {
     list.as_list().map(|list| list.to_vec()).unwrap_or_default()
 }
 
@@ -101,7 +103,7 @@ pub(super) fn refused(reason: &'static str) -> Term {
     (atom("error"), atom(reason)).into()
 }
 
-/// The text of chardata; prompts may be atoms.
+/// Converts chardata to a string. Atoms are accepted because prompts can be atoms.
 pub(crate) fn text(characters: &Term, is_latin1: bool) -> Option<String> {
     match characters {
         Term::Atom(name) => Some(name.as_str().to_owned()),
@@ -115,24 +117,24 @@ mod tests {
     use beamline_term::term;
 
     #[test]
-    fn requests_of_old_have_no_encoding() {
-        let told = |request: &Term| match Request::read(request) {
+    fn legacy_requests_default_to_latin1() {
+        let parse = |request: &Term| match Request::read(request) {
             Some(Request::Read { what: What::Line, prompt, is_latin1 }) => Some((prompt, is_latin1)),
             _ => None,
         };
-        assert_eq!(told(&term!({:get_line, "who? "})), Some(("who? ".into(), true)));
-        assert_eq!(told(&term!({:get_line, :unicode, "who? "})), Some(("who? ".into(), false)));
-        assert_eq!(told(&term!({:get_line})), None);
+        assert_eq!(parse(&term!({:get_line, "who? "})), Some(("who? ".into(), true)));
+        assert_eq!(parse(&term!({:get_line, :unicode, "who? "})), Some(("who? ".into(), false)));
+        assert_eq!(parse(&term!({:get_line})), None);
     }
 
     #[test]
-    fn options_say_as_what_texts_are_read() {
-        let told = |request: &Term| match Request::read(request) {
+    fn parses_binary_and_list_options() {
+        let parse = |request: &Term| match Request::read(request) {
             Some(Request::SetOptions { as_binaries }) => as_binaries,
             _ => None,
         };
-        assert_eq!(told(&term!({:setopts, [{:binary, true}, {:encoding, :unicode}]})), Some(true));
-        assert_eq!(told(&term!({:setopts, [:binary, :list]})), Some(false));
-        assert_eq!(told(&term!({:setopts, [{:echo, false}]})), None);
+        assert_eq!(parse(&term!({:setopts, [{:binary, true}, {:encoding, :unicode}]})), Some(true));
+        assert_eq!(parse(&term!({:setopts, [:binary, :list]})), Some(false));
+        assert_eq!(parse(&term!({:setopts, [{:echo, false}]})), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What each key does: the state of the screen, without a terminal and without a node.
+//! The observer's UI state and key handling, independent of any terminal or node.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use super::sheet::{Goes, Sheet};
 use super::table::{Filter, Table};
 use super::views::Wish;
 
-/// Between two reads, from the shortest to the longest.
+/// The refresh intervals, in ascending order.
 const INTERVALS: [Duration; 7] = [
     Duration::from_millis(500),
     Duration::from_secs(1),
@@ -22,18 +22,18 @@ const INTERVALS: [Duration; 7] = [
     Duration::from_secs(60),
 ];
 
-/// What an observer may do beyond looking.
+/// The optional permissions of an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Powers {
     pub(crate) reveal: bool,
     pub(crate) destructive: bool,
 }
 
-/// What is to be done that is not of the screen.
+/// A side effect for the event loop to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
     Leave,
-    /// What is shown now, at once.
+    /// Reload the current page immediately.
     Read,
     Copy(String),
     Save,
@@ -43,12 +43,12 @@ pub(crate) enum Effect {
     },
 }
 
-/// What is being typed.
+/// The text being typed in the status line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
     Filter(String),
     Command(String),
-    /// The pid once more, to end it.
+    /// The pid, retyped to confirm a kill.
     Sure {
         node: NodeName,
         pid: String,
@@ -56,14 +56,14 @@ pub(crate) enum Entry {
     },
 }
 
-/// A place that somebody went to, and how it is looked at.
+/// An entry in the navigation stack: a location and its table state.
 #[derive(Debug)]
 pub(crate) struct Visit {
     pub(crate) spot: Spot,
     pub(crate) table: Table,
-    /// When it was read last.
+    /// The time of the last successful load.
     pub(crate) read: Option<Instant>,
-    /// Why it could not be read since.
+    /// The latest error since then.
     pub(crate) trouble: Option<Trouble>,
 }
 
@@ -74,17 +74,17 @@ impl Visit {
     }
 }
 
-/// The screen.
+/// The UI state.
 #[derive(Debug)]
 pub(crate) struct App {
-    /// From the first to the one that is shown; never empty.
+    /// The navigation stack, with the current page last. Never empty.
     visits: Vec<Visit>,
     pub(crate) entry: Option<Entry>,
     pub(crate) is_paused: bool,
     pub(crate) interval: Duration,
-    /// What came of the last key, if it is worth a word.
+    /// A status message about the last key press.
     pub(crate) said: Option<String>,
-    /// The members of the cluster, for who names one.
+    /// The cluster members, for commands and completion.
     pub(crate) nodes: Vec<NodeName>,
     powers: Powers,
 }
@@ -102,7 +102,7 @@ impl App {
         }
     }
 
-    /// What is shown.
+    /// Returns the current entry of the navigation stack.
     pub(crate) fn visit(&self) -> &Visit {
         let last = self.visits.len() - 1;
         &self.visits[last]
@@ -117,28 +117,28 @@ impl App {
         &mut self.visit_mut().table
     }
 
-    /// What is to be read for it.
+    /// Returns the options for loading the current page.
     pub(crate) fn wish(&self) -> Wish {
         let table = &self.visit().table;
         Wish { order: table.order, search: table.filter.plain().to_owned(), reveal: self.powers.reveal }
     }
 
-    /// Takes what was read; what was read of a place that was left meanwhile is not wanted.
-    pub(crate) fn take(&mut self, spot: &Spot, result: Result<Sheet, Trouble>, now: Instant) {
+    /// Applies a load result, unless the user has navigated elsewhere.
+    pub(crate) fn update(&mut self, spot: &Spot, result: Result<Sheet, Trouble>, now: Instant) {
         let visit = self.visit_mut();
         if visit.spot != *spot {
             return;
         }
         match result {
             Ok(sheet) => {
-                visit.table.take(sheet, now);
+                visit.table.update(sheet, now);
                 (visit.read, visit.trouble) = (Some(now), None);
             }
             Err(trouble) => visit.trouble = Some(trouble),
         }
     }
 
-    /// What a key does.
+    /// Handles a key press.
     pub(crate) fn press(&mut self, key: KeyEvent, now: Instant) -> Option<Effect> {
         if key.kind == KeyEventKind::Release {
             return None;
@@ -147,14 +147,14 @@ impl App {
         let control = key.modifiers.contains(KeyModifiers::CONTROL);
         match (key.code, self.entry.take()) {
             (KeyCode::Char('c'), _) if control => Some(Effect::Leave),
-            (_, Some(entry)) => self.type_on(entry, key.code),
+            (_, Some(entry)) => self.edit_input(entry, key.code),
             (KeyCode::Char('r'), _) if control => Some(Effect::Read),
             (KeyCode::Char('s'), _) if control => Some(Effect::Save),
-            (code, None) => self.go(code, key.modifiers.contains(KeyModifiers::SHIFT), now),
+            (code, None) => self.handle_key(code, key.modifiers.contains(KeyModifiers::SHIFT), now),
         }
     }
 
-    fn go(&mut self, code: KeyCode, is_shifted: bool, now: Instant) -> Option<Effect> {
+    fn handle_key(&mut self, code: KeyCode, is_shifted: bool, now: Instant) -> Option<Effect> {
         const PAGE: isize = 20;
         let mut step = |by| {
             self.table().step(by, now);
@@ -176,70 +176,69 @@ impl App {
             KeyCode::Char('m') => self.order_by("memory"),
             KeyCode::Char('r') => self.order_by("reductions"),
             KeyCode::Char('M') => self.order_by("queue"),
-            KeyCode::Tab => self.turn(1),
-            KeyCode::BackTab => self.turn(-1),
-            KeyCode::Enter | KeyCode::Right | KeyCode::Char('l') => self.look(),
+            KeyCode::Tab => self.cycle(1),
+            KeyCode::BackTab => self.cycle(-1),
+            KeyCode::Enter | KeyCode::Right | KeyCode::Char('l') => self.open_selected(),
             KeyCode::Esc | KeyCode::Left | KeyCode::Backspace | KeyCode::Char('h') => self.back(),
-            KeyCode::Char('/') => self.enter(Entry::Filter(String::new())),
-            KeyCode::Char(':') => self.enter(Entry::Command(String::new())),
-            KeyCode::Char(begin @ ('<' | '>')) => self.enter(Entry::Command(begin.to_string())),
-            KeyCode::Char('?') => self.visit_place(Place::Help),
-            KeyCode::Char('n') => self.visit_place(Place::Choice),
+            KeyCode::Char('/') => self.begin_input(Entry::Filter(String::new())),
+            KeyCode::Char(':') => self.begin_input(Entry::Command(String::new())),
+            KeyCode::Char(begin @ ('<' | '>')) => self.begin_input(Entry::Command(begin.to_string())),
+            KeyCode::Char('?') => self.open(Place::Help),
+            KeyCode::Char('n') => self.open(Place::Choice),
             KeyCode::Char(' ') => {
                 self.is_paused = !self.is_paused;
                 (!self.is_paused).then_some(Effect::Read)
             }
-            KeyCode::Char('+') => self.pace(false),
-            KeyCode::Char('-') => self.pace(true),
+            KeyCode::Char('+') => self.change_interval(false),
+            KeyCode::Char('-') => self.change_interval(true),
             KeyCode::Char('y') => Some(Effect::Copy(self.marked()?)),
-            KeyCode::Char('K') => self.ask_to_kill(),
+            KeyCode::Char('K') => self.confirm_kill(),
             KeyCode::Char('q') => Some(Effect::Leave),
             _ => None,
         }
     }
 
-    fn enter(&mut self, entry: Entry) -> Option<Effect> {
+    fn begin_input(&mut self, entry: Entry) -> Option<Effect> {
         self.entry = Some(entry);
         None
     }
 
-    /// Another view of the same node. What was behind the one before is left.
+    /// Switches to another view of the same node, and clears the navigation stack.
     fn show(&mut self, view: View) -> Option<Effect> {
         let node = self.visit().spot.node.clone();
         self.visits = vec![Visit::new(Spot { node, place: Place::View(view) })];
         Some(Effect::Read)
     }
 
-    /// The next view, or of a process the next of its sides.
-    fn turn(&mut self, by: isize) -> Option<Effect> {
-        let beside = |place: usize, count: usize| (place + count).saturating_add_signed(by) % count;
+    /// Moves to the next or previous view, or to another tab of a process.
+    fn cycle(&mut self, by: isize) -> Option<Effect> {
+        let neighbour = |index: usize, count: usize| (index + count).saturating_add_signed(by) % count;
         match self.visit().spot.place.clone() {
             Place::Process { pid, tab } => {
-                let place = Tab::ALL.iter().position(|other| *other == tab).unwrap_or_default();
-                let tab = Tab::ALL[beside(place, Tab::ALL.len())];
+                let index = Tab::ALL.iter().position(|other| *other == tab).unwrap_or_default();
+                let tab = Tab::ALL[neighbour(index, Tab::ALL.len())];
                 let node = self.visit().spot.node.clone();
                 *self.visit_mut() = Visit::new(Spot { node, place: Place::Process { pid, tab } });
                 Some(Effect::Read)
             }
             Place::View(view) => {
-                let place = View::ALL.iter().position(|other| *other == view).unwrap_or_default();
-                self.show(View::ALL[beside(place, View::ALL.len())])
+                let index = View::ALL.iter().position(|other| *other == view).unwrap_or_default();
+                self.show(View::ALL[neighbour(index, View::ALL.len())])
             }
             _ => None,
         }
     }
 
-    /// Looks into the marked row.
-    fn look(&mut self) -> Option<Effect> {
+    fn open_selected(&mut self) -> Option<Effect> {
         let goes = self.visit().table.marked_row()?.goes.clone()?;
         if self.visit().spot.place == Place::Choice {
             let Goes::Node(node) = goes else { return None };
-            return self.choose(node);
+            return self.switch_node(node);
         }
-        let here = self.visit().spot.node.clone();
+        let current = self.visit().spot.node.clone();
         let spot = match goes {
             Goes::Node(node) => Spot { node, place: Place::View(View::Processes) },
-            Goes::Application(name) => Spot { node: here, place: Place::Application(name) },
+            Goes::Application(name) => Spot { node: current, place: Place::Application(name) },
             Goes::Process { node, pid } => Spot { node, place: Place::Process { pid, tab: Tab::Info } },
         };
         self.visits.push(Visit::new(spot));
@@ -251,14 +250,14 @@ impl App {
             self.visits.pop();
             return Some(Effect::Read);
         }
-        // Nothing is behind the first; what was searched for is given up.
+        // At the bottom of the stack, going back clears the filter.
         let table = self.table();
         table.filter = Filter::default();
         table.arrange();
         Some(Effect::Read)
     }
 
-    fn visit_place(&mut self, place: Place) -> Option<Effect> {
+    fn open(&mut self, place: Place) -> Option<Effect> {
         if self.visit().spot.place == place {
             return None;
         }
@@ -267,8 +266,8 @@ impl App {
         Some(Effect::Read)
     }
 
-    /// Shows the same of another node; of the views of the whole cluster, the processes of that node.
-    fn choose(&mut self, node: NodeName) -> Option<Effect> {
+    /// Shows the same view for another node. From a cluster-wide view, shows that node's processes.
+    fn switch_node(&mut self, node: NodeName) -> Option<Effect> {
         self.visits.retain(|visit| !matches!(visit.spot.place, Place::Choice | Place::Help));
         let view = match self.visits.last().map(|visit| &visit.spot.place) {
             Some(Place::View(view)) if view.is_of_node() => *view,
@@ -288,7 +287,7 @@ impl App {
         self.order(|table| table.order_by(column))
     }
 
-    fn pace(&mut self, is_slower: bool) -> Option<Effect> {
+    fn change_interval(&mut self, is_slower: bool) -> Option<Effect> {
         let other = match is_slower {
             true => INTERVALS.iter().find(|interval| **interval > self.interval),
             false => INTERVALS.iter().rev().find(|interval| **interval < self.interval),
@@ -297,7 +296,7 @@ impl App {
         None
     }
 
-    /// The pid or the name of what is marked.
+    /// Returns the pid or name of the selected row.
     fn marked(&self) -> Option<String> {
         let visit = self.visit();
         match (&visit.spot.place, visit.table.marked_row()) {
@@ -311,7 +310,7 @@ impl App {
         }
     }
 
-    fn ask_to_kill(&mut self) -> Option<Effect> {
+    fn confirm_kill(&mut self) -> Option<Effect> {
         let marked = self.visit().table.marked_row().and_then(|row| row.goes.clone());
         let target = match (&self.visit().spot, marked) {
             (Spot { node, place: Place::Process { pid, .. } }, _) => Some((node.clone(), pid.clone())),
@@ -319,20 +318,18 @@ impl App {
             _ => None,
         };
         let Some((node, pid)) = target else {
-            self.said = Some("no process is marked".to_owned());
+            self.said = Some("no process is selected".to_owned());
             return None;
         };
         if !self.powers.destructive {
-            self.said = Some(
-                "this observer only looks; one that is started with --allow-destructive ends processes".to_owned(),
-            );
+            self.said = Some("this observer is read-only; restart it with --allow-destructive to kill".to_owned());
             return None;
         }
-        self.enter(Entry::Sure { node, pid, typed: String::new() })
+        self.begin_input(Entry::Sure { node, pid, typed: String::new() })
     }
 
-    /// Goes on with what is being typed; it is over unless it is put back.
-    fn type_on(&mut self, mut entry: Entry, code: KeyCode) -> Option<Effect> {
+    /// Applies a key to the input line. Input mode ends unless the input is stored again.
+    fn edit_input(&mut self, mut entry: Entry, code: KeyCode) -> Option<Effect> {
         let text = match &mut entry {
             Entry::Filter(text) | Entry::Command(text) | Entry::Sure { typed: text, .. } => text,
         };
@@ -347,7 +344,7 @@ impl App {
                     self.complete(text);
                 }
             }
-            KeyCode::Enter => return self.finish(entry),
+            KeyCode::Enter => return self.submit(entry),
             KeyCode::Esc => {
                 if matches!(entry, Entry::Filter(_)) {
                     self.filter("");
@@ -360,7 +357,7 @@ impl App {
             let text = text.clone();
             self.filter(&text);
         }
-        self.enter(entry)
+        self.begin_input(entry)
     }
 
     fn filter(&mut self, text: &str) {
@@ -369,34 +366,34 @@ impl App {
         table.arrange();
     }
 
-    fn finish(&mut self, entry: Entry) -> Option<Effect> {
+    fn submit(&mut self, entry: Entry) -> Option<Effect> {
         match entry {
-            // The node may have more that fit than were read.
+            // The node may have matching rows that were not loaded.
             Entry::Filter(_) => Some(Effect::Read),
             Entry::Command(text) => self.command(text.trim()),
             Entry::Sure { node, pid, typed } if typed == pid => Some(Effect::Kill { node, pid }),
             Entry::Sure { pid, .. } => {
-                self.said = Some(format!("{pid} lives on: what was typed is another pid"));
+                self.said = Some(format!("{pid} was not killed: the pid you typed does not match"));
                 None
             }
         }
     }
 
-    /// The only name that begins so, or as much as all that do have in common.
+    /// Extends `text` to the longest common prefix of the matching view and node names.
     fn complete(&self, text: &mut String) {
         let views = View::ALL.iter().map(|view| view.name());
         let names: Vec<&str> = views.chain(self.nodes.iter().map(NodeName::as_str)).collect();
-        let mut fits = names.into_iter().filter(|name| name.starts_with(text.as_str()));
-        let Some(first) = fits.next() else { return };
-        let common = fits.fold(first, |common, name| {
-            let alike = common.char_indices().zip(name.chars()).take_while(|((_, one), other)| one == other);
-            let end = alike.last().map_or(0, |((at, one), _)| at + one.len_utf8());
+        let mut candidates = names.into_iter().filter(|name| name.starts_with(text.as_str()));
+        let Some(first) = candidates.next() else { return };
+        let common = candidates.fold(first, |common, name| {
+            let shared = common.char_indices().zip(name.chars()).take_while(|((_, one), other)| one == other);
+            let end = shared.last().map_or(0, |((at, one), _)| at + one.len_utf8());
             &common[..end]
         });
         *text = common.to_owned();
     }
 
-    /// A view, a node, or a pid.
+    /// Navigates to a view, node or pid.
     fn command(&mut self, text: &str) -> Option<Effect> {
         let node = self.nodes.iter().find(|node| node.as_str() == text || node.alive() == text).cloned();
         if let Some(pid) = pid(text) {
@@ -407,18 +404,18 @@ impl App {
         match (text, node, View::find(text)) {
             ("", ..) => None,
             ("q" | "quit", ..) => Some(Effect::Leave),
-            ("help", ..) => self.visit_place(Place::Help),
-            (_, Some(node), _) => self.choose(node),
+            ("help", ..) => self.open(Place::Help),
+            (_, Some(node), _) => self.switch_node(node),
             (_, None, Some(view)) => self.show(view),
             _ => {
-                self.said = Some(format!("{text}: no view, no node of the cluster and no pid"));
+                self.said = Some(format!("unknown view, node or pid: {text}"));
                 None
             }
         }
     }
 }
 
-/// `<0.431.0>`, `0.431.0` or `>431`, as its node prints it.
+/// Parses `<0.431.0>`, `0.431.0` or `>431` into the form `<0.431.0>`.
 fn pid(text: &str) -> Option<String> {
     let inner = match text.strip_prefix('>') {
         Some(id) => format!("0.{id}.0"),

@@ -1,4 +1,4 @@
-//! What keys do, without a terminal.
+//! Tests for key handling, without a terminal.
 
 use super::super::sheet::{Cell, Column, Row};
 use super::*;
@@ -25,7 +25,7 @@ impl Desk {
         self.app.press(KeyEvent::new(code, KeyModifiers::NONE), self.now)
     }
 
-    /// Types characters; `\n` is Enter and `\t` Tab.
+    /// Types characters, with `\n` as Enter and `\t` as Tab.
     fn keys(&mut self, text: &str) -> Option<Effect> {
         text.chars().fold(None, |_, character| {
             self.press(match character {
@@ -36,9 +36,9 @@ impl Desk {
         })
     }
 
-    fn shows(&mut self, rows: Vec<Row>) {
+    fn load_rows(&mut self, rows: Vec<Row>) {
         let spot = self.app.visit().spot.clone();
-        self.app.take(&spot, Ok(Sheet { columns: COLUMNS, rows, ..Sheet::default() }), self.now);
+        self.app.update(&spot, Ok(Sheet { columns: COLUMNS, rows, ..Sheet::default() }), self.now);
     }
 
     fn place(&self) -> (&str, &Place) {
@@ -60,19 +60,19 @@ fn info(pid: &str) -> Place {
 }
 
 #[test]
-fn rows_lead_on_and_escape_leads_back() {
+fn enter_opens_row_and_escape_goes_back() {
     let mut desk = Desk::new(Powers::default());
-    desk.shows(vec![Row::new("b@h", [Cell::text("b@h"), Cell::bytes(1)]).goes(Goes::Node(name("b@h")))]);
+    desk.load_rows(vec![Row::new("b@h", [Cell::text("b@h"), Cell::bytes(1)]).goes(Goes::Node(name("b@h")))]);
     assert_eq!(desk.press(KeyCode::Enter), Some(Effect::Read));
     assert_eq!(desk.place(), ("b@h", &Place::View(View::Processes)));
-    desk.shows(processes());
+    desk.load_rows(processes());
     desk.keys("j\n");
     assert_eq!(desk.place(), ("b@h", &info("<0.2.0>")));
     desk.keys("\t");
     assert_eq!(desk.place().1, &Place::Process { pid: "<0.2.0>".to_owned(), tab: Tab::Links });
     desk.press(KeyCode::Esc);
-    // The mark is where it was.
-    assert_eq!(desk.app.visit().table.marked_row().expect("one").key, "<0.2.0>");
+    // The selection is preserved.
+    assert_eq!(desk.app.visit().table.marked_row().expect("a selected row").key, "<0.2.0>");
     desk.press(KeyCode::Esc);
     assert_eq!(desk.place(), ("a@h", &Place::View(View::Nodes)));
     assert_eq!(desk.press(KeyCode::Esc), Some(Effect::Read));
@@ -91,7 +91,7 @@ fn digits_and_tab_change_the_view() {
 }
 
 #[test]
-fn what_is_typed_finds_views_nodes_and_pids() {
+fn commands_open_views_nodes_and_pids() {
     let mut desk = Desk::new(Powers::default());
     for (keys, node, place) in [
         (":b\n", "b@h", Place::View(View::Processes)),
@@ -109,20 +109,20 @@ fn what_is_typed_finds_views_nodes_and_pids() {
 }
 
 #[test]
-fn another_node_is_chosen_for_the_same_view() {
+fn switching_node_keeps_the_view() {
     let mut desk = Desk::new(Powers::default());
     desk.keys("6n");
     assert_eq!(desk.place().1, &Place::Choice);
-    desk.shows(vec![Row::new("b@h", [Cell::text("b@h")]).goes(Goes::Node(name("b@h")))]);
+    desk.load_rows(vec![Row::new("b@h", [Cell::text("b@h")]).goes(Goes::Node(name("b@h")))]);
     desk.press(KeyCode::Enter);
     assert_eq!(desk.place(), ("b@h", &Place::View(View::Tables)));
 }
 
 #[test]
-fn a_filter_holds_until_it_is_given_up() {
+fn filter_persists_until_cleared() {
     let mut desk = Desk::new(Powers::default());
     desk.keys("2");
-    desk.shows(processes());
+    desk.load_rows(processes());
     desk.keys("/0.2");
     assert_eq!(desk.app.visit().table.rows().len(), 1);
     assert_eq!(desk.press(KeyCode::Enter), Some(Effect::Read));
@@ -131,18 +131,17 @@ fn a_filter_holds_until_it_is_given_up() {
     assert_eq!((desk.app.visit().table.rows().len(), desk.app.wish().search.as_str()), (2, ""));
 }
 
-/// It takes a flag, and the pid typed once more.
 #[test]
-fn a_process_is_not_ended_by_one_key() {
+fn kill_needs_permission_and_confirmation() {
     let mut desk = Desk::new(Powers::default());
     desk.keys("2");
-    desk.shows(processes());
+    desk.load_rows(processes());
     assert_eq!(desk.keys("K<0.1.0>\n"), Some(Effect::Read));
-    assert_eq!(desk.place().1, &info("<0.1.0>"), "the keys after K looked for a pid");
+    assert_eq!(desk.place().1, &info("<0.1.0>"), "the keys after K should only open the pid");
 
     let mut desk = Desk::new(Powers { destructive: true, reveal: false });
     desk.keys("2");
-    desk.shows(processes());
+    desk.load_rows(processes());
     assert_eq!(desk.keys("K\n"), None);
     assert_eq!(desk.keys("K<0.2.0>\n"), None);
     assert!(desk.app.said.is_some());
@@ -151,16 +150,16 @@ fn a_process_is_not_ended_by_one_key() {
 }
 
 #[test]
-fn what_is_late_for_a_place_that_was_left_is_not_shown() {
+fn ignores_result_for_previous_page() {
     let mut desk = Desk::new(Powers::default());
     let before = desk.app.visit().spot.clone();
     desk.keys("2");
-    desk.app.take(&before, Ok(Sheet { rows: processes(), ..Sheet::default() }), desk.now);
+    desk.app.update(&before, Ok(Sheet { rows: processes(), ..Sheet::default() }), desk.now);
     assert_eq!(desk.app.visit().table.rows().len(), 0);
 }
 
 #[test]
-fn the_pace_has_ends() {
+fn refresh_interval_is_bounded() {
     let mut desk = Desk::new(Powers::default());
     desk.keys("++++++++++");
     assert_eq!(desk.app.interval, INTERVALS[0]);

@@ -1,4 +1,4 @@
-//! The screen: views at the top, the table or the charts, and a line that says how old it is and what can be done.
+//! Draws the screen: the tab bar, a table or charts, and the status line.
 
 use std::time::Instant;
 
@@ -16,11 +16,10 @@ use super::place::{Place, Tab, View};
 use super::sheet::{Chart, Column, Order, Row, Tone};
 use super::widths::{GAP, fit, widths};
 
-/// A chart takes at least its title and one line.
-const CHART: u16 = 3;
+/// A chart needs room for its title and at least one line.
+const MIN_CHART_HEIGHT: u16 = 3;
 
-/// The characters of a terminal that may have no others.
-const LEVELS: bar::Set<'static> = bar::Set {
+const ASCII_BARS: bar::Set<'static> = bar::Set {
     full: "#",
     seven_eighths: "#",
     three_quarters: "*",
@@ -32,7 +31,7 @@ const LEVELS: bar::Set<'static> = bar::Set {
     empty: " ",
 };
 
-/// How it looks: colours are the terminal's own sixteen, so that each fits to its background.
+/// Display options. Colours come from the terminal's 16-colour palette, so that they suit its background.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Look {
     pub(crate) ascii: bool,
@@ -43,7 +42,7 @@ impl Look {
         if self.ascii { ">" } else { "…" }
     }
 
-    fn mark(self, order: Order) -> &'static str {
+    fn sort_marker(self, order: Order) -> &'static str {
         match (self.ascii, order.descending) {
             (true, true) => " v",
             (true, false) => " ^",
@@ -63,16 +62,16 @@ fn style(tone: Tone) -> Style {
     }
 }
 
-/// Draws all of it.
+/// Draws the whole screen.
 pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, look: Look, now: Instant) {
     let notes = notes(app);
-    // A note takes as many lines as it needs, three at most.
+    // Notes wrap onto at most three lines.
     let width = usize::from(frame.area().width.max(1));
     let height = notes.iter().map(|note| super::widths::width(note).div_ceil(width)).sum::<usize>().min(3) as u16;
     let parts = [1, 1].into_iter().map(Constraint::Length);
     let parts = parts.chain([Constraint::Min(1), Constraint::Length(height), Constraint::Length(1)]);
     let areas = Layout::vertical(parts).split(frame.area());
-    frame.render_widget(places(app, width), areas[0]);
+    frame.render_widget(tab_bar(app, width), areas[0]);
     frame.render_widget(heading(app), areas[1]);
     let visit = app.visit();
     if visit.table.sheet.charts.is_empty() {
@@ -82,28 +81,28 @@ pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, look: Look, now: Instan
     }
     let notes: Vec<Line<'_>> = notes.into_iter().map(Line::from).collect();
     frame.render_widget(Paragraph::new(notes).style(style(Tone::Warning)).wrap(Wrap { trim: true }), areas[3]);
-    frame.render_widget(foot(app, now), areas[4]);
-    // Where `NO_COLOR` is set, a colour would take the other attributes of its cell away.
+    frame.render_widget(status_line(app, now), areas[4]);
+    // With `NO_COLOR`, setting a colour would reset the cell's other attributes.
     if Colored::ansi_color_disabled_memoized() {
         frame.buffer_mut().content.iter_mut().for_each(|cell| (cell.fg, cell.bg) = (Color::Reset, Color::Reset));
     }
 }
 
-/// The views with their keys, or the sides of a process.
-fn places(app: &App, width: usize) -> Line<'static> {
-    let here = Style::new().add_modifier(Modifier::REVERSED);
+/// Returns the list of views with their keys, or the tabs of a process.
+fn tab_bar(app: &App, width: usize) -> Line<'static> {
+    let active = Style::new().add_modifier(Modifier::REVERSED);
     let mut line = Line::default();
-    let mut add = |text: String, is_here: bool| {
-        line.push_span(Span::styled(format!(" {text} "), if is_here { here } else { Style::new() }));
+    let mut add = |text: String, is_active: bool| {
+        line.push_span(Span::styled(format!(" {text} "), if is_active { active } else { Style::new() }));
     };
     if let Place::Process { tab, .. } = &app.visit().spot.place {
         Tab::ALL.iter().for_each(|other| add(other.title().to_owned(), other == tab));
         return line;
     }
-    let whole: usize = View::ALL.iter().map(|view| view.name().len() + 4).sum();
-    for (place, view) in View::ALL.into_iter().enumerate() {
-        let name = if whole <= width { view.name() } else { view.short_name() };
-        add(format!("{} {name}", place + 1), app.visit().spot.place == Place::View(view));
+    let full_width: usize = View::ALL.iter().map(|view| view.name().len() + 4).sum();
+    for (index, view) in View::ALL.into_iter().enumerate() {
+        let name = if full_width <= width { view.name() } else { view.short_name() };
+        add(format!("{} {name}", index + 1), app.visit().spot.place == Place::View(view));
     }
     line
 }
@@ -118,7 +117,7 @@ fn heading(app: &App) -> Line<'static> {
     Line::from(vec![Span::raw(" "), title, Span::styled(summary, style(Tone::Quiet))])
 }
 
-/// What is missing, and why it is not newer.
+/// Returns the last load error and any notes about missing data.
 fn notes(app: &App) -> Vec<String> {
     let Visit { table, trouble, .. } = app.visit();
     let trouble = trouble.iter().flat_map(|trouble| {
@@ -128,7 +127,7 @@ fn notes(app: &App) -> Vec<String> {
     trouble.chain(table.sheet.notes.iter().cloned()).collect()
 }
 
-/// The table, as much of it as there is room for; the marked row is always among them.
+/// Draws the visible part of the table, scrolled to include the selected row.
 fn rows(frame: &mut Frame<'_>, visit: &mut Visit, area: Rect, look: Look, now: Instant) {
     if area.is_empty() {
         return;
@@ -137,72 +136,72 @@ fn rows(frame: &mut Frame<'_>, visit: &mut Visit, area: Rect, look: Look, now: I
     let (table, width) = (&mut visit.table, usize::from(area.width));
     let marked = table.marked();
     table.offset = table.offset.clamp((marked + 1).saturating_sub(height.max(1)), marked);
-    // Of all rows, so that columns stay where they are while somebody moves.
+    // Measure all rows, so that the columns do not shift while scrolling.
     let rows: Vec<&Row> = table.rows().collect();
     let columns = table.sheet.columns;
     let widths = widths(columns, &rows, table.order, width);
     let shown = rows.into_iter().skip(table.offset).take(height);
     let buffer = frame.buffer_mut();
-    buffer.set_line(area.x, area.y, &head(columns, &widths, table.order, look), area.width);
-    // What is old looks so.
-    let is_old = visit.trouble.is_some() && visit.read.is_some_and(|read| read < now);
-    for (place, row) in shown.enumerate() {
-        let y = area.y + 1 + place as u16;
+    buffer.set_line(area.x, area.y, &header_row(columns, &widths, table.order, look), area.width);
+    // Stale data is dimmed.
+    let is_stale = visit.trouble.is_some() && visit.read.is_some_and(|read| read < now);
+    for (index, row) in shown.enumerate() {
+        let y = area.y + 1 + index as u16;
         let mut line = Line::default();
-        for ((column, wide), cell) in columns.iter().zip(&widths).zip(&row.cells) {
-            if *wide > 0 {
-                let text = fit(&cell.text, *wide, column.is_number, look.ellipsis());
-                line.push_span(Span::styled(text, if is_old { style(Tone::Quiet) } else { style(cell.tone) }));
+        for ((column, width), cell) in columns.iter().zip(&widths).zip(&row.cells) {
+            if *width > 0 {
+                let text = fit(&cell.text, *width, column.is_number, look.ellipsis());
+                line.push_span(Span::styled(text, if is_stale { style(Tone::Quiet) } else { style(cell.tone) }));
                 line.push_span(" ".repeat(GAP));
             }
         }
         buffer.set_line(area.x, y, &line, area.width);
-        if table.offset + place == marked {
+        if table.offset + index == marked {
             buffer.set_style(Rect { y, height: 1, ..area }, Style::new().add_modifier(Modifier::REVERSED));
         }
     }
 }
 
-fn head(columns: &[Column], widths: &[usize], order: Option<Order>, look: Look) -> Line<'static> {
+fn header_row(columns: &[Column], widths: &[usize], order: Option<Order>, look: Look) -> Line<'static> {
     let mut text = String::new();
-    for (place, (column, width)) in columns.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0) {
-        let mark = order.filter(|order| order.column == place).map_or("", |order| look.mark(order));
-        text.push_str(&fit(&format!("{}{mark}", column.title), *width, column.is_number, look.ellipsis()));
+    for (index, (column, width)) in columns.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0) {
+        let sort_marker = order.filter(|order| order.column == index).map_or("", |order| look.sort_marker(order));
+        text.push_str(&fit(&format!("{}{sort_marker}", column.title), *width, column.is_number, look.ellipsis()));
         text.push_str(&" ".repeat(GAP));
     }
     Line::styled(text, Style::new().add_modifier(Modifier::BOLD | Modifier::UNDERLINED))
 }
 
-/// Two beside each other; the newest sample is at the right.
+/// Draws the charts two per row, with the newest sample on the right.
 fn charts(frame: &mut Frame<'_>, charts: &[Chart], area: Rect, look: Look) {
-    let lines = charts.len().div_ceil(2).min(usize::from(area.height / CHART)).max(1);
+    let lines = charts.len().div_ceil(2).min(usize::from(area.height / MIN_CHART_HEIGHT)).max(1);
     let heights = Layout::vertical(vec![Constraint::Fill(1); lines]).split(area);
-    for (place, chart) in charts.iter().enumerate().take(lines * 2) {
-        let halves = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).split(heights[place / 2]);
-        let [title, bars] = Layout::vertical([Constraint::Length(1), Constraint::Min(1)]).areas(halves[place % 2]);
+    for (index, chart) in charts.iter().enumerate().take(lines * 2) {
+        let halves = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).split(heights[index / 2]);
+        let [title, bars] = Layout::vertical([Constraint::Length(1), Constraint::Min(1)]).areas(halves[index % 2]);
         let now = Span::styled(chart.now.clone(), Style::new().add_modifier(Modifier::BOLD));
         frame.render_widget(Line::from(vec![Span::raw(format!("{}  ", chart.title)), now]), title);
         let newest = chart.points.len().saturating_sub(usize::from(bars.width));
         let points = &chart.points[newest..];
         let top = chart.top.unwrap_or_else(|| points.iter().copied().fold(1.0, f32::max));
-        // Finer than a terminal can draw.
+        // This is a finer resolution than a terminal can draw.
         const STEPS: f32 = 1000.0;
         let values =
             points.iter().map(|value| SparklineBar::from((!value.is_nan()).then(|| (value / top * STEPS) as u64)));
-        let set = if look.ascii { LEVELS } else { bar::NINE_LEVELS };
+        let set = if look.ascii { ASCII_BARS } else { bar::NINE_LEVELS };
         let sparkline = Sparkline::default().data(values).max(STEPS as u64).bar_set(set);
         frame.render_widget(sparkline.style(Style::new().fg(Color::Cyan)), bars);
     }
 }
 
-/// What is typed, what was said, or how fresh it is.
-fn foot(app: &App, now: Instant) -> Line<'static> {
+/// Returns the current input, a status message, or the age of the data.
+fn status_line(app: &App, now: Instant) -> Line<'static> {
     match &app.entry {
         Some(Entry::Filter(text)) => return Line::from(format!("/{text}_")),
         Some(Entry::Command(text)) => return Line::from(format!(":{text}_")),
         Some(Entry::Sure { node, pid, typed }) => {
-            // What is typed is seen on a narrow screen too.
-            let text = format!("Type {pid} to end it: {typed}_   (at {node}, with all that is linked with it)");
+            // The input comes early in the line, so that it is visible on a narrow screen.
+            let text = format!("Type {pid} to kill it: {typed}_   (on {node}; linked processes may exit too)");
             return Line::styled(text, style(Tone::Bad));
         }
         None => {}
@@ -214,13 +213,13 @@ fn foot(app: &App, now: Instant) -> Line<'static> {
     let age = read.map(|read| now.duration_since(read));
     let state = match (age, trouble) {
         (Some(age), Some(_)) => format!("from {} ago", unit::duration(age)),
-        (None, Some(_)) => "no answer".to_owned(),
-        (None, None) => "asking".to_owned(),
-        (Some(_), None) if app.is_paused => "held still".to_owned(),
+        (None, Some(_)) => "no reply".to_owned(),
+        (None, None) => "loading".to_owned(),
+        (Some(_), None) if app.is_paused => "paused".to_owned(),
         (Some(_), None) => format!("every {}", unit::short(app.interval)),
     };
-    let cost = table.sheet.took.map(|took| format!(", asking took {}", unit::short(took))).unwrap_or_default();
-    Line::styled(format!(" {state}{cost}   ? keys  / search  n node  q leave"), style(Tone::Quiet))
+    let cost = table.sheet.took.map(|took| format!(", query took {}", unit::short(took))).unwrap_or_default();
+    Line::styled(format!(" {state}{cost}   ? keys  / search  n node  q quit"), style(Tone::Quiet))
 }
 
 #[cfg(test)]

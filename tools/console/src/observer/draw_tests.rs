@@ -1,4 +1,4 @@
-//! Pictures of the screen, at the smallest size that it is made for.
+//! Rendering tests at the smallest supported screen size.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::super::sheet::{Cell, Goes, Sheet};
 use super::*;
 
 const COLUMNS: &[Column] =
-    &[Column::text("pid", "Pid"), Column::number("memory", "Memory"), Column::text("current", "Where it is")];
+    &[Column::text("pid", "Pid"), Column::number("memory", "Memory"), Column::text("current", "Current function")];
 
 struct Desk {
     app: App,
@@ -28,19 +28,19 @@ impl Desk {
         Desk { app, now: Instant::now(), ascii: false }
     }
 
-    fn takes(&mut self, result: Result<Sheet, Trouble>) {
+    fn update(&mut self, result: Result<Sheet, Trouble>) {
         let spot = self.app.visit().spot.clone();
-        self.app.take(&spot, result, self.now);
+        self.app.update(&spot, result, self.now);
     }
 
     fn press(&mut self, code: KeyCode) {
         self.app.press(KeyEvent::new(code, KeyModifiers::NONE), self.now);
     }
 
-    fn shows(&mut self, width: u16, height: u16) -> Vec<String> {
+    fn render(&mut self, width: u16, height: u16) -> Vec<String> {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).expect("a terminal");
         let look = Look { ascii: self.ascii };
-        terminal.draw(|frame| draw(frame, &mut self.app, look, self.now)).expect("it draws");
+        terminal.draw(|frame| draw(frame, &mut self.app, look, self.now)).expect("drawing should succeed");
         let cells = terminal.backend().buffer().content().chunks(usize::from(width));
         let line = |cells: &[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).collect::<String>();
         cells.map(|cells| line(cells).trim_end().to_owned()).collect()
@@ -61,56 +61,54 @@ fn processes(count: usize) -> Sheet {
 #[test]
 fn a_table_fits_into_eighty_columns() {
     let mut desk = Desk::new(View::Processes);
-    assert!(desk.shows(80, 24)[23].starts_with(" asking "));
-    desk.takes(Ok(processes(200)));
-    let screen = desk.shows(80, 24);
+    assert!(desk.render(80, 24)[23].starts_with(" loading "));
+    desk.update(Ok(processes(200)));
+    let screen = desk.render(80, 24);
     assert_eq!(screen[0], " 1 nodes  2 procs  3 apps  4 load  5 net  6 tables  7 dist  8 checks  9 events");
-    assert_eq!(screen[1], " Processes of a@127.0.0.1   200 of 100 057 processes");
-    assert_eq!(screen[2], "Pid          Memory  Where it is");
+    assert_eq!(screen[1], " Processes on a@127.0.0.1   200 of 100 057 processes");
+    assert_eq!(screen[2], "Pid          Memory  Current function");
     assert_eq!(screen[3], "<0.1.0>     1.0 KiB  gen_server:loop/7");
-    assert_eq!(screen[23], " every 2.0 s   ? keys  / search  n node  q leave");
-    // The marked row is on the screen, wherever it is.
+    assert_eq!(screen[23], " every 2.0 s   ? keys  / search  n node  q quit");
+    // The selected row is always visible.
     desk.press(KeyCode::End);
-    assert_eq!(desk.shows(80, 24)[22].split(' ').next(), Some("<0.200.0>"));
+    assert_eq!(desk.render(80, 24)[22].split(' ').next(), Some("<0.200.0>"));
     desk.press(KeyCode::Home);
-    assert_eq!(desk.shows(80, 24)[3].split(' ').next(), Some("<0.1.0>"));
+    assert_eq!(desk.render(80, 24)[3].split(' ').next(), Some("<0.1.0>"));
 }
 
-/// What was read before stays, and it is said how old it is and what to try.
 #[test]
-fn a_node_that_is_gone_leaves_what_was_seen() {
+fn lost_node_keeps_last_data_with_age_and_advice() {
     let mut desk = Desk::new(View::Processes);
-    desk.takes(Ok(processes(1)));
+    desk.update(Ok(processes(1)));
     desk.now += Duration::from_secs(12);
     let node: NodeName = "a@127.0.0.1".parse().expect("a name");
-    desk.takes(Err(Trouble::Lost { node, question: "erlang:processes".to_owned() }));
-    let screen = desk.shows(80, 24);
+    desk.update(Err(Trouble::Lost { node, question: "erlang:processes".to_owned() }));
+    let screen = desk.render(80, 24);
     assert!(screen[3].starts_with("<0.1.0>") && screen[23].starts_with(" from 12 s ago"), "{screen:#?}");
     assert!(screen.iter().any(|line| line == "Try: beamline doctor a@127.0.0.1"), "{screen:#?}");
 }
 
 #[test]
-fn charts_are_drawn_in_plain_characters_too() {
+fn draws_ascii_charts() {
     let mut desk = Desk::new(View::Load);
     let chart = |title| Chart { title, now: "50 %".to_owned(), points: vec![f32::NAN, 0.0, 0.5, 1.0], top: Some(1.0) };
     let charts = vec![chart("Schedulers busy"), chart("Memory"), chart("Processes")];
-    desk.takes(Ok(Sheet { charts, ..Sheet::default() }));
+    desk.update(Ok(Sheet { charts, ..Sheet::default() }));
     desk.ascii = true;
-    let screen = desk.shows(80, 8);
+    let screen = desk.render(80, 8);
     assert!(screen[2].starts_with("Schedulers busy  50 %") && screen[2].contains("Memory  50 %"), "{screen:#?}");
     assert!(screen.iter().any(|line| line.contains('#')) && screen.iter().all(|line| line.is_ascii()), "{screen:#?}");
 }
 
-/// No size of a terminal is too small to be drawn into.
 #[test]
-fn a_window_may_be_tiny() {
+fn draws_at_any_terminal_size() {
     for view in [View::Processes, View::Load] {
         let mut desk = Desk::new(view);
         let charts = vec![Chart { title: "x", now: "1".to_owned(), points: vec![1.0; 300], top: None }];
         let charts = if view == View::Load { charts } else { Vec::new() };
-        desk.takes(Ok(Sheet { charts, notes: vec!["A long note. ".repeat(50)], ..processes(50) }));
+        desk.update(Ok(Sheet { charts, notes: vec!["A long note. ".repeat(50)], ..processes(50) }));
         for (width, height) in [(1, 1), (3, 2), (10, 4), (300, 100)] {
-            desk.shows(width, height);
+            desk.render(width, height);
         }
     }
 }

@@ -1,31 +1,31 @@
-//! The keys, as a sheet of their own.
+//! The help page, which lists the keys.
 
 use super::sheet::{Cell, Column, Row, Sheet};
 
-const COLUMNS: &[Column] = &[Column::text("key", "Key"), Column::text("does", "What it does")];
+const COLUMNS: &[Column] = &[Column::text("key", "Key"), Column::text("does", "Action")];
 
 const KEYS: &[(&str, &str)] = &[
-    ("1 to 9, Tab, Shift-Tab", "another view; of a process, Tab shows more of it"),
-    ("Up Down j k PgUp PgDn g G", "move"),
-    ("Enter l, Esc h", "look into a row, and back"),
-    ("/text /!text", "only rows with that text, or without it"),
-    ("/-f text", "only rows with those letters in that order"),
-    ("s S, Shift-Right Shift-Left", "order by the next column, or the one before"),
-    ("R", "the other way round"),
-    ("m r M", "processes by memory, reductions or waiting messages"),
-    ("n", "another node"),
-    ("< or >", "a process: <0.431.0>, or >431"),
-    (":", "a view, a node or a pid by name; Tab completes it"),
-    ("Space", "hold still, and go on"),
-    ("+ -", "read more often, or less"),
-    ("Ctrl-R", "read now"),
-    ("y", "copy the pid or the name"),
-    ("Ctrl-S", "save what is shown as JSON in this folder"),
-    ("K", "end a process; needs --allow-destructive"),
-    ("q Ctrl-C", "leave"),
+    ("1 to 9, Tab, Shift-Tab", "switch view, or switch tab on a process"),
+    ("Up Down j k PgUp PgDn g G", "move the selection"),
+    ("Enter l, Esc h", "open the selected row, go back"),
+    ("/text /!text", "show rows with or without this text"),
+    ("/-f text", "show rows with these letters in order"),
+    ("s S, Shift-Right Shift-Left", "sort by the next or previous column"),
+    ("R", "reverse the sort order"),
+    ("m r M", "sort by memory, reductions or message queue"),
+    ("n", "switch node"),
+    ("< or >", "go to a process: <0.431.0> or >431"),
+    (":", "go to a view, node or pid; Tab completes"),
+    ("Space", "pause or resume"),
+    ("+ -", "refresh more or less often"),
+    ("Ctrl-R", "refresh now"),
+    ("y", "copy the pid or name"),
+    ("Ctrl-S", "save this view as JSON in the current folder"),
+    ("K", "kill a process; needs --allow-destructive"),
+    ("q Ctrl-C", "quit"),
 ];
 
 pub(super) fn sheet() -> Sheet {
-    let rows = KEYS.iter().map(|(key, does)| Row::new(*key, [Cell::text(*key), Cell::text(*does)]));
+    let rows = KEYS.iter().map(|(key, action)| Row::new(*key, [Cell::text(*key), Cell::text(*action)]));
     Sheet { columns: COLUMNS, rows: rows.collect(), ..Sheet::default() }
 }

@@ -1,7 +1,8 @@
-//! The cluster in a terminal: [`Observer`].
+//! A terminal UI for a cluster: [`Observer`].
 //!
-//! What is shown is read by `beamline-observe`. A file in [`views`] makes a [`sheet`] of it for each view; [`table`] is how
-//! somebody looks at a sheet, [`app`] what each key does, and [`draw`] the screen. Only this file has a terminal and a clock.
+//! `beamline-observe` supplies the data, and each module in [`views`] turns it into a [`sheet`]. [`table`] sorts and
+//! filters a sheet, [`app`] handles keys, and [`draw`] renders the screen. Only this module uses the terminal and the
+//! clock.
 
 mod app;
 mod draw;
@@ -37,16 +38,16 @@ use table::Table;
 pub use place::View;
 pub use print::Form;
 
-/// So many times as long as an answer took is waited before it is asked for again.
-const SHARE: u32 = 4;
+/// The pause after a query is at least this multiple of its duration.
+const PAUSE_FACTOR: u32 = 4;
 
-/// For so long an answer is given again without asking.
-const WORTH: Duration = Duration::from_secs(1);
+/// How long a query result can be served from the cache.
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
-/// What is on the screen grows older, and says so.
-const AGING: Duration = Duration::from_secs(1);
+/// The screen is redrawn this often to update the age of the data.
+const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A process of a node that lets itself be looked at, and its cluster, in a terminal. Nothing is loaded into any node.
+/// A terminal UI for inspecting a cluster, its nodes and their processes. It loads no code into any node.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) -> Result<(), beamline_console::ObserverError> {
@@ -64,20 +65,21 @@ pub struct Observer {
     look: Look,
 }
 
-/// Why there is no screen.
+/// An error that prevents the observer from running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ObserverError {
-    /// Neither keys nor a screen.
-    #[error("the observer needs a terminal; --once prints a view without one")]
+    /// Stdin or stdout is not a terminal.
+    #[error("the observer needs a terminal; use --once to print a view instead")]
     NoTerminal,
-    /// The terminal could not be used, or is gone.
-    #[error("the terminal: {0}")]
+    /// Terminal I/O failed, or the terminal was closed.
+    #[error("cannot use the terminal")]
     Terminal(#[from] io::Error),
 }
 
 impl Observer {
-    /// Looks at the cluster of `targets` from `node`; the first of them is shown first. Without targets, at the node's own.
+    /// Creates an observer that uses `node` to inspect the cluster of `targets`, starting on the first target. If
+    /// `targets` is empty, it inspects the cluster of `node`.
     pub fn new(node: &Node, targets: Vec<NodeName>) -> Observer {
         let first = targets.first().unwrap_or(node.name()).clone();
         Observer {
@@ -90,36 +92,36 @@ impl Observer {
         }
     }
 
-    /// Begins with this view; [`View::Nodes`] if it is not said.
+    /// Sets the initial view. The default is [`View::Nodes`].
     pub fn view(self, view: View) -> Observer {
         Observer { view, ..self }
     }
 
-    /// The pause between two reads of what is shown, of 0.1 s to a day; 2 s if it is not said. A node that takes long to answer is
-    /// asked less often.
+    /// Sets the refresh interval, clamped to between 0.1 seconds and one day. The default is 2 seconds. Slow nodes are
+    /// queried less often.
     pub fn interval(self, interval: Duration) -> Observer {
         Observer { interval: interval.clamp(Duration::from_millis(100), Duration::from_secs(86_400)), ..self }
     }
 
-    /// Shows what may be secret: messages, dictionaries and states of processes.
+    /// Allows viewing the messages, dictionary and state of a process, which may contain secrets.
     pub fn reveal(mut self) -> Observer {
         self.powers.reveal = true;
         self
     }
 
-    /// Lets processes of BEAM nodes be ended. Each time the pid is asked for.
+    /// Allows killing processes on BEAM nodes. The user must confirm each kill by typing the pid.
     pub fn allow_destructive(mut self) -> Observer {
         self.powers.destructive = true;
         self
     }
 
-    /// Draws with the characters of ASCII alone.
+    /// Draws with ASCII characters only.
     pub fn ascii(self) -> Observer {
         Observer { look: Look { ascii: true }, ..self }
     }
 
-    /// Reads the view once, and gives it as a text. The nodes of the cluster are all asked first.
-    pub async fn once(&self, form: Form) -> Result<String, Trouble> {
+    /// Loads the view once and returns it as text. Cluster-wide views wait until every node has been polled.
+    pub async fn once(&self, format: Form) -> Result<String, Trouble> {
         if matches!(self.view, View::Nodes | View::Events | View::Checks) {
             self.sources.settled().await;
         }
@@ -127,38 +129,38 @@ impl Observer {
         let spot = app.visit().spot.clone();
         let mut sheet = views::load(&self.sources, &spot, &app.wish()).await?;
         if self.view == View::Processes {
-            // Who works now is seen by the second look, which the node must be asked for anew.
-            tokio::time::sleep(WORTH + sheet.took.unwrap_or_default() * (SHARE + 1)).await;
+            // Reduction rates need a second listing, so wait for the cached one to expire.
+            tokio::time::sleep(CACHE_TTL + sheet.took.unwrap_or_default() * (PAUSE_FACTOR + 1)).await;
             sheet = views::load(&self.sources, &spot, &app.wish()).await?;
         }
         let mut table = Table::new(spot.place.order());
-        table.take(sheet, Instant::now());
-        Ok(print::print(&spot, &table.sheet, table.rows(), form))
+        table.update(sheet, Instant::now());
+        Ok(print::print(&spot, &table.sheet, table.rows(), format))
     }
 
-    /// Takes the terminal until somebody leaves. However this ends, also by being dropped, the terminal is as it was.
+    /// Takes over the terminal until the user quits. The terminal is always restored, even if the future is dropped.
     pub async fn run(self) -> Result<(), ObserverError> {
         if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
             return Err(ObserverError::NoTerminal);
         }
-        let mut screen = Screen(ratatui::try_init()?);
-        self.attend(&mut screen.0).await
+        let mut screen = TerminalGuard(ratatui::try_init()?);
+        self.event_loop(&mut screen.0).await
     }
 
     fn app(&self) -> App {
         App::new(self.node.clone(), self.view, self.powers, self.interval)
     }
 
-    async fn attend(&self, terminal: &mut DefaultTerminal) -> Result<(), ObserverError> {
+    async fn event_loop(&self, terminal: &mut DefaultTerminal) -> Result<(), ObserverError> {
         let mut app = self.app();
         let mut keys = EventStream::new();
-        let mut reading = Some(self.read(&app));
-        let mut killing: Option<Work<String>> = None;
+        let mut loading = Some(self.load(&app));
+        let mut killing: Option<Task<String>> = None;
         let mut due = Instant::now();
         loop {
             app.nodes = self.sources.names();
             terminal.draw(|frame| draw(frame, &mut app, self.look, Instant::now()))?;
-            let is_of_cluster =
+            let is_cluster_view =
                 matches!(app.visit().spot.place, Place::View(View::Nodes | View::Events | View::Checks));
             let effect = tokio::select! {
                 event = keys.next() => match event {
@@ -167,24 +169,24 @@ impl Observer {
                     Some(Err(error)) => return Err(error.into()),
                     None => return Ok(()),
                 },
-                (spot, result) = wait(&mut reading) => {
+                (spot, result) = wait(&mut loading) => {
                     let took = result.as_ref().ok().and_then(|sheet| sheet.took).unwrap_or_default();
-                    due = Instant::now() + app.interval.max(took * SHARE);
-                    app.take(&spot, result, Instant::now());
+                    due = Instant::now() + app.interval.max(took * PAUSE_FACTOR);
+                    app.update(&spot, result, Instant::now());
                     None
                 }
                 said = wait(&mut killing) => {
                     app.said = Some(said);
                     Some(Effect::Read)
                 }
-                () = self.sources.changed(), if is_of_cluster && reading.is_none() && !app.is_paused => Some(Effect::Read),
-                () = tokio::time::sleep_until(due.into()), if reading.is_none() && !app.is_paused => Some(Effect::Read),
-                () = tokio::time::sleep(AGING) => None,
+                () = self.sources.changed(), if is_cluster_view && loading.is_none() && !app.is_paused => Some(Effect::Read),
+                () = tokio::time::sleep_until(due.into()), if loading.is_none() && !app.is_paused => Some(Effect::Read),
+                () = tokio::time::sleep(REDRAW_INTERVAL) => None,
             };
             match effect {
                 Some(Effect::Leave) => return Ok(()),
-                // What was asked for another place is given up.
-                Some(Effect::Read) => reading = Some(self.read(&app)),
+                // This cancels any load in progress.
+                Some(Effect::Read) => loading = Some(self.load(&app)),
                 Some(Effect::Copy(text)) => {
                     execute!(io::stdout(), CopyToClipboard::to_clipboard_from(&text))?;
                     app.said = Some(format!("copied {text}"));
@@ -196,7 +198,7 @@ impl Observer {
         }
     }
 
-    fn read(&self, app: &App) -> Work<(Spot, Result<Sheet, Trouble>)> {
+    fn load(&self, app: &App) -> Task<(Spot, Result<Sheet, Trouble>)> {
         let (sources, spot, wish) = (self.sources.clone(), app.visit().spot.clone(), app.wish());
         Box::pin(async move {
             let result = views::load(&sources, &spot, &wish).await;
@@ -204,7 +206,7 @@ impl Observer {
         })
     }
 
-    fn kill(&self, node: NodeName, pid: String) -> Work<String> {
+    fn kill(&self, node: NodeName, pid: String) -> Task<String> {
         let sources = self.sources.clone();
         Box::pin(async move {
             let killed = async {
@@ -213,50 +215,50 @@ impl Observer {
                 subject.ask().call("erlang", "exit", (&process, beamline_term::atom("kill"))).await
             };
             match killed.await {
-                Ok(_) => format!("told {pid} at {node} to end"),
-                Err(trouble) => format!("{pid} lives on: {trouble}"),
+                Ok(_) => format!("sent a kill signal to {pid} on {node}"),
+                Err(trouble) => format!("cannot kill {pid}: {trouble}"),
             }
         })
     }
 }
 
-type Work<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// What comes of it, which is then over; never, if there is nothing to do.
-async fn wait<T>(work: &mut Option<Work<T>>) -> T {
-    match work {
+/// Waits for the task and then clears it. Never returns if no task is set.
+async fn wait<T>(task: &mut Option<Task<T>>) -> T {
+    match task {
         Some(running) => {
-            let done = running.await;
-            *work = None;
-            done
+            let output = running.await;
+            *task = None;
+            output
         }
         None => std::future::pending().await,
     }
 }
 
-/// Writes what is shown into a new file in this folder, and says which.
+/// Saves the current page to a new file in the working directory, and returns a status message.
 fn save(app: &App) -> String {
     let Spot { place, .. } = &app.visit().spot;
-    let what = match place {
+    let name = match place {
         Place::View(view) => view.name(),
         Place::Application(_) => "application",
         Place::Process { .. } => "process",
-        Place::Choice | Place::Help => return "there is nothing here to save".to_owned(),
+        Place::Choice | Place::Help => return "this page cannot be saved".to_owned(),
     };
     let seconds = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-    let path = PathBuf::from(format!("beamline-{what}-{seconds}.json"));
+    let path = PathBuf::from(format!("beamline-{name}-{seconds}.json"));
     let table = &app.visit().table;
     let text = print::print(&app.visit().spot, &table.sheet, table.rows(), Form::Json);
     match std::fs::write(&path, text) {
         Ok(()) => format!("saved as {}", path.display()),
-        Err(error) => format!("{} could not be written: {error}", path.display()),
+        Err(error) => format!("cannot write {}: {error}", path.display()),
     }
 }
 
-/// The terminal is as it was when this is dropped.
-struct Screen(DefaultTerminal);
+/// Restores the terminal when dropped.
+struct TerminalGuard(DefaultTerminal);
 
-impl Drop for Screen {
+impl Drop for TerminalGuard {
     fn drop(&mut self) {
         ratatui::restore();
     }

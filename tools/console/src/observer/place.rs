@@ -1,4 +1,4 @@
-//! Where somebody is: the nine views, and what is behind their rows.
+//! Navigation targets: the nine views and the detail pages that their rows open.
 
 use beamline_node::NodeName;
 
@@ -8,29 +8,29 @@ use super::views;
 /// A view of the cluster, or of one of its nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum View {
-    /// All nodes with their figures, and whom each does not see.
+    /// All nodes, with their metrics and missing connections.
     #[default]
     Nodes,
-    /// The processes of a node: who works, who grows, who is behind.
+    /// The processes on a node, with their activity, memory and message queues.
     Processes,
-    /// The applications of a node, and the tree of each.
+    /// The applications on a node and their supervision trees.
     Applications,
-    /// Memory, schedulers and traffic of a node in the last minutes.
+    /// Charts of a node's recent memory use, scheduler load and traffic.
     Load,
-    /// Ports and sockets of a node.
+    /// The ports and sockets of a node.
     Network,
-    /// ETS tables of a node.
+    /// The ETS tables of a node.
     Tables,
-    /// The connections of a node with its peers.
+    /// A node's connections to its peers.
     Distribution,
-    /// What is wrong, or soon will be.
+    /// Current problems and early warnings.
     Checks,
-    /// What happened in the cluster since the observer looks.
+    /// Cluster events since the observer started.
     Events,
 }
 
 impl View {
-    /// All of them, in the order of their keys, `1` to `9`.
+    /// All views, in the order of their keys, `1` to `9`.
     pub const ALL: [View; 9] = [
         View::Nodes,
         View::Processes,
@@ -43,7 +43,7 @@ impl View {
         View::Events,
     ];
 
-    /// Its name on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             View::Nodes => "nodes",
@@ -58,7 +58,7 @@ impl View {
         }
     }
 
-    /// The same where there is little room: all of them fit into 80 columns.
+    /// Returns an abbreviated name, so that all views fit into 80 columns.
     pub(crate) fn short_name(self) -> &'static str {
         match self {
             View::Processes => "procs",
@@ -69,21 +69,21 @@ impl View {
         }
     }
 
-    /// The one whose name begins so.
+    /// Finds a view by an alias or a prefix of its name.
     pub(crate) fn find(text: &str) -> Option<View> {
-        let others = [("ets", View::Tables), ("ports", View::Network), ("log", View::Events)];
-        let other = others.iter().find(|(name, _)| *name == text).map(|(_, view)| *view);
+        let aliases = [("ets", View::Tables), ("ports", View::Network), ("log", View::Events)];
+        let by_alias = aliases.iter().find(|(name, _)| *name == text).map(|(_, view)| *view);
         let by_name = || View::ALL.into_iter().find(|view| !text.is_empty() && view.name().starts_with(text));
-        other.or_else(by_name)
+        by_alias.or_else(by_name)
     }
 
-    /// Whether it shows one node, and not the cluster.
+    /// Returns whether the view shows one node rather than the cluster.
     pub(crate) fn is_of_node(self) -> bool {
         !matches!(self, View::Nodes | View::Events)
     }
 }
 
-/// What is shown of a process.
+/// A tab of the process page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Tab {
     #[default]
@@ -110,23 +110,23 @@ impl Tab {
     }
 }
 
-/// What the screen shows.
+/// A page of the observer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Place {
     View(View),
-    /// The tree of an application.
+    /// The supervision tree of an application.
     Application(String),
     Process {
         pid: String,
         tab: Tab,
     },
-    /// The nodes, to choose one for the view behind.
+    /// A list of nodes to switch the previous view to.
     Choice,
     Help,
 }
 
 impl Place {
-    /// How its rows are ordered before somebody orders them: as they come, or by what matters most there.
+    /// Returns the default sort order, or `None` to keep the rows as loaded.
     pub(crate) fn order(&self) -> Option<Order> {
         match self {
             Place::View(view) => views::order(*view),
@@ -134,24 +134,24 @@ impl Place {
         }
     }
 
-    /// Its heading.
+    /// Returns the page heading.
     pub(crate) fn title(&self, node: &NodeName) -> String {
         match self {
-            Place::View(View::Nodes) => "Nodes of the cluster".to_owned(),
-            Place::View(View::Events) => "What happened in the cluster".to_owned(),
+            Place::View(View::Nodes) => "Cluster nodes".to_owned(),
+            Place::View(View::Events) => "Cluster events".to_owned(),
             Place::View(view) => {
                 let name = view.name();
-                format!("{}{} of {node}", name[..1].to_uppercase(), &name[1..])
+                format!("{}{} on {node}", name[..1].to_uppercase(), &name[1..])
             }
-            Place::Application(name) => format!("Application {name} of {node}"),
-            Place::Process { pid, .. } => format!("Process {pid} of {node}"),
-            Place::Choice => "Which node?".to_owned(),
+            Place::Application(name) => format!("Application {name} on {node}"),
+            Place::Process { pid, .. } => format!("Process {pid} on {node}"),
+            Place::Choice => "Select a node".to_owned(),
             Place::Help => "Keys".to_owned(),
         }
     }
 }
 
-/// A place and the node that it is about.
+/// A page and the node that it shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Spot {
     pub(crate) node: NodeName,
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_view_is_found_by_the_beginning_of_its_name() {
+    fn finds_view_by_prefix_or_alias() {
         assert_eq!(
             ["p", "proc", "ets", "log", "x", ""].map(View::find),
             [Some(View::Processes), Some(View::Processes), Some(View::Tables), Some(View::Events), None, None]

@@ -1,4 +1,4 @@
-//! A view as text, for scripts, tests and files.
+//! Formats a view as text or JSON, for scripts, tests and files.
 
 use std::fmt::Write;
 
@@ -8,19 +8,19 @@ use super::place::Spot;
 use super::sheet::{Row, Sheet, Value};
 use super::widths::{GAP, fit, widths};
 
-/// The form of a view that is printed.
+/// The output format of a printed view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Form {
-    /// Columns as on the screen, however wide they are.
+    /// A text table like the one on screen, with no width limit.
     #[default]
     Table,
-    /// One JSON document: sizes in bytes, times in seconds, shares from 0 to 1.
+    /// One JSON document, with sizes in bytes, times in seconds and fractions from 0 to 1.
     Json,
 }
 
-pub(super) fn print<'a>(spot: &Spot, sheet: &Sheet, rows: impl Iterator<Item = &'a Row>, form: Form) -> String {
+pub(super) fn print<'a>(spot: &Spot, sheet: &Sheet, rows: impl Iterator<Item = &'a Row>, format: Form) -> String {
     let rows: Vec<&Row> = rows.collect();
-    match form {
+    match format {
         Form::Table => table(sheet, &rows),
         Form::Json => document(spot, sheet, &rows),
     }

@@ -1,4 +1,4 @@
-//! What a view shows, whatever it is about: columns and rows, of which each is known by a key.
+//! The content of a view in generic form: columns, keyed rows and charts.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -26,18 +26,17 @@ impl Column {
     }
 }
 
-/// What decides about the order of rows, and what machines are told.
+/// The value of a cell for sorting and JSON output.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Value {
-    /// It is not known.
     Nothing,
-    /// In its base unit: bytes, seconds, a share from 0 to 1.
+    /// A number in its base unit: bytes, seconds or a fraction from 0 to 1.
     Number(f64),
-    /// The text itself.
+    /// The cell's text is its value.
     Text,
 }
 
-/// How it is with what a cell tells. The text says it too: colours are not all that people have.
+/// The emphasis of a cell. The text must carry the same information, because not everyone can see colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Tone {
     #[default]
@@ -48,7 +47,7 @@ pub(crate) enum Tone {
     Bad,
 }
 
-/// A cell.
+/// A table cell.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Cell {
     pub(crate) text: String,
@@ -61,7 +60,7 @@ impl Cell {
         Cell { text: text.into(), value: Value::Text, tone: Tone::Plain }
     }
 
-    /// A number as people read it, or a dash.
+    /// Creates a formatted number, or a dash if the number is unknown.
     fn number(number: Option<f64>, text: impl FnOnce(f64) -> String) -> Cell {
         match number {
             Some(number) => Cell { text: text(number), value: Value::Number(number), tone: Tone::Plain },
@@ -88,7 +87,7 @@ impl Cell {
         Cell::number(share, unit::percent)
     }
 
-    /// A text whose order is that of a number.
+    /// Creates a text cell that sorts by `rank`.
     pub(crate) fn ranked(text: impl Into<String>, rank: f64) -> Cell {
         Cell { text: text.into(), value: Value::Number(rank), tone: Tone::Plain }
     }
@@ -98,12 +97,12 @@ impl Cell {
     }
 }
 
-/// `100 057`, with spaces that every terminal has.
+/// Formats a count such as `100 057` with ASCII spaces, which every terminal can show.
 pub(crate) fn plain_count(count: u64) -> String {
     unit::count(count).replace('\u{202f}', " ")
 }
 
-/// What Enter shows of a row.
+/// The page that Enter opens for a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Goes {
     Node(NodeName),
@@ -111,10 +110,10 @@ pub(crate) enum Goes {
     Process { node: NodeName, pid: String },
 }
 
-/// A row.
+/// A table row.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Row {
-    /// Tells it from the others, now and when the sheet is read again.
+    /// Identifies the row across refreshes.
     pub(crate) key: String,
     pub(crate) cells: Vec<Cell>,
     pub(crate) goes: Option<Goes>,
@@ -130,34 +129,34 @@ impl Row {
     }
 }
 
-/// A figure over the last minutes.
+/// A chart of one metric over the last few minutes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Chart {
     pub(crate) title: &'static str,
-    /// What it is now.
+    /// The formatted current value.
     pub(crate) now: String,
-    /// The newest last; `NaN` is what was not known.
+    /// The values, oldest first. Unknown values are `NaN`.
     pub(crate) points: Vec<f32>,
-    /// The value at the top, if it does not follow from the points.
+    /// A fixed maximum for the y-axis. If `None`, it is derived from the points.
     pub(crate) top: Option<f32>,
 }
 
-/// A table, or charts.
+/// The content of a page: a table or charts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Sheet {
     pub(crate) columns: &'static [Column],
     pub(crate) rows: Vec<Row>,
-    /// Drawn in the place of the rows, which say the same in numbers.
+    /// Drawn instead of the rows, which hold the same data as numbers.
     pub(crate) charts: Vec<Chart>,
-    /// How much of what there is, in a few words.
+    /// A short summary, such as the row count.
     pub(crate) summary: String,
-    /// What is missing, and how to get it.
+    /// Explanations of missing data and how to enable it.
     pub(crate) notes: Vec<String>,
-    /// How long asking took, if it was measured.
+    /// The duration of the query, if it was measured.
     pub(crate) took: Option<Duration>,
 }
 
-/// By which column, and whether the largest comes first.
+/// A sort column and direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
     pub(crate) column: usize,
@@ -165,12 +164,12 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    /// As a column is ordered first: the largest number, the first letter.
+    /// Returns the default order for a column: descending for numbers, ascending for text.
     pub(crate) fn by(columns: &[Column], column: usize) -> Order {
         Order { column, descending: columns.get(column).is_some_and(|column| column.is_number) }
     }
 
-    /// What is not known comes last, however it is ordered.
+    /// Compares two rows. Unknown values sort last in both directions.
     pub(crate) fn compare(self, one: &Row, other: &Row) -> Ordering {
         let (Some(one), Some(other)) = (one.cells.get(self.column), other.cells.get(self.column)) else {
             return Ordering::Equal;
@@ -191,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_comes_last() {
+    fn unknown_values_sort_last() {
         let rows = [Some(3), None, Some(20)].map(|count| Row::new("", [Cell::count(count)]));
         for (descending, expected) in [(true, ["20", "3", "-"]), (false, ["3", "20", "-"])] {
             let mut rows = rows.clone();

@@ -1,30 +1,29 @@
-//! How somebody looks at a sheet: its order, what is searched for, and which row is marked. The mark stays with what it
-//! marks when the sheet is read again.
+//! The sort order, filter and selection of a sheet. The selection follows its row across refreshes.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use super::sheet::{Order, Row, Sheet};
 
-/// For so long after the mark was moved the rows keep their places.
-const STILL: Duration = Duration::from_secs(3);
+/// Rows keep their positions for this long after the selection moves.
+const FREEZE_AFTER_MOVE: Duration = Duration::from_secs(3);
 
-/// Which rows are shown.
+/// A row filter.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Filter(String);
 
 impl Filter {
-    /// `text`, `!text` for all that lack it, `-f txt` for all that have its letters in that order.
+    /// Parses `text` (contains), `!text` (does not contain) or `-f txt` (contains these letters in order).
     pub(crate) fn new(text: &str) -> Filter {
         Filter(text.to_lowercase())
     }
 
-    /// The text that the node itself can search for; empty if only this side can tell.
+    /// Returns the text to search for while loading, or an empty string if the filter only applies to loaded rows.
     pub(crate) fn plain(&self) -> &str {
         if self.0.starts_with(['!', '-']) { "" } else { &self.0 }
     }
 
-    fn fits(&self, row: &Row) -> bool {
+    fn matches(&self, row: &Row) -> bool {
         let text = || row.cells.iter().map(|cell| cell.text.to_lowercase()).collect::<Vec<_>>().join(" ");
         if let Some(unwanted) = self.0.strip_prefix('!') {
             return unwanted.is_empty() || !text().contains(unwanted);
@@ -40,20 +39,20 @@ impl Filter {
     }
 }
 
-/// A sheet and how it is looked at.
+/// A sheet with its display state.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     pub(crate) sheet: Sheet,
-    /// `None` is the order in which the rows come.
+    /// `None` keeps the rows in the order they were loaded.
     pub(crate) order: Option<Order>,
     pub(crate) filter: Filter,
-    /// The places of the rows that are shown.
-    shown: Vec<usize>,
-    /// The marked one's place among them, and its key.
+    /// The indices of the rows that match the filter.
+    visible: Vec<usize>,
+    /// The position of the selected row among the visible rows, and its key.
     marked: usize,
     key: Option<String>,
     moved: Option<Instant>,
-    /// The first that is on the screen.
+    /// The scroll position.
     pub(crate) offset: usize,
 }
 
@@ -62,43 +61,43 @@ impl Table {
         Table { order, ..Table::default() }
     }
 
-    /// Takes what was read anew.
-    pub(crate) fn take(&mut self, mut sheet: Sheet, now: Instant) {
-        let is_still = self.moved.is_some_and(|moved| now.duration_since(moved) < STILL);
-        if is_still && self.sheet.columns == sheet.columns {
-            let place: HashMap<&str, usize> =
-                self.rows().enumerate().map(|(place, row)| (row.key.as_str(), place)).collect();
-            sheet.rows.sort_by_key(|row| place.get(row.key.as_str()).copied().unwrap_or(usize::MAX));
+    /// Replaces the sheet with a newly loaded one.
+    pub(crate) fn update(&mut self, mut sheet: Sheet, now: Instant) {
+        let is_frozen = self.moved.is_some_and(|moved| now.duration_since(moved) < FREEZE_AFTER_MOVE);
+        if is_frozen && self.sheet.columns == sheet.columns {
+            let index: HashMap<&str, usize> =
+                self.rows().enumerate().map(|(index, row)| (row.key.as_str(), index)).collect();
+            sheet.rows.sort_by_key(|row| index.get(row.key.as_str()).copied().unwrap_or(usize::MAX));
             self.sheet = sheet;
-            self.choose();
+            self.apply_filter();
         } else {
             self.sheet = sheet;
             self.arrange();
         }
     }
 
-    /// Orders the rows, and shows those that are wanted.
+    /// Sorts and filters the rows.
     pub(crate) fn arrange(&mut self) {
         if let Some(order) = self.order {
             self.sheet.rows.sort_by(|one, other| order.compare(one, other));
         }
-        self.choose();
+        self.apply_filter();
     }
 
-    fn choose(&mut self) {
+    fn apply_filter(&mut self) {
         let rows = self.sheet.rows.iter().enumerate();
-        self.shown = rows.filter(|(_, row)| self.filter.fits(row)).map(|(place, _)| place).collect();
+        self.visible = rows.filter(|(_, row)| self.filter.matches(row)).map(|(index, _)| index).collect();
         let found = self.key.as_ref().and_then(|key| self.rows().position(|row| row.key == *key));
-        // What has gone leaves its place to the next.
-        self.marked = found.unwrap_or(self.marked).min(self.shown.len().saturating_sub(1));
+        // If the selected row is gone, the next one takes its position.
+        self.marked = found.unwrap_or(self.marked).min(self.visible.len().saturating_sub(1));
         if found.is_none() {
             self.key = None;
         }
     }
 
-    /// The rows that are shown, in their order.
+    /// Returns the visible rows in display order.
     pub(crate) fn rows(&self) -> impl ExactSizeIterator<Item = &Row> {
-        self.shown.iter().map(|place| &self.sheet.rows[*place])
+        self.visible.iter().map(|index| &self.sheet.rows[*index])
     }
 
     pub(crate) fn marked(&self) -> usize {
@@ -109,26 +108,25 @@ impl Table {
         self.rows().nth(self.marked)
     }
 
-    /// Moves the mark by so many rows; as far as there are any.
+    /// Moves the selection by `by` rows, stopping at either end.
     pub(crate) fn step(&mut self, by: isize, now: Instant) {
-        self.marked = self.marked.saturating_add_signed(by).min(self.shown.len().saturating_sub(1));
+        self.marked = self.marked.saturating_add_signed(by).min(self.visible.len().saturating_sub(1));
         self.key = self.marked_row().map(|row| row.key.clone());
         self.moved = Some(now);
     }
 
-    /// Orders by a column, numbers from the greatest on.
+    /// Sorts by a column in its default direction.
     pub(crate) fn order_by(&mut self, column: usize) {
         self.order = Some(Order::by(self.sheet.columns, column));
         self.reorder();
     }
 
-    /// The same order the other way round.
     pub(crate) fn turn_round(&mut self) {
         self.order = self.order.map(|order| Order { descending: !order.descending, ..order });
         self.reorder();
     }
 
-    /// Orders by the next column to the right, or to the left.
+    /// Sorts by the next column to the right or left.
     pub(crate) fn order_beside(&mut self, by: isize) {
         let columns = self.sheet.columns.len();
         if columns == 0 {
@@ -165,29 +163,35 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_stays_with_what_it_marks() {
+    fn selection_follows_its_row() {
         let (mut table, now) = (Table::new(Some(Order { column: 1, descending: true })), Instant::now());
-        table.take(sheet(&[("a", 1), ("b", 2), ("c", 3)]), now);
+        table.update(sheet(&[("a", 1), ("b", 2), ("c", 3)]), now);
         assert_eq!(names(&table), "c b a");
         table.step(1, now);
-        // While somebody moves, nothing else does.
-        table.take(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), now);
-        assert_eq!((names(&table).as_str(), table.marked_row().expect("one").key.as_str()), ("c b a new", "b"));
-        let later = now + STILL;
-        table.take(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), later);
-        assert_eq!((names(&table).as_str(), table.marked_row().expect("one").key.as_str()), ("new a c b", "b"));
-        // It has ended.
-        table.take(sheet(&[("a", 7), ("c", 3)]), later);
-        assert_eq!(table.marked_row().expect("one").key, "c");
-        table.take(sheet(&[]), later);
+        // Rows keep their positions while the user is navigating.
+        table.update(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), now);
+        assert_eq!(
+            (names(&table).as_str(), table.marked_row().expect("a selected row").key.as_str()),
+            ("c b a new", "b")
+        );
+        let later = now + FREEZE_AFTER_MOVE;
+        table.update(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), later);
+        assert_eq!(
+            (names(&table).as_str(), table.marked_row().expect("a selected row").key.as_str()),
+            ("new a c b", "b")
+        );
+        // The selected row disappears.
+        table.update(sheet(&[("a", 7), ("c", 3)]), later);
+        assert_eq!(table.marked_row().expect("a selected row").key, "c");
+        table.update(sheet(&[]), later);
         assert_eq!(table.marked_row(), None);
         table.step(-1, later);
     }
 
     #[test]
-    fn filters_are_those_of_k9s() {
+    fn supports_k9s_filter_syntax() {
         let mut table = Table::new(None);
-        table.take(sheet(&[("Alpha", 1), ("beta", 2), ("gamma", 3)]), Instant::now());
+        table.update(sheet(&[("Alpha", 1), ("beta", 2), ("gamma", 3)]), Instant::now());
         for (filter, expected) in [
             ("", "Alpha beta gamma"),
             ("ALPHA", "Alpha"),
@@ -204,9 +208,9 @@ mod tests {
     }
 
     #[test]
-    fn a_column_is_ordered_both_ways() {
+    fn sorts_in_both_directions() {
         let mut table = Table::new(None);
-        table.take(sheet(&[("b", 1), ("c", 3), ("a", 2)]), Instant::now());
+        table.update(sheet(&[("b", 1), ("c", 3), ("a", 2)]), Instant::now());
         table.order_beside(1);
         assert_eq!(names(&table), "a b c");
         table.order_beside(1);

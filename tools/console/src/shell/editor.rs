@@ -1,4 +1,4 @@
-//! The line editor: reedline with the colours, completion and rules of Elixir.
+//! The line editor: reedline with Elixir highlighting, completion and multi-line input.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -21,31 +21,30 @@ use super::keys::{Keys, Pressed};
 use super::screen::Screen;
 use crate::evaluator::Completion;
 
-/// So many entries a history has.
-const ENTRIES: usize = 5000;
+const HISTORY_SIZE: usize = 5000;
 
-/// What somebody at the prompt wants.
+/// The user's input at the prompt.
 pub(crate) enum Entry {
-    /// This evaluated.
+    /// Code to evaluate.
     Text(String),
-    /// Nothing: Ctrl-C gave up a line.
+    /// Ctrl-C discarded the line.
     GivenUp,
-    /// Nothing: Ctrl-C, and there was no line.
+    /// Ctrl-C was pressed on an empty line.
     Interrupt,
-    /// To leave: Ctrl-D.
+    /// Ctrl-D was pressed to exit.
     End,
 }
 
-/// The editor of a shell, with its history.
+/// The line editor, with its history.
 pub(crate) struct Lines {
     editor: Reedline,
     pressed: Arc<Pressed>,
-    /// The line while `$VISUAL` has it.
+    /// The temporary file that holds the line while it is open in `$VISUAL`.
     draft: Option<PathBuf>,
 }
 
 impl Lines {
-    /// `folder` is where the line is put for `$VISUAL`, and `history` where entries are kept.
+    /// Creates an editor. `folder` holds the temporary file for `$VISUAL`, and `history` is the history file.
     pub(crate) fn new(
         engine: &Arc<Mutex<Engine>>,
         screen: &Screen,
@@ -56,11 +55,11 @@ impl Lines {
         let pressed = Arc::new(Pressed::default());
         let printer = ExternalPrinter::default();
         screen.print_by(printer.sender());
-        let completer = Completions { engine: Arc::clone(engine), runtime: runtime.clone() };
+        let completer = ElixirCompleter { engine: Arc::clone(engine), runtime: runtime.clone() };
         let mut editor = Reedline::create()
             .with_edit_mode(Box::new(Keys::new(MENU, Arc::clone(&pressed))))
             .with_break_signal(Arc::clone(&pressed.found))
-            .with_validator(Box::new(Whole))
+            .with_validator(Box::new(ExpressionValidator))
             .with_completer(Box::new(completer))
             .with_menu(ReedlineMenu::EngineCompleter(Box::new(ColumnarMenu::default().with_name(MENU).with_marker(""))))
             .with_quick_completions(true)
@@ -70,14 +69,14 @@ impl Lines {
             .with_external_printer(printer)
             .use_bracketed_paste(true);
         if screen.colours() {
-            editor = editor.with_highlighter(Box::new(Colours));
+            editor = editor.with_highlighter(Box::new(ElixirHighlighter));
         }
-        if let Some(history) = history.and_then(kept_in) {
+        if let Some(history) = history.and_then(open_history) {
             editor = editor.with_history(Box::new(history));
         }
         let mut draft = None;
-        if let (Some(program), Some(folder)) = (external(), folder)
-            && private_folder(&folder).is_ok()
+        if let (Some(program), Some(folder)) = (external_editor(), folder)
+            && create_private_folder(&folder).is_ok()
         {
             let file = folder.join(format!("line-{}.exs", std::process::id()));
             editor = editor.with_buffer_editor(program, file.clone());
@@ -90,10 +89,10 @@ impl Lines {
     pub(crate) fn read(&mut self, prompt: &Numbered) -> std::io::Result<Entry> {
         self.pressed.begin();
         let signal = self.read_line(prompt);
-        self.forget_draft();
-        // Others that use the same history see the entry, and it is there even if this one is killed.
+        self.remove_draft();
+        // Save now, so that other shells see the entry and it survives if this process is killed.
         if let Err(error) = self.editor.sync_history() {
-            tracing::debug!(%error, "the history is not kept");
+            tracing::debug!(%error, "cannot save the history");
         }
         Ok(match signal? {
             Signal::Success(text) => Entry::Text(text),
@@ -105,62 +104,62 @@ impl Lines {
 
     fn read_line(&mut self, prompt: &Numbered) -> std::io::Result<Signal> {
         let mut signal = self.editor.read_line(prompt);
-        // What Ctrl-R has found stands in the line now.
+        // The Ctrl-R match is now in the line buffer.
         while let Ok(Signal::ExternalBreak(found)) = &signal {
-            let runs = matches!(Whole.validate(found), ValidationResult::Complete);
-            self.accept_at_once(runs);
+            let is_complete = matches!(ExpressionValidator.validate(found), ValidationResult::Complete);
+            self.set_accept_immediately(is_complete);
             signal = self.editor.read_line(prompt);
-            self.accept_at_once(false);
+            self.set_accept_immediately(false);
         }
         signal.map_err(std::io::Error::other)
     }
 
-    /// Whether the next reading is over before a key is pressed.
-    fn accept_at_once(&mut self, does: bool) {
-        // The editor is changed only by what takes it as a whole.
+    /// Sets whether the next read returns without waiting for a key.
+    fn set_accept_immediately(&mut self, accept: bool) {
+        // Reedline's setters take the editor by value.
         let editor = std::mem::replace(&mut self.editor, Reedline::create());
-        self.editor = editor.with_immediately_accept(does);
+        self.editor = editor.with_immediately_accept(accept);
     }
 
     pub(crate) fn clear_screen(&mut self) {
         if let Err(error) = self.editor.clear_screen() {
-            tracing::debug!(%error, "the screen is not cleared");
+            tracing::debug!(%error, "cannot clear the screen");
         }
     }
 
-    fn forget_draft(&mut self) {
+    fn remove_draft(&mut self) {
         if let Some(draft) = &self.draft {
-            // It is there only if the line was edited.
+            // The file only exists if the external editor was used.
             let _ = std::fs::remove_file(draft);
         }
     }
 }
 
-/// A history in that file, which only its owner reads; `None` if it cannot be made.
-fn kept_in(file: PathBuf) -> Option<FileBackedHistory> {
-    private_folder(file.parent()?).ok()?;
+/// Opens a history file that only its owner can read. Returns `None` if it cannot be created.
+fn open_history(file: PathBuf) -> Option<FileBackedHistory> {
+    create_private_folder(file.parent()?).ok()?;
     let mut options = std::fs::OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.append(true).create(true).open(&file).ok()?;
-    FileBackedHistory::with_file(ENTRIES, file).ok()
+    FileBackedHistory::with_file(HISTORY_SIZE, file).ok()
 }
 
-fn private_folder(folder: &Path) -> std::io::Result<()> {
+fn create_private_folder(folder: &Path) -> std::io::Result<()> {
     let mut builder = std::fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.recursive(true).create(folder)
 }
 
-/// `$VISUAL` or `$EDITOR`, which may have arguments. Such programs want a terminal as they know it.
-fn external() -> Option<Command> {
+/// Returns the command for `$VISUAL` or `$EDITOR`, which may include arguments. It runs with normal terminal settings.
+fn external_editor() -> Option<Command> {
     let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let program = set("VISUAL").or_else(|| set("EDITOR"))?;
     if !cfg!(unix) {
         return Some(Command::new(program));
     }
-    // What a program says that fails would be gone at once.
+    // Wait for Enter if the editor fails, so that its error stays visible.
     let run =
         "was=$(stty -g) && stty sane; eval \"$0\" '\"$1\"' || { printf 'press Enter '; read -r _; }; stty \"$was\"";
     let mut shell = Command::new("sh");
@@ -170,7 +169,7 @@ fn external() -> Option<Command> {
 
 const MENU: &str = "completion";
 
-/// `iex(app@host)1> `
+/// A numbered prompt, such as `iex(app@host)1> `.
 pub(crate) struct Numbered {
     pub(crate) target: String,
     pub(crate) counter: usize,
@@ -208,9 +207,9 @@ impl Prompt for Numbered {
     }
 }
 
-struct Whole;
+struct ExpressionValidator;
 
-impl Validator for Whole {
+impl Validator for ExpressionValidator {
     fn validate(&self, line: &str) -> ValidationResult {
         match Expressions::entered(line) {
             Entered::More => ValidationResult::Incomplete,
@@ -219,12 +218,12 @@ impl Validator for Whole {
     }
 }
 
-struct Completions {
+struct ElixirCompleter {
     engine: Arc<Mutex<Engine>>,
     runtime: Handle,
 }
 
-impl Completer for Completions {
+impl Completer for ElixirCompleter {
     fn complete(&mut self, line: &str, position: usize) -> CompletionResult {
         let before = line.get(..position).unwrap_or(line);
         let found = self.runtime.block_on(async { self.engine.lock().await.complete(before).await });
@@ -235,7 +234,7 @@ impl Completer for Completions {
             ..Suggestion::default()
         };
         let mut suggestions: Vec<Suggestion> = found.into_iter().map(suggestion).collect();
-        // A function with several arities is one choice when it is the only one.
+        // If all matches are arities of one function, offer it once.
         if suggestions.windows(2).all(|pair| pair[0].value == pair[1].value) {
             suggestions.truncate(1);
         }
@@ -243,18 +242,18 @@ impl Completer for Completions {
     }
 }
 
-struct Colours;
+struct ElixirHighlighter;
 
-impl Highlighter for Colours {
+impl Highlighter for ElixirHighlighter {
     fn highlight(&self, line: &str, _cursor: usize) -> StyledText {
         let mut styled = StyledText::new();
-        parts(line, |part, style| styled.push((style, part.to_owned())));
+        for_each_styled(line, |part, style| styled.push((style, part.to_owned())));
         styled
     }
 }
 
-/// Goes through a text by its colours.
-fn parts(text: &str, mut each: impl FnMut(&str, Style)) {
+/// Calls `each` for every highlighted or plain span of `text`.
+fn for_each_styled(text: &str, mut each: impl FnMut(&str, Style)) {
     let mut at = 0;
     for (span, kind) in highlight(text) {
         if let Some(between) = text.get(at..span.start).filter(|between| !between.is_empty()) {
@@ -270,10 +269,10 @@ fn parts(text: &str, mut each: impl FnMut(&str, Style)) {
     }
 }
 
-/// A printed value in IEx's colours.
+/// Highlights a formatted value in IEx's colours.
 pub(crate) fn coloured(text: &str) -> String {
     let mut out = String::with_capacity(text.len() * 2);
-    parts(text, |part, style| out.push_str(&style.paint(part).to_string()));
+    for_each_styled(text, |part, style| out.push_str(&style.paint(part).to_string()));
     out
 }
 
@@ -294,17 +293,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_change_no_character() {
+    fn highlighting_preserves_text() {
         for text in ["%{a: [1, \"x\"], b: nil}", "#PID<a@h.1.0>", "fn x ->", "\"open", "žluťoučký + 1"] {
             let mut plain = String::new();
-            parts(text, |part, _| plain.push_str(part));
+            for_each_styled(text, |part, _| plain.push_str(part));
             assert_eq!(plain, text);
         }
         assert!(coloured(":ok").contains("\u{1b}[36m"), "{}", coloured(":ok"));
     }
 
     #[test]
-    fn prompts_are_those_of_iex() {
+    fn prompts_match_iex() {
         let prompt = Numbered { target: "app_a@127.0.0.1".into(), counter: 3 };
         assert_eq!(
             (prompt.first().as_str(), prompt.more().as_str()),

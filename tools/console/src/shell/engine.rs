@@ -1,4 +1,4 @@
-//! Who evaluates what is typed: the node that is looked at if it has Elixir, else this process.
+//! Evaluates the shell's input: on the target node if it has Elixir, otherwise in this process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::screen::Screen;
 use crate::evaluator::{Completion, Context, Evaluated, Evaluator, Lane, Language, Outlet, Style, Text};
 use crate::kind::Kind;
 
-/// A shell has one context, which each entry builds on.
+/// A shell has one context, which every entry extends.
 const CONTEXT: Context = Context(0);
 const LANE: Lane = Lane(0);
 
@@ -21,17 +21,17 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// At the node itself, or at a peer, which is asked what it is.
+    /// Starts an engine for `peer`, or for the local node if `peer` is `None`.
     pub(crate) async fn start(
         node: &Node,
         peer: Option<&NodeName>,
         screen: &Arc<Screen>,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<Engine, CallError> {
         let device: Arc<Screen> = Arc::clone(screen);
         let outlet = Outlet::new(node, device);
         let style = Style { colours: screen.colours(), recalls: true };
-        let evaluator = Evaluator::start(node, peer.unwrap_or(node.name()), style, &outlet, time).await?;
+        let evaluator = Evaluator::start(node, peer.unwrap_or(node.name()), style, &outlet, timeout).await?;
         Ok(Engine { evaluator, outlet, counter: 1 })
     }
 
@@ -43,12 +43,12 @@ impl Engine {
         self.evaluator.target()
     }
 
-    /// The number of the next entry.
+    /// Returns the number of the next entry.
     pub(crate) fn counter(&self) -> usize {
         self.counter
     }
 
-    /// Evaluates an entry, until `interrupted`.
+    /// Evaluates an entry, and interrupts it if `interrupted` completes first.
     pub(crate) async fn evaluate(
         &mut self,
         code: &str,
@@ -80,7 +80,7 @@ impl Engine {
         evaluated
     }
 
-    /// What could stand at the end of a text.
+    /// Returns the completions for the code up to the cursor.
     pub(crate) async fn complete(&self, before: &str) -> Vec<Completion> {
         self.evaluator.complete(Some(CONTEXT), before).await
     }

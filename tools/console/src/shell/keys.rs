@@ -1,5 +1,5 @@
-//! What is pressed at the prompt: Emacs' keys, and what the editor does not tell of them by itself. One Enter runs what Ctrl-R
-//! has found, as in other shells, and Ctrl-C says whether there was a line that it gave up.
+//! Emacs key bindings, plus key state that reedline does not expose. That state lets a single Enter run a Ctrl-R match,
+//! as in other shells, and shows whether Ctrl-C discarded any input.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,37 +9,37 @@ use reedline::{
     default_emacs_keybindings,
 };
 
-/// What was pressed since the prompt was shown.
+/// The keys pressed since the prompt was shown.
 #[derive(Debug, Default)]
 pub(crate) struct Pressed {
-    /// Enter took what was searched. It breaks off the reading of the line, since the editor wants another Enter to run it.
+    /// Set when Enter accepts a search match. It interrupts the read, because reedline would wait for a second Enter.
     pub(crate) found: Arc<AtomicBool>,
-    /// Something that may have made a line.
+    /// Set by any key that may have entered text.
     anything: AtomicBool,
 }
 
 impl Pressed {
-    /// A prompt is shown.
+    /// Resets the state for a new prompt.
     pub(crate) fn begin(&self) {
         self.found.store(false, Ordering::Relaxed);
         self.anything.store(false, Ordering::Relaxed);
     }
 
-    /// Whether there may be a line.
+    /// Returns whether the line may contain text.
     pub(crate) fn anything(&self) -> bool {
         self.anything.load(Ordering::Relaxed)
     }
 }
 
-/// The keys of a shell.
+/// The shell's edit mode.
 pub(crate) struct Keys {
     emacs: Emacs,
     pressed: Arc<Pressed>,
-    searches: bool,
+    is_searching: bool,
 }
 
 impl Keys {
-    /// `menu` is the name of the one that Tab opens.
+    /// Creates the bindings. `menu` names the menu that Tab opens.
     pub(crate) fn new(menu: &str, pressed: Arc<Pressed>) -> Keys {
         let mut keys = default_emacs_keybindings();
         let complete = ReedlineEvent::UntilFound(vec![ReedlineEvent::Menu(menu.into()), ReedlineEvent::MenuNext]);
@@ -47,26 +47,26 @@ impl Keys {
         let newline = ReedlineEvent::Edit(vec![EditCommand::InsertNewline]);
         keys.add_binding(KeyModifiers::ALT, KeyCode::Enter, newline);
         keys.add_binding(KeyModifiers::ALT, KeyCode::Char('o'), ReedlineEvent::OpenEditor);
-        Keys { emacs: Emacs::new(keys), pressed, searches: false }
+        Keys { emacs: Emacs::new(keys), pressed, is_searching: false }
     }
 
-    fn saw(&mut self, event: &ReedlineEvent) {
+    fn record(&mut self, event: &ReedlineEvent) {
         match event {
             ReedlineEvent::None | ReedlineEvent::Resize(..) | ReedlineEvent::Repaint => return,
             ReedlineEvent::CtrlC => {}
             _ => self.pressed.anything.store(true, Ordering::Relaxed),
         }
-        if self.searches && *event == ReedlineEvent::Enter {
+        if self.is_searching && *event == ReedlineEvent::Enter {
             self.pressed.found.store(true, Ordering::Relaxed);
         }
-        self.searches = *event == ReedlineEvent::SearchHistory || self.searches && searches_on(event);
+        self.is_searching = *event == ReedlineEvent::SearchHistory || self.is_searching && continues_search(event);
     }
 }
 
 impl EditMode for Keys {
     fn parse_event(&mut self, event: ReedlineRawEvent) -> ReedlineEvent {
         let event = self.emacs.parse_event(event);
-        self.saw(&event);
+        self.record(&event);
         event
     }
 
@@ -75,10 +75,10 @@ impl EditMode for Keys {
     }
 }
 
-/// Whether the editor goes on to search after that.
-fn searches_on(event: &ReedlineEvent) -> bool {
+/// Returns whether the editor stays in search mode after `event`.
+fn continues_search(event: &ReedlineEvent) -> bool {
     match event {
-        ReedlineEvent::UntilFound(events) => events.iter().all(searches_on),
+        ReedlineEvent::UntilFound(events) => events.iter().all(continues_search),
         ReedlineEvent::Edit(commands) => {
             commands.iter().all(|command| matches!(command, EditCommand::InsertChar(_) | EditCommand::Backspace))
         }
@@ -101,10 +101,10 @@ mod tests {
 
     fn press(keys: &mut Keys, modifiers: KeyModifiers, code: KeyCode) {
         let event = ReedlineRawEvent::try_from(Event::Key(KeyEvent::new(code, modifiers)));
-        keys.parse_event(event.expect("a key that goes down"));
+        keys.parse_event(event.expect("a key press"));
     }
 
-    /// Whether Enter takes what was searched, after these keys behind Ctrl-R.
+    /// Returns whether Enter runs the match after Ctrl-R and the given keys.
     fn runs_after(codes: &[(KeyModifiers, KeyCode)]) -> bool {
         let pressed = Arc::new(Pressed::default());
         let mut keys = Keys::new("menu", Arc::clone(&pressed));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn one_enter_runs_what_was_searched_but_nothing_else() {
+    fn enter_runs_match_only_while_searching() {
         let (plain, control) = (KeyModifiers::NONE, KeyModifiers::CONTROL);
         assert!(runs_after(&[(plain, KeyCode::Char('x')), (control, KeyCode::Char('r')), (plain, KeyCode::Backspace)]));
         assert!(runs_after(&[(plain, KeyCode::Char('x')), (plain, KeyCode::Up), (plain, KeyCode::Tab)]));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn ctrl_c_alone_makes_no_line() {
+    fn ctrl_c_does_not_count_as_input() {
         let pressed = Arc::new(Pressed::default());
         let mut keys = Keys::new("menu", Arc::clone(&pressed));
         press(&mut keys, KeyModifiers::CONTROL, KeyCode::Char('c'));

@@ -1,4 +1,4 @@
-//! The shell: a prompt at this node or at another.
+//! An interactive shell on the local node or a remote one.
 
 mod editor;
 mod engine;
@@ -25,7 +25,7 @@ use engine::Engine;
 use mode::Waiting;
 use screen::Screen;
 
-/// A shell that has not begun.
+/// A builder for an interactive Elixir shell.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) -> Result<(), beamline_console::ShellError> {
@@ -41,18 +41,18 @@ pub struct Shell {
     timeout: Duration,
 }
 
-/// Why a shell ended other than by Ctrl-D.
+/// An error that ends a shell.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShellError {
-    /// The node that was to be looked at cannot be reached.
+    /// The target node cannot be reached.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// It has gone, or the connection to it.
+    /// The target node stopped or the connection closed.
     #[error("the connection to {0} was lost")]
     Lost(NodeName),
-    /// The terminal failed.
-    #[error("the terminal: {0}")]
+    /// Terminal I/O failed.
+    #[error("cannot use the terminal: {0}")]
     Terminal(std::io::Error),
 }
 
@@ -62,7 +62,7 @@ impl Default for Shell {
     }
 }
 
-/// `$XDG_STATE_HOME/beamline/history`, or the same under `~/.local/state`.
+/// Returns `$XDG_STATE_HOME/beamline/history`. The state folder defaults to `~/.local/state`.
 fn history_file() -> Option<PathBuf> {
     let folder = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")));
@@ -70,33 +70,33 @@ fn history_file() -> Option<PathBuf> {
 }
 
 impl Shell {
-    /// A prompt at the node that runs it, with the history in `$XDG_STATE_HOME/beamline/history`.
+    /// Creates a shell on the local node, with its history in `$XDG_STATE_HOME/beamline/history`.
     pub fn new() -> Shell {
         Shell::default()
     }
 
-    /// A prompt at another node.
+    /// Runs the shell on another node.
     pub fn at(mut self, target: NodeName) -> Shell {
         self.target = Some(target);
         self
     }
 
-    /// Keeps the history in that file, or not at all.
+    /// Sets the history file. `None` disables saving the history.
     pub fn history(mut self, file: Option<PathBuf>) -> Shell {
         self.history = file;
         self
     }
 
-    /// How long to wait for the other node at the start. Default 10 s.
-    pub fn timeout(mut self, time: Duration) -> Shell {
-        self.timeout = time;
+    /// Sets how long to wait for the target node at startup. The default is 10 seconds.
+    pub fn timeout(mut self, timeout: Duration) -> Shell {
+        self.timeout = timeout;
         self
     }
 
-    /// Runs it until Ctrl-D, or until the input ends. Reads expressions from stdin if that is no terminal.
+    /// Runs the shell until Ctrl-D or the end of input. If stdin is not a terminal, expressions are read from it.
     ///
     /// # Errors
-    /// The other node cannot be reached, or has gone.
+    /// Fails if the target node cannot be reached or the connection closes.
     pub async fn run(self, node: &Node) -> Result<(), ShellError> {
         let screen = Arc::new(Screen::new());
         let engine = Engine::start(node, self.target.as_ref(), &screen, self.timeout).await?;
@@ -105,25 +105,29 @@ impl Shell {
         }
         let engine = Arc::new(Mutex::new(engine));
         let runtime = Handle::current();
-        let (tell, told) = tokio::sync::oneshot::channel();
-        // The editor blocks: it has a thread of its own.
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        // The editor blocks, so it runs on a dedicated thread.
         std::thread::spawn(move || {
             let session = Session { engine, screen, runtime };
-            let _ = tell.send(if session.screen.edits() { session.edit(self.history) } else { session.read() });
+            let _ = sender.send(if session.screen.edits() {
+                session.run_with_editor(self.history)
+            } else {
+                session.run_plain()
+            });
         });
-        told.await.unwrap_or(Ok(()))
+        receiver.await.unwrap_or(Ok(()))
     }
 }
 
 fn banner(engine: &Engine) -> String {
     let version = env!("CARGO_PKG_VERSION");
-    let what = match engine.kind() {
-        Kind::Elixir(_) => "an Elixir node, which evaluates",
-        Kind::Erlang => "an Erlang node; expressions are evaluated here, calls go there",
+    let description = match engine.kind() {
+        Kind::Elixir(_) => "an Elixir node",
+        Kind::Erlang => "an Erlang node; expressions run locally and call the node",
         Kind::Rust => "a Rust node",
     };
     format!(
-        "Interactive Elixir at {}, {what} (Beamline {version}) - press Ctrl+D to exit (type h() ENTER for help)\n",
+        "Interactive Elixir on {}, {description} (Beamline {version}) - press Ctrl+D to exit (type h() ENTER for help)\n",
         engine.target()
     )
 }
@@ -140,16 +144,16 @@ impl Session {
         Numbered { target: engine.target().to_string(), counter: engine.counter() }
     }
 
-    fn edit(&self, history: Option<PathBuf>) -> Result<(), ShellError> {
+    fn run_with_editor(&self, history: Option<PathBuf>) -> Result<(), ShellError> {
         let folder = history_file().and_then(|file| Some(file.parent()?.to_owned()));
-        let mut lines = Lines::new(&self.engine, &self.screen, &self.runtime, folder, history);
-        let _waiting = Waiting::enter();
-        let mut is_leaving = false;
+        let mut editor = Lines::new(&self.engine, &self.screen, &self.runtime, folder, history);
+        let _mode = Waiting::enter();
+        let mut exit_pending = false;
         loop {
             let prompt = self.prompt();
             let entry = self.screen.edit(|| {
-                let entry = lines.read(&prompt);
-                if matches!(entry, Ok(Entry::End) | Err(_)) || (is_leaving && matches!(entry, Ok(Entry::Interrupt))) {
+                let entry = editor.read(&prompt);
+                if matches!(entry, Ok(Entry::End) | Err(_)) || (exit_pending && matches!(entry, Ok(Entry::Interrupt))) {
                     self.screen.close();
                 }
                 entry
@@ -157,17 +161,17 @@ impl Session {
             let entry = entry.map_err(ShellError::Terminal)?;
             match entry {
                 Entry::End => return Ok(()),
-                Entry::Interrupt if is_leaving => return Ok(()),
-                Entry::Interrupt => self.screen.put("(Ctrl+C again leaves)\n"),
-                Entry::Text(ref text) => self.evaluate(text, Some(&mut lines))?,
+                Entry::Interrupt if exit_pending => return Ok(()),
+                Entry::Interrupt => self.screen.put("(press Ctrl+C again to exit)\n"),
+                Entry::Text(ref text) => self.evaluate(text, Some(&mut editor))?,
                 Entry::GivenUp => {}
             }
-            is_leaving = matches!(entry, Entry::Interrupt);
+            exit_pending = matches!(entry, Entry::Interrupt);
         }
     }
 
-    /// Without an editor: a script, or a terminal that can do nothing.
-    fn read(&self) -> Result<(), ShellError> {
+    /// Reads expressions without a line editor, from a script or a dumb terminal.
+    fn run_plain(&self) -> Result<(), ShellError> {
         let mut text = String::new();
         loop {
             if self.screen.is_terminal() {
@@ -186,7 +190,7 @@ impl Session {
         }
     }
 
-    fn evaluate(&self, text: &str, lines: Option<&mut Lines>) -> Result<(), ShellError> {
+    fn evaluate(&self, text: &str, editor: Option<&mut Lines>) -> Result<(), ShellError> {
         if text.trim().is_empty() {
             return Ok(());
         }
@@ -200,14 +204,14 @@ impl Session {
                 self.screen.put(&format!("{}\n", coloured(&text)));
             }
             Evaluated::Value { text, .. } => self.screen.put_styled(&text, Style::new().fg(Color::Yellow)),
-            Evaluated::Failed { told, .. } => self.screen.put_error(&told),
+            Evaluated::Failed { told: message, .. } => self.screen.put_error(&message),
             Evaluated::Ended(reason) => {
-                let told = "** (EXIT) the evaluation was ended, and the variables are as they were before";
-                self.screen.put_error(&format!("{told}: {reason}"));
+                let message = "** (EXIT) the evaluation was stopped (variables are unchanged)";
+                self.screen.put_error(&format!("{message}: {reason}"));
             }
             Evaluated::Clear => {
-                if let Some(lines) = lines {
-                    lines.clear_screen();
+                if let Some(editor) = editor {
+                    editor.clear_screen();
                 }
             }
             Evaluated::Silent => {}

@@ -1,5 +1,5 @@
-//! How the terminal is while nobody edits a line: what is typed is kept for the next one and not shown twice, and Ctrl-C is a
-//! signal. Without this the terminal would keep whole lines only, and the editor would read their ends as another key.
+//! The terminal mode between prompts. Keys are kept for the next prompt without being echoed, and Ctrl-C raises a
+//! signal. In the default mode the terminal would buffer whole lines, and the editor would misread their line endings.
 
 #[cfg(unix)]
 mod unix {
@@ -7,29 +7,29 @@ mod unix {
 
     use rustix::termios::{InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
-    /// The terminal as it was, for when this is dropped.
+    /// A guard that restores the original terminal mode when dropped.
     pub(crate) struct Waiting {
-        before: Termios,
+        original: Termios,
     }
 
     impl Waiting {
-        /// `None` if the terminal cannot be so.
+        /// Enters the mode, or returns `None` if the terminal does not support it.
         pub(crate) fn enter() -> Option<Waiting> {
-            let before = tcgetattr(stdin()).ok()?;
-            let mut modes = before.clone();
+            let original = tcgetattr(stdin()).ok()?;
+            let mut modes = original.clone();
             modes.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::IEXTEN);
             modes.input_modes.remove(InputModes::ICRNL | InputModes::IXON);
             modes.special_codes[SpecialCodeIndex::VMIN] = 1;
             modes.special_codes[SpecialCodeIndex::VTIME] = 0;
             tcsetattr(stdin(), OptionalActions::Now, &modes).ok()?;
-            Some(Waiting { before })
+            Some(Waiting { original })
         }
     }
 
     impl Drop for Waiting {
         fn drop(&mut self) {
-            // A terminal that has gone needs nothing.
-            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.before);
+            // The terminal may already be closed.
+            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
         }
     }
 }
@@ -37,7 +37,7 @@ mod unix {
 #[cfg(unix)]
 pub(crate) use unix::Waiting;
 
-/// Elsewhere the terminal stays as it is.
+/// On other platforms the terminal mode is not changed.
 #[cfg(not(unix))]
 pub(crate) struct Waiting;
 

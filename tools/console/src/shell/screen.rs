@@ -1,4 +1,4 @@
-//! The terminal of a shell: what is printed, while a line is edited and while it is not.
+//! The shell's terminal output, both during and between line edits.
 
 use std::borrow::Cow;
 use std::io::{BufRead, IsTerminal, Write};
@@ -13,62 +13,62 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::io_server::{Device, Reading};
 
-/// The terminal.
+/// The shell's terminal.
 pub(crate) struct Screen {
     editing: AtomicBool,
-    /// Whoever reads lines holds it: one at a time.
+    /// Held while reading a line, so that only one read runs at a time.
     reading: Mutex<()>,
-    /// Nobody reads any more: the shell is being left.
+    /// Set when the shell is exiting, to refuse further reads.
     closed: AtomicBool,
     interrupted: Notify,
-    around: Arc<Mutex<Around>>,
+    output: Arc<Mutex<EditorOutput>>,
     colours: bool,
     is_terminal: bool,
 }
 
-/// What is printed around a line that is edited. Its editor takes a few texts ten times a second.
+/// Output printed while a line is being edited. The editor accepts a few messages ten times per second.
 #[derive(Default)]
-struct Around {
+struct EditorOutput {
     printer: Option<SyncSender<String>>,
-    /// What there is no room for yet, while a thread waits to hand it over.
-    waiting: Option<String>,
+    /// Text that did not fit into the editor's channel. It is `Some` while a thread is flushing it.
+    backlog: Option<String>,
 }
 
-/// Whoever prints faster than that waits once so many bytes do.
-const BEHIND: usize = 1 << 20;
+/// Printing is slowed down when the backlog exceeds this size.
+const MAX_BACKLOG_BYTES: usize = 1 << 20;
 
-fn lock(around: &Mutex<Around>) -> MutexGuard<'_, Around> {
-    around.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(output: &Mutex<EditorOutput>) -> MutexGuard<'_, EditorOutput> {
+    output.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Around {
-    /// False if there is no editor.
-    fn put(this: &Arc<Mutex<Around>>, text: &str) -> bool {
-        let mut around = lock(this);
-        let Some(printer) = around.printer.clone() else { return false };
+impl EditorOutput {
+    /// Queues text for the editor. Returns `false` if no editor is attached.
+    fn put(this: &Arc<Mutex<EditorOutput>>, text: &str) -> bool {
+        let mut output = lock(this);
+        let Some(printer) = output.printer.clone() else { return false };
         let text = text.trim_end_matches('\n');
-        if let Some(waiting) = &mut around.waiting {
-            if !waiting.is_empty() {
-                waiting.push('\n');
+        if let Some(backlog) = &mut output.backlog {
+            if !backlog.is_empty() {
+                backlog.push('\n');
             }
-            waiting.push_str(text);
+            backlog.push_str(text);
         } else if let Err(TrySendError::Full(text)) = printer.try_send(text.to_owned()) {
-            around.waiting = Some(text);
+            output.backlog = Some(text);
             let this = Arc::clone(this);
-            std::thread::spawn(move || Around::hand_over(&this, &printer));
+            std::thread::spawn(move || EditorOutput::flush_backlog(&this, &printer));
         }
         true
     }
 
-    fn hand_over(this: &Mutex<Around>, printer: &SyncSender<String>) {
+    fn flush_backlog(this: &Mutex<EditorOutput>, printer: &SyncSender<String>) {
         loop {
-            let text = std::mem::take(lock(this).waiting.get_or_insert_default());
-            // An editor that is gone needs nothing.
+            let text = std::mem::take(lock(this).backlog.get_or_insert_default());
+            // Sending fails if the editor was dropped.
             if text.is_empty() || printer.send(text).is_err() {
-                let mut around = lock(this);
-                // Something may have come between.
-                if around.waiting.as_ref().is_none_or(String::is_empty) {
-                    around.waiting = None;
+                let mut output = lock(this);
+                // More text may have arrived while the lock was released.
+                if output.backlog.as_ref().is_none_or(String::is_empty) {
+                    output.backlog = None;
                     return;
                 }
             }
@@ -86,18 +86,18 @@ impl Screen {
             reading: Mutex::new(()),
             closed: AtomicBool::new(false),
             interrupted: Notify::new(),
-            around: Arc::default(),
+            output: Arc::default(),
             colours,
             is_terminal,
         }
     }
 
-    /// Whether somebody sits there with a terminal that can edit.
+    /// Returns whether the terminal supports line editing.
     pub(crate) fn edits(&self) -> bool {
         self.is_terminal && !is_dumb()
     }
 
-    /// Whether prompts are of use.
+    /// Returns whether the shell is interactive and should print prompts.
     pub(crate) fn is_terminal(&self) -> bool {
         self.is_terminal
     }
@@ -106,17 +106,17 @@ impl Screen {
         self.colours
     }
 
-    /// What is printed while a line is edited goes through its editor.
+    /// Routes output through the editor while a line is being edited.
     pub(crate) fn print_by(&self, printer: SyncSender<String>) {
-        lock(&self.around).printer = Some(printer);
+        lock(&self.output).printer = Some(printer);
     }
 
-    /// No expression asks for a line any more. To be called by who [edits](Screen::edit) the last one.
+    /// Refuses further input requests from expressions. Call it from within the last [`Screen::edit`].
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
     }
 
-    /// Edits a line: what is printed meanwhile goes around it, and nobody else reads.
+    /// Runs `read` with exclusive access to the input. Output goes through the editor until it returns.
     pub(crate) fn edit<T>(&self, read: impl FnOnce() -> T) -> T {
         let _reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         self.editing.store(true, Ordering::SeqCst);
@@ -125,11 +125,11 @@ impl Screen {
         line
     }
 
-    /// Ends when somebody presses Ctrl-C, also where an expression asks for a line.
+    /// Waits for Ctrl-C, including at the input prompt of an expression.
     pub(crate) async fn interrupted(&self) {
         let signal = async {
             if tokio::signal::ctrl_c().await.is_err() {
-                // There are no signals here.
+                // Signals are not available.
                 std::future::pending::<()>().await;
             }
         };
@@ -140,10 +140,10 @@ impl Screen {
     }
 
     pub(crate) fn put(&self, text: &str) {
-        if self.editing.load(Ordering::SeqCst) && Around::put(&self.around, text) {
+        if self.editing.load(Ordering::SeqCst) && EditorOutput::put(&self.output, text) {
             return;
         }
-        // A reader that has seen enough is no error.
+        // A closed pipe is not an error.
         let mut out = std::io::stdout().lock();
         let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     }
@@ -160,8 +160,8 @@ impl Screen {
         self.put_styled(text, Style::new().fg(Color::Red));
     }
 
-    /// Reads the line that an expression asks for, if it still does when its turn comes; blocks.
-    fn ask(&self, prompt: &str, is_wanted: impl Fn() -> bool) -> Option<String> {
+    /// Blocks to read a line for an expression, unless the request is cancelled before the terminal is free.
+    fn read_input(&self, prompt: &str, is_wanted: impl Fn() -> bool) -> Option<String> {
         if !self.edits() {
             self.put(prompt);
             let mut line = String::new();
@@ -172,12 +172,12 @@ impl Screen {
             return None;
         }
         let printer = ExternalPrinter::default();
-        let usual = lock(&self.around).printer.replace(printer.sender());
+        let previous = lock(&self.output).printer.replace(printer.sender());
         self.editing.store(true, Ordering::SeqCst);
         let mut editor = Reedline::create().with_ansi_colors(false).with_external_printer(printer);
-        let line = editor.read_line(&Asked(prompt));
+        let line = editor.read_line(&PlainPrompt(prompt));
         self.editing.store(false, Ordering::SeqCst);
-        lock(&self.around).printer = usual;
+        lock(&self.output).printer = previous;
         match line {
             Ok(Signal::Success(line)) => Some(format!("{line}\n")),
             Ok(Signal::CtrlC) => {
@@ -202,19 +202,19 @@ impl Device for Screen {
         self.put(text);
     }
 
-    /// Blocks a thread of its own: whoever sits there may take an hour, also when nobody waits for the answer any more.
+    /// Reads on a dedicated thread, because the user can take arbitrarily long, even after the request is cancelled.
     fn read_line(self: Arc<Self>, prompt: String) -> Reading {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         std::thread::spawn(move || {
-            // Nobody may wait any more.
-            let line = self.ask(&prompt, || !tell.is_closed());
-            let _ = tell.send(line);
+            // The request may have been cancelled.
+            let line = self.read_input(&prompt, || !sender.is_closed());
+            let _ = sender.send(line);
         });
-        Box::pin(async { told.await.ok().flatten() })
+        Box::pin(async { receiver.await.ok().flatten() })
     }
 
     fn pressure(&self) -> Duration {
-        let is_behind = lock(&self.around).waiting.as_ref().is_some_and(|waiting| waiting.len() > BEHIND);
+        let is_behind = lock(&self.output).backlog.as_ref().is_some_and(|backlog| backlog.len() > MAX_BACKLOG_BYTES);
         if is_behind { Duration::from_millis(100) } else { Duration::ZERO }
     }
 
@@ -223,10 +223,10 @@ impl Device for Screen {
     }
 }
 
-/// The prompt of an expression that asks, as it is.
-struct Asked<'a>(&'a str);
+/// An expression's input prompt, shown without decoration.
+struct PlainPrompt<'a>(&'a str);
 
-impl Prompt for Asked<'_> {
+impl Prompt for PlainPrompt<'_> {
     fn render_prompt_left(&self) -> Cow<'_, str> {
         self.0.into()
     }

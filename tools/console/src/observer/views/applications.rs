@@ -1,7 +1,7 @@
-//! The applications of a node, and the processes of one as a tree.
+//! The applications on a node, and the supervision tree of one application.
 
 use beamline_observe::Subject;
-use beamline_observe::application::{Branch, applications as read, tree as grow};
+use beamline_observe::application::{Branch, applications as read, tree as read_tree};
 use beamline_observe::trouble::Trouble;
 
 use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone};
@@ -25,7 +25,7 @@ pub(super) async fn applications(subject: &Subject<'_>) -> Result<Sheet, Trouble
 
 pub(super) async fn tree(subject: &Subject<'_>, name: &str) -> Result<Sheet, Trouble> {
     let ask = subject.ask();
-    let looked = match subject.once_in_turn(&format!("tree {name}"), || grow(&ask, name)).await {
+    let looked = match subject.once_in_turn(&format!("tree {name}"), || read_tree(&ask, name)).await {
         Err(trouble) if trouble.is_missing() => {
             let note = subject.identity().without_observer().map(str::to_owned).unwrap_or_else(|| trouble.to_string());
             return Ok(Sheet { columns: TREE, notes: vec![note], ..Sheet::default() });
@@ -36,17 +36,17 @@ pub(super) async fn tree(subject: &Subject<'_>, name: &str) -> Result<Sheet, Tro
     let mut notes = Vec::new();
     match looked.value.as_ref() {
         Some(root) => {
-            add(root, 0, subject, &mut rows);
-            let more = root.left_out();
-            notes.extend((more > 0).then(|| format!("{more} more processes are not shown.")));
+            add_rows(root, 0, subject, &mut rows);
+            let omitted = root.left_out();
+            notes.extend((omitted > 0).then(|| format!("{omitted} more processes are not shown.")));
         }
-        None => notes.push("This application has no processes of its own.".to_owned()),
+        None => notes.push("This application has no processes.".to_owned()),
     }
     let summary = super::all(rows.len(), "process", "processes");
     Ok(Sheet { columns: TREE, rows, summary, notes, took: Some(looked.took), ..Sheet::default() })
 }
 
-fn add(branch: &Branch, depth: usize, subject: &Subject<'_>, rows: &mut Vec<Row>) {
+fn add_rows(branch: &Branch, depth: usize, subject: &Subject<'_>, rows: &mut Vec<Row>) {
     let pid = branch.pid.clone();
     let cells = [
         Cell::text(format!("{}{}", "  ".repeat(depth), branch.name)),
@@ -54,5 +54,5 @@ fn add(branch: &Branch, depth: usize, subject: &Subject<'_>, rows: &mut Vec<Row>
     ];
     let goes = pid.map(|pid| Goes::Process { node: subject.name().clone(), pid });
     rows.push(Row::new(format!("{depth} {}", branch.name), cells).goes(goes));
-    branch.below.iter().for_each(|branch| add(branch, depth + 1, subject, rows));
+    branch.below.iter().for_each(|branch| add_rows(branch, depth + 1, subject, rows));
 }

@@ -1,6 +1,7 @@
-//! What is wrong in the cluster, or soon will be at the node that is looked at. Where there is a way out, it is told.
+//! Problems in the cluster and early warnings for the current node, with suggested next steps.
 
 use beamline_node::NodeName;
+use beamline_observe::event::EventKind;
 use beamline_observe::process::{Query, Sort, list};
 use beamline_observe::state::{Member, Reach};
 use beamline_observe::system::system;
@@ -12,50 +13,50 @@ use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
 use super::processes::BEHIND;
 
 const COLUMNS: &[Column] = &[
-    Column::text("weight", "Weight"),
+    Column::text("weight", "Severity"),
     Column::text("node", "Node"),
-    Column::text("what", "What is wrong"),
-    Column::text("try", "What to try"),
+    Column::text("what", "Problem"),
+    Column::text("try", "Next step"),
 ];
 
-/// So many processes that are behind.
-const BUSY: usize = 20;
+/// The maximum number of processes reported for a long message queue.
+const MAX_LONG_QUEUES: usize = 20;
 
-/// Looks through the cluster, and through the node if it answers.
+/// Checks the cluster, and also the node if it responds.
 pub(super) async fn checks(sources: &Sources, node: &NodeName) -> Sheet {
-    let mut rows = of_cluster(&sources.cluster().await);
-    let looked = match Subject::of(sources, node).await {
-        Ok(subject) => of_node(sources, &subject, &mut rows).await,
+    let mut rows = cluster_findings(&sources.cluster().await);
+    let result = match Subject::of(sources, node).await {
+        Ok(subject) => add_node_findings(sources, &subject, &mut rows).await,
         Err(trouble) => Err(trouble),
     };
-    if let Err(trouble) = looked {
+    if let Err(trouble) = result {
         let row = down(node, &trouble);
-        if rows.iter().all(|known| known.key != row.key) {
+        if rows.iter().all(|existing| existing.key != row.key) {
             rows.push(row);
         }
     }
-    rows.sort_by_key(|row| row.cells.first().is_some_and(|weight| weight.tone != Tone::Bad));
+    rows.sort_by_key(|row| row.cells.first().is_some_and(|severity| severity.tone != Tone::Bad));
     let summary = match rows.len() {
-        0 => "nothing is wrong".to_owned(),
+        0 => "no problems found".to_owned(),
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),
     };
     Sheet { columns: COLUMNS, rows, summary, ..Sheet::default() }
 }
 
-/// A finding; the key is what it is about, so that it stays the same while its figures change.
-fn finding(tone: Tone, about: &str, node: &NodeName, what: String, attempt: impl Into<String>) -> Row {
-    let weight = if tone == Tone::Bad { "error" } else { "warning" };
-    let cells = [Cell::text(weight).tone(tone), Cell::text(node.as_str()), Cell::text(what), Cell::text(attempt)];
-    Row::new(format!("{node} {about}"), cells).goes(Goes::Node(node.clone()))
+/// Creates a finding. `key` identifies its subject, so that the row keeps its identity when the numbers change.
+fn finding(tone: Tone, key: &str, node: &NodeName, what: String, advice: impl Into<String>) -> Row {
+    let severity = if tone == Tone::Bad { "error" } else { "warning" };
+    let cells = [Cell::text(severity).tone(tone), Cell::text(node.as_str()), Cell::text(what), Cell::text(advice)];
+    Row::new(format!("{node} {key}"), cells).goes(Goes::Node(node.clone()))
 }
 
-/// A node does not answer, or not all that it is asked.
+/// Creates the finding for a node that failed to reply to a query.
 fn down(node: &NodeName, why: &Trouble) -> Row {
     finding(Tone::Bad, "down", node, why.to_string(), why.advice().unwrap_or_default())
 }
 
-fn of_cluster(cluster: &Cluster) -> Vec<Row> {
+fn cluster_findings(cluster: &Cluster) -> Vec<Row> {
     let mut rows = Vec::new();
     for member in cluster.members.iter().chain(&cluster.absent) {
         let Member { name, reach, .. } = member;
@@ -63,19 +64,19 @@ fn of_cluster(cluster: &Cluster) -> Vec<Row> {
             rows.push(down(name, why));
         }
         for other in member.missing.keys().filter(|other| member.lacks(other, cluster.at)) {
-            let (about, what) = (format!("lacks {other}"), format!("does not see {other}"));
-            rows.push(finding(Tone::Bad, &about, name, what, format!("beamline doctor {name} {other}")));
+            let (key, what) = (format!("lacks {other}"), format!("not connected to {other}"));
+            rows.push(finding(Tone::Bad, &key, name, what, format!("beamline doctor {name} {other}")));
         }
         for topology in member.topologies() {
             if let Some(error) = &topology.last_error {
-                let what = format!("topology {} cannot find its peers: {error}", topology.name);
+                let what = format!("discovery failed for topology {}: {error}", topology.name);
                 rows.push(finding(Tone::Bad, &topology.name, name, what, format!("beamline cluster status {name}")));
             }
             for peer in topology.peers.iter().filter(|peer| peer.state != "connected") {
                 if let Some(failure) = &peer.last_failure {
-                    let (about, what) =
-                        (format!("dial {}", peer.node), format!("cannot dial {}: {failure}", peer.node));
-                    rows.push(finding(Tone::Warning, &about, name, what, format!("beamline doctor {}", peer.node)));
+                    let key = format!("dial {}", peer.node);
+                    let what = EventKind::DialFailed { peer: peer.node.clone(), reason: failure.clone() }.text();
+                    rows.push(finding(Tone::Warning, &key, name, what, format!("beamline doctor {}", peer.node)));
                 }
             }
         }
@@ -83,27 +84,27 @@ fn of_cluster(cluster: &Cluster) -> Vec<Row> {
     rows
 }
 
-async fn of_node(sources: &Sources, subject: &Subject<'_>, rows: &mut Vec<Row>) -> Result<(), Trouble> {
+async fn add_node_findings(sources: &Sources, subject: &Subject<'_>, rows: &mut Vec<Row>) -> Result<(), Trouble> {
     let (ask, identity, name) = (subject.ask(), subject.identity(), subject.name());
-    let whole = subject.once("system", || system(&ask)).await?;
-    for limited in &whole.value.limits {
-        let share = limited.used as f64 / limited.limit.max(1) as f64;
+    let stats = subject.once("system", || system(&ask)).await?;
+    for usage in &stats.value.limits {
+        let share = usage.used as f64 / usage.limit.max(1) as f64;
         let tone = match Fullness::of(share) {
             Fullness::Fine => continue,
             Fullness::Filling => Tone::Warning,
             Fullness::Full => Tone::Bad,
         };
-        let (used, limit) = (plain_count(limited.used), plain_count(limited.limit));
-        let what = format!("has {used} {} of at most {limit} ({})", limited.what, percent(share));
-        rows.push(finding(tone, limited.what, name, what, "find what makes them, before the node ends"));
+        let (used, limit) = (plain_count(usage.used), plain_count(usage.limit));
+        let what = format!("uses {used} of {limit} {} ({})", usage.what, percent(share));
+        rows.push(finding(tone, usage.what, name, what, "find what creates them before the node hits the limit"));
     }
-    let query = Query { sort: Sort::Queue, descending: true, search: String::new(), limit: BUSY };
-    let what = format!("processes {query:?}");
-    let looked = subject.once_in_turn(&what, || async { list(&ask, identity, &query, sources.work()).await }).await?;
+    let query = Query { sort: Sort::Queue, descending: true, search: String::new(), limit: MAX_LONG_QUEUES };
+    let key = format!("processes {query:?}");
+    let looked = subject.once_in_turn(&key, || async { list(&ask, identity, &query, sources.work()).await }).await?;
     for process in looked.value.rows.iter().filter(|process| process.queue >= BEHIND) {
-        let what = format!("{} messages wait for {} {}", plain_count(process.queue), process.pid, process.name);
+        let what = format!("{} messages are queued for {} {}", plain_count(process.queue), process.pid, process.name);
         let pid = process.pid.clone();
-        let row = finding(Tone::Warning, &process.pid, name, what, "see where it is: Enter");
+        let row = finding(Tone::Warning, &process.pid, name, what, "press Enter for the process");
         rows.push(row.goes(Goes::Process { node: name.clone(), pid }));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The nodes of the cluster, and what happened there.
+//! The node list and the event log.
 
 use std::time::SystemTime;
 
@@ -28,18 +28,17 @@ const EVENTS: &[Column] = &[
     Column::text("what", "What happened"),
 ];
 
-/// So many events.
-const MOST: usize = 500;
+const MAX_EVENTS: usize = 500;
 
-/// All that are known, those that do not answer too.
+/// Lists all known nodes, including those that do not respond.
 pub(super) fn nodes(cluster: &Cluster) -> Sheet {
     let rows = cluster.members.iter().map(|member| row(member, cluster, "down"));
     let absent = cluster.absent.iter().map(|member| row(member, cluster, "absent"));
     let mut summary = super::all(cluster.members.len(), "node", "nodes");
     if !cluster.hidden.is_empty() {
-        summary.push_str(&format!(", {} hidden beside them", cluster.hidden.len()));
+        summary.push_str(&format!(" (plus {} hidden)", cluster.hidden.len()));
     }
-    let unread = (cluster.unread > 0).then(|| format!("{} more nodes are there than are read.", cluster.unread));
+    let unread = (cluster.unread > 0).then(|| format!("{} more nodes are not polled.", cluster.unread));
     Sheet {
         columns: NODES,
         rows: rows.chain(absent).collect(),
@@ -49,18 +48,18 @@ pub(super) fn nodes(cluster: &Cluster) -> Sheet {
     }
 }
 
-fn row(member: &Member, cluster: &Cluster, gone: &'static str) -> Row {
+fn row(member: &Member, cluster: &Cluster, down_label: &'static str) -> Row {
     let (state, tone, why) = match &member.reach {
         Reach::Up => ("up", Tone::Good, None),
         Reach::New => ("new", Tone::Quiet, None),
-        Reach::Down { why, .. } => (gone, Tone::Bad, Some(why.to_string())),
+        Reach::Down { why, .. } => (down_label, Tone::Bad, Some(why.to_string())),
     };
     let figures = member.sample.as_ref().map(|(sample, _)| &sample.figures);
     let missing = member.missing.keys().filter(|other| member.lacks(other, cluster.at));
     let missing: Vec<String> = missing.map(ToString::to_string).collect();
-    let missing = (!missing.is_empty()).then(|| format!("does not see {}", missing.join(", ")));
+    let missing = (!missing.is_empty()).then(|| format!("not connected to {}", missing.join(", ")));
     let topologies = member.topologies().iter().filter(|topology| topology.state() != "ok");
-    let topologies = topologies.map(|topology| format!("{} {}", topology.name, topology.state()));
+    let topologies = topologies.map(|topology| format!("{}: {}", topology.name, topology.state_label()));
     let remarks: Vec<String> = why.into_iter().chain(missing).chain(topologies).collect();
     let remarks = match (remarks.is_empty(), member.is_hidden) {
         (true, true) => Cell::text("hidden").tone(Tone::Quiet),
@@ -83,9 +82,9 @@ fn row(member: &Member, cluster: &Cluster, gone: &'static str) -> Row {
     Row::new(member.name.as_str(), cells).goes(Goes::Node(member.name.clone()))
 }
 
-/// What happened, the newest first.
+/// Lists the events, newest first.
 pub(super) fn events(sources: &Sources) -> Sheet {
-    let (events, count) = sources.events(MOST);
+    let (events, count) = sources.events(MAX_EVENTS);
     let now = SystemTime::now();
     let rows = events.iter().map(|event| {
         let tone = match &event.what {

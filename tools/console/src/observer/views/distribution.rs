@@ -1,4 +1,4 @@
-//! The connections of a node with its peers.
+//! A node's connections to its peers.
 
 use beamline_node::NodeName;
 use beamline_observe::Subject;
@@ -47,7 +47,7 @@ pub(super) async fn distribution(subject: &Subject<'_>) -> Result<Sheet, Trouble
     let rows: Vec<Row> = rows.collect();
     let mut summary = super::all(rows.len(), "peer", "peers");
     if let Some(seconds) = found.tick_time {
-        summary.push_str(&format!(", down after {seconds} s of silence"));
+        summary.push_str(&format!(", tick time {seconds} s"));
     }
     let notes = found.note.iter().cloned().collect();
     Ok(Sheet { columns: COLUMNS, rows, summary, notes, took: Some(looked.took), ..Sheet::default() })

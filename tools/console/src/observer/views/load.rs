@@ -1,4 +1,4 @@
-//! Memory, schedulers and traffic of a node in the last minutes.
+//! Charts of a node's recent memory use, scheduler load and traffic.
 
 use beamline_node::NodeName;
 use beamline_observe::Sources;
@@ -10,10 +10,10 @@ use beamline_observe::unit;
 use super::super::sheet::{Cell, Chart, Column, Row, Sheet, plain_count};
 
 const COLUMNS: &[Column] = &[
-    Column::text("figure", "Figure"),
+    Column::text("figure", "Metric"),
     Column::number("now", "Now"),
-    Column::number("least", "Least"),
-    Column::number("most", "Most"),
+    Column::number("least", "Min"),
+    Column::number("most", "Max"),
 ];
 
 #[derive(Clone, Copy)]
@@ -21,13 +21,13 @@ enum Unit {
     Bytes,
     BytesPerSecond,
     Count,
-    Share,
+    Fraction,
 }
 
-const FIGURES: [(&str, Series, Unit); 10] = [
-    ("Schedulers busy", Series::Utilisation, Unit::Share),
+const METRICS: [(&str, Series, Unit); 10] = [
+    ("Schedulers busy", Series::Utilisation, Unit::Fraction),
     ("Run queue", Series::RunQueue, Unit::Count),
-    ("Memory in all", Series::MemoryTotal, Unit::Bytes),
+    ("Total memory", Series::MemoryTotal, Unit::Bytes),
     ("Processes", Series::Processes, Unit::Count),
     ("Memory of processes", Series::MemoryProcesses, Unit::Bytes),
     ("Memory of binaries", Series::MemoryBinary, Unit::Bytes),
@@ -48,18 +48,18 @@ fn sheet(history: &History) -> Sheet {
     let points: Vec<&Point> = history.points().collect();
     let mut sheet =
         Sheet { columns: COLUMNS, summary: super::all(points.len(), "sample", "samples"), ..Sheet::default() };
-    for (title, series, unit) in FIGURES {
+    for (title, series, unit) in METRICS {
         let values: Vec<f32> = points.iter().map(|point| point.value(series)).collect();
         let known = || values.iter().copied().filter(|value| !value.is_nan());
         let now = values.last().copied().filter(|value| !value.is_nan());
-        let figures = [now, known().reduce(f32::min), known().reduce(f32::max)];
-        let cells = figures.map(|figure| match figure {
-            Some(figure) => Cell::ranked(unit.text(figure), f64::from(figure)),
+        let stats = [now, known().reduce(f32::min), known().reduce(f32::max)];
+        let cells = stats.map(|value| match value {
+            Some(value) => Cell::ranked(unit.text(value), f64::from(value)),
             None => Cell::count(None),
         });
-        // What a node does not tell, as a Rust node its ETS, has no chart.
+        // Metrics that the node does not report, such as ETS memory on a Rust node, get no chart.
         if known().any(|value| value > 0.0) || matches!(series, Series::RunQueue) {
-            let top = matches!(unit, Unit::Share).then_some(1.0);
+            let top = matches!(unit, Unit::Fraction).then_some(1.0);
             let now = now.map_or_else(|| "-".to_owned(), |now| unit.text(now));
             sheet.charts.push(Chart { title, now, points: values, top });
         }
@@ -74,7 +74,7 @@ impl Unit {
             Unit::Bytes => unit::bytes(value as u64),
             Unit::BytesPerSecond => format!("{}/s", unit::bytes(value as u64)),
             Unit::Count => plain_count(value as u64),
-            Unit::Share => unit::percent(f64::from(value)),
+            Unit::Fraction => unit::percent(f64::from(value)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A file for each view: what it asks, and the sheet that it makes of the answers.
+//! One module per view. Each runs its queries and builds a sheet from the results.
 
 mod applications;
 mod checks;
@@ -19,16 +19,16 @@ use super::help;
 use super::place::{Place, Spot, View};
 use super::sheet::{Column, Order, Sheet};
 
-/// So many rows of what a node may have very many of: the first by the order that is wanted.
+/// The row limit for lists that can be very long.
 const MOST: usize = 500;
 
-/// Which rows are wanted of what is too much to be read whole.
+/// The options for loading a page. They select the rows of lists that are too long to load in full.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Wish {
     pub(crate) order: Option<Order>,
-    /// Only those that have this in them.
+    /// Text that the rows must contain.
     pub(crate) search: String,
-    /// Whether messages, dictionaries and states of processes may be shown.
+    /// Whether the messages, dictionary and state of a process may be shown.
     pub(crate) reveal: bool,
 }
 
@@ -38,7 +38,7 @@ impl Wish {
     }
 }
 
-/// How a view is ordered at first.
+/// Returns the default sort order of a view.
 pub(crate) fn order(view: View) -> Option<Order> {
     let by = |columns: &[Column], key: &str| {
         let column = columns.iter().position(|column| column.key == key)?;
@@ -54,7 +54,7 @@ pub(crate) fn order(view: View) -> Option<Order> {
     }
 }
 
-/// Reads what a place shows.
+/// Loads the content of a page.
 pub(crate) async fn load(sources: &Sources, spot: &Spot, wish: &Wish) -> Result<Sheet, Trouble> {
     let node = &spot.node;
     match &spot.place {
@@ -75,24 +75,24 @@ pub(crate) async fn load(sources: &Sources, spot: &Spot, wish: &Wish) -> Result<
 
 async fn subject<'a>(sources: &'a Sources, node: &'a NodeName) -> Result<Subject<'a>, Trouble> {
     Subject::of(sources, node).await.map_err(|trouble| match sources.departed(node).map(|gone| gone.member.reach) {
-        // Why it left says more than that it is gone.
+        // The reason why the node left is more useful than "not a member".
         Some(Reach::Down { why, .. }) if matches!(trouble, Trouble::Absent { .. }) => why,
         _ => trouble,
     })
 }
 
-/// `1 node`, `4 nodes`
-fn all(total: usize, one: &str, more: &str) -> String {
-    count(total, total, one, more)
+/// Formats a total, such as `1 node` or `4 nodes`.
+fn all(total: usize, singular: &str, plural: &str) -> String {
+    count(total, total, singular, plural)
 }
 
-/// The same where not all are shown: `20 of 100 057 processes`
-fn count(shown: usize, total: usize, one: &str, more: &str) -> String {
+/// Formats a possibly partial count, such as `20 of 100 057 processes`.
+fn count(shown: usize, total: usize, singular: &str, plural: &str) -> String {
     let number = |count: usize| super::sheet::plain_count(count as u64);
-    let things = if total == 1 { one } else { more };
+    let noun = if total == 1 { singular } else { plural };
     if shown == total {
-        format!("{} {things}", number(total))
+        format!("{} {noun}", number(total))
     } else {
-        format!("{} of {} {things}", number(shown), number(total))
+        format!("{} of {} {noun}", number(shown), number(total))
     }
 }

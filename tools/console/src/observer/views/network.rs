@@ -1,4 +1,4 @@
-//! Ports and sockets of a node: the ways by which it speaks with the world.
+//! The ports and sockets of a node.
 
 use beamline_node::NodeName;
 use beamline_observe::Subject;
@@ -28,11 +28,11 @@ pub(super) async fn network(subject: &Subject<'_>, wish: &Wish) -> Result<Sheet,
         search.is_empty() || texts.into_iter().any(|text| text.to_lowercase().contains(search))
     };
     let wanted = Wanted { fits, order: |rows: &mut Vec<Port>| rows.sort_by(|a, b| compare(order, a, b)), most: MOST };
-    let what = format!("ports {order:?} {search}");
-    let (found, note): (Ports, _) = subject.once_if_told(&what, || async { ports(&ask, wanted).await }).await?;
+    let key = format!("ports {order:?} {search}");
+    let (found, note): (Ports, _) = subject.once_if_told(&key, || async { ports(&ask, wanted).await }).await?;
     let node = subject.name();
-    let sockets = found.sockets.rows.iter().map(|socket| of_socket(socket, node));
-    let rows: Vec<Row> = found.ports.rows.iter().map(|port| of_port(port, node)).chain(sockets).collect();
+    let sockets = found.sockets.rows.iter().map(|socket| socket_row(socket, node));
+    let rows: Vec<Row> = found.ports.rows.iter().map(|port| port_row(port, node)).chain(sockets).collect();
     let summary = count(rows.len(), found.ports.total + found.sockets.total, "port or socket", "ports and sockets");
     Ok(Sheet {
         columns: COLUMNS,
@@ -43,7 +43,7 @@ pub(super) async fn network(subject: &Subject<'_>, wish: &Wish) -> Result<Sheet,
     })
 }
 
-/// Only what the rows are ordered by is needed, and only while the first are picked.
+/// Compares two ports the way their rows would compare, for selecting the top rows.
 fn compare(order: Order, one: &Port, other: &Port) -> std::cmp::Ordering {
     let row = |port: &Port| Row::new("", cells(port));
     order.compare(&row(one), &row(other))
@@ -63,11 +63,11 @@ fn cells(port: &Port) -> [Cell; 8] {
     ]
 }
 
-fn of_port(port: &Port, node: &NodeName) -> Row {
+fn port_row(port: &Port, node: &NodeName) -> Row {
     Row::new(&port.id, cells(port)).goes(owner(port.owner.as_ref(), node))
 }
 
-fn of_socket(socket: &Socket, node: &NodeName) -> Row {
+fn socket_row(socket: &Socket, node: &NodeName) -> Row {
     let text = |text: &Option<String>| Cell::text(text.clone().unwrap_or_default());
     let cells = [
         Cell::text(&socket.id),

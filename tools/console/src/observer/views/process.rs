@@ -1,4 +1,4 @@
-//! One process: what it is, whom it is tied to, where it is, and, for who may see it, what it holds.
+//! The tabs of one process: details, links, stack and, with permission, its messages, dictionary and state.
 
 use beamline_observe::Subject;
 use beamline_observe::process::{Detail, Related, Reveals, detail, parse, reveal};
@@ -8,9 +8,9 @@ use beamline_observe::unit;
 use super::super::place::Tab;
 use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
 
-const INFO: &[Column] = &[Column::text("what", "What"), Column::text("value", "Value")];
-const LINKS: &[Column] = &[Column::text("tie", "Tie"), Column::text("with", "With")];
-const STACK: &[Column] = &[Column::text("function", "Function, the innermost first")];
+const INFO: &[Column] = &[Column::text("what", "Property"), Column::text("value", "Value")];
+const LINKS: &[Column] = &[Column::text("tie", "Relation"), Column::text("with", "Target")];
+const STACK: &[Column] = &[Column::text("function", "Function (innermost first)")];
 const TEXT: &[Column] = &[Column::text("text", "")];
 
 pub(super) async fn process(subject: &Subject<'_>, pid: &str, tab: Tab, may_reveal: bool) -> Result<Sheet, Trouble> {
@@ -24,7 +24,7 @@ pub(super) async fn process(subject: &Subject<'_>, pid: &str, tab: Tab, may_reve
     };
     if let Some(secret) = secret {
         if !may_reveal {
-            let note = "What a process holds may be secret: it is shown to an observer that was started with --reveal.";
+            let note = "This tab may contain secrets. Restart the observer with --reveal to show it.";
             return Ok(Sheet { columns: TEXT, notes: vec![note.to_owned()], ..Sheet::default() });
         }
         let text = reveal(&ask, &process, secret).await?;
@@ -34,17 +34,17 @@ pub(super) async fn process(subject: &Subject<'_>, pid: &str, tab: Tab, may_reve
     }
     let looked = subject.once(&format!("process {pid}"), || detail(&ask, &process)).await?;
     let Some(detail) = looked.value.as_ref() else {
-        return Err(Trouble::Absent { what: format!("{pid} does not run at {} any more.", subject.name()) });
+        return Err(Trouble::Absent { what: format!("{pid} is no longer running on {}.", subject.name()) });
     };
     let (columns, rows) = match tab {
         Tab::Links => (LINKS, links(detail)),
         Tab::Stack => {
             let calls = detail.stack_trace.iter().enumerate();
-            (STACK, calls.map(|(place, call)| Row::new(place.to_string(), [Cell::text(call)])).collect())
+            (STACK, calls.map(|(index, call)| Row::new(index.to_string(), [Cell::text(call)])).collect())
         }
         _ => (INFO, info(detail)),
     };
-    let more = (detail.more > 0).then(|| format!("{} more ties are not shown.", detail.more));
+    let more = (detail.more > 0).then(|| format!("{} more links and monitors are not shown.", detail.more));
     let notes = more.into_iter().collect();
     Ok(Sheet { columns, rows, notes, took: Some(looked.took), ..Sheet::default() })
 }
@@ -56,13 +56,13 @@ fn info(detail: &Detail) -> Vec<Row> {
     let facts = [
         ("Name", detail.name.clone()),
         ("Label", detail.label.clone()),
-        ("Began with", detail.initial_call.clone()),
-        ("Is in", detail.current.clone()),
+        ("Initial call", detail.initial_call.clone()),
+        ("Current function", detail.current.clone()),
         ("Status", detail.status.clone()),
-        ("Messages waiting", detail.queue.map(plain_count)),
+        ("Queued messages", detail.queue.map(plain_count)),
         ("Memory", bytes(detail.memory)),
         ("Heap", words(detail.heap)),
-        ("Heap in all", words(detail.total_heap)),
+        ("Total heap", words(detail.total_heap)),
         ("Stack", words(detail.stack)),
         ("Reductions", detail.reductions.map(plain_count)),
         ("Traps exits", detail.trap_exit.map(|it| if it { "yes" } else { "no" }.to_owned())),
@@ -71,26 +71,29 @@ fn info(detail: &Detail) -> Vec<Row> {
         ("Parent", related(&detail.parent)),
         ("Error handler", detail.error_handler.clone()),
     ];
-    let rows = facts.into_iter().filter_map(|(what, value)| {
-        let tie = match what {
+    let rows = facts.into_iter().filter_map(|(label, value)| {
+        let relation = match label {
             "Group leader" => detail.group_leader.as_ref(),
             "Parent" => detail.parent.as_ref(),
             _ => None,
         };
-        Some(Row::new(what, [Cell::text(what).tone(Tone::Quiet), Cell::text(value?)]).goes(tie.and_then(goes)))
+        Some(Row::new(label, [Cell::text(label).tone(Tone::Quiet), Cell::text(value?)]).goes(relation.and_then(goes)))
     });
-    let collector = detail.garbage_collection.iter().map(|(key, value)| {
-        let what = format!("GC {key}");
-        Row::new(what.clone(), [Cell::text(what).tone(Tone::Quiet), Cell::text(value)])
+    let gc_rows = detail.garbage_collection.iter().map(|(key, value)| {
+        let label = format!("GC {key}");
+        Row::new(label.clone(), [Cell::text(label).tone(Tone::Quiet), Cell::text(value)])
     });
-    rows.chain(collector).collect()
+    rows.chain(gc_rows).collect()
 }
 
 fn links(detail: &Detail) -> Vec<Row> {
-    let ties = [("linked with", &detail.links), ("monitors", &detail.monitors), ("monitored by", &detail.monitored_by)];
-    let rows = ties.into_iter().flat_map(|(tie, related)| related.iter().map(move |related| (tie, related)));
-    let row = |(place, (tie, related)): (usize, (&str, &Related))| {
-        Row::new(place.to_string(), [Cell::text(tie).tone(Tone::Quiet), Cell::text(&related.text)]).goes(goes(related))
+    let relations =
+        [("linked with", &detail.links), ("monitors", &detail.monitors), ("monitored by", &detail.monitored_by)];
+    let rows =
+        relations.into_iter().flat_map(|(relation, related)| related.iter().map(move |related| (relation, related)));
+    let row = |(index, (relation, related)): (usize, (&str, &Related))| {
+        Row::new(index.to_string(), [Cell::text(relation).tone(Tone::Quiet), Cell::text(&related.text)])
+            .goes(goes(related))
     };
     rows.enumerate().map(row).collect()
 }

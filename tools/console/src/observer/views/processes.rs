@@ -1,4 +1,4 @@
-//! The processes of a node: the first of many, chosen where they are.
+//! The top processes on a node, selected from all its processes.
 
 use beamline_observe::process::{Query, Row as Process, Sort, list};
 use beamline_observe::trouble::Trouble;
@@ -8,7 +8,6 @@ use super::super::place::View;
 use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
 use super::{Wish, count};
 
-/// So many of them.
 const MOST: usize = 200;
 
 /// Messages that wait, from which on a process is behind.
@@ -24,7 +23,7 @@ pub(super) const COLUMNS: &[Column] = &[
     Column::text("current", "Where it is"),
 ];
 
-/// What the node orders them by, column for column.
+/// The sort key of each column.
 const SORTS: [Sort; 7] =
     [Sort::Pid, Sort::Name, Sort::Memory, Sort::Reductions, Sort::Total, Sort::Queue, Sort::Current];
 
@@ -33,16 +32,16 @@ pub(super) async fn processes(sources: &Sources, subject: &Subject<'_>, wish: &W
     let sort = SORTS.get(order.column).copied().unwrap_or_default();
     let query = Query { sort, descending: order.descending, search: wish.search.clone(), limit: MOST };
     let (ask, identity) = (subject.ask(), subject.identity());
-    let what = format!("processes {query:?}");
-    let looked = subject.once_in_turn(&what, || async { list(&ask, identity, &query, sources.work()).await }).await?;
+    let key = format!("processes {query:?}");
+    let looked = subject.once_in_turn(&key, || async { list(&ask, identity, &query, sources.work()).await }).await?;
     let listing = &looked.value;
-    let unasked = (listing.unasked > 0)
-        .then(|| format!("{} processes were not asked about: they are too many.", plain_count(listing.unasked as u64)));
+    let skipped = (listing.unasked > 0)
+        .then(|| format!("{} processes were skipped: too many to query.", plain_count(listing.unasked as u64)));
     Ok(Sheet {
         columns: COLUMNS,
         rows: listing.rows.iter().map(|process| row(process, subject)).collect(),
         summary: count(listing.rows.len(), listing.total, "process", "processes"),
-        notes: listing.note.map(str::to_owned).into_iter().chain(unasked).collect(),
+        notes: listing.note.map(str::to_owned).into_iter().chain(skipped).collect(),
         took: Some(looked.took),
         ..Sheet::default()
     })
@@ -63,7 +62,7 @@ fn row(process: &Process, subject: &Subject<'_>) -> Row {
     Row::new(&process.pid, cells).goes(goes)
 }
 
-/// `<0.9.0>` comes before `<0.10.0>`.
+/// Returns a numeric sort key, so that `<0.9.0>` comes before `<0.10.0>`.
 fn rank(pid: &str) -> f64 {
     let mut parts = pid.trim_matches(['<', '>']).split('.').skip(1).map(|part| part.parse().unwrap_or(0.0));
     let (id, serial): (f64, f64) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_can_order_by_each_column() {
+    fn every_column_has_a_sort_key() {
         assert_eq!(SORTS.len(), COLUMNS.len());
         let differ = |(sort, column): (&Sort, &Column)| sort.key() != column.key;
         assert!(!SORTS.iter().zip(COLUMNS).any(differ));

@@ -28,8 +28,8 @@ pub(super) async fn tables(subject: &Subject<'_>, wish: &Wish) -> Result<Sheet, 
     };
     let sort = |rows: &mut Vec<Table>| rows.sort_by(|a, b| order.compare(&row(a), &row(b)));
     let wanted = Wanted { fits, order: sort, most: MOST };
-    let what = format!("tables {order:?} {search}");
-    let (found, note): (Tables, _) = subject.once_if_told(&what, || async { read(&ask, true, wanted).await }).await?;
+    let key = format!("tables {order:?} {search}");
+    let (found, note): (Tables, _) = subject.once_if_told(&key, || async { read(&ask, true, wanted).await }).await?;
     let rows = found.tables.rows.iter().map(|table| {
         let owner = table.owner.clone().map(|pid| Goes::Process { node: subject.name().clone(), pid });
         row(table).goes(owner)

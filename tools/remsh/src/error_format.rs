@@ -1,4 +1,4 @@
-//! Failures as a prompt prints them.
+//! Formats errors for display at a prompt.
 
 use beamline_elixir::{EvalError, Exception, Span, SyntaxError};
 use beamline_term::inspect::Elixir;
@@ -6,36 +6,36 @@ use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnost
 
 use crate::prompt::Outcome;
 
-/// An error with the place in the text it is about.
+/// Converts an evaluation error into an outcome with a message and a line number.
 ///
-/// What ran failed in the expression that begins at `place`, in bytes.
-pub(crate) fn failed(error: EvalError, text: &str, place: usize, elixir: Elixir) -> Outcome {
-    let line = |place: usize| text.get(..place).unwrap_or(text).matches('\n').count() + 1;
+/// `offset` is the byte offset of the expression that was running.
+pub(crate) fn failed(error: EvalError, text: &str, offset: usize, elixir: Elixir) -> Outcome {
+    let line = |offset: usize| text.get(..offset).unwrap_or(text).matches('\n').count() + 1;
     match error {
         EvalError::Syntax(error) => {
             Outcome::Failed { told: syntax(&error, text), is_wrong: true, line: line(error.span().start) }
         }
         EvalError::Exception(Exception::Compile { message, help, span }) => {
-            let told = marked("CompileError", &message, &help, span, text);
-            Outcome::Failed { told, is_wrong: true, line: line(span.start) }
+            let message = annotate("CompileError", &message, &help, span, text);
+            Outcome::Failed { told: message, is_wrong: true, line: line(span.start) }
         }
         EvalError::Exception(exception) => {
-            Outcome::Failed { told: exception.banner(elixir), is_wrong: false, line: line(place) }
+            Outcome::Failed { told: exception.banner(elixir), is_wrong: false, line: line(offset) }
         }
     }
 }
 
-/// Why a text could not be read, with the place marked.
+/// Formats a syntax error, with its location marked in the source.
 pub fn syntax(error: &SyntaxError, text: &str) -> String {
     let name = if error.is_incomplete() { "TokenMissingError" } else { "SyntaxError" };
     let help = match error {
         SyntaxError::Wrong { expected, .. } => expected.as_str(),
         _ => "",
     };
-    marked(name, &error.to_string(), help, error.span(), text)
+    annotate(name, &error.to_string(), help, error.span(), text)
 }
 
-fn marked(name: &str, message: &str, help: &str, span: Span, text: &str) -> String {
+fn annotate(name: &str, message: &str, help: &str, span: Span, text: &str) -> String {
     let before = text.get(..span.start.min(text.len())).unwrap_or(text);
     let line = before.matches('\n').count() + 1;
     let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
@@ -51,11 +51,11 @@ fn marked(name: &str, message: &str, help: &str, span: Span, text: &str) -> Stri
     }
     let report = Report::new(diagnostic).with_source_code(NamedSource::new("iex", text.to_owned()));
     let handler = GraphicalReportHandler::new_themed(GraphicalTheme::unicode_nocolor()).with_links(false);
-    let mut drawn = String::new();
-    match handler.render_report(&mut drawn, report.as_ref()) {
-        // Its first line is the message, which is told already.
+    let mut rendered = String::new();
+    match handler.render_report(&mut rendered, report.as_ref()) {
+        // Skip the first line, which repeats the message.
         Ok(()) => {
-            let lines = drawn.lines().skip_while(|line| !line.contains('╭'));
+            let lines = rendered.lines().skip_while(|line| !line.contains('╭'));
             let lines: Vec<&str> = lines.map(str::trim_end).filter(|line| !line.is_empty()).collect();
             if lines.is_empty() { head } else { format!("{head}\n{}", lines.join("\n")) }
         }
@@ -68,12 +68,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_points_at_its_place() {
+    fn marks_error_location() {
         let text = "Enum.map(nodes, fn name ->)";
         let error = beamline_elixir::parse(text).unwrap_err();
-        let told = syntax(&error, text);
-        assert!(told.starts_with("** (SyntaxError) line 1, column 27: "), "{told}");
-        assert!(told.contains("Enum.map(nodes, fn name ->)") && told.contains("here"), "{told}");
+        let message = syntax(&error, text);
+        assert!(message.starts_with("** (SyntaxError) line 1, column 27: "), "{message}");
+        assert!(message.contains("Enum.map(nodes, fn name ->)") && message.contains("here"), "{message}");
         let open = beamline_elixir::parse("AppB.hello(").unwrap_err();
         assert!(syntax(&open, "AppB.hello(").contains("** (TokenMissingError) line 1, column "));
     }
