@@ -8,7 +8,7 @@ use std::time::Duration;
 use beamline_elixir::Limits;
 use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
-use beamline_remsh::{Entered, Outcome, Prompt, Reach};
+use beamline_remsh::{CallScope, InputStatus, Outcome, Prompt};
 use beamline_term::print::Erlang;
 use beamline_term::{Inspect, Map, Term, atom};
 
@@ -52,8 +52,10 @@ pub enum OneshotError {
 /// Fails if the expression is empty or incomplete. The error shows where it is incomplete.
 pub fn check(text: &str) -> Result<(), OneshotError> {
     match beamline_elixir::parse(text) {
-        Err(error) if error.is_incomplete() => Err(OneshotError::Wrong(beamline_remsh::syntax(&error, text))),
-        _ if Prompt::entered(text) == Entered::Nothing => {
+        Err(error) if error.is_incomplete() => {
+            Err(OneshotError::Wrong(beamline_remsh::format_syntax_error(&error, text)))
+        }
+        _ if Prompt::input_status(text) == InputStatus::Nothing => {
             Err(OneshotError::Wrong("no expression given; pass one, such as 'Node.list()'".into()))
         }
         _ => Ok(()),
@@ -118,7 +120,9 @@ impl Oneshot {
             Err(error) => {
                 // A syntax error is more useful to the user than a connection error.
                 return Err(match beamline_elixir::parse(&self.text) {
-                    Err(syntax_error) => OneshotError::Wrong(beamline_remsh::syntax(&syntax_error, &self.text)),
+                    Err(syntax_error) => {
+                        OneshotError::Wrong(beamline_remsh::format_syntax_error(&syntax_error, &self.text))
+                    }
                     Ok(_) => error.into(),
                 });
             }
@@ -131,8 +135,8 @@ impl Oneshot {
 
     async fn evaluate_locally(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
         let outlet = Outlet::new(node, Arc::clone(&self.device));
-        let prompt = Prompt::new(node, Reach::Other(peer.clone()), Limits::default());
-        let mut prompt = prompt.led_by(outlet.leader().clone());
+        let prompt = Prompt::new(node, CallScope::Other(peer.clone()), Limits::default());
+        let mut prompt = prompt.with_group_leader(outlet.leader().clone());
         match prompt.evaluate(&self.text, &mut Written(&self.device)).await {
             Outcome::Value(value) => Ok(self.format_value(&value)),
             Outcome::Failed { told: message, is_wrong: true, .. } => Err(OneshotError::Wrong(message)),

@@ -9,11 +9,11 @@ use crate::prompt::Outcome;
 /// Converts an evaluation error into an outcome with a message and a line number.
 ///
 /// `offset` is the byte offset of the expression that was running.
-pub(crate) fn failed(error: EvalError, text: &str, offset: usize, elixir: Elixir) -> Outcome {
+pub(crate) fn to_outcome(error: EvalError, text: &str, offset: usize, elixir: Elixir) -> Outcome {
     let line = |offset: usize| text.get(..offset).unwrap_or(text).matches('\n').count() + 1;
     match error {
         EvalError::Syntax(error) => {
-            Outcome::Failed { told: syntax(&error, text), is_wrong: true, line: line(error.span().start) }
+            Outcome::Failed { told: format_syntax_error(&error, text), is_wrong: true, line: line(error.span().start) }
         }
         EvalError::Exception(Exception::Compile { message, help, span }) => {
             let message = annotate("CompileError", &message, &help, span, text);
@@ -26,7 +26,7 @@ pub(crate) fn failed(error: EvalError, text: &str, offset: usize, elixir: Elixir
 }
 
 /// Formats a syntax error, with its location marked in the source.
-pub fn syntax(error: &SyntaxError, text: &str) -> String {
+pub fn format_syntax_error(error: &SyntaxError, text: &str) -> String {
     let name = if error.is_incomplete() { "TokenMissingError" } else { "SyntaxError" };
     let help = match error {
         SyntaxError::Wrong { expected, .. } => expected.as_str(),
@@ -71,10 +71,10 @@ mod tests {
     fn marks_error_location() {
         let text = "Enum.map(nodes, fn name ->)";
         let error = beamline_elixir::parse(text).unwrap_err();
-        let message = syntax(&error, text);
+        let message = format_syntax_error(&error, text);
         assert!(message.starts_with("** (SyntaxError) line 1, column 27: "), "{message}");
         assert!(message.contains("Enum.map(nodes, fn name ->)") && message.contains("here"), "{message}");
         let open = beamline_elixir::parse("AppB.hello(").unwrap_err();
-        assert!(syntax(&open, "AppB.hello(").contains("** (TokenMissingError) line 1, column "));
+        assert!(format_syntax_error(&open, "AppB.hello(").contains("** (TokenMissingError) line 1, column "));
     }
 }

@@ -5,7 +5,7 @@ use beamline_node::ErrorChain;
 use beamline_proto::{Creation, NodeName};
 use beamline_term::{Atom, Inspect, Origin, Pid, Port, Reference, Term, atom};
 
-use crate::calls::Calls;
+use crate::dispatcher::Dispatcher;
 
 /// The name, arities and description of each helper.
 pub(crate) const HELPERS: [(&str, &[usize], &str); 14] = [
@@ -26,7 +26,7 @@ pub(crate) const HELPERS: [(&str, &[usize], &str); 14] = [
 ];
 
 /// The IEx helpers that are not supported, with the reason.
-pub(crate) const ABSENT: [(&[&str], &str); 5] = [
+pub(crate) const UNSUPPORTED: [(&[&str], &str); 5] = [
     (&["b"], "listing the callbacks of a behaviour needs a BEAM"),
     (&["open"], "module source locations are not available"),
     (&["c", "l", "r", "recompile", "import_file"], "this shell cannot compile or load code"),
@@ -35,7 +35,7 @@ pub(crate) const ABSENT: [(&[&str], &str); 5] = [
 ];
 
 /// The result of a helper: text to print, or a value.
-pub(crate) enum Helped {
+pub(crate) enum HelperResult {
     Text(String),
     Value(Term),
 }
@@ -49,7 +49,7 @@ pub(crate) fn help() -> String {
         let arities: Vec<String> = arities.iter().map(|arity| format!("{name}/{arity}")).collect();
         text.push_str(&format!("  {:<16} {description}\n", arities.join(", ")));
     }
-    let unsupported: Vec<&str> = ABSENT.iter().flat_map(|(names, ..)| names.iter().copied()).collect();
+    let unsupported: Vec<&str> = UNSUPPORTED.iter().flat_map(|(names, ..)| names.iter().copied()).collect();
     text.push_str(&format!("\nOnly available in IEx on a BEAM: {}.\n", unsupported.join(", ")));
     text.push_str(
         "\nCtrl-C cancels the line or the running expression. #iex:break discards an incomplete expression.\n",
@@ -58,31 +58,31 @@ pub(crate) fn help() -> String {
     text
 }
 
-impl Calls {
+impl Dispatcher {
     /// Runs a helper that does not depend on the session state.
-    pub(crate) async fn run_helper(&self, name: &str, arguments: &[Term]) -> Result<Helped, Exception> {
+    pub(crate) async fn run_helper(&self, name: &str, arguments: &[Term]) -> Result<HelperResult, Exception> {
         match (name, arguments) {
-            ("i", [value]) => Ok(Helped::Text(describe(value))),
+            ("i", [value]) => Ok(HelperResult::Text(describe(value))),
             ("exports", [Term::Atom(module)]) => {
                 let names = self.exports(module).await;
-                Ok(Helped::Text(if names.is_empty() {
+                Ok(HelperResult::Text(if names.is_empty() {
                     format!("{} exports no functions on this node\n", module_name(module))
                 } else {
                     columns(&names)
                 }))
             }
-            ("flush", []) => Ok(Helped::Text(self.flush().await)),
+            ("flush", []) => Ok(HelperResult::Text(self.flush().await)),
             ("process_info", [pid @ Term::Pid(_)]) => {
                 let call =
                     Call { module: Some(atom("Elixir.Process")), function: atom("info"), arguments: vec![pid.clone()] };
-                self.call(call).await.map(Helped::Value)
+                self.call(call).await.map(HelperResult::Value)
             }
             ("t", [Term::Atom(module)]) => {
-                Ok(Helped::Text(format!("No type information for {} was found\n", module_name(module))))
+                Ok(HelperResult::Text(format!("No type information for {} was found\n", module_name(module))))
             }
-            ("nl", [module]) => Ok(Helped::Value((atom("error"), atom("nofile"), module.clone()).into())),
-            ("pid" | "port" | "ref", _) => self.identifier(name, arguments).await.map(Helped::Value),
-            ("runtime_info", []) => self.runtime_info().await.map(Helped::Text),
+            ("nl", [module]) => Ok(HelperResult::Value((atom("error"), atom("nofile"), module.clone()).into())),
+            ("pid" | "port" | "ref", _) => self.identifier(name, arguments).await.map(HelperResult::Value),
+            ("runtime_info", []) => self.runtime_info().await.map(HelperResult::Text),
             _ => Err(Exception::error("ArgumentError", format!("invalid arguments for {name}; see h()"))),
         }
     }
@@ -90,12 +90,12 @@ impl Calls {
     async fn flush(&self) -> String {
         // Recently sent messages may still be in the process's queue.
         for _ in 0..100 {
-            if self.node().process_info(self.letters().pid()).is_none_or(|info| info.message_queue_len == 0) {
+            if self.node().process_info(self.mailbox().pid()).is_none_or(|info| info.message_queue_len == 0) {
                 break;
             }
             tokio::task::yield_now().await;
         }
-        let (messages, dropped) = self.letters().take();
+        let (messages, dropped) = self.mailbox().take();
         let mut text: String =
             messages.iter().map(|message| format!("{}\n", Inspect::new(message).width(80))).collect();
         if dropped > 0 {
@@ -113,7 +113,8 @@ impl Calls {
         let inner = input.trim_start_matches(|next: char| next != '<' && !next.is_ascii_digit());
         let inner = inner.trim_start_matches('<').trim_end_matches('>');
         let call_arguments = vec![atom("creation").into()];
-        let creation = self.call_on(None, (atom("erlang"), atom("system_info")), call_arguments, Some(QUICK)).await;
+        let creation =
+            self.call_on(None, (atom("erlang"), atom("system_info")), call_arguments, Some(LOOKUP_TIMEOUT)).await;
         let creation = creation.ok().and_then(|creation| u32::try_from(creation.as_u64()?).ok()).unwrap_or(0);
         let origin = Origin::new(self.target().to_atom(), Creation::new(creation));
         let parsed = match name {
@@ -132,7 +133,8 @@ impl Calls {
     /// Returns the functions that a module exports on `node` (by default the target), sorted.
     pub(crate) async fn exports_of(&self, node: Option<&NodeName>, module: &Atom) -> Vec<(String, usize)> {
         let call_arguments = vec![module.clone().into(), atom("exports").into()];
-        let reply = self.call_on(node, (atom("erlang"), atom("get_module_info")), call_arguments, Some(QUICK)).await;
+        let reply =
+            self.call_on(node, (atom("erlang"), atom("get_module_info")), call_arguments, Some(LOOKUP_TIMEOUT)).await;
         let entries = reply.ok().and_then(|reply| Some(reply.as_list()?.to_vec())).unwrap_or_default();
         let named = entries.iter().filter_map(|entry| match entry.as_tuple() {
             Some([Term::Atom(name), arity]) => Some((name.as_str().to_owned(), usize::try_from(arity.as_u64()?).ok()?)),
@@ -146,7 +148,7 @@ impl Calls {
 
     /// Returns the modules loaded on the target.
     pub async fn modules(&self) -> Vec<String> {
-        let reply = self.call_on(None, (atom("code"), atom("all_loaded")), Vec::new(), Some(QUICK)).await;
+        let reply = self.call_on(None, (atom("code"), atom("all_loaded")), Vec::new(), Some(LOOKUP_TIMEOUT)).await;
         let entries = reply.ok().and_then(|reply| Some(reply.as_list()?.to_vec())).unwrap_or_default();
         let named = entries.iter().filter_map(|entry| match entry.as_tuple() {
             Some([Term::Atom(name), _]) => Some(name.as_str().to_owned()),
@@ -157,7 +159,7 @@ impl Calls {
 
     /// Returns the target and its visible peers.
     pub async fn nodes(&self) -> Vec<String> {
-        let reply = self.call_on(None, (atom("erlang"), atom("nodes")), Vec::new(), Some(QUICK)).await;
+        let reply = self.call_on(None, (atom("erlang"), atom("nodes")), Vec::new(), Some(LOOKUP_TIMEOUT)).await;
         let entries = reply.ok().and_then(|reply| Some(reply.as_list()?.to_vec())).unwrap_or_default();
         let others = entries.iter().filter_map(|name| Some(name.as_atom()?.as_str().to_owned()));
         others.chain([self.target().to_string()]).collect()
@@ -167,7 +169,8 @@ impl Calls {
         let mut text = String::new();
         for item in ["system_version", "otp_release", "system_architecture", "schedulers_online", "process_count"] {
             let call_arguments = vec![Atom::from_static(item).into()];
-            let value = self.call_on(None, (atom("erlang"), atom("system_info")), call_arguments, Some(QUICK)).await;
+            let value =
+                self.call_on(None, (atom("erlang"), atom("system_info")), call_arguments, Some(LOOKUP_TIMEOUT)).await;
             let value = value.map_err(|error| Exception::error("RuntimeError", ErrorChain(&error).to_string()))?;
             let value = value.as_list().and_then(|list| list.to_text()).unwrap_or_else(|| value.to_string());
             text.push_str(&format!("{:<22}{}\n", item.replace('_', " "), value.trim()));
@@ -177,7 +180,7 @@ impl Calls {
 }
 
 /// Short, because the user is waiting at the keyboard.
-pub(crate) const QUICK: std::time::Duration = std::time::Duration::from_secs(2);
+pub(crate) const LOOKUP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 fn module_name(module: &Atom) -> String {
     Term::from(module.clone()).to_string()

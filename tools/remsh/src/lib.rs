@@ -6,21 +6,23 @@
 //!
 //! This crate never evaluates code from a peer unless the program enables [`Remsh`].
 
-mod asked;
-mod calls;
+mod deprecated;
+mod dispatcher;
+mod docs;
 mod error_format;
+mod group_leader_call;
 mod helpers;
+mod input;
 mod io_client;
-mod led;
-mod letters;
+mod mailbox;
 mod prompt;
 mod service;
-mod topic;
 mod wrappers;
 
-pub use calls::{Calls, Reach};
-pub use error_format::syntax;
+pub use deprecated::*;
+pub use dispatcher::{CallScope, Dispatcher};
+pub use error_format::format_syntax_error;
+pub use group_leader_call::call_with_group_leader;
 pub use io_client::Line;
-pub use led::led_call;
-pub use prompt::{Entered, Outcome, Output, Prompt, continued};
-pub use service::{Remsh, known};
+pub use prompt::{InputStatus, Outcome, Output, Prompt, prepend_last_value};
+pub use service::{Remsh, completion_names};

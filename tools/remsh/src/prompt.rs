@@ -8,10 +8,10 @@ use beamline_node::Node;
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term};
 
-use crate::asked::{asked, read};
-use crate::calls::{Calls, Reach};
+use crate::dispatcher::{CallScope, Dispatcher};
 use crate::error_format;
-use crate::helpers::{ABSENT, HELPERS, Helped, help};
+use crate::helpers::{HELPERS, HelperResult, UNSUPPORTED, help};
+use crate::input::{input_request, read};
 use crate::io_client::Line;
 
 /// The number of values kept for `v(n)`.
@@ -30,7 +30,7 @@ pub trait Output: Send {
 
 /// The state of the input typed so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Entered {
+pub enum InputStatus {
     /// The input is blank.
     Nothing,
     /// The expression needs more lines.
@@ -66,7 +66,7 @@ pub enum Outcome {
 #[derive(Clone)]
 pub struct Prompt {
     session: Session,
-    calls: Calls,
+    dispatcher: Dispatcher,
     values: Vec<(usize, Value)>,
     counter: usize,
 }
@@ -74,21 +74,21 @@ pub struct Prompt {
 impl Prompt {
     /// Creates a session that makes its calls through `node`. Up to 1000 messages sent to `self()` are kept for
     /// `flush()`.
-    pub fn new(node: &Node, reach: Reach, limits: Limits) -> Prompt {
+    pub fn new(node: &Node, scope: CallScope, limits: Limits) -> Prompt {
         let mut session = Session::new().with_limits(limits);
         for (name, arities, _) in HELPERS {
             arities.iter().for_each(|arity| session.offer(name, *arity));
         }
-        for (names, reason) in ABSENT {
+        for (names, reason) in UNSUPPORTED {
             names.iter().for_each(|name| session.refuse(name, reason));
         }
-        Prompt { session, calls: Calls::new(node, reach), values: Vec::new(), counter: 1 }
+        Prompt { session, dispatcher: Dispatcher::new(node, scope), values: Vec::new(), counter: 1 }
     }
 
     /// Sets the group leader for the I/O of remote functions. Those functions are killed if the evaluation is
     /// cancelled.
-    pub fn led_by(self, leader: Pid) -> Prompt {
-        Prompt { calls: self.calls.led_by(leader), ..self }
+    pub fn with_group_leader(self, leader: Pid) -> Prompt {
+        Prompt { dispatcher: self.dispatcher.with_group_leader(leader), ..self }
     }
 
     /// Binds a variable to a term.
@@ -105,13 +105,13 @@ impl Prompt {
     }
 
     /// Sets the number of the next expression.
-    pub fn number(&mut self, counter: usize) {
+    pub fn set_counter(&mut self, counter: usize) {
         self.counter = counter;
     }
 
     /// Returns the name of the target node.
     pub fn target(&self) -> &NodeName {
-        self.calls.target()
+        self.dispatcher.target()
     }
 
     /// Returns the session, which holds the bindings.
@@ -120,21 +120,21 @@ impl Prompt {
     }
 
     /// Returns the dispatcher that makes this prompt's calls.
-    pub fn calls(&self) -> &Calls {
-        &self.calls
+    pub fn dispatcher(&self) -> &Dispatcher {
+        &self.dispatcher
     }
 
     /// Returns whether the input is complete. A last line of `#iex:break` ends an incomplete expression.
-    pub fn entered(text: &str) -> Entered {
+    pub fn input_status(text: &str) -> InputStatus {
         if text.trim().is_empty() {
-            return Entered::Nothing;
+            return InputStatus::Nothing;
         }
         if text.lines().last().is_some_and(|line| line.trim() == "#iex:break") || topic(text).is_some() {
-            return Entered::Whole;
+            return InputStatus::Whole;
         }
-        match parse_with(&continued(text), &Limits::default()) {
-            Err(SyntaxError::Incomplete { .. }) => Entered::More,
-            _ => Entered::Whole,
+        match parse_with(&prepend_last_value(text), &Limits::default()) {
+            Err(SyntaxError::Incomplete { .. }) => InputStatus::More,
+            _ => InputStatus::Whole,
         }
     }
 
@@ -147,12 +147,12 @@ impl Prompt {
         // A variable named `h` takes precedence over the helper.
         let is_variable = text.trim() == "h" && self.session.get("h").is_some();
         if let Some(topic) = topic(text).filter(|_| !is_variable) {
-            let message = if topic.is_empty() { help() } else { self.calls.topic(topic).await };
+            let message = if topic.is_empty() { help() } else { self.dispatcher.topic(topic).await };
             self.counter += 1;
             output.write(message.as_bytes()).await;
             return Outcome::Silent;
         }
-        let text = continued(text);
+        let text = prepend_last_value(text);
         let (mut silent, mut offset) = (None, 0);
         let result = self.run(&text, output, &mut silent, &mut offset).await;
         let is_helper_result = || result.as_ref().is_ok_and(|value| value.to_shown() == Term::from(DO_NOT_SHOW));
@@ -178,7 +178,7 @@ impl Prompt {
             }
             (Err(error), _) => {
                 self.counter += usize::from(!matches!(error, EvalError::Syntax(_)));
-                error_format::failed(error, &text, offset, self.session.elixir())
+                error_format::to_outcome(error, &text, offset, self.session.elixir())
             }
         }
     }
@@ -200,11 +200,11 @@ impl Prompt {
                     // A helper only determines the outcome if no other call follows it.
                     *silent = None;
                     let result = match &call.module {
-                        Some(_) => match asked(&call) {
-                            Some((wanted, prompt)) => Ok(read(output, &mut unread, wanted, &prompt).await),
-                            None => self.calls.call(call).await,
+                        Some(_) => match input_request(&call) {
+                            Some((amount, prompt)) => Ok(read(output, &mut unread, amount, &prompt).await),
+                            None => self.dispatcher.call(call).await,
                         },
-                        None => helper(&self.calls, &self.values, &call, output, silent).await,
+                        None => helper(&self.dispatcher, &self.values, &call, output, silent).await,
                     };
                     evaluation.answer(result);
                 }
@@ -220,7 +220,7 @@ impl Prompt {
 const DO_NOT_SHOW: Atom = Atom::from_static("do not show this result in output");
 
 async fn helper(
-    calls: &Calls,
+    dispatcher: &Dispatcher,
     values: &[(usize, Value)],
     call: &Call,
     output: &mut impl Output,
@@ -241,9 +241,9 @@ async fn helper(
         }
         ("clear", _) => *silent = Some(Outcome::Clear),
         ("respawn", _) => *silent = Some(Outcome::Respawned),
-        (name, arguments) => match calls.run_helper(name, arguments).await? {
-            Helped::Value(value) => return Ok(value),
-            Helped::Text(text) => {
+        (name, arguments) => match dispatcher.run_helper(name, arguments).await? {
+            HelperResult::Value(value) => return Ok(value),
+            HelperResult::Text(text) => {
                 output.write(text.as_bytes()).await;
                 *silent = Some(Outcome::Silent);
             }
@@ -293,7 +293,7 @@ const CONTINUATION_OPERATORS: [&str; 20] = [
 ];
 
 /// Prepends `v()` to code that starts with an operator, so that `|> Enum.sort()` applies to the last value.
-pub fn continued(text: &str) -> String {
+pub fn prepend_last_value(text: &str) -> String {
     let start = text.trim_start();
     let continues =
         CONTINUATION_OPERATORS.iter().any(|operator| start.starts_with(operator)) || start.starts_with("or ");
@@ -308,26 +308,26 @@ mod tests {
     #[test]
     fn detects_incomplete_input() {
         for (text, entered) in [
-            ("  ", Entered::Nothing),
-            ("Node.list()", Entered::Whole),
-            ("Enum.map([1], fn x ->", Entered::More),
-            ("Enum.map([1], fn x ->\n#iex:break", Entered::Whole),
-            ("1 + )", Entered::Whole),
-            ("|> Enum.sort()", Entered::Whole),
-            ("|> Enum.map(fn x ->", Entered::More),
-            ("h Enum.map/2", Entered::Whole),
-            ("\"open", Entered::More),
+            ("  ", InputStatus::Nothing),
+            ("Node.list()", InputStatus::Whole),
+            ("Enum.map([1], fn x ->", InputStatus::More),
+            ("Enum.map([1], fn x ->\n#iex:break", InputStatus::Whole),
+            ("1 + )", InputStatus::Whole),
+            ("|> Enum.sort()", InputStatus::Whole),
+            ("|> Enum.map(fn x ->", InputStatus::More),
+            ("h Enum.map/2", InputStatus::Whole),
+            ("\"open", InputStatus::More),
         ] {
-            assert_eq!(Prompt::entered(text), entered, "{text}");
+            assert_eq!(Prompt::input_status(text), entered, "{text}");
         }
     }
 
     #[test]
     fn leading_operator_continues_from_last_value() {
-        assert_eq!(continued("|> hd()"), "v() |> hd()");
-        assert_eq!(continued("* 2"), "v() * 2");
+        assert_eq!(prepend_last_value("|> hd()"), "v() |> hd()");
+        assert_eq!(prepend_last_value("* 2"), "v() * 2");
         for text in ["<<1>>", "-1", "[1] ++ [2]", "x |> y", "..", "&(&1)"] {
-            assert_eq!(continued(text), text);
+            assert_eq!(prepend_last_value(text), text);
         }
     }
 

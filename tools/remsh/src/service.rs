@@ -16,9 +16,9 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
 
-use crate::calls::Reach;
+use crate::dispatcher::CallScope;
 use crate::io_client::{Line, Terminal};
-use crate::prompt::{Entered, Outcome, Prompt};
+use crate::prompt::{InputStatus, Outcome, Prompt};
 
 /// A service that lets `iex --remsh` open a shell on this node. It is off unless the program calls [`Remsh::serve`].
 ///
@@ -185,8 +185,8 @@ impl Service {
             return;
         };
         let this = terminal.me.pid().clone();
-        let prompt = Prompt::new(&self.node, Reach::Guest(guest.clone()), self.settings.limits.clone());
-        let prompt = Arc::new(Mutex::new(prompt.led_by(terminal.leader.clone())));
+        let prompt = Prompt::new(&self.node, CallScope::Guest(guest.clone()), self.settings.limits.clone());
+        let prompt = Arc::new(Mutex::new(prompt.with_group_leader(terminal.leader.clone())));
         self.lock().insert(this.clone(), (origin.node.clone(), Arc::clone(&prompt)));
         // The guard removes the entry however this process exits.
         let _guard = OpenPromptGuard { open: Arc::clone(&self.open), pid: this };
@@ -218,9 +218,9 @@ impl Service {
                 }
                 Line::Text(line) => text.push_str(&line),
             }
-            match Prompt::entered(&text) {
-                Entered::More if text.len() <= self.settings.limits.source_bytes => continue,
-                Entered::Nothing => {
+            match Prompt::input_status(&text) {
+                InputStatus::More if text.len() <= self.settings.limits.source_bytes => continue,
+                InputStatus::Nothing => {
                     text.clear();
                     continue;
                 }
@@ -276,7 +276,7 @@ impl Service {
 /// Returns the text that Tab inserts, or the list of candidates if there is nothing to insert.
 async fn complete(prompt: &Prompt, before: &str) -> (String, Vec<String>) {
     let cursor = cursor(before);
-    let names = known(prompt, &cursor.place).await;
+    let names = completion_names(prompt, &cursor.place).await;
     let candidates = prompt.session().complete(before, &names);
     let typed = before.get(cursor.start..).unwrap_or_default();
     let common = candidates.iter().map(|candidate| candidate.text.as_str()).reduce(|common, text| {
@@ -294,19 +294,21 @@ async fn complete(prompt: &Prompt, before: &str) -> (String, Vec<String>) {
 }
 
 /// Fetches the module, function or node names from the target that could complete the word at the cursor.
-pub async fn known(prompt: &Prompt, place: &Place) -> Known {
-    let calls = prompt.calls();
+pub async fn completion_names(prompt: &Prompt, place: &Place) -> Known {
+    let dispatcher = prompt.dispatcher();
     match place {
-        Place::Module { .. } => Known { modules: calls.modules().await, ..Known::default() },
+        Place::Module { .. } => Known { modules: dispatcher.modules().await, ..Known::default() },
         Place::Function { module, prefix } => {
             let functions = match Atom::new(module) {
-                Ok(module) => calls.exports(&module).await,
+                Ok(module) => dispatcher.exports(&module).await,
                 Err(_) => Vec::new(),
             };
-            let modules = if prefix.is_empty() { calls.modules().await } else { Vec::new() };
+            let modules = if prefix.is_empty() { dispatcher.modules().await } else { Vec::new() };
             Known { functions, modules, ..Known::default() }
         }
-        Place::Atom { .. } => Known { modules: calls.modules().await, nodes: calls.nodes().await, ..Known::default() },
+        Place::Atom { .. } => {
+            Known { modules: dispatcher.modules().await, nodes: dispatcher.nodes().await, ..Known::default() }
+        }
         _ => Known::default(),
     }
 }

@@ -4,7 +4,7 @@
 use beamline_term::{Term, atom};
 
 /// The Erlang function that an Elixir function wraps. It takes the same arguments.
-pub(crate) struct Wrapped {
+pub(crate) struct ErlangEquivalent {
     pub(crate) module: &'static str,
     pub(crate) function: &'static str,
     /// Whether Elixir converts `undefined` to `nil`.
@@ -12,9 +12,9 @@ pub(crate) struct Wrapped {
 }
 
 /// Looks up the Erlang equivalent by module atom, function name and arity.
-pub(crate) fn wrapped(module: &str, function: &str, arity: usize) -> Option<Wrapped> {
-    let plain = |module, function| Some(Wrapped { module, function, is_nillable: false });
-    let nillable = |module, function| Some(Wrapped { module, function, is_nillable: true });
+pub(crate) fn erlang_equivalent(module: &str, function: &str, arity: usize) -> Option<ErlangEquivalent> {
+    let plain = |module, function| Some(ErlangEquivalent { module, function, is_nillable: false });
+    let nillable = |module, function| Some(ErlangEquivalent { module, function, is_nillable: true });
     match (module.strip_prefix("Elixir.")?, function, arity) {
         ("Node", "list", 0 | 1) => plain("erlang", "nodes"),
         ("Node", "self", 0) => plain("erlang", "node"),
@@ -35,7 +35,7 @@ pub(crate) fn wrapped(module: &str, function: &str, arity: usize) -> Option<Wrap
     }
 }
 
-impl Wrapped {
+impl ErlangEquivalent {
     /// Converts the Erlang result to what the Elixir function would return.
     pub(crate) fn convert_result(&self, reply: Term) -> Term {
         if self.is_nillable && reply.is_atom("undefined") { atom("nil").into() } else { reply }

@@ -3,7 +3,7 @@
 
 use beamline_node::{CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
-use beamline_remsh::{Prompt, led_call};
+use beamline_remsh::{Prompt, call_with_group_leader};
 use beamline_term::print::Erlang;
 use beamline_term::{Atom, Pid, Term, atom};
 
@@ -17,7 +17,7 @@ type Failed = (String, Option<usize>);
 impl Here {
     pub(super) async fn erlang(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
         let mut prompt = self.prompt(text.above);
-        let node = prompt.calls().node().clone();
+        let node = prompt.dispatcher().node().clone();
         let evaluator = ErlangEvaluator { node: &node, target: prompt.target().clone(), leader: outlet.leader() };
         let result = self.unless_ended(text.lane, evaluator.run(text, &mut prompt)).await;
         self.keep(text, prompt, matches!(result, Some(Ok(_))));
@@ -39,7 +39,7 @@ struct ErlangEvaluator<'a> {
 
 impl ErlangEvaluator<'_> {
     async fn call(&self, module: &'static str, function: &'static str, list: Vec<Term>) -> Result<Term, CallError> {
-        led_call(self.node, &self.target, self.leader, (module, function), list).await
+        call_with_group_leader(self.node, &self.target, self.leader, (module, function), list).await
     }
 
     async fn run(&self, text: &Text<'_>, prompt: &mut Prompt) -> Result<Term, Failed> {
@@ -111,7 +111,8 @@ impl ErlangEvaluator<'_> {
         let Some([at, Term::Atom(module), descriptor]) = info.as_tuple() else { return (info.to_string(), None) };
         let line = line_of(at);
         let format = (module.clone(), atom("format_error"));
-        let message = led_call(self.node, &self.target, self.leader, format, vec![descriptor.clone()]).await;
+        let message =
+            call_with_group_leader(self.node, &self.target, self.leader, format, vec![descriptor.clone()]).await;
         let message =
             message.ok().and_then(|message| characters(&message, false)).unwrap_or_else(|| descriptor.to_string());
         (format!("* {}: {message}", line.unwrap_or(1)), line)

@@ -8,7 +8,7 @@ use beamline_elixir::Limits;
 use beamline_elixir::complete::cursor;
 use beamline_node::{Node, NodeEvent};
 use beamline_proto::NodeName;
-use beamline_remsh::{Line, Outcome, Output, Prompt, Reach, known};
+use beamline_remsh::{CallScope, Line, Outcome, Output, Prompt, completion_names};
 use beamline_term::Inspect;
 use tokio::sync::oneshot;
 
@@ -20,7 +20,7 @@ const MAX_VALUE_BYTES: usize = 200_000;
 
 pub(super) struct Here {
     node: Node,
-    reach: Reach,
+    scope: CallScope,
     contexts: Mutex<HashMap<Context, Prompt>>,
     running: Mutex<HashMap<Lane, oneshot::Sender<()>>>,
 }
@@ -31,20 +31,20 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Here {
     pub(super) fn new(node: &Node, target: &NodeName) -> Here {
-        let reach = if target == node.name() { Reach::Own } else { Reach::Other(target.clone()) };
-        Here { node: node.clone(), reach, contexts: Mutex::default(), running: Mutex::default() }
+        let scope = if target == node.name() { CallScope::Own } else { CallScope::Other(target.clone()) };
+        Here { node: node.clone(), scope, contexts: Mutex::default(), running: Mutex::default() }
     }
 
     /// Returns a session with the bindings of a context.
     pub(super) fn prompt(&self, context: Option<Context>) -> Prompt {
         let saved = context.and_then(|context| lock(&self.contexts).get(&context).cloned());
-        let fresh = || Prompt::new(&self.node, self.reach.clone(), Limits::default());
+        let fresh = || Prompt::new(&self.node, self.scope.clone(), Limits::default());
         saved.unwrap_or_else(fresh)
     }
 
     pub(super) async fn evaluate(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
-        let mut prompt = self.prompt(text.above).led_by(outlet.leader.clone());
-        prompt.number(text.line);
+        let mut prompt = self.prompt(text.above).with_group_leader(outlet.leader.clone());
+        prompt.set_counter(text.line);
         let mut output = Written(&outlet.device);
         let outcome = match self.unless_ended(text.lane, prompt.evaluate(text.code, &mut output)).await {
             Some(outcome) => outcome,
@@ -108,7 +108,7 @@ impl Here {
     /// Returns completions from the built-in functions and the node's exports.
     pub(super) async fn complete(&self, context: Option<Context>, before: &str) -> Vec<Completion> {
         let (prompt, cursor) = (self.prompt(context), cursor(before));
-        let names = known(&prompt, &cursor.place).await;
+        let names = completion_names(&prompt, &cursor.place).await;
         let found = prompt.session().complete(before, &names).into_iter();
         found.map(|found| Completion { start: cursor.start, text: found.text, shown: found.shown }).collect()
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use beamline_elixir::complete::cursor;
 use beamline_node::{CallError, Node, Process};
 use beamline_proto::NodeName;
-use beamline_remsh::continued;
+use beamline_remsh::prepend_last_value;
 use beamline_term::{Pid, Term, atom};
 use tokio::sync::{mpsc, oneshot};
 
@@ -96,7 +96,7 @@ impl There {
             Language::Erlang => "erlang",
         };
         let line = Term::from(text.line as u64);
-        let code = if self.recalls { continued(text.code) } else { text.code.to_owned() };
+        let code = if self.recalls { prepend_last_value(text.code) } else { text.code.to_owned() };
         let job = Term::tuple([
             Term::atom(language),
             code.into(),

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use beamline_elixir::{Highlight, highlight};
-use beamline_remsh::{Entered, Prompt as Expressions};
+use beamline_remsh::{InputStatus, Prompt as Expressions};
 use nu_ansi_term::{Color, Style};
 use reedline::{
     ColumnarMenu, Completer, CompletionResult, ExternalPrinter, FileBackedHistory, Highlighter, MenuBuilder, Prompt,
@@ -211,8 +211,8 @@ struct ExpressionValidator;
 
 impl Validator for ExpressionValidator {
     fn validate(&self, line: &str) -> ValidationResult {
-        match Expressions::entered(line) {
-            Entered::More => ValidationResult::Incomplete,
+        match Expressions::input_status(line) {
+            InputStatus::More => ValidationResult::Incomplete,
             _ => ValidationResult::Complete,
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
-use beamline_remsh::{Entered, Prompt};
+use beamline_remsh::{InputStatus, Prompt};
 use nu_ansi_term::{Color, Style};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
@@ -181,10 +181,10 @@ impl Session {
             let mut line = String::new();
             let length = std::io::stdin().lock().read_line(&mut line).map_err(ShellError::Terminal)?;
             text.push_str(&line);
-            match Prompt::entered(&text) {
-                Entered::More if length > 0 => continue,
-                Entered::Nothing if length == 0 => return Ok(()),
-                Entered::Nothing => text.clear(),
+            match Prompt::input_status(&text) {
+                InputStatus::More if length > 0 => continue,
+                InputStatus::Nothing if length == 0 => return Ok(()),
+                InputStatus::Nothing => text.clear(),
                 _ => self.evaluate(&std::mem::take(&mut text), None)?,
             }
         }

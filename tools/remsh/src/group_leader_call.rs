@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 ///
 /// # Errors
 /// Fails for the same reasons as [`Node::call`].
-pub async fn led_call(
+pub async fn call_with_group_leader(
     node: &Node,
     peer: &NodeName,
     leader: &Pid,

@@ -11,9 +11,9 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term, atom};
 use tokio::sync::oneshot;
 
-use crate::led::led_call;
-use crate::letters::Letters;
-use crate::wrappers::wrapped;
+use crate::group_leader_call::call_with_group_leader;
+use crate::mailbox::Mailbox;
+use crate::wrappers::erlang_equivalent;
 
 /// Effectively unlimited, because the user can press Ctrl-C.
 const CALL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -21,7 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The target of a prompt's calls, and the permissions that they have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Reach {
+pub enum CallScope {
     /// The operator of the local node. The prompt can also connect to nodes, call them and send messages.
     Own,
     /// A tool attached to another node. Calls go to that node, and `:rpc.call` goes directly to the node that it names.
@@ -32,33 +32,33 @@ pub enum Reach {
 
 /// The dispatcher for the function calls of a prompt.
 #[derive(Debug, Clone)]
-pub struct Calls {
+pub struct Dispatcher {
     node: Node,
-    reach: Reach,
-    letters: Arc<Letters>,
+    scope: CallScope,
+    mailbox: Arc<Mailbox>,
     leader: Option<Pid>,
 }
 
-impl Calls {
-    pub(crate) fn new(node: &Node, reach: Reach) -> Calls {
-        Calls { node: node.clone(), reach, letters: Arc::new(Letters::start(node)), leader: None }
+impl Dispatcher {
+    pub(crate) fn new(node: &Node, scope: CallScope) -> Dispatcher {
+        Dispatcher { node: node.clone(), scope, mailbox: Arc::new(Mailbox::start(node)), leader: None }
     }
 
     /// Sets the group leader that handles the I/O of remote functions.
-    pub(crate) fn led_by(self, leader: Pid) -> Calls {
-        Calls { leader: Some(leader), ..self }
+    pub(crate) fn with_group_leader(self, leader: Pid) -> Dispatcher {
+        Dispatcher { leader: Some(leader), ..self }
     }
 
     /// Returns the mailbox of `self()`.
-    pub(crate) fn letters(&self) -> &Letters {
-        &self.letters
+    pub(crate) fn mailbox(&self) -> &Mailbox {
+        &self.mailbox
     }
 
     /// Returns the name of the target node.
     pub fn target(&self) -> &NodeName {
-        match &self.reach {
-            Reach::Other(target) => target,
-            Reach::Own | Reach::Guest(_) => self.node.name(),
+        match &self.scope {
+            CallScope::Other(target) => target,
+            CallScope::Own | CallScope::Guest(_) => self.node.name(),
         }
     }
 
@@ -68,8 +68,8 @@ impl Calls {
     }
 
     /// Returns the scope of the calls.
-    pub fn reach(&self) -> &Reach {
-        &self.reach
+    pub fn scope(&self) -> &CallScope {
+        &self.scope
     }
 
     /// Calls a function on `node`, or on the target if `node` is `None`.
@@ -82,15 +82,15 @@ impl Calls {
     ) -> Result<Term, CallError> {
         let node = node.unwrap_or(self.target());
         if let (Some(leader), None, true) = (&self.leader, timeout, node != self.node.name()) {
-            return led_call(&self.node, node, leader, (module, function), arguments).await;
+            return call_with_group_leader(&self.node, node, leader, (module, function), arguments).await;
         }
         let mut call = self.node.call(node, (module, function), arguments).timeout(timeout.unwrap_or(CALL_TIMEOUT));
         if let Some(leader) = &self.leader {
             call = call.group_leader(leader);
         }
-        match &self.reach {
-            Reach::Guest(guest) => call.on_behalf_of(guest).await,
-            Reach::Own | Reach::Other(_) => call.await,
+        match &self.scope {
+            CallScope::Guest(guest) => call.on_behalf_of(guest).await,
+            CallScope::Own | CallScope::Other(_) => call.await,
         }
     }
 
@@ -102,7 +102,7 @@ impl Calls {
         let Some(module) = &call.module else { return Err(call.undefined()) };
         let arguments = call.arguments.as_slice();
         match (module.as_str(), call.function.as_str(), arguments) {
-            ("erlang", "self", []) => return Ok(self.letters.pid().clone().into()),
+            ("erlang", "self", []) => return Ok(self.mailbox.pid().clone().into()),
             // Random numbers and references are generated locally, because not every node exports these functions.
             ("rand", "uniform", [Term::Integer(max @ 1..)]) => {
                 return Ok((RandomState::new().hash_one(max) % max.unsigned_abs() + 1).into());
@@ -110,12 +110,12 @@ impl Calls {
             ("erlang", "make_ref", []) => return self.make_ref().await,
             // The `self()` process only exists on the local node.
             ("Elixir.Process", "alive?", [Term::Pid(pid)]) | ("erlang", "is_process_alive", [Term::Pid(pid)])
-                if pid == self.letters.pid() =>
+                if pid == self.mailbox.pid() =>
             {
                 return Ok(true.into());
             }
             ("Elixir.Process", "info", [Term::Pid(pid), ..]) | ("erlang", "process_info", [Term::Pid(pid), ..])
-                if pid == self.letters.pid() =>
+                if pid == self.mailbox.pid() =>
             {
                 let (own, name) = (self.node.name(), (atom("erlang"), atom("process_info")));
                 let reply = self.call_on(Some(own), name, call.arguments.clone(), None).await;
@@ -129,7 +129,7 @@ impl Calls {
             }
             _ => {}
         }
-        if self.reach == Reach::Own
+        if self.scope == CallScope::Own
             && let Some(value) = self.call_as_operator(&call).await
         {
             return value;
@@ -155,12 +155,12 @@ impl Calls {
     /// Retries an undefined Elixir function under its Erlang name, for nodes without Elixir.
     async fn try_erlang_equivalent(&self, call: &Call, error: CallError) -> Result<Term, Exception> {
         let name = call.module.as_ref().map_or("", Atom::as_str);
-        if let Some(wrapped) = wrapped(name, call.function.as_str(), call.arguments.len())
+        if let Some(erlang_equivalent) = erlang_equivalent(name, call.function.as_str(), call.arguments.len())
             && is_undefined(call, &error)
         {
-            let name = (atom(wrapped.module), atom(wrapped.function));
+            let name = (atom(erlang_equivalent.module), atom(erlang_equivalent.function));
             match self.call_on(None, name.clone(), call.arguments.clone(), None).await {
-                Ok(value) => return Ok(wrapped.convert_result(value)),
+                Ok(value) => return Ok(erlang_equivalent.convert_result(value)),
                 Err(error) => {
                     let fallback = Call { module: Some(name.0), function: name.1, arguments: call.arguments.clone() };
                     if !is_undefined(&fallback, &error) {
@@ -205,7 +205,7 @@ impl Calls {
             ));
         };
         let node = NodeName::from_atom(node).map_err(|error| Exception::error("ArgumentError", error.to_string()))?;
-        if matches!(self.reach, Reach::Guest(_)) && node != *self.node.name() {
+        if matches!(self.scope, CallScope::Guest(_)) && node != *self.node.name() {
             let message = format!(
                 "a remote shell on {} cannot call other nodes; call {node} from your own node",
                 self.node.name()

@@ -3,8 +3,8 @@
 use beamline_elixir::{Documentation, Event, Session, documentation};
 use beamline_term::{Atom, Inspect, Term, atom};
 
-use crate::calls::Calls;
-use crate::helpers::{ABSENT, HELPERS, QUICK, columns};
+use crate::dispatcher::Dispatcher;
+use crate::helpers::{HELPERS, LOOKUP_TIMEOUT, UNSUPPORTED, columns};
 
 /// Longer documentation from a node is truncated.
 const MAX_DOC_BYTES: usize = 64 << 10;
@@ -48,7 +48,7 @@ impl<'a> Topic<'a> {
     }
 }
 
-impl Calls {
+impl Dispatcher {
     /// Returns the help text for a module or function.
     pub(crate) async fn topic(&self, text: &str) -> String {
         let topic = Topic::read(text);
@@ -104,7 +104,8 @@ impl Calls {
     /// Fetches a module's documentation from the target with `code:get_doc/1`. Many modules have none.
     async fn module_docs(&self, module: &str) -> ModuleDocs {
         let Ok(module) = Atom::new(module) else { return ModuleDocs::default() };
-        let reply = self.call_on(None, (atom("code"), atom("get_doc")), vec![module.into()], Some(QUICK)).await;
+        let reply =
+            self.call_on(None, (atom("code"), atom("get_doc")), vec![module.into()], Some(LOOKUP_TIMEOUT)).await;
         reply.ok().and_then(|reply| ModuleDocs::read(&reply)).unwrap_or_default()
     }
 }
@@ -125,7 +126,7 @@ fn helper(name: &str) -> Option<String> {
         let arities: Vec<String> = arities.iter().map(|arity| format!("{name}/{arity}")).collect();
         return Some(format!("* {}\n\n{description}\n", arities.join(", ")));
     }
-    let (.., reason) = ABSENT.iter().find(|(names, ..)| names.contains(&name))?;
+    let (.., reason) = UNSUPPORTED.iter().find(|(names, ..)| names.contains(&name))?;
     Some(format!("{name} is not available: {reason}\n"))
 }
 

@@ -13,7 +13,7 @@ const MAX_BYTES: usize = 8 << 20;
 
 /// The mailbox of a prompt. Its process exits when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Letters {
+pub(crate) struct Mailbox {
     pid: Pid,
     buffer: Arc<Mutex<Buffer>>,
     _open: oneshot::Sender<()>,
@@ -37,8 +37,8 @@ impl Buffer {
     }
 }
 
-impl Letters {
-    pub(crate) fn start(node: &Node) -> Letters {
+impl Mailbox {
+    pub(crate) fn start(node: &Node) -> Mailbox {
         let buffer = Arc::new(Mutex::new(Buffer::default()));
         let (open, mut closed) = oneshot::channel();
         let shared = Arc::clone(&buffer);
@@ -53,7 +53,7 @@ impl Letters {
                 }
             }
         });
-        Letters { pid, buffer, _open: open }
+        Mailbox { pid, buffer, _open: open }
     }
 
     pub(crate) fn pid(&self) -> &Pid {
