@@ -5,6 +5,7 @@
 //! For other nodes, `beamline-elixir` evaluates it locally, and each call to a function that is not built in becomes
 //! one call to the node.
 
+mod deprecated;
 mod evaluator;
 mod io_server;
 mod kind;
@@ -13,10 +14,13 @@ mod observer;
 mod oneshot;
 mod shell;
 
-pub use evaluator::{Completion, Context, Evaluated, Evaluator, Lane, Language, Outlet, Style, Table, Text};
-pub use io_server::{Device, Reading};
+pub use deprecated::*;
+pub use evaluator::{
+    Completion, Context, EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language, Table,
+};
+pub use io_server::{Device, ReadLineFuture};
 pub use kind::Kind;
 #[cfg(feature = "observer")]
-pub use observer::{Form, Observer, ObserverError, View};
+pub use observer::{Observer, ObserverError, View, ViewFormat};
 pub use oneshot::{Format, Oneshot, OneshotError, check, json};
 pub use shell::{Shell, ShellError};

@@ -12,7 +12,7 @@ use beamline_remsh::{CallScope, InputStatus, Outcome, Prompt};
 use beamline_term::print::Erlang;
 use beamline_term::{Inspect, Map, Term, atom};
 
-use crate::evaluator::{Outlet, Written};
+use crate::evaluator::{DeviceOutput, GroupLeader};
 use crate::io_server::Device;
 use crate::kind::Kind;
 
@@ -134,10 +134,10 @@ impl Oneshot {
     }
 
     async fn evaluate_locally(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
-        let outlet = Outlet::new(node, Arc::clone(&self.device));
+        let leader = GroupLeader::new(node, Arc::clone(&self.device));
         let prompt = Prompt::new(node, CallScope::Other(peer.clone()), Limits::default());
-        let mut prompt = prompt.with_group_leader(outlet.leader().clone());
-        match prompt.evaluate(&self.text, &mut Written(&self.device)).await {
+        let mut prompt = prompt.with_group_leader(leader.pid().clone());
+        match prompt.evaluate(&self.text, &mut DeviceOutput(&self.device)).await {
             Outcome::Value(value) => Ok(self.format_value(&value)),
             Outcome::Failed { told: message, is_wrong: true, .. } => Err(OneshotError::Wrong(message)),
             Outcome::Failed { told: message, .. } => Err(OneshotError::Failed(message)),
@@ -146,13 +146,13 @@ impl Oneshot {
     }
 
     async fn evaluate_remotely(&self, node: &Node, peer: &NodeName) -> Result<String, OneshotError> {
-        let outlet = Outlet::new(node, Arc::clone(&self.device));
+        let leader = GroupLeader::new(node, Arc::clone(&self.device));
         let shown = self.format == Format::Elixir;
         let width = self.width.map_or_else(|| Term::atom("infinity"), |width| (width as u64).into());
         let binding =
             [(atom("code"), self.text.as_str().into()), (atom("shown"), shown.into()), (atom("width"), width)];
         let arguments = vec![Term::from(include_str!("oneshot.exs")), Term::list(binding.map(Term::from))];
-        let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(outlet.leader());
+        let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(leader.pid());
         let reply: Term = call.timeout(EVAL_TIMEOUT).await?;
         let result = match reply.as_tuple() {
             Some([result, _]) => result.as_tuple().unwrap_or_default(),

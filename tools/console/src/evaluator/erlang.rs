@@ -7,23 +7,23 @@ use beamline_remsh::{Prompt, call_with_group_leader};
 use beamline_term::print::Erlang;
 use beamline_term::{Atom, Pid, Term, atom};
 
-use super::here::Here;
-use super::{Evaluated, Outlet, Table, Text};
+use super::local::LocalEvaluator;
+use super::{EvalRequest, Evaluated, GroupLeader, Table};
 use crate::io_server::text as characters;
 
 /// An error message, with the line that it refers to.
 type Failed = (String, Option<usize>);
 
-impl Here {
-    pub(super) async fn erlang(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
-        let mut prompt = self.prompt(text.above);
+impl LocalEvaluator {
+    pub(super) async fn erlang(&self, request: &EvalRequest<'_>, leader: &GroupLeader) -> Evaluated {
+        let mut prompt = self.prompt(request.above);
         let node = prompt.dispatcher().node().clone();
-        let evaluator = ErlangEvaluator { node: &node, target: prompt.target().clone(), leader: outlet.leader() };
-        let result = self.unless_ended(text.lane, evaluator.run(text, &mut prompt)).await;
-        self.keep(text, prompt, matches!(result, Some(Ok(_))));
+        let evaluator = ErlangEvaluator { node: &node, target: prompt.target().clone(), leader: leader.pid() };
+        let result = self.run_interruptible(request.lane, evaluator.run(request, &mut prompt)).await;
+        self.save_context(request, prompt, matches!(result, Some(Ok(_))));
         match result {
             Some(Ok(value)) => {
-                Evaluated::Value { text: Erlang::new(&value).to_string(), table: Table::of(&value, text.rows) }
+                Evaluated::Value { text: Erlang::new(&value).to_string(), table: Table::of(&value, request.rows) }
             }
             Some(Err((message, line))) => Evaluated::Failed { told: message, line },
             None => Evaluated::Ended("interrupted".into()),
@@ -42,7 +42,7 @@ impl ErlangEvaluator<'_> {
         call_with_group_leader(self.node, &self.target, self.leader, (module, function), list).await
     }
 
-    async fn run(&self, text: &Text<'_>, prompt: &mut Prompt) -> Result<Term, Failed> {
+    async fn run(&self, request: &EvalRequest<'_>, prompt: &mut Prompt) -> Result<Term, Failed> {
         let mut variables: Vec<(Atom, Term)> = Vec::new();
         for (name, value) in prompt.session().bindings() {
             if let (Ok(name), Ok(value)) = (Atom::new(&map_first_letter(name, char::to_uppercase)), value.to_term()) {
@@ -50,7 +50,7 @@ impl ErlangEvaluator<'_> {
             }
         }
         let mut value = Term::atom("ok");
-        for form in self.forms(text).await? {
+        for form in self.forms(request).await? {
             let line = form.as_tuple().and_then(|form| line_of(form.get(1)?));
             variables.sort();
             let list = Term::list(variables.iter().cloned().map(Term::from));
@@ -73,10 +73,10 @@ impl ErlangEvaluator<'_> {
     }
 
     /// Parses the code into a list of expressions.
-    async fn forms(&self, text: &Text<'_>) -> Result<Vec<Term>, Failed> {
-        let terminator = if text.code.trim_end().ends_with('.') { "" } else { "\n." };
-        let code = Term::charlist(&format!("{}{terminator}", text.code));
-        let scanned = self.call("erl_scan", "string", vec![code, (text.line as u64).into()]).await;
+    async fn forms(&self, request: &EvalRequest<'_>) -> Result<Vec<Term>, Failed> {
+        let terminator = if request.code.trim_end().ends_with('.') { "" } else { "\n." };
+        let code = Term::charlist(&format!("{}{terminator}", request.code));
+        let scanned = self.call("erl_scan", "string", vec![code, (request.line as u64).into()]).await;
         let scanned = match scanned {
             Ok(scanned) => scanned,
             Err(error) => return Err((self.format_exception(error).await, None)),

@@ -6,9 +6,9 @@
 //! itself.
 
 mod erlang;
-mod here;
+mod local;
+mod remote;
 mod table;
-mod there;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use beamline_proto::NodeName;
 use beamline_term::Pid;
 use tokio::sync::oneshot;
 
-use crate::io_server::{self, AsBinaries, Device};
+use crate::io_server::{self, BinaryMode, Device};
 use crate::kind::Kind;
-use here::Here;
-pub(crate) use here::Written;
+pub(crate) use local::DeviceOutput;
+use local::LocalEvaluator;
+use remote::RemoteEvaluator;
 pub use table::Table;
-use there::There;
 
 /// The id of a set of bindings that earlier evaluations produced. The caller assigns the ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,7 +47,7 @@ pub enum Language {
 
 /// A piece of code to evaluate, with its settings.
 #[derive(Debug, Clone)]
-pub struct Text<'a> {
+pub struct EvalRequest<'a> {
     /// The source code.
     pub code: &'a str,
     /// The language of the code.
@@ -110,7 +110,7 @@ pub struct Completion {
 /// Options for an [`Evaluator`].
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
-pub struct Style {
+pub struct EvalOptions {
     /// Whether to format values with ANSI colours.
     pub colours: bool,
     /// Whether `v()` returns earlier values. This keeps those values in memory.
@@ -128,30 +128,30 @@ pub struct Evaluator {
 
 #[derive(Clone)]
 enum Backend {
-    Here(Arc<Here>),
-    There(Arc<There>, Arc<Here>),
+    Local(Arc<LocalEvaluator>),
+    Remote(Arc<RemoteEvaluator>, Arc<LocalEvaluator>),
 }
 
 /// A group leader on the local node that connects remote I/O to a [`Device`]. The process exits when this is dropped.
-pub struct Outlet {
+pub struct GroupLeader {
     device: Arc<dyn Device>,
-    leader: Pid,
-    as_binaries: AsBinaries,
+    pid: Pid,
+    as_binaries: BinaryMode,
     _stop: oneshot::Sender<()>,
 }
 
-impl Outlet {
+impl GroupLeader {
     /// Starts a group leader for `device`.
-    pub fn new(node: &Node, device: Arc<dyn Device>) -> Outlet {
+    pub fn new(node: &Node, device: Arc<dyn Device>) -> GroupLeader {
         let (stop, stopped) = oneshot::channel();
-        let as_binaries = AsBinaries::new();
-        let leader = io_server::serve(node, Arc::clone(&device), as_binaries.clone(), stopped);
-        Outlet { leader, device, as_binaries, _stop: stop }
+        let as_binaries = BinaryMode::new();
+        let pid = io_server::serve(node, Arc::clone(&device), as_binaries.clone(), stopped);
+        GroupLeader { pid, device, as_binaries, _stop: stop }
     }
 
     /// Returns the pid of the group leader.
-    pub(crate) fn leader(&self) -> &Pid {
-        &self.leader
+    pub(crate) fn pid(&self) -> &Pid {
+        &self.pid
     }
 
     /// Returns the device.
@@ -169,20 +169,20 @@ impl Evaluator {
     pub async fn start(
         node: &Node,
         target: &NodeName,
-        style: Style,
-        outlet: &Outlet,
+        options: EvalOptions,
+        leader: &GroupLeader,
         timeout: Duration,
     ) -> Result<Evaluator, CallError> {
-        let here = || Arc::new(Here::new(node, target));
+        let local = || Arc::new(LocalEvaluator::new(node, target));
         let (kind, backend) = if target == node.name() {
-            (Kind::Rust, Backend::Here(here()))
+            (Kind::Rust, Backend::Local(local()))
         } else {
             match Kind::of(node, target, timeout).await? {
                 kind @ Kind::Elixir(_) => {
-                    let there = There::start(node, target, &style, &outlet.leader, timeout).await?;
-                    (kind, Backend::There(Arc::new(there), here()))
+                    let remote = RemoteEvaluator::start(node, target, &options, &leader.pid, timeout).await?;
+                    (kind, Backend::Remote(Arc::new(remote), local()))
                 }
-                kind => (kind, Backend::Here(here())),
+                kind => (kind, Backend::Local(local())),
             }
         };
         Ok(Evaluator { node: node.clone(), kind, target: target.clone(), backend })
@@ -201,19 +201,19 @@ impl Evaluator {
     /// Evaluates code and sends its output to the group leader.
     ///
     /// Use [`Evaluator::interrupt`] to stop it early. Dropping the future may leave the code running.
-    pub async fn evaluate(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
+    pub async fn evaluate(&self, request: &EvalRequest<'_>, leader: &GroupLeader) -> Evaluated {
         // `io:get_line` returns a charlist in the Erlang shell and a binary in IEx.
-        outlet.as_binaries.set(text.language == Language::Elixir);
+        leader.as_binaries.set(request.language == Language::Elixir);
         match &self.backend {
-            Backend::There(there, _) => there.evaluate(text, &outlet.leader).await,
-            Backend::Here(here) if text.language == Language::Erlang => match self.kind {
-                Kind::Erlang => here.erlang(text, outlet).await,
+            Backend::Remote(remote, _) => remote.evaluate(request, &leader.pid).await,
+            Backend::Local(local) if request.language == Language::Erlang => match self.kind {
+                Kind::Erlang => local.erlang(request, leader).await,
                 _ => Evaluated::Failed {
                     told: format!("cannot evaluate Erlang on {}: it is a Rust node; use Elixir instead", self.target),
                     line: None,
                 },
             },
-            Backend::Here(here) => here.evaluate(text, outlet).await,
+            Backend::Local(local) => local.evaluate(request, leader).await,
         }
     }
 
@@ -223,40 +223,40 @@ impl Evaluator {
     /// not confirm the interruption within a few seconds.
     pub async fn interrupt(&self, lane: Lane) {
         match &self.backend {
-            Backend::There(there, _) => there.interrupt(lane).await,
-            Backend::Here(here) => here.interrupt(lane),
+            Backend::Remote(remote, _) => remote.interrupt(lane).await,
+            Backend::Local(local) => local.interrupt(lane),
         }
     }
 
     /// Discards contexts and their bindings.
     pub async fn forget(&self, contexts: &[Context]) {
         match &self.backend {
-            Backend::There(there, _) => there.forget(contexts).await,
-            Backend::Here(here) => here.forget(contexts),
+            Backend::Remote(remote, _) => remote.forget(contexts).await,
+            Backend::Local(local) => local.forget(contexts),
         }
     }
 
     /// Waits until the node stops or the connection closes. Never returns if the target is the local node.
     pub async fn lost(&self) {
         match &self.backend {
-            Backend::There(there, _) => there.lost().await,
-            Backend::Here(_) if self.target == *self.node.name() => std::future::pending().await,
-            Backend::Here(_) => here::down(&self.node, &self.target).await,
+            Backend::Remote(remote, _) => remote.lost().await,
+            Backend::Local(_) if self.target == *self.node.name() => std::future::pending().await,
+            Backend::Local(_) => local::wait_for_disconnect(&self.node, &self.target).await,
         }
     }
 
     /// Returns the completions for `before`, the code up to the cursor.
     pub async fn complete(&self, context: Option<Context>, before: &str) -> Vec<Completion> {
         match &self.backend {
-            Backend::There(there, here) => match there.complete(context, before).await {
+            Backend::Remote(remote, local) => match remote.complete(context, before).await {
                 Some(found) => found,
                 None => {
-                    let mut found = here.complete(None, before).await;
-                    found.extend(there.variables(context, before));
+                    let mut found = local.complete(None, before).await;
+                    found.extend(remote.variables(context, before));
                     found
                 }
             },
-            Backend::Here(here) => here.complete(context, before).await,
+            Backend::Local(local) => local.complete(context, before).await,
         }
     }
 }

@@ -16,10 +16,10 @@ use tokio::sync::oneshot;
 
 use read::Reader;
 pub(crate) use request::text;
-use request::{Characters, Request, refused};
+use request::{Characters, Request, error_reply};
 
 /// A future for one line of input, including its newline, or `None` at the end of input. Dropping it cancels the read.
-pub type Reading = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
+pub type ReadLineFuture = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
 /// A terminal, or anything else that can show output and provide input.
 pub trait Device: Send + Sync + 'static {
@@ -27,7 +27,7 @@ pub trait Device: Send + Sync + 'static {
     fn print(&self, text: &str);
 
     /// Prints the prompt and reads a line. The default implementation reports the end of input.
-    fn read_line(self: Arc<Self>, _prompt: String) -> Reading {
+    fn read_line(self: Arc<Self>, _prompt: String) -> ReadLineFuture {
         Box::pin(std::future::ready(None))
     }
 
@@ -52,11 +52,11 @@ const MAILBOX_LIMIT: usize = 32 << 20;
 
 /// A shared flag that selects whether input is returned as binaries or charlists.
 #[derive(Debug, Clone)]
-pub(crate) struct AsBinaries(Arc<AtomicBool>);
+pub(crate) struct BinaryMode(Arc<AtomicBool>);
 
-impl AsBinaries {
-    pub(crate) fn new() -> AsBinaries {
-        AsBinaries(Arc::new(AtomicBool::new(true)))
+impl BinaryMode {
+    pub(crate) fn new() -> BinaryMode {
+        BinaryMode(Arc::new(AtomicBool::new(true)))
     }
 
     pub(crate) fn set(&self, is_set: bool) {
@@ -72,7 +72,7 @@ impl AsBinaries {
 pub(crate) fn serve(
     node: &Node,
     device: Arc<dyn Device>,
-    as_binaries: AsBinaries,
+    as_binaries: BinaryMode,
     stopped: oneshot::Receiver<()>,
 ) -> Pid {
     let weak = node.weak();
@@ -142,13 +142,13 @@ impl Server {
         let device = &self.printer.device;
         Some(match Request::read(request) {
             Some(Request::Print { characters, is_latin1 }) => self.printer.print(from, characters, is_latin1).await,
-            Some(Request::Read { .. }) if !device.reads() => refused("enotsup"),
-            Some(Request::Read { what, prompt, is_latin1 }) => {
+            Some(Request::Read { .. }) if !device.reads() => error_reply("enotsup"),
+            Some(Request::Read { amount, prompt, is_latin1 }) => {
                 let Server { printer, reader } = self;
-                let reading = reader.read(from, what, prompt, is_latin1);
+                let reading = reader.read(from, amount, prompt, is_latin1);
                 return print_while_reading(me, printer, from, reading).await;
             }
-            Some(Request::Several(list)) => {
+            Some(Request::Batch(list)) => {
                 let mut last = Term::atom("ok");
                 for request in list {
                     last = Box::pin(self.handle(me, from, &request)).await?;
@@ -158,8 +158,8 @@ impl Server {
                 }
                 last
             }
-            Some(Request::Columns) => device.size().map_or(refused("enotsup"), |size| i64::from(size.0).into()),
-            Some(Request::Rows) => device.size().map_or(refused("enotsup"), |size| i64::from(size.1).into()),
+            Some(Request::Columns) => device.size().map_or(error_reply("enotsup"), |size| i64::from(size.0).into()),
+            Some(Request::Rows) => device.size().map_or(error_reply("enotsup"), |size| i64::from(size.1).into()),
             Some(Request::Options) => {
                 let binary = Term::from((atom("binary"), self.reader.as_binaries.get()));
                 Term::list([binary, (atom("encoding"), atom("unicode")).into()])
@@ -168,7 +168,7 @@ impl Server {
                 as_binaries.into_iter().for_each(|is_set| self.reader.as_binaries.set(is_set));
                 Term::atom("ok")
             }
-            None => refused("request"),
+            None => error_reply("request"),
         })
     }
 }
@@ -207,15 +207,15 @@ struct Printer {
 impl Printer {
     async fn print(&self, from: &Pid, characters: Characters, is_latin1: bool) -> Term {
         let characters = match characters {
-            Characters::Told(characters) => Some(characters),
-            Characters::Made { module, function, arguments } => {
+            Characters::Literal(characters) => Some(characters),
+            Characters::Computed { module, function, arguments } => {
                 // The formatting function runs on the client's node.
-                let Ok(node) = NodeName::from_atom(from.node()) else { return refused("put_chars") };
+                let Ok(node) = NodeName::from_atom(from.node()) else { return error_reply("put_chars") };
                 self.node.call(&node, (module, function), arguments).await.ok()
             }
         };
         let Some(text) = characters.and_then(|characters| text(&characters, is_latin1)) else {
-            return refused("put_chars");
+            return error_reply("put_chars");
         };
         self.device.print(&text);
         // Delay the reply to slow the client down, instead of buffering its output.

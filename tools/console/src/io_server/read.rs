@@ -7,29 +7,29 @@ use beamline_node::Node;
 use beamline_proto::NodeName;
 use beamline_term::{Pid, Term, atom};
 
-use super::request::{What, refused, text};
-use super::{AsBinaries, Device};
+use super::request::{ReadAmount, error_reply, text};
+use super::{BinaryMode, Device};
 
 pub(super) struct Reader {
     node: Node,
     device: Arc<dyn Device>,
     /// Input that no request has consumed yet.
     unread: String,
-    pub(super) as_binaries: AsBinaries,
+    pub(super) as_binaries: BinaryMode,
 }
 
 impl Reader {
-    pub(super) fn new(node: &Node, device: Arc<dyn Device>, as_binaries: AsBinaries) -> Reader {
+    pub(super) fn new(node: &Node, device: Arc<dyn Device>, as_binaries: BinaryMode) -> Reader {
         Reader { node: node.clone(), device, unread: String::new(), as_binaries }
     }
 
     /// Serves a read request. Dropping the future cancels it.
-    pub(super) async fn read(&mut self, from: &Pid, what: What, prompt: String, is_latin1: bool) -> Term {
-        let read = match what {
-            What::Line => self.line(&prompt).await,
-            What::Characters(count) => self.characters(&prompt, count).await,
-            What::Until { module, function, arguments } => {
-                let Ok(node) = NodeName::from_atom(from.node()) else { return refused("get_until") };
+    pub(super) async fn read(&mut self, from: &Pid, amount: ReadAmount, prompt: String, is_latin1: bool) -> Term {
+        let read = match amount {
+            ReadAmount::Line => self.line(&prompt).await,
+            ReadAmount::Characters(count) => self.characters(&prompt, count).await,
+            ReadAmount::Until { module, function, arguments } => {
+                let Ok(node) = NodeName::from_atom(from.node()) else { return error_reply("get_until") };
                 let mut continuation = Term::nil();
                 loop {
                     let line = self.line(&prompt).await;
@@ -38,7 +38,7 @@ impl Reader {
                     let list: Vec<Term> = [continuation, line].into_iter().chain(arguments.iter().cloned()).collect();
                     // The parsing function runs on the client's node.
                     let reply = self.node.call(&node, (module.clone(), function.clone()), list).await;
-                    let reply: Term = reply.unwrap_or_else(|_| refused("get_until"));
+                    let reply: Term = reply.unwrap_or_else(|_| error_reply("get_until"));
                     match reply.as_tuple() {
                         Some([done, result, rest]) if done.is_atom("done") => {
                             // The rest can also be the atom `eof`.
@@ -52,7 +52,7 @@ impl Reader {
                             };
                         }
                         Some([more, next]) if more.is_atom("more") && !is_end => continuation = next.clone(),
-                        _ => return refused("get_until"),
+                        _ => return error_reply("get_until"),
                     }
                 }
             }

@@ -9,12 +9,12 @@ pub(super) enum Request {
         is_latin1: bool,
     },
     Read {
-        what: What,
+        amount: ReadAmount,
         prompt: String,
         is_latin1: bool,
     },
     /// Requests to run in order, stopping at the first error.
-    Several(Vec<Term>),
+    Batch(Vec<Term>),
     Columns,
     Rows,
     Options,
@@ -25,9 +25,9 @@ pub(super) enum Request {
 
 /// The content of an output request.
 pub(super) enum Characters {
-    Told(Term),
+    Literal(Term),
     /// The result of calling a function on the client's node.
-    Made {
+    Computed {
         module: Atom,
         function: Atom,
         arguments: Vec<Term>,
@@ -35,7 +35,7 @@ pub(super) enum Characters {
 }
 
 /// The amount of input to read.
-pub(super) enum What {
+pub(super) enum ReadAmount {
     Line,
     Characters(usize),
     /// Lines are passed to a function on the client's node until it has enough, for example a complete term.
@@ -58,27 +58,27 @@ impl Request {
             // Legacy requests have no encoding.
             _ => (true, rest),
         };
-        let read_request = |what, prompt| {
+        let read_request = |amount, prompt| {
             let prompt = text(prompt, false).unwrap_or_default();
-            Some(Request::Read { what, prompt, is_latin1 })
+            Some(Request::Read { amount, prompt, is_latin1 })
         };
         match (tag.as_str(), arguments) {
             ("put_chars", [characters]) => {
-                Some(Request::Print { characters: Characters::Told(characters.clone()), is_latin1 })
+                Some(Request::Print { characters: Characters::Literal(characters.clone()), is_latin1 })
             }
             ("put_chars", [Term::Atom(module), Term::Atom(function), arguments]) => {
                 let (module, function, arguments) = (module.clone(), function.clone(), to_vec(arguments));
-                Some(Request::Print { characters: Characters::Made { module, function, arguments }, is_latin1 })
+                Some(Request::Print { characters: Characters::Computed { module, function, arguments }, is_latin1 })
             }
-            ("get_line", [prompt]) => read_request(What::Line, prompt),
+            ("get_line", [prompt]) => read_request(ReadAmount::Line, prompt),
             ("get_chars", [prompt, count]) => {
-                read_request(What::Characters(usize::try_from(count.as_u64()?).ok()?), prompt)
+                read_request(ReadAmount::Characters(usize::try_from(count.as_u64()?).ok()?), prompt)
             }
             ("get_until", [prompt, Term::Atom(module), Term::Atom(function), arguments]) => {
                 let (module, function, arguments) = (module.clone(), function.clone(), to_vec(arguments));
-                read_request(What::Until { module, function, arguments }, prompt)
+                read_request(ReadAmount::Until { module, function, arguments }, prompt)
             }
-            ("requests", [list]) => Some(Request::Several(to_vec(list))),
+            ("requests", [list]) => Some(Request::Batch(to_vec(list))),
             ("get_geometry", [dimension]) if dimension.is_atom("columns") => Some(Request::Columns),
             ("get_geometry", [dimension]) if dimension.is_atom("rows") => Some(Request::Rows),
             ("setopts", [options]) => {
@@ -99,7 +99,7 @@ fn to_vec(list: &Term) -> Vec<Term> {
     list.as_list().map(|list| list.to_vec()).unwrap_or_default()
 }
 
-pub(super) fn refused(reason: &'static str) -> Term {
+pub(super) fn error_reply(reason: &'static str) -> Term {
     (atom("error"), atom(reason)).into()
 }
 
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn legacy_requests_default_to_latin1() {
         let parse = |request: &Term| match Request::read(request) {
-            Some(Request::Read { what: What::Line, prompt, is_latin1 }) => Some((prompt, is_latin1)),
+            Some(Request::Read { amount: ReadAmount::Line, prompt, is_latin1 }) => Some((prompt, is_latin1)),
             _ => None,
         };
         assert_eq!(parse(&term!({:get_line, "who? "})), Some(("who? ".into(), true)));

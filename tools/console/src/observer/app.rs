@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use beamline_node::NodeName;
-use beamline_observe::trouble::Trouble;
+use beamline_observe::error::QueryError;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
-use super::place::{Place, Spot, Tab, View};
-use super::sheet::{Goes, Sheet};
+use super::page::{Location, Page, Tab, View};
+use super::sheet::{Sheet, Target};
 use super::table::{Filter, Table};
-use super::views::Wish;
+use super::views::LoadOptions;
 
 /// The refresh intervals, in ascending order.
 const INTERVALS: [Duration; 7] = [
@@ -24,7 +24,7 @@ const INTERVALS: [Duration; 7] = [
 
 /// The optional permissions of an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Powers {
+pub(crate) struct Permissions {
     pub(crate) reveal: bool,
     pub(crate) destructive: bool,
 }
@@ -32,9 +32,9 @@ pub(crate) struct Powers {
 /// A side effect for the event loop to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
-    Leave,
+    Quit,
     /// Reload the current page immediately.
-    Read,
+    Reload,
     Copy(String),
     Save,
     Kill {
@@ -45,11 +45,11 @@ pub(crate) enum Effect {
 
 /// The text being typed in the status line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Entry {
+pub(crate) enum Input {
     Filter(String),
     Command(String),
     /// The pid, retyped to confirm a kill.
-    Sure {
+    ConfirmKill {
         node: NodeName,
         pid: String,
         typed: String,
@@ -58,19 +58,19 @@ pub(crate) enum Entry {
 
 /// An entry in the navigation stack: a location and its table state.
 #[derive(Debug)]
-pub(crate) struct Visit {
-    pub(crate) spot: Spot,
+pub(crate) struct PageState {
+    pub(crate) location: Location,
     pub(crate) table: Table,
     /// The time of the last successful load.
-    pub(crate) read: Option<Instant>,
+    pub(crate) loaded_at: Option<Instant>,
     /// The latest error since then.
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) error: Option<QueryError>,
 }
 
-impl Visit {
-    fn new(spot: Spot) -> Visit {
-        let table = Table::new(spot.place.order());
-        Visit { spot, table, read: None, trouble: None }
+impl PageState {
+    fn new(location: Location) -> PageState {
+        let table = Table::new(location.page.order());
+        PageState { location, table, loaded_at: None, error: None }
     }
 }
 
@@ -78,63 +78,63 @@ impl Visit {
 #[derive(Debug)]
 pub(crate) struct App {
     /// The navigation stack, with the current page last. Never empty.
-    visits: Vec<Visit>,
-    pub(crate) entry: Option<Entry>,
+    stack: Vec<PageState>,
+    pub(crate) input: Option<Input>,
     pub(crate) is_paused: bool,
     pub(crate) interval: Duration,
     /// A status message about the last key press.
-    pub(crate) said: Option<String>,
+    pub(crate) status: Option<String>,
     /// The cluster members, for commands and completion.
     pub(crate) nodes: Vec<NodeName>,
-    powers: Powers,
+    permissions: Permissions,
 }
 
 impl App {
-    pub(crate) fn new(node: NodeName, view: View, powers: Powers, interval: Duration) -> App {
+    pub(crate) fn new(node: NodeName, view: View, permissions: Permissions, interval: Duration) -> App {
         App {
-            visits: vec![Visit::new(Spot { node, place: Place::View(view) })],
-            entry: None,
+            stack: vec![PageState::new(Location { node, page: Page::View(view) })],
+            input: None,
             is_paused: false,
             interval,
-            said: None,
+            status: None,
             nodes: Vec::new(),
-            powers,
+            permissions,
         }
     }
 
     /// Returns the current entry of the navigation stack.
-    pub(crate) fn visit(&self) -> &Visit {
-        let last = self.visits.len() - 1;
-        &self.visits[last]
+    pub(crate) fn current(&self) -> &PageState {
+        let last = self.stack.len() - 1;
+        &self.stack[last]
     }
 
-    pub(crate) fn visit_mut(&mut self) -> &mut Visit {
-        let last = self.visits.len() - 1;
-        &mut self.visits[last]
+    pub(crate) fn current_mut(&mut self) -> &mut PageState {
+        let last = self.stack.len() - 1;
+        &mut self.stack[last]
     }
 
     fn table(&mut self) -> &mut Table {
-        &mut self.visit_mut().table
+        &mut self.current_mut().table
     }
 
     /// Returns the options for loading the current page.
-    pub(crate) fn wish(&self) -> Wish {
-        let table = &self.visit().table;
-        Wish { order: table.order, search: table.filter.plain().to_owned(), reveal: self.powers.reveal }
+    pub(crate) fn options(&self) -> LoadOptions {
+        let table = &self.current().table;
+        LoadOptions { order: table.order, search: table.filter.plain().to_owned(), reveal: self.permissions.reveal }
     }
 
     /// Applies a load result, unless the user has navigated elsewhere.
-    pub(crate) fn update(&mut self, spot: &Spot, result: Result<Sheet, Trouble>, now: Instant) {
-        let visit = self.visit_mut();
-        if visit.spot != *spot {
+    pub(crate) fn update(&mut self, location: &Location, result: Result<Sheet, QueryError>, now: Instant) {
+        let current = self.current_mut();
+        if current.location != *location {
             return;
         }
         match result {
             Ok(sheet) => {
-                visit.table.update(sheet, now);
-                (visit.read, visit.trouble) = (Some(now), None);
+                current.table.update(sheet, now);
+                (current.loaded_at, current.error) = (Some(now), None);
             }
-            Err(trouble) => visit.trouble = Some(trouble),
+            Err(error) => current.error = Some(error),
         }
     }
 
@@ -143,12 +143,12 @@ impl App {
         if key.kind == KeyEventKind::Release {
             return None;
         }
-        self.said = None;
+        self.status = None;
         let control = key.modifiers.contains(KeyModifiers::CONTROL);
-        match (key.code, self.entry.take()) {
-            (KeyCode::Char('c'), _) if control => Some(Effect::Leave),
-            (_, Some(entry)) => self.edit_input(entry, key.code),
-            (KeyCode::Char('r'), _) if control => Some(Effect::Read),
+        match (key.code, self.input.take()) {
+            (KeyCode::Char('c'), _) if control => Some(Effect::Quit),
+            (_, Some(input)) => self.edit_input(input, key.code),
+            (KeyCode::Char('r'), _) if control => Some(Effect::Reload),
             (KeyCode::Char('s'), _) if control => Some(Effect::Save),
             (code, None) => self.handle_key(code, key.modifiers.contains(KeyModifiers::SHIFT), now),
         }
@@ -168,11 +168,11 @@ impl App {
             KeyCode::Home | KeyCode::Char('g') => step(isize::MIN),
             KeyCode::End | KeyCode::Char('G') => step(isize::MAX),
             KeyCode::Char(digit @ '1'..='9') => self.show(View::ALL[digit as usize - '1' as usize]),
-            KeyCode::Right if is_shifted => self.order(|table| table.order_beside(1)),
-            KeyCode::Left if is_shifted => self.order(|table| table.order_beside(-1)),
-            KeyCode::Char('s') => self.order(|table| table.order_beside(1)),
-            KeyCode::Char('S') => self.order(|table| table.order_beside(-1)),
-            KeyCode::Char('R') => self.order(Table::turn_round),
+            KeyCode::Right if is_shifted => self.order(|table| table.order_by_adjacent(1)),
+            KeyCode::Left if is_shifted => self.order(|table| table.order_by_adjacent(-1)),
+            KeyCode::Char('s') => self.order(|table| table.order_by_adjacent(1)),
+            KeyCode::Char('S') => self.order(|table| table.order_by_adjacent(-1)),
+            KeyCode::Char('R') => self.order(Table::reverse_order),
             KeyCode::Char('m') => self.order_by("memory"),
             KeyCode::Char('r') => self.order_by("reductions"),
             KeyCode::Char('M') => self.order_by("queue"),
@@ -180,48 +180,48 @@ impl App {
             KeyCode::BackTab => self.cycle(-1),
             KeyCode::Enter | KeyCode::Right | KeyCode::Char('l') => self.open_selected(),
             KeyCode::Esc | KeyCode::Left | KeyCode::Backspace | KeyCode::Char('h') => self.back(),
-            KeyCode::Char('/') => self.begin_input(Entry::Filter(String::new())),
-            KeyCode::Char(':') => self.begin_input(Entry::Command(String::new())),
-            KeyCode::Char(begin @ ('<' | '>')) => self.begin_input(Entry::Command(begin.to_string())),
-            KeyCode::Char('?') => self.open(Place::Help),
-            KeyCode::Char('n') => self.open(Place::Choice),
+            KeyCode::Char('/') => self.begin_input(Input::Filter(String::new())),
+            KeyCode::Char(':') => self.begin_input(Input::Command(String::new())),
+            KeyCode::Char(begin @ ('<' | '>')) => self.begin_input(Input::Command(begin.to_string())),
+            KeyCode::Char('?') => self.open(Page::Help),
+            KeyCode::Char('n') => self.open(Page::NodePicker),
             KeyCode::Char(' ') => {
                 self.is_paused = !self.is_paused;
-                (!self.is_paused).then_some(Effect::Read)
+                (!self.is_paused).then_some(Effect::Reload)
             }
             KeyCode::Char('+') => self.change_interval(false),
             KeyCode::Char('-') => self.change_interval(true),
-            KeyCode::Char('y') => Some(Effect::Copy(self.marked()?)),
+            KeyCode::Char('y') => Some(Effect::Copy(self.selected()?)),
             KeyCode::Char('K') => self.confirm_kill(),
-            KeyCode::Char('q') => Some(Effect::Leave),
+            KeyCode::Char('q') => Some(Effect::Quit),
             _ => None,
         }
     }
 
-    fn begin_input(&mut self, entry: Entry) -> Option<Effect> {
-        self.entry = Some(entry);
+    fn begin_input(&mut self, input: Input) -> Option<Effect> {
+        self.input = Some(input);
         None
     }
 
     /// Switches to another view of the same node, and clears the navigation stack.
     fn show(&mut self, view: View) -> Option<Effect> {
-        let node = self.visit().spot.node.clone();
-        self.visits = vec![Visit::new(Spot { node, place: Place::View(view) })];
-        Some(Effect::Read)
+        let node = self.current().location.node.clone();
+        self.stack = vec![PageState::new(Location { node, page: Page::View(view) })];
+        Some(Effect::Reload)
     }
 
     /// Moves to the next or previous view, or to another tab of a process.
     fn cycle(&mut self, by: isize) -> Option<Effect> {
         let neighbour = |index: usize, count: usize| (index + count).saturating_add_signed(by) % count;
-        match self.visit().spot.place.clone() {
-            Place::Process { pid, tab } => {
+        match self.current().location.page.clone() {
+            Page::Process { pid, tab } => {
                 let index = Tab::ALL.iter().position(|other| *other == tab).unwrap_or_default();
                 let tab = Tab::ALL[neighbour(index, Tab::ALL.len())];
-                let node = self.visit().spot.node.clone();
-                *self.visit_mut() = Visit::new(Spot { node, place: Place::Process { pid, tab } });
-                Some(Effect::Read)
+                let node = self.current().location.node.clone();
+                *self.current_mut() = PageState::new(Location { node, page: Page::Process { pid, tab } });
+                Some(Effect::Reload)
             }
-            Place::View(view) => {
+            Page::View(view) => {
                 let index = View::ALL.iter().position(|other| *other == view).unwrap_or_default();
                 self.show(View::ALL[neighbour(index, View::ALL.len())])
             }
@@ -230,56 +230,56 @@ impl App {
     }
 
     fn open_selected(&mut self) -> Option<Effect> {
-        let goes = self.visit().table.marked_row()?.goes.clone()?;
-        if self.visit().spot.place == Place::Choice {
-            let Goes::Node(node) = goes else { return None };
+        let target = self.current().table.selected_row()?.target.clone()?;
+        if self.current().location.page == Page::NodePicker {
+            let Target::Node(node) = target else { return None };
             return self.switch_node(node);
         }
-        let current = self.visit().spot.node.clone();
-        let spot = match goes {
-            Goes::Node(node) => Spot { node, place: Place::View(View::Processes) },
-            Goes::Application(name) => Spot { node: current, place: Place::Application(name) },
-            Goes::Process { node, pid } => Spot { node, place: Place::Process { pid, tab: Tab::Info } },
+        let current = self.current().location.node.clone();
+        let location = match target {
+            Target::Node(node) => Location { node, page: Page::View(View::Processes) },
+            Target::Application(name) => Location { node: current, page: Page::Application(name) },
+            Target::Process { node, pid } => Location { node, page: Page::Process { pid, tab: Tab::Info } },
         };
-        self.visits.push(Visit::new(spot));
-        Some(Effect::Read)
+        self.stack.push(PageState::new(location));
+        Some(Effect::Reload)
     }
 
     fn back(&mut self) -> Option<Effect> {
-        if self.visits.len() > 1 {
-            self.visits.pop();
-            return Some(Effect::Read);
+        if self.stack.len() > 1 {
+            self.stack.pop();
+            return Some(Effect::Reload);
         }
         // At the bottom of the stack, going back clears the filter.
         let table = self.table();
         table.filter = Filter::default();
         table.arrange();
-        Some(Effect::Read)
+        Some(Effect::Reload)
     }
 
-    fn open(&mut self, place: Place) -> Option<Effect> {
-        if self.visit().spot.place == place {
+    fn open(&mut self, page: Page) -> Option<Effect> {
+        if self.current().location.page == page {
             return None;
         }
-        let node = self.visit().spot.node.clone();
-        self.visits.push(Visit::new(Spot { node, place }));
-        Some(Effect::Read)
+        let node = self.current().location.node.clone();
+        self.stack.push(PageState::new(Location { node, page }));
+        Some(Effect::Reload)
     }
 
     /// Shows the same view for another node. From a cluster-wide view, shows that node's processes.
     fn switch_node(&mut self, node: NodeName) -> Option<Effect> {
-        self.visits.retain(|visit| !matches!(visit.spot.place, Place::Choice | Place::Help));
-        let view = match self.visits.last().map(|visit| &visit.spot.place) {
-            Some(Place::View(view)) if view.is_of_node() => *view,
+        self.stack.retain(|current| !matches!(current.location.page, Page::NodePicker | Page::Help));
+        let view = match self.stack.last().map(|current| &current.location.page) {
+            Some(Page::View(view)) if view.is_per_node() => *view,
             _ => View::Processes,
         };
-        self.visits = vec![Visit::new(Spot { node, place: Place::View(view) })];
-        Some(Effect::Read)
+        self.stack = vec![PageState::new(Location { node, page: Page::View(view) })];
+        Some(Effect::Reload)
     }
 
     fn order(&mut self, change: impl FnOnce(&mut Table)) -> Option<Effect> {
         change(self.table());
-        Some(Effect::Read)
+        Some(Effect::Reload)
     }
 
     fn order_by(&mut self, key: &str) -> Option<Effect> {
@@ -297,13 +297,13 @@ impl App {
     }
 
     /// Returns the pid or name of the selected row.
-    fn marked(&self) -> Option<String> {
-        let visit = self.visit();
-        match (&visit.spot.place, visit.table.marked_row()) {
-            (Place::Process { pid, tab: Tab::Info }, _) => Some(pid.clone()),
-            (_, Some(row)) => Some(match &row.goes {
-                Some(Goes::Process { pid, .. }) => pid.clone(),
-                Some(Goes::Node(node)) => node.to_string(),
+    fn selected(&self) -> Option<String> {
+        let current = self.current();
+        match (&current.location.page, current.table.selected_row()) {
+            (Page::Process { pid, tab: Tab::Info }, _) => Some(pid.clone()),
+            (_, Some(row)) => Some(match &row.target {
+                Some(Target::Process { pid, .. }) => pid.clone(),
+                Some(Target::Node(node)) => node.to_string(),
                 _ => row.cells.first()?.text.trim().to_owned(),
             }),
             _ => None,
@@ -311,27 +311,27 @@ impl App {
     }
 
     fn confirm_kill(&mut self) -> Option<Effect> {
-        let marked = self.visit().table.marked_row().and_then(|row| row.goes.clone());
-        let target = match (&self.visit().spot, marked) {
-            (Spot { node, place: Place::Process { pid, .. } }, _) => Some((node.clone(), pid.clone())),
-            (_, Some(Goes::Process { node, pid })) => Some((node, pid)),
+        let selected = self.current().table.selected_row().and_then(|row| row.target.clone());
+        let target = match (&self.current().location, selected) {
+            (Location { node, page: Page::Process { pid, .. } }, _) => Some((node.clone(), pid.clone())),
+            (_, Some(Target::Process { node, pid })) => Some((node, pid)),
             _ => None,
         };
         let Some((node, pid)) = target else {
-            self.said = Some("no process is selected".to_owned());
+            self.status = Some("no process is selected".to_owned());
             return None;
         };
-        if !self.powers.destructive {
-            self.said = Some("this observer is read-only; restart it with --allow-destructive to kill".to_owned());
+        if !self.permissions.destructive {
+            self.status = Some("this observer is read-only; restart it with --allow-destructive to kill".to_owned());
             return None;
         }
-        self.begin_input(Entry::Sure { node, pid, typed: String::new() })
+        self.begin_input(Input::ConfirmKill { node, pid, typed: String::new() })
     }
 
     /// Applies a key to the input line. Input mode ends unless the input is stored again.
-    fn edit_input(&mut self, mut entry: Entry, code: KeyCode) -> Option<Effect> {
-        let text = match &mut entry {
-            Entry::Filter(text) | Entry::Command(text) | Entry::Sure { typed: text, .. } => text,
+    fn edit_input(&mut self, mut input: Input, code: KeyCode) -> Option<Effect> {
+        let text = match &mut input {
+            Input::Filter(text) | Input::Command(text) | Input::ConfirmKill { typed: text, .. } => text,
         };
         match code {
             KeyCode::Char(character) => text.push(character),
@@ -340,24 +340,24 @@ impl App {
                 text.pop();
             }
             KeyCode::Tab => {
-                if let Entry::Command(text) = &mut entry {
+                if let Input::Command(text) = &mut input {
                     self.complete(text);
                 }
             }
-            KeyCode::Enter => return self.submit(entry),
+            KeyCode::Enter => return self.submit(input),
             KeyCode::Esc => {
-                if matches!(entry, Entry::Filter(_)) {
+                if matches!(input, Input::Filter(_)) {
                     self.filter("");
                 }
                 return None;
             }
             _ => {}
         }
-        if let Entry::Filter(text) = &entry {
+        if let Input::Filter(text) = &input {
             let text = text.clone();
             self.filter(&text);
         }
-        self.begin_input(entry)
+        self.begin_input(input)
     }
 
     fn filter(&mut self, text: &str) {
@@ -366,14 +366,14 @@ impl App {
         table.arrange();
     }
 
-    fn submit(&mut self, entry: Entry) -> Option<Effect> {
-        match entry {
+    fn submit(&mut self, input: Input) -> Option<Effect> {
+        match input {
             // The node may have matching rows that were not loaded.
-            Entry::Filter(_) => Some(Effect::Read),
-            Entry::Command(text) => self.command(text.trim()),
-            Entry::Sure { node, pid, typed } if typed == pid => Some(Effect::Kill { node, pid }),
-            Entry::Sure { pid, .. } => {
-                self.said = Some(format!("{pid} was not killed: the pid you typed does not match"));
+            Input::Filter(_) => Some(Effect::Reload),
+            Input::Command(text) => self.command(text.trim()),
+            Input::ConfirmKill { node, pid, typed } if typed == pid => Some(Effect::Kill { node, pid }),
+            Input::ConfirmKill { pid, .. } => {
+                self.status = Some(format!("{pid} was not killed: the pid you typed does not match"));
                 None
             }
         }
@@ -397,18 +397,18 @@ impl App {
     fn command(&mut self, text: &str) -> Option<Effect> {
         let node = self.nodes.iter().find(|node| node.as_str() == text || node.alive() == text).cloned();
         if let Some(pid) = pid(text) {
-            let node = self.visit().spot.node.clone();
-            self.visits.push(Visit::new(Spot { node, place: Place::Process { pid, tab: Tab::Info } }));
-            return Some(Effect::Read);
+            let node = self.current().location.node.clone();
+            self.stack.push(PageState::new(Location { node, page: Page::Process { pid, tab: Tab::Info } }));
+            return Some(Effect::Reload);
         }
         match (text, node, View::find(text)) {
             ("", ..) => None,
-            ("q" | "quit", ..) => Some(Effect::Leave),
-            ("help", ..) => self.open(Place::Help),
+            ("q" | "quit", ..) => Some(Effect::Quit),
+            ("help", ..) => self.open(Page::Help),
             (_, Some(node), _) => self.switch_node(node),
             (_, None, Some(view)) => self.show(view),
             _ => {
-                self.said = Some(format!("unknown view, node or pid: {text}"));
+                self.status = Some(format!("unknown view, node or pid: {text}"));
                 None
             }
         }

@@ -11,8 +11,8 @@ use ratatui::symbols::bar;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, Sparkline, SparklineBar, Wrap};
 
-use super::app::{App, Entry, Visit};
-use super::place::{Place, Tab, View};
+use super::app::{App, Input, PageState};
+use super::page::{Page, Tab, View};
 use super::sheet::{Chart, Column, Order, Row, Tone};
 use super::widths::{GAP, fit, widths};
 
@@ -33,11 +33,11 @@ const ASCII_BARS: bar::Set<'static> = bar::Set {
 
 /// Display options. Colours come from the terminal's 16-colour palette, so that they suit its background.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Look {
+pub(crate) struct Theme {
     pub(crate) ascii: bool,
 }
 
-impl Look {
+impl Theme {
     fn ellipsis(self) -> &'static str {
         if self.ascii { ">" } else { "…" }
     }
@@ -63,7 +63,7 @@ fn style(tone: Tone) -> Style {
 }
 
 /// Draws the whole screen.
-pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, look: Look, now: Instant) {
+pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, theme: Theme, now: Instant) {
     let notes = notes(app);
     // Notes wrap onto at most three lines.
     let width = usize::from(frame.area().width.max(1));
@@ -73,11 +73,11 @@ pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, look: Look, now: Instan
     let areas = Layout::vertical(parts).split(frame.area());
     frame.render_widget(tab_bar(app, width), areas[0]);
     frame.render_widget(heading(app), areas[1]);
-    let visit = app.visit();
-    if visit.table.sheet.charts.is_empty() {
-        rows(frame, app.visit_mut(), areas[2], look, now);
+    let current = app.current();
+    if current.table.sheet.charts.is_empty() {
+        rows(frame, app.current_mut(), areas[2], theme, now);
     } else {
-        charts(frame, &visit.table.sheet.charts, areas[2], look);
+        charts(frame, &current.table.sheet.charts, areas[2], theme);
     }
     let notes: Vec<Line<'_>> = notes.into_iter().map(Line::from).collect();
     frame.render_widget(Paragraph::new(notes).style(style(Tone::Warning)).wrap(Wrap { trim: true }), areas[3]);
@@ -95,21 +95,21 @@ fn tab_bar(app: &App, width: usize) -> Line<'static> {
     let mut add = |text: String, is_active: bool| {
         line.push_span(Span::styled(format!(" {text} "), if is_active { active } else { Style::new() }));
     };
-    if let Place::Process { tab, .. } = &app.visit().spot.place {
+    if let Page::Process { tab, .. } = &app.current().location.page {
         Tab::ALL.iter().for_each(|other| add(other.title().to_owned(), other == tab));
         return line;
     }
     let full_width: usize = View::ALL.iter().map(|view| view.name().len() + 4).sum();
     for (index, view) in View::ALL.into_iter().enumerate() {
         let name = if full_width <= width { view.name() } else { view.short_name() };
-        add(format!("{} {name}", index + 1), app.visit().spot.place == Place::View(view));
+        add(format!("{} {name}", index + 1), app.current().location.page == Page::View(view));
     }
     line
 }
 
 fn heading(app: &App) -> Line<'static> {
-    let Visit { spot, table, .. } = app.visit();
-    let title = Span::styled(spot.place.title(&spot.node), Style::new().add_modifier(Modifier::BOLD));
+    let PageState { location, table, .. } = app.current();
+    let title = Span::styled(location.page.title(&location.node), Style::new().add_modifier(Modifier::BOLD));
     let summary = match table.sheet.summary.as_str() {
         "" => String::new(),
         summary => format!("   {summary}"),
@@ -119,61 +119,61 @@ fn heading(app: &App) -> Line<'static> {
 
 /// Returns the last load error and any notes about missing data.
 fn notes(app: &App) -> Vec<String> {
-    let Visit { table, trouble, .. } = app.visit();
-    let trouble = trouble.iter().flat_map(|trouble| {
-        let advice = trouble.advice().map(|advice| format!("Try: {advice}"));
-        [Some(trouble.to_string()), advice].into_iter().flatten()
+    let PageState { table, error, .. } = app.current();
+    let error = error.iter().flat_map(|error| {
+        let advice = error.advice().map(|advice| format!("Try: {advice}"));
+        [Some(error.to_string()), advice].into_iter().flatten()
     });
-    trouble.chain(table.sheet.notes.iter().cloned()).collect()
+    error.chain(table.sheet.notes.iter().cloned()).collect()
 }
 
 /// Draws the visible part of the table, scrolled to include the selected row.
-fn rows(frame: &mut Frame<'_>, visit: &mut Visit, area: Rect, look: Look, now: Instant) {
+fn rows(frame: &mut Frame<'_>, current: &mut PageState, area: Rect, theme: Theme, now: Instant) {
     if area.is_empty() {
         return;
     }
     let height = usize::from(area.height - 1);
-    let (table, width) = (&mut visit.table, usize::from(area.width));
-    let marked = table.marked();
-    table.offset = table.offset.clamp((marked + 1).saturating_sub(height.max(1)), marked);
+    let (table, width) = (&mut current.table, usize::from(area.width));
+    let selected = table.selected();
+    table.offset = table.offset.clamp((selected + 1).saturating_sub(height.max(1)), selected);
     // Measure all rows, so that the columns do not shift while scrolling.
     let rows: Vec<&Row> = table.rows().collect();
     let columns = table.sheet.columns;
     let widths = widths(columns, &rows, table.order, width);
     let shown = rows.into_iter().skip(table.offset).take(height);
     let buffer = frame.buffer_mut();
-    buffer.set_line(area.x, area.y, &header_row(columns, &widths, table.order, look), area.width);
+    buffer.set_line(area.x, area.y, &header_row(columns, &widths, table.order, theme), area.width);
     // Stale data is dimmed.
-    let is_stale = visit.trouble.is_some() && visit.read.is_some_and(|read| read < now);
+    let is_stale = current.error.is_some() && current.loaded_at.is_some_and(|loaded_at| loaded_at < now);
     for (index, row) in shown.enumerate() {
         let y = area.y + 1 + index as u16;
         let mut line = Line::default();
         for ((column, width), cell) in columns.iter().zip(&widths).zip(&row.cells) {
             if *width > 0 {
-                let text = fit(&cell.text, *width, column.is_number, look.ellipsis());
+                let text = fit(&cell.text, *width, column.is_number, theme.ellipsis());
                 line.push_span(Span::styled(text, if is_stale { style(Tone::Quiet) } else { style(cell.tone) }));
                 line.push_span(" ".repeat(GAP));
             }
         }
         buffer.set_line(area.x, y, &line, area.width);
-        if table.offset + index == marked {
+        if table.offset + index == selected {
             buffer.set_style(Rect { y, height: 1, ..area }, Style::new().add_modifier(Modifier::REVERSED));
         }
     }
 }
 
-fn header_row(columns: &[Column], widths: &[usize], order: Option<Order>, look: Look) -> Line<'static> {
+fn header_row(columns: &[Column], widths: &[usize], order: Option<Order>, theme: Theme) -> Line<'static> {
     let mut text = String::new();
     for (index, (column, width)) in columns.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0) {
-        let sort_marker = order.filter(|order| order.column == index).map_or("", |order| look.sort_marker(order));
-        text.push_str(&fit(&format!("{}{sort_marker}", column.title), *width, column.is_number, look.ellipsis()));
+        let sort_marker = order.filter(|order| order.column == index).map_or("", |order| theme.sort_marker(order));
+        text.push_str(&fit(&format!("{}{sort_marker}", column.title), *width, column.is_number, theme.ellipsis()));
         text.push_str(&" ".repeat(GAP));
     }
     Line::styled(text, Style::new().add_modifier(Modifier::BOLD | Modifier::UNDERLINED))
 }
 
 /// Draws the charts two per row, with the newest sample on the right.
-fn charts(frame: &mut Frame<'_>, charts: &[Chart], area: Rect, look: Look) {
+fn charts(frame: &mut Frame<'_>, charts: &[Chart], area: Rect, theme: Theme) {
     let lines = charts.len().div_ceil(2).min(usize::from(area.height / MIN_CHART_HEIGHT)).max(1);
     let heights = Layout::vertical(vec![Constraint::Fill(1); lines]).split(area);
     for (index, chart) in charts.iter().enumerate().take(lines * 2) {
@@ -188,7 +188,7 @@ fn charts(frame: &mut Frame<'_>, charts: &[Chart], area: Rect, look: Look) {
         const STEPS: f32 = 1000.0;
         let values =
             points.iter().map(|value| SparklineBar::from((!value.is_nan()).then(|| (value / top * STEPS) as u64)));
-        let set = if look.ascii { ASCII_BARS } else { bar::NINE_LEVELS };
+        let set = if theme.ascii { ASCII_BARS } else { bar::NINE_LEVELS };
         let sparkline = Sparkline::default().data(values).max(STEPS as u64).bar_set(set);
         frame.render_widget(sparkline.style(Style::new().fg(Color::Cyan)), bars);
     }
@@ -196,22 +196,22 @@ fn charts(frame: &mut Frame<'_>, charts: &[Chart], area: Rect, look: Look) {
 
 /// Returns the current input, a status message, or the age of the data.
 fn status_line(app: &App, now: Instant) -> Line<'static> {
-    match &app.entry {
-        Some(Entry::Filter(text)) => return Line::from(format!("/{text}_")),
-        Some(Entry::Command(text)) => return Line::from(format!(":{text}_")),
-        Some(Entry::Sure { node, pid, typed }) => {
+    match &app.input {
+        Some(Input::Filter(text)) => return Line::from(format!("/{text}_")),
+        Some(Input::Command(text)) => return Line::from(format!(":{text}_")),
+        Some(Input::ConfirmKill { node, pid, typed }) => {
             // The input comes early in the line, so that it is visible on a narrow screen.
             let text = format!("Type {pid} to kill it: {typed}_   (on {node}; linked processes may exit too)");
             return Line::styled(text, style(Tone::Bad));
         }
         None => {}
     }
-    if let Some(said) = &app.said {
-        return Line::styled(said.clone(), style(Tone::Warning));
+    if let Some(status) = &app.status {
+        return Line::styled(status.clone(), style(Tone::Warning));
     }
-    let Visit { table, read, trouble, .. } = app.visit();
-    let age = read.map(|read| now.duration_since(read));
-    let state = match (age, trouble) {
+    let PageState { table, loaded_at, error, .. } = app.current();
+    let age = loaded_at.map(|loaded_at| now.duration_since(loaded_at));
+    let state = match (age, error) {
         (Some(age), Some(_)) => format!("from {} ago", unit::duration(age)),
         (None, Some(_)) => "no reply".to_owned(),
         (None, None) => "loading".to_owned(),

@@ -7,7 +7,7 @@
 mod app;
 mod draw;
 mod help;
-mod place;
+mod page;
 mod print;
 mod sheet;
 mod table;
@@ -20,23 +20,23 @@ use std::pin::Pin;
 use std::time::{Duration, Instant, SystemTime};
 
 use beamline_node::{Node, NodeName};
+use beamline_observe::error::QueryError;
 use beamline_observe::process::parse;
-use beamline_observe::trouble::Trouble;
-use beamline_observe::{Sources, Subject};
+use beamline_observe::{ObservedNode, Sampler};
 use futures_util::StreamExt;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::clipboard::CopyToClipboard;
 use ratatui::crossterm::event::{Event, EventStream};
 use ratatui::crossterm::execute;
 
-use app::{App, Effect, Powers};
-use draw::{Look, draw};
-use place::{Place, Spot};
+use app::{App, Effect, Permissions};
+use draw::{Theme, draw};
+use page::{Location, Page};
 use sheet::Sheet;
 use table::Table;
 
-pub use place::View;
-pub use print::Form;
+pub use page::View;
+pub use print::ViewFormat;
 
 /// The pause after a query is at least this multiple of its duration.
 const PAUSE_FACTOR: u32 = 4;
@@ -57,12 +57,12 @@ const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 /// # }
 /// ```
 pub struct Observer {
-    sources: Sources,
+    sampler: Sampler,
     node: NodeName,
     view: View,
-    powers: Powers,
+    permissions: Permissions,
     interval: Duration,
-    look: Look,
+    theme: Theme,
 }
 
 /// An error that prevents the observer from running.
@@ -83,12 +83,12 @@ impl Observer {
     pub fn new(node: &Node, targets: Vec<NodeName>) -> Observer {
         let first = targets.first().unwrap_or(node.name()).clone();
         Observer {
-            sources: Sources::new(node, targets, None),
+            sampler: Sampler::new(node, targets, None),
             node: first,
             view: View::default(),
-            powers: Powers::default(),
+            permissions: Permissions::default(),
             interval: Duration::from_secs(2),
-            look: Look { ascii: false },
+            theme: Theme { ascii: false },
         }
     }
 
@@ -105,37 +105,37 @@ impl Observer {
 
     /// Allows viewing the messages, dictionary and state of a process, which may contain secrets.
     pub fn reveal(mut self) -> Observer {
-        self.powers.reveal = true;
+        self.permissions.reveal = true;
         self
     }
 
     /// Allows killing processes on BEAM nodes. The user must confirm each kill by typing the pid.
     pub fn allow_destructive(mut self) -> Observer {
-        self.powers.destructive = true;
+        self.permissions.destructive = true;
         self
     }
 
     /// Draws with ASCII characters only.
     pub fn ascii(self) -> Observer {
-        Observer { look: Look { ascii: true }, ..self }
+        Observer { theme: Theme { ascii: true }, ..self }
     }
 
     /// Loads the view once and returns it as text. Cluster-wide views wait until every node has been polled.
-    pub async fn once(&self, format: Form) -> Result<String, Trouble> {
+    pub async fn once(&self, format: ViewFormat) -> Result<String, QueryError> {
         if matches!(self.view, View::Nodes | View::Events | View::Checks) {
-            self.sources.settled().await;
+            self.sampler.settled().await;
         }
         let app = self.app();
-        let spot = app.visit().spot.clone();
-        let mut sheet = views::load(&self.sources, &spot, &app.wish()).await?;
+        let location = app.current().location.clone();
+        let mut sheet = views::load(&self.sampler, &location, &app.options()).await?;
         if self.view == View::Processes {
             // Reduction rates need a second listing, so wait for the cached one to expire.
             tokio::time::sleep(CACHE_TTL + sheet.took.unwrap_or_default() * (PAUSE_FACTOR + 1)).await;
-            sheet = views::load(&self.sources, &spot, &app.wish()).await?;
+            sheet = views::load(&self.sampler, &location, &app.options()).await?;
         }
-        let mut table = Table::new(spot.place.order());
+        let mut table = Table::new(location.page.order());
         table.update(sheet, Instant::now());
-        Ok(print::print(&spot, &table.sheet, table.rows(), format))
+        Ok(print::print(&location, &table.sheet, table.rows(), format))
     }
 
     /// Takes over the terminal until the user quits. The terminal is always restored, even if the future is dropped.
@@ -148,7 +148,7 @@ impl Observer {
     }
 
     fn app(&self) -> App {
-        App::new(self.node.clone(), self.view, self.powers, self.interval)
+        App::new(self.node.clone(), self.view, self.permissions, self.interval)
     }
 
     async fn event_loop(&self, terminal: &mut DefaultTerminal) -> Result<(), ObserverError> {
@@ -158,10 +158,10 @@ impl Observer {
         let mut killing: Option<Task<String>> = None;
         let mut due = Instant::now();
         loop {
-            app.nodes = self.sources.names();
-            terminal.draw(|frame| draw(frame, &mut app, self.look, Instant::now()))?;
+            app.nodes = self.sampler.names();
+            terminal.draw(|frame| draw(frame, &mut app, self.theme, Instant::now()))?;
             let is_cluster_view =
-                matches!(app.visit().spot.place, Place::View(View::Nodes | View::Events | View::Checks));
+                matches!(app.current().location.page, Page::View(View::Nodes | View::Events | View::Checks));
             let effect = tokio::select! {
                 event = keys.next() => match event {
                     Some(Ok(Event::Key(key))) => app.press(key, Instant::now()),
@@ -169,54 +169,54 @@ impl Observer {
                     Some(Err(error)) => return Err(error.into()),
                     None => return Ok(()),
                 },
-                (spot, result) = wait(&mut loading) => {
+                (location, result) = wait(&mut loading) => {
                     let took = result.as_ref().ok().and_then(|sheet| sheet.took).unwrap_or_default();
                     due = Instant::now() + app.interval.max(took * PAUSE_FACTOR);
-                    app.update(&spot, result, Instant::now());
+                    app.update(&location, result, Instant::now());
                     None
                 }
-                said = wait(&mut killing) => {
-                    app.said = Some(said);
-                    Some(Effect::Read)
+                status = wait(&mut killing) => {
+                    app.status = Some(status);
+                    Some(Effect::Reload)
                 }
-                () = self.sources.changed(), if is_cluster_view && loading.is_none() && !app.is_paused => Some(Effect::Read),
-                () = tokio::time::sleep_until(due.into()), if loading.is_none() && !app.is_paused => Some(Effect::Read),
+                () = self.sampler.changed(), if is_cluster_view && loading.is_none() && !app.is_paused => Some(Effect::Reload),
+                () = tokio::time::sleep_until(due.into()), if loading.is_none() && !app.is_paused => Some(Effect::Reload),
                 () = tokio::time::sleep(REDRAW_INTERVAL) => None,
             };
             match effect {
-                Some(Effect::Leave) => return Ok(()),
+                Some(Effect::Quit) => return Ok(()),
                 // This cancels any load in progress.
-                Some(Effect::Read) => loading = Some(self.load(&app)),
+                Some(Effect::Reload) => loading = Some(self.load(&app)),
                 Some(Effect::Copy(text)) => {
                     execute!(io::stdout(), CopyToClipboard::to_clipboard_from(&text))?;
-                    app.said = Some(format!("copied {text}"));
+                    app.status = Some(format!("copied {text}"));
                 }
-                Some(Effect::Save) => app.said = Some(save(&app)),
+                Some(Effect::Save) => app.status = Some(save(&app)),
                 Some(Effect::Kill { node, pid }) => killing = Some(self.kill(node, pid)),
                 None => {}
             }
         }
     }
 
-    fn load(&self, app: &App) -> Task<(Spot, Result<Sheet, Trouble>)> {
-        let (sources, spot, wish) = (self.sources.clone(), app.visit().spot.clone(), app.wish());
+    fn load(&self, app: &App) -> Task<(Location, Result<Sheet, QueryError>)> {
+        let (sampler, location, options) = (self.sampler.clone(), app.current().location.clone(), app.options());
         Box::pin(async move {
-            let result = views::load(&sources, &spot, &wish).await;
-            (spot, result)
+            let result = views::load(&sampler, &location, &options).await;
+            (location, result)
         })
     }
 
     fn kill(&self, node: NodeName, pid: String) -> Task<String> {
-        let sources = self.sources.clone();
+        let sampler = self.sampler.clone();
         Box::pin(async move {
             let killed = async {
-                let subject = Subject::of(&sources, &node).await?;
-                let process = parse(&pid, &node, subject.identity())?;
-                subject.ask().call("erlang", "exit", (&process, beamline_term::atom("kill"))).await
+                let observed = ObservedNode::of(&sampler, &node).await?;
+                let process = parse(&pid, &node, observed.identity())?;
+                observed.client().call("erlang", "exit", (&process, beamline_term::atom("kill"))).await
             };
             match killed.await {
                 Ok(_) => format!("sent a kill signal to {pid} on {node}"),
-                Err(trouble) => format!("cannot kill {pid}: {trouble}"),
+                Err(error) => format!("cannot kill {pid}: {error}"),
             }
         })
     }
@@ -238,17 +238,17 @@ async fn wait<T>(task: &mut Option<Task<T>>) -> T {
 
 /// Saves the current page to a new file in the working directory, and returns a status message.
 fn save(app: &App) -> String {
-    let Spot { place, .. } = &app.visit().spot;
-    let name = match place {
-        Place::View(view) => view.name(),
-        Place::Application(_) => "application",
-        Place::Process { .. } => "process",
-        Place::Choice | Place::Help => return "this page cannot be saved".to_owned(),
+    let Location { page, .. } = &app.current().location;
+    let name = match page {
+        Page::View(view) => view.name(),
+        Page::Application(_) => "application",
+        Page::Process { .. } => "process",
+        Page::NodePicker | Page::Help => return "this page cannot be saved".to_owned(),
     };
     let seconds = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     let path = PathBuf::from(format!("beamline-{name}-{seconds}.json"));
-    let table = &app.visit().table;
-    let text = print::print(&app.visit().spot, &table.sheet, table.rows(), Form::Json);
+    let table = &app.current().table;
+    let text = print::print(&app.current().location, &table.sheet, table.rows(), ViewFormat::Json);
     match std::fs::write(&path, text) {
         Ok(()) => format!("saved as {}", path.display()),
         Err(error) => format!("cannot write {}: {error}", path.display()),

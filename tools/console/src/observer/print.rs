@@ -4,13 +4,13 @@ use std::fmt::Write;
 
 use serde_json::{Map, Value as Json, json};
 
-use super::place::Spot;
+use super::page::Location;
 use super::sheet::{Row, Sheet, Value};
 use super::widths::{GAP, fit, widths};
 
 /// The output format of a printed view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Form {
+pub enum ViewFormat {
     /// A text table like the one on screen, with no width limit.
     #[default]
     Table,
@@ -18,11 +18,16 @@ pub enum Form {
     Json,
 }
 
-pub(super) fn print<'a>(spot: &Spot, sheet: &Sheet, rows: impl Iterator<Item = &'a Row>, format: Form) -> String {
+pub(super) fn print<'a>(
+    location: &Location,
+    sheet: &Sheet,
+    rows: impl Iterator<Item = &'a Row>,
+    format: ViewFormat,
+) -> String {
     let rows: Vec<&Row> = rows.collect();
     match format {
-        Form::Table => table(sheet, &rows),
-        Form::Json => document(spot, sheet, &rows),
+        ViewFormat::Table => table(sheet, &rows),
+        ViewFormat::Json => document(location, sheet, &rows),
     }
 }
 
@@ -46,7 +51,7 @@ fn table(sheet: &Sheet, rows: &[&Row]) -> String {
     text
 }
 
-fn document(spot: &Spot, sheet: &Sheet, rows: &[&Row]) -> String {
+fn document(location: &Location, sheet: &Sheet, rows: &[&Row]) -> String {
     let row = |row: &&Row| {
         let pairs = sheet.columns.iter().zip(&row.cells).map(|(column, cell)| {
             let value = match (&cell.value, column.is_number) {
@@ -61,8 +66,8 @@ fn document(spot: &Spot, sheet: &Sheet, rows: &[&Row]) -> String {
     };
     let document = json!({
         "schema_version": 1,
-        "title": spot.place.title(&spot.node),
-        "node": spot.node.as_str(),
+        "title": location.page.title(&location.node),
+        "node": location.node.as_str(),
         "summary": sheet.summary,
         "notes": sheet.notes,
         "rows": rows.iter().map(row).collect::<Vec<_>>(),

@@ -29,7 +29,7 @@ impl Column {
 /// The value of a cell for sorting and JSON output.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Value {
-    Nothing,
+    Unknown,
     /// A number in its base unit: bytes, seconds or a fraction from 0 to 1.
     Number(f64),
     /// The cell's text is its value.
@@ -64,7 +64,7 @@ impl Cell {
     fn number(number: Option<f64>, text: impl FnOnce(f64) -> String) -> Cell {
         match number {
             Some(number) => Cell { text: text(number), value: Value::Number(number), tone: Tone::Plain },
-            None => Cell { text: "-".to_owned(), value: Value::Nothing, tone: Tone::Quiet },
+            None => Cell { text: "-".to_owned(), value: Value::Unknown, tone: Tone::Quiet },
         }
     }
 
@@ -104,7 +104,7 @@ pub(crate) fn plain_count(count: u64) -> String {
 
 /// The page that Enter opens for a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Goes {
+pub(crate) enum Target {
     Node(NodeName),
     Application(String),
     Process { node: NodeName, pid: String },
@@ -116,16 +116,16 @@ pub(crate) struct Row {
     /// Identifies the row across refreshes.
     pub(crate) key: String,
     pub(crate) cells: Vec<Cell>,
-    pub(crate) goes: Option<Goes>,
+    pub(crate) target: Option<Target>,
 }
 
 impl Row {
     pub(crate) fn new(key: impl Into<String>, cells: impl IntoIterator<Item = Cell>) -> Row {
-        Row { key: key.into(), cells: cells.into_iter().collect(), goes: None }
+        Row { key: key.into(), cells: cells.into_iter().collect(), target: None }
     }
 
-    pub(crate) fn goes(self, to: impl Into<Option<Goes>>) -> Row {
-        Row { goes: to.into(), ..self }
+    pub(crate) fn with_target(self, to: impl Into<Option<Target>>) -> Row {
+        Row { target: to.into(), ..self }
     }
 }
 
@@ -175,9 +175,9 @@ impl Order {
             return Ordering::Equal;
         };
         let order = match (&one.value, &other.value) {
-            (Value::Nothing, Value::Nothing) => return Ordering::Equal,
-            (Value::Nothing, _) => return Ordering::Greater,
-            (_, Value::Nothing) => return Ordering::Less,
+            (Value::Unknown, Value::Unknown) => return Ordering::Equal,
+            (Value::Unknown, _) => return Ordering::Greater,
+            (_, Value::Unknown) => return Ordering::Less,
             (Value::Number(one), Value::Number(other)) => one.total_cmp(other),
             _ => one.text.to_lowercase().cmp(&other.text.to_lowercase()),
         };

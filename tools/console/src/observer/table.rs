@@ -49,7 +49,7 @@ pub(crate) struct Table {
     /// The indices of the rows that match the filter.
     visible: Vec<usize>,
     /// The position of the selected row among the visible rows, and its key.
-    marked: usize,
+    selected: usize,
     key: Option<String>,
     moved: Option<Instant>,
     /// The scroll position.
@@ -89,7 +89,7 @@ impl Table {
         self.visible = rows.filter(|(_, row)| self.filter.matches(row)).map(|(index, _)| index).collect();
         let found = self.key.as_ref().and_then(|key| self.rows().position(|row| row.key == *key));
         // If the selected row is gone, the next one takes its position.
-        self.marked = found.unwrap_or(self.marked).min(self.visible.len().saturating_sub(1));
+        self.selected = found.unwrap_or(self.selected).min(self.visible.len().saturating_sub(1));
         if found.is_none() {
             self.key = None;
         }
@@ -100,18 +100,18 @@ impl Table {
         self.visible.iter().map(|index| &self.sheet.rows[*index])
     }
 
-    pub(crate) fn marked(&self) -> usize {
-        self.marked
+    pub(crate) fn selected(&self) -> usize {
+        self.selected
     }
 
-    pub(crate) fn marked_row(&self) -> Option<&Row> {
-        self.rows().nth(self.marked)
+    pub(crate) fn selected_row(&self) -> Option<&Row> {
+        self.rows().nth(self.selected)
     }
 
     /// Moves the selection by `by` rows, stopping at either end.
     pub(crate) fn step(&mut self, by: isize, now: Instant) {
-        self.marked = self.marked.saturating_add_signed(by).min(self.visible.len().saturating_sub(1));
-        self.key = self.marked_row().map(|row| row.key.clone());
+        self.selected = self.selected.saturating_add_signed(by).min(self.visible.len().saturating_sub(1));
+        self.key = self.selected_row().map(|row| row.key.clone());
         self.moved = Some(now);
     }
 
@@ -121,13 +121,13 @@ impl Table {
         self.reorder();
     }
 
-    pub(crate) fn turn_round(&mut self) {
+    pub(crate) fn reverse_order(&mut self) {
         self.order = self.order.map(|order| Order { descending: !order.descending, ..order });
         self.reorder();
     }
 
     /// Sorts by the next column to the right or left.
-    pub(crate) fn order_beside(&mut self, by: isize) {
+    pub(crate) fn order_by_adjacent(&mut self, by: isize) {
         let columns = self.sheet.columns.len();
         if columns == 0 {
             return;
@@ -171,20 +171,20 @@ mod tests {
         // Rows keep their positions while the user is navigating.
         table.update(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), now);
         assert_eq!(
-            (names(&table).as_str(), table.marked_row().expect("a selected row").key.as_str()),
+            (names(&table).as_str(), table.selected_row().expect("a selected row").key.as_str()),
             ("c b a new", "b")
         );
         let later = now + FREEZE_AFTER_MOVE;
         table.update(sheet(&[("new", 9), ("a", 7), ("b", 2), ("c", 3)]), later);
         assert_eq!(
-            (names(&table).as_str(), table.marked_row().expect("a selected row").key.as_str()),
+            (names(&table).as_str(), table.selected_row().expect("a selected row").key.as_str()),
             ("new a c b", "b")
         );
         // The selected row disappears.
         table.update(sheet(&[("a", 7), ("c", 3)]), later);
-        assert_eq!(table.marked_row().expect("a selected row").key, "c");
+        assert_eq!(table.selected_row().expect("a selected row").key, "c");
         table.update(sheet(&[]), later);
-        assert_eq!(table.marked_row(), None);
+        assert_eq!(table.selected_row(), None);
         table.step(-1, later);
     }
 
@@ -211,15 +211,15 @@ mod tests {
     fn sorts_in_both_directions() {
         let mut table = Table::new(None);
         table.update(sheet(&[("b", 1), ("c", 3), ("a", 2)]), Instant::now());
-        table.order_beside(1);
+        table.order_by_adjacent(1);
         assert_eq!(names(&table), "a b c");
-        table.order_beside(1);
+        table.order_by_adjacent(1);
         assert_eq!(names(&table), "c a b");
-        table.turn_round();
+        table.reverse_order();
         assert_eq!(names(&table), "b a c");
-        table.order_beside(1);
+        table.order_by_adjacent(1);
         assert_eq!(names(&table), "a b c");
-        table.order_beside(-1);
+        table.order_by_adjacent(-1);
         assert_eq!(names(&table), "c a b");
     }
 }

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
 use super::engine::Engine;
-use super::keys::{Keys, Pressed};
+use super::keys::{KeyState, Keys};
 use super::screen::Screen;
 use crate::evaluator::Completion;
 
@@ -28,7 +28,7 @@ pub(crate) enum Entry {
     /// Code to evaluate.
     Text(String),
     /// Ctrl-C discarded the line.
-    GivenUp,
+    Cancelled,
     /// Ctrl-C was pressed on an empty line.
     Interrupt,
     /// Ctrl-D was pressed to exit.
@@ -36,14 +36,14 @@ pub(crate) enum Entry {
 }
 
 /// The line editor, with its history.
-pub(crate) struct Lines {
+pub(crate) struct LineEditor {
     editor: Reedline,
-    pressed: Arc<Pressed>,
+    key_state: Arc<KeyState>,
     /// The temporary file that holds the line while it is open in `$VISUAL`.
     draft: Option<PathBuf>,
 }
 
-impl Lines {
+impl LineEditor {
     /// Creates an editor. `folder` holds the temporary file for `$VISUAL`, and `history` is the history file.
     pub(crate) fn new(
         engine: &Arc<Mutex<Engine>>,
@@ -51,14 +51,14 @@ impl Lines {
         runtime: &Handle,
         folder: Option<PathBuf>,
         history: Option<PathBuf>,
-    ) -> Lines {
-        let pressed = Arc::new(Pressed::default());
+    ) -> LineEditor {
+        let key_state = Arc::new(KeyState::default());
         let printer = ExternalPrinter::default();
-        screen.print_by(printer.sender());
+        screen.set_printer(printer.sender());
         let completer = ElixirCompleter { engine: Arc::clone(engine), runtime: runtime.clone() };
         let mut editor = Reedline::create()
-            .with_edit_mode(Box::new(Keys::new(MENU, Arc::clone(&pressed))))
-            .with_break_signal(Arc::clone(&pressed.found))
+            .with_edit_mode(Box::new(Keys::new(MENU, Arc::clone(&key_state))))
+            .with_break_signal(Arc::clone(&key_state.search_accepted))
             .with_validator(Box::new(ExpressionValidator))
             .with_completer(Box::new(completer))
             .with_menu(ReedlineMenu::EngineCompleter(Box::new(ColumnarMenu::default().with_name(MENU).with_marker(""))))
@@ -82,12 +82,12 @@ impl Lines {
             editor = editor.with_buffer_editor(program, file.clone());
             draft = Some(file);
         }
-        Lines { editor, pressed, draft }
+        LineEditor { editor, key_state, draft }
     }
 
     /// Reads an entry.
-    pub(crate) fn read(&mut self, prompt: &Numbered) -> std::io::Result<Entry> {
-        self.pressed.begin();
+    pub(crate) fn read(&mut self, prompt: &NumberedPrompt) -> std::io::Result<Entry> {
+        self.key_state.reset();
         let signal = self.read_line(prompt);
         self.remove_draft();
         // Save now, so that other shells see the entry and it survives if this process is killed.
@@ -97,12 +97,12 @@ impl Lines {
         Ok(match signal? {
             Signal::Success(text) => Entry::Text(text),
             Signal::CtrlD => Entry::End,
-            Signal::CtrlC if !self.pressed.anything() => Entry::Interrupt,
-            _ => Entry::GivenUp,
+            Signal::CtrlC if !self.key_state.has_input() => Entry::Interrupt,
+            _ => Entry::Cancelled,
         })
     }
 
-    fn read_line(&mut self, prompt: &Numbered) -> std::io::Result<Signal> {
+    fn read_line(&mut self, prompt: &NumberedPrompt) -> std::io::Result<Signal> {
         let mut signal = self.editor.read_line(prompt);
         // The Ctrl-R match is now in the line buffer.
         while let Ok(Signal::ExternalBreak(found)) = &signal {
@@ -170,22 +170,22 @@ fn external_editor() -> Option<Command> {
 const MENU: &str = "completion";
 
 /// A numbered prompt, such as `iex(app@host)1> `.
-pub(crate) struct Numbered {
+pub(crate) struct NumberedPrompt {
     pub(crate) target: String,
     pub(crate) counter: usize,
 }
 
-impl Numbered {
+impl NumberedPrompt {
     pub(crate) fn first(&self) -> String {
         format!("iex({}){}> ", self.target, self.counter)
     }
 
-    pub(crate) fn more(&self) -> String {
+    pub(crate) fn continuation(&self) -> String {
         format!("...({}){}> ", self.target, self.counter)
     }
 }
 
-impl Prompt for Numbered {
+impl Prompt for NumberedPrompt {
     fn render_prompt_left(&self) -> Cow<'_, str> {
         self.first().into()
     }
@@ -199,7 +199,7 @@ impl Prompt for Numbered {
     }
 
     fn render_prompt_multiline_indicator(&self) -> Cow<'_, str> {
-        self.more().into()
+        self.continuation().into()
     }
 
     fn render_prompt_history_search_indicator(&self, search: PromptHistorySearch) -> Cow<'_, str> {
@@ -304,9 +304,9 @@ mod tests {
 
     #[test]
     fn prompts_match_iex() {
-        let prompt = Numbered { target: "app_a@127.0.0.1".into(), counter: 3 };
+        let prompt = NumberedPrompt { target: "app_a@127.0.0.1".into(), counter: 3 };
         assert_eq!(
-            (prompt.first().as_str(), prompt.more().as_str()),
+            (prompt.first().as_str(), prompt.continuation().as_str()),
             ("iex(app_a@127.0.0.1)3> ", "...(app_a@127.0.0.1)3> ")
         );
     }

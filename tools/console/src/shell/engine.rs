@@ -7,7 +7,9 @@ use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
 
 use super::screen::Screen;
-use crate::evaluator::{Completion, Context, Evaluated, Evaluator, Lane, Language, Outlet, Style, Text};
+use crate::evaluator::{
+    Completion, Context, EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language,
+};
 use crate::kind::Kind;
 
 /// A shell has one context, which every entry extends.
@@ -16,7 +18,7 @@ const LANE: Lane = Lane(0);
 
 pub(crate) struct Engine {
     evaluator: Evaluator,
-    outlet: Outlet,
+    leader: GroupLeader,
     counter: usize,
 }
 
@@ -29,10 +31,10 @@ impl Engine {
         timeout: Duration,
     ) -> Result<Engine, CallError> {
         let device: Arc<Screen> = Arc::clone(screen);
-        let outlet = Outlet::new(node, device);
-        let style = Style { colours: screen.colours(), recalls: true };
-        let evaluator = Evaluator::start(node, peer.unwrap_or(node.name()), style, &outlet, timeout).await?;
-        Ok(Engine { evaluator, outlet, counter: 1 })
+        let leader = GroupLeader::new(node, device);
+        let options = EvalOptions { colours: screen.colours(), recalls: true };
+        let evaluator = Evaluator::start(node, peer.unwrap_or(node.name()), options, &leader, timeout).await?;
+        Ok(Engine { evaluator, leader, counter: 1 })
     }
 
     pub(crate) fn kind(&self) -> Kind {
@@ -66,8 +68,8 @@ impl Engine {
         }
         let (file, line, width) = ("iex", self.counter, screen.width());
         let (language, lane, context, above) = (Language::Elixir, LANE, CONTEXT, Some(CONTEXT));
-        let text = Text { code, language, file, line, width, rows: 0, lane, context, above };
-        let mut evaluation = std::pin::pin!(self.evaluator.evaluate(&text, &self.outlet));
+        let request = EvalRequest { code, language, file, line, width, rows: 0, lane, context, above };
+        let mut evaluation = std::pin::pin!(self.evaluator.evaluate(&request, &self.leader));
         let evaluated = tokio::select! {
             biased;
             () = interrupted => {

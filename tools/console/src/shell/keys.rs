@@ -11,53 +11,53 @@ use reedline::{
 
 /// The keys pressed since the prompt was shown.
 #[derive(Debug, Default)]
-pub(crate) struct Pressed {
+pub(crate) struct KeyState {
     /// Set when Enter accepts a search match. It interrupts the read, because reedline would wait for a second Enter.
-    pub(crate) found: Arc<AtomicBool>,
+    pub(crate) search_accepted: Arc<AtomicBool>,
     /// Set by any key that may have entered text.
-    anything: AtomicBool,
+    has_input: AtomicBool,
 }
 
-impl Pressed {
+impl KeyState {
     /// Resets the state for a new prompt.
-    pub(crate) fn begin(&self) {
-        self.found.store(false, Ordering::Relaxed);
-        self.anything.store(false, Ordering::Relaxed);
+    pub(crate) fn reset(&self) {
+        self.search_accepted.store(false, Ordering::Relaxed);
+        self.has_input.store(false, Ordering::Relaxed);
     }
 
     /// Returns whether the line may contain text.
-    pub(crate) fn anything(&self) -> bool {
-        self.anything.load(Ordering::Relaxed)
+    pub(crate) fn has_input(&self) -> bool {
+        self.has_input.load(Ordering::Relaxed)
     }
 }
 
 /// The shell's edit mode.
 pub(crate) struct Keys {
     emacs: Emacs,
-    pressed: Arc<Pressed>,
+    key_state: Arc<KeyState>,
     is_searching: bool,
 }
 
 impl Keys {
     /// Creates the bindings. `menu` names the menu that Tab opens.
-    pub(crate) fn new(menu: &str, pressed: Arc<Pressed>) -> Keys {
+    pub(crate) fn new(menu: &str, key_state: Arc<KeyState>) -> Keys {
         let mut keys = default_emacs_keybindings();
         let complete = ReedlineEvent::UntilFound(vec![ReedlineEvent::Menu(menu.into()), ReedlineEvent::MenuNext]);
         keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, complete);
         let newline = ReedlineEvent::Edit(vec![EditCommand::InsertNewline]);
         keys.add_binding(KeyModifiers::ALT, KeyCode::Enter, newline);
         keys.add_binding(KeyModifiers::ALT, KeyCode::Char('o'), ReedlineEvent::OpenEditor);
-        Keys { emacs: Emacs::new(keys), pressed, is_searching: false }
+        Keys { emacs: Emacs::new(keys), key_state, is_searching: false }
     }
 
     fn record(&mut self, event: &ReedlineEvent) {
         match event {
             ReedlineEvent::None | ReedlineEvent::Resize(..) | ReedlineEvent::Repaint => return,
             ReedlineEvent::CtrlC => {}
-            _ => self.pressed.anything.store(true, Ordering::Relaxed),
+            _ => self.key_state.has_input.store(true, Ordering::Relaxed),
         }
         if self.is_searching && *event == ReedlineEvent::Enter {
-            self.pressed.found.store(true, Ordering::Relaxed);
+            self.key_state.search_accepted.store(true, Ordering::Relaxed);
         }
         self.is_searching = *event == ReedlineEvent::SearchHistory || self.is_searching && continues_search(event);
     }
@@ -106,14 +106,14 @@ mod tests {
 
     /// Returns whether Enter runs the match after Ctrl-R and the given keys.
     fn runs_after(codes: &[(KeyModifiers, KeyCode)]) -> bool {
-        let pressed = Arc::new(Pressed::default());
-        let mut keys = Keys::new("menu", Arc::clone(&pressed));
+        let key_state = Arc::new(KeyState::default());
+        let mut keys = Keys::new("menu", Arc::clone(&key_state));
         press(&mut keys, KeyModifiers::NONE, KeyCode::Enter);
-        assert!(!pressed.found.load(Ordering::Relaxed));
+        assert!(!key_state.search_accepted.load(Ordering::Relaxed));
         press(&mut keys, KeyModifiers::CONTROL, KeyCode::Char('r'));
         codes.iter().for_each(|(modifiers, code)| press(&mut keys, *modifiers, *code));
         press(&mut keys, KeyModifiers::NONE, KeyCode::Enter);
-        pressed.found.load(Ordering::Relaxed)
+        key_state.search_accepted.load(Ordering::Relaxed)
     }
 
     #[test]
@@ -129,13 +129,13 @@ mod tests {
 
     #[test]
     fn ctrl_c_does_not_count_as_input() {
-        let pressed = Arc::new(Pressed::default());
-        let mut keys = Keys::new("menu", Arc::clone(&pressed));
+        let key_state = Arc::new(KeyState::default());
+        let mut keys = Keys::new("menu", Arc::clone(&key_state));
         press(&mut keys, KeyModifiers::CONTROL, KeyCode::Char('c'));
-        assert!(!pressed.anything());
+        assert!(!key_state.has_input());
         press(&mut keys, KeyModifiers::NONE, KeyCode::Char('x'));
-        assert!(pressed.anything());
-        pressed.begin();
-        assert!(!pressed.anything());
+        assert!(key_state.has_input());
+        key_state.reset();
+        assert!(!key_state.has_input());
     }
 }

@@ -20,9 +20,9 @@ use tokio::sync::Mutex;
 
 use crate::evaluator::Evaluated;
 use crate::kind::Kind;
-use editor::{Entry, Lines, Numbered, coloured};
+use editor::{Entry, LineEditor, NumberedPrompt, coloured};
 use engine::Engine;
-use mode::Waiting;
+use mode::TypeaheadMode;
 use screen::Screen;
 
 /// A builder for an interactive Elixir shell.
@@ -109,7 +109,7 @@ impl Shell {
         // The editor blocks, so it runs on a dedicated thread.
         std::thread::spawn(move || {
             let session = Session { engine, screen, runtime };
-            let _ = sender.send(if session.screen.edits() {
+            let _ = sender.send(if session.screen.can_edit() {
                 session.run_with_editor(self.history)
             } else {
                 session.run_plain()
@@ -139,15 +139,15 @@ struct Session {
 }
 
 impl Session {
-    fn prompt(&self) -> Numbered {
+    fn prompt(&self) -> NumberedPrompt {
         let engine = self.engine.blocking_lock();
-        Numbered { target: engine.target().to_string(), counter: engine.counter() }
+        NumberedPrompt { target: engine.target().to_string(), counter: engine.counter() }
     }
 
     fn run_with_editor(&self, history: Option<PathBuf>) -> Result<(), ShellError> {
         let folder = history_file().and_then(|file| Some(file.parent()?.to_owned()));
-        let mut editor = Lines::new(&self.engine, &self.screen, &self.runtime, folder, history);
-        let _mode = Waiting::enter();
+        let mut editor = LineEditor::new(&self.engine, &self.screen, &self.runtime, folder, history);
+        let _mode = TypeaheadMode::enter();
         let mut exit_pending = false;
         loop {
             let prompt = self.prompt();
@@ -164,7 +164,7 @@ impl Session {
                 Entry::Interrupt if exit_pending => return Ok(()),
                 Entry::Interrupt => self.screen.put("(press Ctrl+C again to exit)\n"),
                 Entry::Text(ref text) => self.evaluate(text, Some(&mut editor))?,
-                Entry::GivenUp => {}
+                Entry::Cancelled => {}
             }
             exit_pending = matches!(entry, Entry::Interrupt);
         }
@@ -176,7 +176,7 @@ impl Session {
         loop {
             if self.screen.is_terminal() {
                 let prompt = self.prompt();
-                self.screen.put(&if text.is_empty() { prompt.first() } else { prompt.more() });
+                self.screen.put(&if text.is_empty() { prompt.first() } else { prompt.continuation() });
             }
             let mut line = String::new();
             let length = std::io::stdin().lock().read_line(&mut line).map_err(ShellError::Terminal)?;
@@ -190,7 +190,7 @@ impl Session {
         }
     }
 
-    fn evaluate(&self, text: &str, editor: Option<&mut Lines>) -> Result<(), ShellError> {
+    fn evaluate(&self, text: &str, editor: Option<&mut LineEditor>) -> Result<(), ShellError> {
         if text.trim().is_empty() {
             return Ok(());
         }

@@ -8,13 +8,13 @@ mod unix {
     use rustix::termios::{InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
     /// A guard that restores the original terminal mode when dropped.
-    pub(crate) struct Waiting {
+    pub(crate) struct TypeaheadMode {
         original: Termios,
     }
 
-    impl Waiting {
+    impl TypeaheadMode {
         /// Enters the mode, or returns `None` if the terminal does not support it.
-        pub(crate) fn enter() -> Option<Waiting> {
+        pub(crate) fn enter() -> Option<TypeaheadMode> {
             let original = tcgetattr(stdin()).ok()?;
             let mut modes = original.clone();
             modes.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::IEXTEN);
@@ -22,11 +22,11 @@ mod unix {
             modes.special_codes[SpecialCodeIndex::VMIN] = 1;
             modes.special_codes[SpecialCodeIndex::VTIME] = 0;
             tcsetattr(stdin(), OptionalActions::Now, &modes).ok()?;
-            Some(Waiting { original })
+            Some(TypeaheadMode { original })
         }
     }
 
-    impl Drop for Waiting {
+    impl Drop for TypeaheadMode {
         fn drop(&mut self) {
             // The terminal may already be closed.
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
@@ -35,15 +35,15 @@ mod unix {
 }
 
 #[cfg(unix)]
-pub(crate) use unix::Waiting;
+pub(crate) use unix::TypeaheadMode;
 
 /// On other platforms the terminal mode is not changed.
 #[cfg(not(unix))]
-pub(crate) struct Waiting;
+pub(crate) struct TypeaheadMode;
 
 #[cfg(not(unix))]
-impl Waiting {
-    pub(crate) fn enter() -> Option<Waiting> {
+impl TypeaheadMode {
+    pub(crate) fn enter() -> Option<TypeaheadMode> {
         None
     }
 }

@@ -11,7 +11,7 @@ use nu_ansi_term::{Color, Style};
 use reedline::{ExternalPrinter, Prompt, PromptEditMode, PromptHistorySearch, Reedline, Signal};
 use tokio::sync::{Notify, oneshot};
 
-use crate::io_server::{Device, Reading};
+use crate::io_server::{Device, ReadLineFuture};
 
 /// The shell's terminal.
 pub(crate) struct Screen {
@@ -93,7 +93,7 @@ impl Screen {
     }
 
     /// Returns whether the terminal supports line editing.
-    pub(crate) fn edits(&self) -> bool {
+    pub(crate) fn can_edit(&self) -> bool {
         self.is_terminal && !is_dumb()
     }
 
@@ -107,7 +107,7 @@ impl Screen {
     }
 
     /// Routes output through the editor while a line is being edited.
-    pub(crate) fn print_by(&self, printer: SyncSender<String>) {
+    pub(crate) fn set_printer(&self, printer: SyncSender<String>) {
         lock(&self.output).printer = Some(printer);
     }
 
@@ -162,7 +162,7 @@ impl Screen {
 
     /// Blocks to read a line for an expression, unless the request is cancelled before the terminal is free.
     fn read_input(&self, prompt: &str, is_wanted: impl Fn() -> bool) -> Option<String> {
-        if !self.edits() {
+        if !self.can_edit() {
             self.put(prompt);
             let mut line = String::new();
             return (std::io::stdin().lock().read_line(&mut line).ok()? > 0).then_some(line);
@@ -203,7 +203,7 @@ impl Device for Screen {
     }
 
     /// Reads on a dedicated thread, because the user can take arbitrarily long, even after the request is cancelled.
-    fn read_line(self: Arc<Self>, prompt: String) -> Reading {
+    fn read_line(self: Arc<Self>, prompt: String) -> ReadLineFuture {
         let (sender, receiver) = oneshot::channel();
         std::thread::spawn(move || {
             // The request may have been cancelled.

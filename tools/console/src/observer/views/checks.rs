@@ -1,16 +1,16 @@
 //! Problems in the cluster and early warnings for the current node, with suggested next steps.
 
 use beamline_node::NodeName;
+use beamline_observe::error::QueryError;
 use beamline_observe::event::EventKind;
 use beamline_observe::process::{Query, Sort, list};
-use beamline_observe::state::{Member, Reach};
+use beamline_observe::state::{Member, Reachability};
 use beamline_observe::system::system;
-use beamline_observe::trouble::Trouble;
 use beamline_observe::unit::{Fullness, percent};
-use beamline_observe::{Cluster, Sources, Subject};
+use beamline_observe::{Cluster, ObservedNode, Sampler};
 
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
-use super::processes::BEHIND;
+use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
+use super::processes::LONG_QUEUE;
 
 const COLUMNS: &[Column] = &[
     Column::text("weight", "Severity"),
@@ -23,14 +23,14 @@ const COLUMNS: &[Column] = &[
 const MAX_LONG_QUEUES: usize = 20;
 
 /// Checks the cluster, and also the node if it responds.
-pub(super) async fn checks(sources: &Sources, node: &NodeName) -> Sheet {
-    let mut rows = cluster_findings(&sources.cluster().await);
-    let result = match Subject::of(sources, node).await {
-        Ok(subject) => add_node_findings(sources, &subject, &mut rows).await,
-        Err(trouble) => Err(trouble),
+pub(super) async fn checks(sampler: &Sampler, node: &NodeName) -> Sheet {
+    let mut rows = cluster_findings(&sampler.cluster().await);
+    let result = match ObservedNode::of(sampler, node).await {
+        Ok(observed) => add_node_findings(sampler, &observed, &mut rows).await,
+        Err(error) => Err(error),
     };
-    if let Err(trouble) = result {
-        let row = down(node, &trouble);
+    if let Err(error) = result {
+        let row = down(node, &error);
         if rows.iter().all(|existing| existing.key != row.key) {
             rows.push(row);
         }
@@ -48,11 +48,11 @@ pub(super) async fn checks(sources: &Sources, node: &NodeName) -> Sheet {
 fn finding(tone: Tone, key: &str, node: &NodeName, what: String, advice: impl Into<String>) -> Row {
     let severity = if tone == Tone::Bad { "error" } else { "warning" };
     let cells = [Cell::text(severity).tone(tone), Cell::text(node.as_str()), Cell::text(what), Cell::text(advice)];
-    Row::new(format!("{node} {key}"), cells).goes(Goes::Node(node.clone()))
+    Row::new(format!("{node} {key}"), cells).with_target(Target::Node(node.clone()))
 }
 
 /// Creates the finding for a node that failed to reply to a query.
-fn down(node: &NodeName, why: &Trouble) -> Row {
+fn down(node: &NodeName, why: &QueryError) -> Row {
     finding(Tone::Bad, "down", node, why.to_string(), why.advice().unwrap_or_default())
 }
 
@@ -60,7 +60,7 @@ fn cluster_findings(cluster: &Cluster) -> Vec<Row> {
     let mut rows = Vec::new();
     for member in cluster.members.iter().chain(&cluster.absent) {
         let Member { name, reach, .. } = member;
-        if let Reach::Down { why, .. } = reach {
+        if let Reachability::Down { why, .. } = reach {
             rows.push(down(name, why));
         }
         for other in member.missing.keys().filter(|other| member.lacks(other, cluster.at)) {
@@ -84,9 +84,13 @@ fn cluster_findings(cluster: &Cluster) -> Vec<Row> {
     rows
 }
 
-async fn add_node_findings(sources: &Sources, subject: &Subject<'_>, rows: &mut Vec<Row>) -> Result<(), Trouble> {
-    let (ask, identity, name) = (subject.ask(), subject.identity(), subject.name());
-    let stats = subject.once("system", || system(&ask)).await?;
+async fn add_node_findings(
+    sampler: &Sampler,
+    observed: &ObservedNode<'_>,
+    rows: &mut Vec<Row>,
+) -> Result<(), QueryError> {
+    let (client, identity, name) = (observed.client(), observed.identity(), observed.name());
+    let stats = observed.query("system", || system(&client)).await?;
     for usage in &stats.value.limits {
         let share = usage.used as f64 / usage.limit.max(1) as f64;
         let tone = match Fullness::of(share) {
@@ -100,12 +104,13 @@ async fn add_node_findings(sources: &Sources, subject: &Subject<'_>, rows: &mut 
     }
     let query = Query { sort: Sort::Queue, descending: true, search: String::new(), limit: MAX_LONG_QUEUES };
     let key = format!("processes {query:?}");
-    let looked = subject.once_in_turn(&key, || async { list(&ask, identity, &query, sources.work()).await }).await?;
-    for process in looked.value.rows.iter().filter(|process| process.queue >= BEHIND) {
+    let cached =
+        observed.scan(&key, || async { list(&client, identity, &query, sampler.reduction_history()).await }).await?;
+    for process in cached.value.rows.iter().filter(|process| process.queue >= LONG_QUEUE) {
         let what = format!("{} messages are queued for {} {}", plain_count(process.queue), process.pid, process.name);
         let pid = process.pid.clone();
         let row = finding(Tone::Warning, &process.pid, name, what, "press Enter for the process");
-        rows.push(row.goes(Goes::Process { node: name.clone(), pid }));
+        rows.push(row.with_target(Target::Process { node: name.clone(), pid }));
     }
     Ok(())
 }

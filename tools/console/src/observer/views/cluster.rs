@@ -2,11 +2,11 @@
 
 use std::time::SystemTime;
 
-use beamline_observe::event::What;
-use beamline_observe::state::{Member, Reach};
-use beamline_observe::{Cluster, Sources};
+use beamline_observe::event::EventKind;
+use beamline_observe::state::{Member, Reachability};
+use beamline_observe::{Cluster, Sampler};
 
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone};
+use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone};
 
 pub(super) const NODES: &[Column] = &[
     Column::text("node", "Node"),
@@ -34,7 +34,7 @@ const MAX_EVENTS: usize = 500;
 pub(super) fn nodes(cluster: &Cluster) -> Sheet {
     let rows = cluster.members.iter().map(|member| row(member, cluster, "down"));
     let absent = cluster.absent.iter().map(|member| row(member, cluster, "absent"));
-    let mut summary = super::all(cluster.members.len(), "node", "nodes");
+    let mut summary = super::total(cluster.members.len(), "node", "nodes");
     if !cluster.hidden.is_empty() {
         summary.push_str(&format!(" (plus {} hidden)", cluster.hidden.len()));
     }
@@ -50,9 +50,9 @@ pub(super) fn nodes(cluster: &Cluster) -> Sheet {
 
 fn row(member: &Member, cluster: &Cluster, down_label: &'static str) -> Row {
     let (state, tone, why) = match &member.reach {
-        Reach::Up => ("up", Tone::Good, None),
-        Reach::New => ("new", Tone::Quiet, None),
-        Reach::Down { why, .. } => (down_label, Tone::Bad, Some(why.to_string())),
+        Reachability::Up => ("up", Tone::Good, None),
+        Reachability::New => ("new", Tone::Quiet, None),
+        Reachability::Down { why, .. } => (down_label, Tone::Bad, Some(why.to_string())),
     };
     let figures = member.sample.as_ref().map(|(sample, _)| &sample.figures);
     let missing = member.missing.keys().filter(|other| member.lacks(other, cluster.at));
@@ -79,16 +79,16 @@ fn row(member: &Member, cluster: &Cluster, down_label: &'static str) -> Row {
         Cell::count(member.visible().map(|seen| seen.len() as u64)),
         remarks,
     ];
-    Row::new(member.name.as_str(), cells).goes(Goes::Node(member.name.clone()))
+    Row::new(member.name.as_str(), cells).with_target(Target::Node(member.name.clone()))
 }
 
 /// Lists the events, newest first.
-pub(super) fn events(sources: &Sources) -> Sheet {
-    let (events, count) = sources.events(MAX_EVENTS);
+pub(super) fn events(sampler: &Sampler) -> Sheet {
+    let (events, count) = sampler.events(MAX_EVENTS);
     let now = SystemTime::now();
     let rows = events.iter().map(|event| {
         let tone = match &event.what {
-            What::NodeDown(_) => Tone::Bad,
+            EventKind::NodeDown(_) => Tone::Bad,
             what if what.is_bad() => Tone::Warning,
             _ => Tone::Good,
         };
@@ -98,7 +98,7 @@ pub(super) fn events(sources: &Sources) -> Sheet {
             Cell::text(event.node.as_str()),
             Cell::text(event.what.text()),
         ];
-        Row::new(event.number.to_string(), cells).goes(Goes::Node(event.node.clone()))
+        Row::new(event.number.to_string(), cells).with_target(Target::Node(event.node.clone()))
     });
     let rows: Vec<Row> = rows.collect();
     let summary = super::count(rows.len(), usize::try_from(count).unwrap_or(usize::MAX), "event", "events");

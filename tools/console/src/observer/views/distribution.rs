@@ -1,12 +1,12 @@
 //! A node's connections to its peers.
 
 use beamline_node::NodeName;
-use beamline_observe::Subject;
+use beamline_observe::ObservedNode;
 use beamline_observe::distribution::distribution as read;
-use beamline_observe::trouble::Trouble;
+use beamline_observe::error::QueryError;
 use beamline_observe::unit::Fullness;
 
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone};
+use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone};
 
 pub(super) const COLUMNS: &[Column] = &[
     Column::text("peer", "Peer"),
@@ -19,10 +19,10 @@ pub(super) const COLUMNS: &[Column] = &[
     Column::text("remote", "Address"),
 ];
 
-pub(super) async fn distribution(subject: &Subject<'_>) -> Result<Sheet, Trouble> {
-    let (ask, identity) = (subject.ask(), subject.identity());
-    let looked = subject.once("distribution", || read(&ask, identity)).await?;
-    let found = &looked.value;
+pub(super) async fn distribution(observed: &ObservedNode<'_>) -> Result<Sheet, QueryError> {
+    let (client, identity) = (observed.client(), observed.identity());
+    let cached = observed.query("distribution", || read(&client, identity)).await?;
+    let found = &cached.value;
     let rows = found.connections.iter().map(|connection| {
         let share = connection.queue.zip(found.limit).map(|(queue, limit)| queue as f64 / limit.max(1) as f64);
         let fullness = share.map_or(Fullness::Fine, Fullness::of);
@@ -42,13 +42,13 @@ pub(super) async fn distribution(subject: &Subject<'_>) -> Result<Sheet, Trouble
             Cell::text(connection.remote.clone().unwrap_or_default()),
         ];
         let peer = connection.peer.parse::<NodeName>().ok().filter(|_| !connection.is_hidden);
-        Row::new(&connection.peer, cells).goes(peer.map(Goes::Node))
+        Row::new(&connection.peer, cells).with_target(peer.map(Target::Node))
     });
     let rows: Vec<Row> = rows.collect();
-    let mut summary = super::all(rows.len(), "peer", "peers");
+    let mut summary = super::total(rows.len(), "peer", "peers");
     if let Some(seconds) = found.tick_time {
         summary.push_str(&format!(", tick time {seconds} s"));
     }
     let notes = found.note.iter().cloned().collect();
-    Ok(Sheet { columns: COLUMNS, rows, summary, notes, took: Some(looked.took), ..Sheet::default() })
+    Ok(Sheet { columns: COLUMNS, rows, summary, notes, took: Some(cached.took), ..Sheet::default() })
 }

@@ -1,10 +1,10 @@
 //! Charts of a node's recent memory use, scheduler load and traffic.
 
 use beamline_node::NodeName;
-use beamline_observe::Sources;
+use beamline_observe::Sampler;
+use beamline_observe::error::QueryError;
 use beamline_observe::history::{History, Point, Series};
-use beamline_observe::state::Reach;
-use beamline_observe::trouble::Trouble;
+use beamline_observe::state::Reachability;
 use beamline_observe::unit;
 
 use super::super::sheet::{Cell, Chart, Column, Row, Sheet, plain_count};
@@ -37,17 +37,17 @@ const METRICS: [(&str, Series, Unit); 10] = [
     ("Traffic out", Series::IoOut, Unit::BytesPerSecond),
 ];
 
-pub(super) async fn load(sources: &Sources, node: &NodeName) -> Result<Sheet, Trouble> {
-    if let Reach::Down { why, .. } = sources.member(node).await?.reach {
+pub(super) async fn load(sampler: &Sampler, node: &NodeName) -> Result<Sheet, QueryError> {
+    if let Reachability::Down { why, .. } = sampler.member(node).await?.reach {
         return Err(why);
     }
-    Ok(sheet(&sources.history(node).unwrap_or_default()))
+    Ok(sheet(&sampler.history(node).unwrap_or_default()))
 }
 
 fn sheet(history: &History) -> Sheet {
     let points: Vec<&Point> = history.points().collect();
     let mut sheet =
-        Sheet { columns: COLUMNS, summary: super::all(points.len(), "sample", "samples"), ..Sheet::default() };
+        Sheet { columns: COLUMNS, summary: super::total(points.len(), "sample", "samples"), ..Sheet::default() };
     for (title, series, unit) in METRICS {
         let values: Vec<f32> = points.iter().map(|point| point.value(series)).collect();
         let known = || values.iter().copied().filter(|value| !value.is_nan());

@@ -11,20 +11,20 @@ mod processes;
 mod tables;
 
 use beamline_node::NodeName;
-use beamline_observe::state::Reach;
-use beamline_observe::trouble::Trouble;
-use beamline_observe::{Sources, Subject};
+use beamline_observe::error::QueryError;
+use beamline_observe::state::Reachability;
+use beamline_observe::{ObservedNode, Sampler};
 
 use super::help;
-use super::place::{Place, Spot, View};
+use super::page::{Location, Page, View};
 use super::sheet::{Column, Order, Sheet};
 
 /// The row limit for lists that can be very long.
-const MOST: usize = 500;
+const MAX_ROWS: usize = 500;
 
 /// The options for loading a page. They select the rows of lists that are too long to load in full.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wish {
+pub(crate) struct LoadOptions {
     pub(crate) order: Option<Order>,
     /// Text that the rows must contain.
     pub(crate) search: String,
@@ -32,7 +32,7 @@ pub(crate) struct Wish {
     pub(crate) reveal: bool,
 }
 
-impl Wish {
+impl LoadOptions {
     fn order(&self, view: View) -> Order {
         self.order.or(order(view)).unwrap_or(Order { column: 0, descending: false })
     }
@@ -55,34 +55,36 @@ pub(crate) fn order(view: View) -> Option<Order> {
 }
 
 /// Loads the content of a page.
-pub(crate) async fn load(sources: &Sources, spot: &Spot, wish: &Wish) -> Result<Sheet, Trouble> {
-    let node = &spot.node;
-    match &spot.place {
-        Place::View(View::Nodes) | Place::Choice => Ok(cluster::nodes(&sources.cluster().await)),
-        Place::View(View::Events) => Ok(cluster::events(sources)),
-        Place::View(View::Load) => load::load(sources, node).await,
-        Place::View(View::Checks) => Ok(checks::checks(sources, node).await),
-        Place::Help => Ok(help::sheet()),
-        Place::View(View::Processes) => processes::processes(sources, &subject(sources, node).await?, wish).await,
-        Place::View(View::Applications) => applications::applications(&subject(sources, node).await?).await,
-        Place::View(View::Network) => network::network(&subject(sources, node).await?, wish).await,
-        Place::View(View::Tables) => tables::tables(&subject(sources, node).await?, wish).await,
-        Place::View(View::Distribution) => distribution::distribution(&subject(sources, node).await?).await,
-        Place::Application(name) => applications::tree(&subject(sources, node).await?, name).await,
-        Place::Process { pid, tab } => process::process(&subject(sources, node).await?, pid, *tab, wish.reveal).await,
+pub(crate) async fn load(sampler: &Sampler, location: &Location, options: &LoadOptions) -> Result<Sheet, QueryError> {
+    let node = &location.node;
+    match &location.page {
+        Page::View(View::Nodes) | Page::NodePicker => Ok(cluster::nodes(&sampler.cluster().await)),
+        Page::View(View::Events) => Ok(cluster::events(sampler)),
+        Page::View(View::Load) => load::load(sampler, node).await,
+        Page::View(View::Checks) => Ok(checks::checks(sampler, node).await),
+        Page::Help => Ok(help::sheet()),
+        Page::View(View::Processes) => processes::processes(sampler, &observed(sampler, node).await?, options).await,
+        Page::View(View::Applications) => applications::applications(&observed(sampler, node).await?).await,
+        Page::View(View::Network) => network::network(&observed(sampler, node).await?, options).await,
+        Page::View(View::Tables) => tables::tables(&observed(sampler, node).await?, options).await,
+        Page::View(View::Distribution) => distribution::distribution(&observed(sampler, node).await?).await,
+        Page::Application(name) => applications::tree(&observed(sampler, node).await?, name).await,
+        Page::Process { pid, tab } => {
+            process::process(&observed(sampler, node).await?, pid, *tab, options.reveal).await
+        }
     }
 }
 
-async fn subject<'a>(sources: &'a Sources, node: &'a NodeName) -> Result<Subject<'a>, Trouble> {
-    Subject::of(sources, node).await.map_err(|trouble| match sources.departed(node).map(|gone| gone.member.reach) {
+async fn observed<'a>(sampler: &'a Sampler, node: &'a NodeName) -> Result<ObservedNode<'a>, QueryError> {
+    ObservedNode::of(sampler, node).await.map_err(|error| match sampler.departed(node).map(|gone| gone.member.reach) {
         // The reason why the node left is more useful than "not a member".
-        Some(Reach::Down { why, .. }) if matches!(trouble, Trouble::Absent { .. }) => why,
-        _ => trouble,
+        Some(Reachability::Down { why, .. }) if matches!(error, QueryError::Absent { .. }) => why,
+        _ => error,
     })
 }
 
 /// Formats a total, such as `1 node` or `4 nodes`.
-fn all(total: usize, singular: &str, plural: &str) -> String {
+fn total(total: usize, singular: &str, plural: &str) -> String {
     count(total, total, singular, plural)
 }
 

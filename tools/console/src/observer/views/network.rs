@@ -1,14 +1,14 @@
 //! The ports and sockets of a node.
 
 use beamline_node::NodeName;
-use beamline_observe::Subject;
-use beamline_observe::pick::Wanted;
+use beamline_observe::ObservedNode;
+use beamline_observe::error::QueryError;
 use beamline_observe::port::{Port, Ports, Socket, ports};
-use beamline_observe::trouble::Trouble;
+use beamline_observe::selection::Selector;
 
-use super::super::place::View;
-use super::super::sheet::{Cell, Column, Goes, Order, Row, Sheet};
-use super::{MOST, Wish, count};
+use super::super::page::View;
+use super::super::sheet::{Cell, Column, Order, Row, Sheet, Target};
+use super::{LoadOptions, MAX_ROWS, count};
 
 pub(super) const COLUMNS: &[Column] = &[
     Column::text("id", "Id"),
@@ -21,16 +21,17 @@ pub(super) const COLUMNS: &[Column] = &[
     Column::text("remote", "There"),
 ];
 
-pub(super) async fn network(subject: &Subject<'_>, wish: &Wish) -> Result<Sheet, Trouble> {
-    let (ask, order, search) = (subject.ask(), wish.order(View::Network), wish.search.as_str());
+pub(super) async fn network(observed: &ObservedNode<'_>, options: &LoadOptions) -> Result<Sheet, QueryError> {
+    let (client, order, search) = (observed.client(), options.order(View::Network), options.search.as_str());
     let fits = |port: &Port| {
         let texts = [&port.id, &port.name].into_iter().chain(&port.owner).chain(&port.local).chain(&port.remote);
         search.is_empty() || texts.into_iter().any(|text| text.to_lowercase().contains(search))
     };
-    let wanted = Wanted { fits, order: |rows: &mut Vec<Port>| rows.sort_by(|a, b| compare(order, a, b)), most: MOST };
+    let selector =
+        Selector { fits, order: |rows: &mut Vec<Port>| rows.sort_by(|a, b| compare(order, a, b)), most: MAX_ROWS };
     let key = format!("ports {order:?} {search}");
-    let (found, note): (Ports, _) = subject.once_if_told(&key, || async { ports(&ask, wanted).await }).await?;
-    let node = subject.name();
+    let (found, note): (Ports, _) = observed.scan_or_default(&key, || async { ports(&client, selector).await }).await?;
+    let node = observed.name();
     let sockets = found.sockets.rows.iter().map(|socket| socket_row(socket, node));
     let rows: Vec<Row> = found.ports.rows.iter().map(|port| port_row(port, node)).chain(sockets).collect();
     let summary = count(rows.len(), found.ports.total + found.sockets.total, "port or socket", "ports and sockets");
@@ -64,7 +65,7 @@ fn cells(port: &Port) -> [Cell; 8] {
 }
 
 fn port_row(port: &Port, node: &NodeName) -> Row {
-    Row::new(&port.id, cells(port)).goes(owner(port.owner.as_ref(), node))
+    Row::new(&port.id, cells(port)).with_target(owner(port.owner.as_ref(), node))
 }
 
 fn socket_row(socket: &Socket, node: &NodeName) -> Row {
@@ -79,9 +80,9 @@ fn socket_row(socket: &Socket, node: &NodeName) -> Row {
         text(&socket.local),
         text(&socket.remote),
     ];
-    Row::new(&socket.id, cells).goes(owner(socket.owner.as_ref(), node))
+    Row::new(&socket.id, cells).with_target(owner(socket.owner.as_ref(), node))
 }
 
-fn owner(pid: Option<&String>, node: &NodeName) -> Option<Goes> {
-    Some(Goes::Process { node: node.clone(), pid: pid?.clone() })
+fn owner(pid: Option<&String>, node: &NodeName) -> Option<Target> {
+    Some(Target::Process { node: node.clone(), pid: pid?.clone() })
 }

@@ -1,40 +1,45 @@
 //! The tabs of one process: details, links, stack and, with permission, its messages, dictionary and state.
 
-use beamline_observe::Subject;
-use beamline_observe::process::{Detail, Related, Reveals, detail, parse, reveal};
-use beamline_observe::trouble::Trouble;
+use beamline_observe::ObservedNode;
+use beamline_observe::error::QueryError;
+use beamline_observe::process::{Detail, Related, SensitiveData, detail, parse, reveal};
 use beamline_observe::unit;
 
-use super::super::place::Tab;
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
+use super::super::page::Tab;
+use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
 
 const INFO: &[Column] = &[Column::text("what", "Property"), Column::text("value", "Value")];
 const LINKS: &[Column] = &[Column::text("tie", "Relation"), Column::text("with", "Target")];
 const STACK: &[Column] = &[Column::text("function", "Function (innermost first)")];
 const TEXT: &[Column] = &[Column::text("text", "")];
 
-pub(super) async fn process(subject: &Subject<'_>, pid: &str, tab: Tab, may_reveal: bool) -> Result<Sheet, Trouble> {
-    let process = parse(pid, subject.name(), subject.identity())?;
-    let ask = subject.ask();
+pub(super) async fn process(
+    observed: &ObservedNode<'_>,
+    pid: &str,
+    tab: Tab,
+    may_reveal: bool,
+) -> Result<Sheet, QueryError> {
+    let process = parse(pid, observed.name(), observed.identity())?;
+    let client = observed.client();
     let secret = match tab {
         Tab::Info | Tab::Links | Tab::Stack => None,
-        Tab::Messages => Some(Reveals::Messages),
-        Tab::Dictionary => Some(Reveals::Dictionary),
-        Tab::State => Some(Reveals::State),
+        Tab::Messages => Some(SensitiveData::Messages),
+        Tab::Dictionary => Some(SensitiveData::Dictionary),
+        Tab::State => Some(SensitiveData::State),
     };
     if let Some(secret) = secret {
         if !may_reveal {
             let note = "This tab may contain secrets. Restart the observer with --reveal to show it.";
             return Ok(Sheet { columns: TEXT, notes: vec![note.to_owned()], ..Sheet::default() });
         }
-        let text = reveal(&ask, &process, secret).await?;
+        let text = reveal(&client, &process, secret).await?;
         let lines = text.lines().enumerate();
         let rows = lines.map(|(number, line)| Row::new(number.to_string(), [Cell::text(line)])).collect();
         return Ok(Sheet { columns: TEXT, rows, ..Sheet::default() });
     }
-    let looked = subject.once(&format!("process {pid}"), || detail(&ask, &process)).await?;
-    let Some(detail) = looked.value.as_ref() else {
-        return Err(Trouble::Absent { what: format!("{pid} is no longer running on {}.", subject.name()) });
+    let cached = observed.query(&format!("process {pid}"), || detail(&client, &process)).await?;
+    let Some(detail) = cached.value.as_ref() else {
+        return Err(QueryError::Absent { what: format!("{pid} is no longer running on {}.", observed.name()) });
     };
     let (columns, rows) = match tab {
         Tab::Links => (LINKS, links(detail)),
@@ -46,7 +51,7 @@ pub(super) async fn process(subject: &Subject<'_>, pid: &str, tab: Tab, may_reve
     };
     let more = (detail.more > 0).then(|| format!("{} more links and monitors are not shown.", detail.more));
     let notes = more.into_iter().collect();
-    Ok(Sheet { columns, rows, notes, took: Some(looked.took), ..Sheet::default() })
+    Ok(Sheet { columns, rows, notes, took: Some(cached.took), ..Sheet::default() })
 }
 
 fn info(detail: &Detail) -> Vec<Row> {
@@ -77,7 +82,10 @@ fn info(detail: &Detail) -> Vec<Row> {
             "Parent" => detail.parent.as_ref(),
             _ => None,
         };
-        Some(Row::new(label, [Cell::text(label).tone(Tone::Quiet), Cell::text(value?)]).goes(relation.and_then(goes)))
+        Some(
+            Row::new(label, [Cell::text(label).tone(Tone::Quiet), Cell::text(value?)])
+                .with_target(relation.and_then(target)),
+        )
     });
     let gc_rows = detail.garbage_collection.iter().map(|(key, value)| {
         let label = format!("GC {key}");
@@ -93,11 +101,11 @@ fn links(detail: &Detail) -> Vec<Row> {
         relations.into_iter().flat_map(|(relation, related)| related.iter().map(move |related| (relation, related)));
     let row = |(index, (relation, related)): (usize, (&str, &Related))| {
         Row::new(index.to_string(), [Cell::text(relation).tone(Tone::Quiet), Cell::text(&related.text)])
-            .goes(goes(related))
+            .with_target(target(related))
     };
     rows.enumerate().map(row).collect()
 }
 
-fn goes(related: &Related) -> Option<Goes> {
-    Some(Goes::Process { node: related.node.as_ref()?.parse().ok()?, pid: related.pid.clone()? })
+fn target(related: &Related) -> Option<Target> {
+    Some(Target::Process { node: related.node.as_ref()?.parse().ok()?, pid: related.pid.clone()? })
 }

@@ -1,17 +1,17 @@
 //! The top processes on a node, selected from all its processes.
 
+use beamline_observe::error::QueryError;
 use beamline_observe::process::{Query, Row as Process, Sort, list};
-use beamline_observe::trouble::Trouble;
-use beamline_observe::{Sources, Subject};
+use beamline_observe::{ObservedNode, Sampler};
 
-use super::super::place::View;
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet, Tone, plain_count};
-use super::{Wish, count};
+use super::super::page::View;
+use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
+use super::{LoadOptions, count};
 
-const MOST: usize = 200;
+const MAX_ROWS: usize = 200;
 
 /// Messages that wait, from which on a process is behind.
-pub(super) const BEHIND: u64 = 1000;
+pub(super) const LONG_QUEUE: u64 = 1000;
 
 pub(super) const COLUMNS: &[Column] = &[
     Column::text("pid", "Pid"),
@@ -27,28 +27,33 @@ pub(super) const COLUMNS: &[Column] = &[
 const SORTS: [Sort; 7] =
     [Sort::Pid, Sort::Name, Sort::Memory, Sort::Reductions, Sort::Total, Sort::Queue, Sort::Current];
 
-pub(super) async fn processes(sources: &Sources, subject: &Subject<'_>, wish: &Wish) -> Result<Sheet, Trouble> {
-    let order = wish.order(View::Processes);
+pub(super) async fn processes(
+    sampler: &Sampler,
+    observed: &ObservedNode<'_>,
+    options: &LoadOptions,
+) -> Result<Sheet, QueryError> {
+    let order = options.order(View::Processes);
     let sort = SORTS.get(order.column).copied().unwrap_or_default();
-    let query = Query { sort, descending: order.descending, search: wish.search.clone(), limit: MOST };
-    let (ask, identity) = (subject.ask(), subject.identity());
+    let query = Query { sort, descending: order.descending, search: options.search.clone(), limit: MAX_ROWS };
+    let (client, identity) = (observed.client(), observed.identity());
     let key = format!("processes {query:?}");
-    let looked = subject.once_in_turn(&key, || async { list(&ask, identity, &query, sources.work()).await }).await?;
-    let listing = &looked.value;
+    let cached =
+        observed.scan(&key, || async { list(&client, identity, &query, sampler.reduction_history()).await }).await?;
+    let listing = &cached.value;
     let skipped = (listing.unasked > 0)
         .then(|| format!("{} processes were skipped: too many to query.", plain_count(listing.unasked as u64)));
     Ok(Sheet {
         columns: COLUMNS,
-        rows: listing.rows.iter().map(|process| row(process, subject)).collect(),
+        rows: listing.rows.iter().map(|process| row(process, observed)).collect(),
         summary: count(listing.rows.len(), listing.total, "process", "processes"),
         notes: listing.note.map(str::to_owned).into_iter().chain(skipped).collect(),
-        took: Some(looked.took),
+        took: Some(cached.took),
         ..Sheet::default()
     })
 }
 
-fn row(process: &Process, subject: &Subject<'_>) -> Row {
-    let is_behind = process.queue >= BEHIND;
+fn row(process: &Process, observed: &ObservedNode<'_>) -> Row {
+    let is_behind = process.queue >= LONG_QUEUE;
     let cells = [
         Cell::ranked(&process.pid, rank(&process.pid)),
         Cell::text(&process.name),
@@ -58,8 +63,8 @@ fn row(process: &Process, subject: &Subject<'_>) -> Row {
         Cell::count(process.queue).tone(if is_behind { Tone::Bad } else { Tone::Plain }),
         Cell::text(&process.current),
     ];
-    let goes = Goes::Process { node: subject.name().clone(), pid: process.pid.clone() };
-    Row::new(&process.pid, cells).goes(goes)
+    let target = Target::Process { node: observed.name().clone(), pid: process.pid.clone() };
+    Row::new(&process.pid, cells).with_target(target)
 }
 
 /// Returns a numeric sort key, so that `<0.9.0>` comes before `<0.10.0>`.

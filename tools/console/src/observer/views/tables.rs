@@ -1,14 +1,14 @@
 //! The ETS tables of a node.
 
-use beamline_observe::Subject;
-use beamline_observe::pick::Wanted;
+use beamline_observe::ObservedNode;
+use beamline_observe::error::QueryError;
+use beamline_observe::selection::Selector;
 use beamline_observe::table::{Table, Tables, tables as read};
-use beamline_observe::trouble::Trouble;
 use beamline_observe::unit;
 
-use super::super::place::View;
-use super::super::sheet::{Cell, Column, Goes, Row, Sheet};
-use super::{MOST, Wish, count};
+use super::super::page::View;
+use super::super::sheet::{Cell, Column, Row, Sheet, Target};
+use super::{LoadOptions, MAX_ROWS, count};
 
 pub(super) const COLUMNS: &[Column] = &[
     Column::text("name", "Table"),
@@ -19,20 +19,21 @@ pub(super) const COLUMNS: &[Column] = &[
     Column::text("owner", "Owner"),
 ];
 
-pub(super) async fn tables(subject: &Subject<'_>, wish: &Wish) -> Result<Sheet, Trouble> {
-    let (ask, order, search) = (subject.ask(), wish.order(View::Tables), wish.search.as_str());
+pub(super) async fn tables(observed: &ObservedNode<'_>, options: &LoadOptions) -> Result<Sheet, QueryError> {
+    let (client, order, search) = (observed.client(), options.order(View::Tables), options.search.as_str());
     let fits = |table: &Table| {
         let own = [&table.name, &table.kind, &table.protection];
         let texts = own.into_iter().chain(&table.owner).chain(&table.owner_name);
         search.is_empty() || texts.into_iter().any(|text| text.to_lowercase().contains(search))
     };
     let sort = |rows: &mut Vec<Table>| rows.sort_by(|a, b| order.compare(&row(a), &row(b)));
-    let wanted = Wanted { fits, order: sort, most: MOST };
+    let selector = Selector { fits, order: sort, most: MAX_ROWS };
     let key = format!("tables {order:?} {search}");
-    let (found, note): (Tables, _) = subject.once_if_told(&key, || async { read(&ask, true, wanted).await }).await?;
+    let (found, note): (Tables, _) =
+        observed.scan_or_default(&key, || async { read(&client, true, selector).await }).await?;
     let rows = found.tables.rows.iter().map(|table| {
-        let owner = table.owner.clone().map(|pid| Goes::Process { node: subject.name().clone(), pid });
-        row(table).goes(owner)
+        let owner = table.owner.clone().map(|pid| Target::Process { node: observed.name().clone(), pid });
+        row(table).with_target(owner)
     });
     let rows: Vec<Row> = rows.collect();
     let summary =

@@ -12,13 +12,13 @@ use beamline_remsh::prepend_last_value;
 use beamline_term::{Pid, Term, atom};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Completion, Context, Evaluated, Lane, Language, Style, Table, Text};
+use super::{Completion, Context, EvalOptions, EvalRequest, Evaluated, Lane, Language, Table};
 
 /// How long the node has to confirm an interruption.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client for a remote session.
-pub(super) struct There {
+pub(super) struct RemoteEvaluator {
     recalls: bool,
     commands: mpsc::Sender<Command>,
     number: AtomicU64,
@@ -50,27 +50,27 @@ const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The elements of a message to the session, without the leading owner pid.
 type Command = Vec<Term>;
 
-impl There {
+impl RemoteEvaluator {
     /// Starts a session. Output produced outside evaluations goes to `leader`.
     pub(super) async fn start(
         node: &Node,
         peer: &NodeName,
-        style: &Style,
+        options: &EvalOptions,
         leader: &Pid,
         timeout: Duration,
-    ) -> Result<There, CallError> {
+    ) -> Result<RemoteEvaluator, CallError> {
         let (send, commands) = mpsc::channel(64);
         let (ready, started) = oneshot::channel();
         let shared = Arc::new(Shared::default());
         let owner = Owner { shared: Arc::clone(&shared) };
-        let (target, leader, style, recalls) = (peer.clone(), leader.clone(), style.clone(), style.recalls);
+        let (target, leader, options, recalls) = (peer.clone(), leader.clone(), options.clone(), options.recalls);
         node.spawn(move |mut me| async move {
             me.trap_exit(true);
             me.set_group_leader(&leader, &me.pid().clone());
             let binding = [
                 (atom("owner"), Term::from(me.pid().clone())),
-                (atom("colours"), style.colours.into()),
-                (atom("recalls"), style.recalls.into()),
+                (atom("colours"), options.colours.into()),
+                (atom("recalls"), options.recalls.into()),
             ];
             let arguments = (include_str!("session.exs"), Term::list(binding.map(Term::from)));
             let session = me.spawn_link_on(&target, ("Elixir.Code", "eval_string"), arguments).timeout(timeout).await;
@@ -85,39 +85,40 @@ impl There {
             }
         });
         started.await.map_err(|_| CallError::NodeDown { node: peer.clone() })??;
-        Ok(There { recalls, commands: send, number: AtomicU64::new(0), shared })
+        Ok(RemoteEvaluator { recalls, commands: send, number: AtomicU64::new(0), shared })
     }
 
     /// Evaluates code. Dropping the future leaves the code running.
-    pub(super) async fn evaluate(&self, text: &Text<'_>, leader: &Pid) -> Evaluated {
+    pub(super) async fn evaluate(&self, request: &EvalRequest<'_>, leader: &Pid) -> Evaluated {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
-        let language = match text.language {
+        let language = match request.language {
             Language::Elixir => "elixir",
             Language::Erlang => "erlang",
         };
-        let line = Term::from(text.line as u64);
-        let code = if self.recalls { prepend_last_value(text.code) } else { text.code.to_owned() };
+        let line = Term::from(request.line as u64);
+        let code = if self.recalls { prepend_last_value(request.code) } else { request.code.to_owned() };
         let job = Term::tuple([
             Term::atom(language),
             code.into(),
-            text.file.into(),
+            request.file.into(),
             line.clone(),
-            (text.width as u64).into(),
-            (text.rows as u64).into(),
+            (request.width as u64).into(),
+            (request.rows as u64).into(),
             line,
         ]);
-        let above = text.above.map_or(Term::atom("nil"), |above| above.0.into());
+        let above = request.above.map_or(Term::atom("nil"), |above| above.0.into());
         let command = vec![
             Term::atom("eval"),
             number.into(),
-            text.lane.0.into(),
-            text.context.0.into(),
+            request.lane.0.into(),
+            request.context.0.into(),
             above,
             leader.clone().into(),
             job,
         ];
         let (sender, receiver) = oneshot::channel();
-        lock(&self.shared.pending).insert(number, PendingEvaluation { lane: text.lane, context: text.context, sender });
+        lock(&self.shared.pending)
+            .insert(number, PendingEvaluation { lane: request.lane, context: request.context, sender });
         if self.commands.send(command).await.is_err() {
             lock(&self.shared.pending).remove(&number);
             return Evaluated::Lost;

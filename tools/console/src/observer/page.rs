@@ -78,7 +78,7 @@ impl View {
     }
 
     /// Returns whether the view shows one node rather than the cluster.
-    pub(crate) fn is_of_node(self) -> bool {
+    pub(crate) fn is_per_node(self) -> bool {
         !matches!(self, View::Nodes | View::Events)
     }
 }
@@ -112,7 +112,7 @@ impl Tab {
 
 /// A page of the observer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Page {
     View(View),
     /// The supervision tree of an application.
     Application(String),
@@ -121,15 +121,15 @@ pub(crate) enum Place {
         tab: Tab,
     },
     /// A list of nodes to switch the previous view to.
-    Choice,
+    NodePicker,
     Help,
 }
 
-impl Place {
+impl Page {
     /// Returns the default sort order, or `None` to keep the rows as loaded.
     pub(crate) fn order(&self) -> Option<Order> {
         match self {
-            Place::View(view) => views::order(*view),
+            Page::View(view) => views::order(*view),
             _ => None,
         }
     }
@@ -137,25 +137,25 @@ impl Place {
     /// Returns the page heading.
     pub(crate) fn title(&self, node: &NodeName) -> String {
         match self {
-            Place::View(View::Nodes) => "Cluster nodes".to_owned(),
-            Place::View(View::Events) => "Cluster events".to_owned(),
-            Place::View(view) => {
+            Page::View(View::Nodes) => "Cluster nodes".to_owned(),
+            Page::View(View::Events) => "Cluster events".to_owned(),
+            Page::View(view) => {
                 let name = view.name();
                 format!("{}{} on {node}", name[..1].to_uppercase(), &name[1..])
             }
-            Place::Application(name) => format!("Application {name} on {node}"),
-            Place::Process { pid, .. } => format!("Process {pid} on {node}"),
-            Place::Choice => "Select a node".to_owned(),
-            Place::Help => "Keys".to_owned(),
+            Page::Application(name) => format!("Application {name} on {node}"),
+            Page::Process { pid, .. } => format!("Process {pid} on {node}"),
+            Page::NodePicker => "Select a node".to_owned(),
+            Page::Help => "Keys".to_owned(),
         }
     }
 }
 
 /// A page and the node that it shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Spot {
+pub(crate) struct Location {
     pub(crate) node: NodeName,
-    pub(crate) place: Place,
+    pub(crate) page: Page,
 }
 
 #[cfg(test)]

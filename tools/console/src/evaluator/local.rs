@@ -12,13 +12,13 @@ use beamline_remsh::{CallScope, Line, Outcome, Output, Prompt, completion_names}
 use beamline_term::Inspect;
 use tokio::sync::oneshot;
 
-use super::{Completion, Context, Evaluated, Lane, Outlet, Table, Text};
+use super::{Completion, Context, EvalRequest, Evaluated, GroupLeader, Lane, Table};
 use crate::io_server::Device;
 
 /// Longer values are truncated.
 const MAX_VALUE_BYTES: usize = 200_000;
 
-pub(super) struct Here {
+pub(super) struct LocalEvaluator {
     node: Node,
     scope: CallScope,
     contexts: Mutex<HashMap<Context, Prompt>>,
@@ -29,10 +29,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Here {
-    pub(super) fn new(node: &Node, target: &NodeName) -> Here {
+impl LocalEvaluator {
+    pub(super) fn new(node: &Node, target: &NodeName) -> LocalEvaluator {
         let scope = if target == node.name() { CallScope::Own } else { CallScope::Other(target.clone()) };
-        Here { node: node.clone(), scope, contexts: Mutex::default(), running: Mutex::default() }
+        LocalEvaluator { node: node.clone(), scope, contexts: Mutex::default(), running: Mutex::default() }
     }
 
     /// Returns a session with the bindings of a context.
@@ -42,29 +42,29 @@ impl Here {
         saved.unwrap_or_else(fresh)
     }
 
-    pub(super) async fn evaluate(&self, text: &Text<'_>, outlet: &Outlet) -> Evaluated {
-        let mut prompt = self.prompt(text.above).with_group_leader(outlet.leader.clone());
-        prompt.set_counter(text.line);
-        let mut output = Written(&outlet.device);
-        let outcome = match self.unless_ended(text.lane, prompt.evaluate(text.code, &mut output)).await {
+    pub(super) async fn evaluate(&self, request: &EvalRequest<'_>, leader: &GroupLeader) -> Evaluated {
+        let mut prompt = self.prompt(request.above).with_group_leader(leader.pid.clone());
+        prompt.set_counter(request.line);
+        let mut output = DeviceOutput(&leader.device);
+        let outcome = match self.run_interruptible(request.lane, prompt.evaluate(request.code, &mut output)).await {
             Some(outcome) => outcome,
             None => {
-                self.keep(text, prompt, false);
+                self.save_context(request, prompt, false);
                 return Evaluated::Ended("interrupted".into());
             }
         };
-        self.keep(text, prompt, !matches!(outcome, Outcome::Failed { .. }));
+        self.save_context(request, prompt, !matches!(outcome, Outcome::Failed { .. }));
         match outcome {
             Outcome::Value(value) => {
-                let mut shown = Inspect::new(&value).width(text.width).to_string();
+                let mut shown = Inspect::new(&value).width(request.width).to_string();
                 if shown.len() > MAX_VALUE_BYTES {
                     shown.truncate(shown.floor_char_boundary(MAX_VALUE_BYTES));
                     shown.push_str(" ...");
                 }
-                Evaluated::Value { text: shown, table: Table::of(&value, text.rows) }
+                Evaluated::Value { text: shown, table: Table::of(&value, request.rows) }
             }
             Outcome::Failed { told: message, line, .. } => {
-                Evaluated::Failed { told: message, line: Some(text.line.max(1) - 1 + line) }
+                Evaluated::Failed { told: message, line: Some(request.line.max(1) - 1 + line) }
             }
             Outcome::Clear => Evaluated::Clear,
             _ => Evaluated::Silent,
@@ -73,17 +73,17 @@ impl Here {
 
     /// Saves the bindings after an evaluation. A failed evaluation leaves no context, unless it continues its own
     /// context.
-    pub(super) fn keep(&self, text: &Text<'_>, prompt: Prompt, succeeded: bool) {
+    pub(super) fn save_context(&self, request: &EvalRequest<'_>, prompt: Prompt, succeeded: bool) {
         let mut contexts = lock(&self.contexts);
-        if succeeded || text.above == Some(text.context) {
-            contexts.insert(text.context, prompt);
+        if succeeded || request.above == Some(request.context) {
+            contexts.insert(request.context, prompt);
         } else {
-            contexts.remove(&text.context);
+            contexts.remove(&request.context);
         }
     }
 
     /// Runs a future in a lane. Returns `None` if the lane is interrupted.
-    pub(super) async fn unless_ended<T>(&self, lane: Lane, run: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run_interruptible<T>(&self, lane: Lane, run: impl Future<Output = T>) -> Option<T> {
         let (interrupt, interrupted) = oneshot::channel();
         lock(&self.running).insert(lane, interrupt);
         let result = tokio::select! {
@@ -115,7 +115,7 @@ impl Here {
 }
 
 /// Waits until a peer disconnects.
-pub(super) async fn down(node: &Node, peer: &NodeName) {
+pub(super) async fn wait_for_disconnect(node: &Node, peer: &NodeName) {
     let mut events = node.events();
     while node.is_connected(peer) {
         match events.next().await {
@@ -127,9 +127,9 @@ pub(super) async fn down(node: &Node, peer: &NodeName) {
 }
 
 /// Connects the input and output of local evaluations to a device.
-pub(crate) struct Written<'a>(pub(crate) &'a Arc<dyn Device>);
+pub(crate) struct DeviceOutput<'a>(pub(crate) &'a Arc<dyn Device>);
 
-impl Output for Written<'_> {
+impl Output for DeviceOutput<'_> {
     async fn write(&mut self, text: &[u8]) {
         self.0.print(&String::from_utf8_lossy(text));
         let pressure = self.0.pressure();
