@@ -1,9 +1,11 @@
 //! Tests for key handling, without a terminal.
 
-use super::super::sheet::{Cell, Column, Row};
+use beamline_observe::columns::Header;
+
+use super::super::sheet::{Cell, Row};
 use super::*;
 
-const COLUMNS: &[Column] = &[Column::text("pid", "Pid"), Column::number("memory", "Memory")];
+const COLUMNS: &[Header] = &[Header::text("pid", "Pid"), Header::number("memory", "Memory")];
 
 fn name(text: &str) -> NodeName {
     text.parse().expect("a name")
@@ -38,7 +40,7 @@ impl Harness {
 
     fn load_rows(&mut self, rows: Vec<Row>) {
         let location = self.app.current().location.clone();
-        self.app.update(&location, Ok(Sheet { columns: COLUMNS, rows, ..Sheet::default() }), self.now);
+        self.app.update(&location, Ok(Sheet { columns: COLUMNS.to_vec(), rows, ..Sheet::default() }), self.now);
     }
 
     fn page(&self) -> (&str, &Page) {

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use beamline_observe::columns::Header;
 use beamline_observe::unit;
 use ratatui::Frame;
 use ratatui::crossterm::style::Colored;
@@ -13,7 +14,7 @@ use ratatui::widgets::{Paragraph, Sparkline, SparklineBar, Wrap};
 
 use super::app::{App, Input, PageState};
 use super::page::{Page, Tab, View};
-use super::sheet::{Chart, Column, Order, Row, Tone};
+use super::sheet::{Chart, Order, Row, Tone};
 use super::widths::{GAP, fit, widths};
 
 /// A chart needs room for its title and at least one line.
@@ -138,7 +139,7 @@ fn rows(frame: &mut Frame<'_>, current: &mut PageState, area: Rect, theme: Theme
     table.offset = table.offset.clamp((selected + 1).saturating_sub(height.max(1)), selected);
     // Measure all rows, so that the columns do not shift while scrolling.
     let rows: Vec<&Row> = table.rows().collect();
-    let columns = table.sheet.columns;
+    let columns = &table.sheet.columns;
     let widths = widths(columns, &rows, table.order, width);
     let shown = rows.into_iter().skip(table.offset).take(height);
     let buffer = frame.buffer_mut();
@@ -162,11 +163,16 @@ fn rows(frame: &mut Frame<'_>, current: &mut PageState, area: Rect, theme: Theme
     }
 }
 
-fn header_row(columns: &[Column], widths: &[usize], order: Option<Order>, theme: Theme) -> Line<'static> {
+fn header_row(columns: &[Header], widths: &[usize], order: Option<Order>, theme: Theme) -> Line<'static> {
     let mut text = String::new();
     for (index, (column, width)) in columns.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0) {
         let sort_marker = order.filter(|order| order.column == index).map_or("", |order| theme.sort_marker(order));
-        text.push_str(&fit(&format!("{}{sort_marker}", column.title), *width, column.is_number, theme.ellipsis()));
+        text.push_str(&fit(
+            &format!("{}{sort_marker}", column.short_title),
+            *width,
+            column.is_number,
+            theme.ellipsis(),
+        ));
         text.push_str(&" ".repeat(GAP));
     }
     Line::styled(text, Style::new().add_modifier(Modifier::BOLD | Modifier::UNDERLINED))

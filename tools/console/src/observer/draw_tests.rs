@@ -12,8 +12,8 @@ use super::super::app::Permissions;
 use super::super::sheet::{Cell, Sheet, Target};
 use super::*;
 
-const COLUMNS: &[Column] =
-    &[Column::text("pid", "Pid"), Column::number("memory", "Memory"), Column::text("current", "Current function")];
+const COLUMNS: &[Header] =
+    &[Header::text("pid", "Pid"), Header::number("memory", "Memory"), Header::text("current", "Current function")];
 
 struct Harness {
     app: App,
@@ -55,7 +55,7 @@ fn processes(count: usize) -> Sheet {
         Row::new(&pid, cells).with_target(Target::Process { node: node.clone(), pid })
     };
     let summary = format!("{count} of 100 057 processes");
-    Sheet { columns: COLUMNS, rows: (1..=count).map(row).collect(), summary, ..Sheet::default() }
+    Sheet { columns: COLUMNS.to_vec(), rows: (1..=count).map(row).collect(), summary, ..Sheet::default() }
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! The help page, which lists the keys.
 
-use super::sheet::{Cell, Column, Row, Sheet};
+use beamline_observe::columns::Header;
 
-const COLUMNS: &[Column] = &[Column::text("key", "Key"), Column::text("does", "Action")];
+use super::sheet::{Cell, Row, Sheet};
+
+const COLUMNS: &[Header] = &[Header::text("key", "Key"), Header::text("does", "Action")];
 
 const KEYS: &[(&str, &str)] = &[
     ("1 to 9, Tab, Shift-Tab", "switch view, or switch tab on a process"),
@@ -27,5 +29,5 @@ const KEYS: &[(&str, &str)] = &[
 
 pub(super) fn sheet() -> Sheet {
     let rows = KEYS.iter().map(|(key, action)| Row::new(*key, [Cell::text(*key), Cell::text(*action)]));
-    Sheet { columns: COLUMNS, rows: rows.collect(), ..Sheet::default() }
+    Sheet { columns: COLUMNS.to_vec(), rows: rows.collect(), ..Sheet::default() }
 }

@@ -32,13 +32,13 @@ pub(super) fn print<'a>(
 }
 
 fn table(sheet: &Sheet, rows: &[&Row]) -> String {
-    let widths = widths(sheet.columns, rows, None, usize::MAX / 2);
-    let titles = sheet.columns.iter().map(|column| column.title);
+    let widths = widths(&sheet.columns, rows, None, usize::MAX / 2);
+    let titles = sheet.columns.iter().map(|column| column.short_title);
     let lines = rows.iter().map(|row| row.cells.iter().map(|cell| cell.text.as_str()).collect::<Vec<_>>());
     let mut text = String::new();
     for line in std::iter::once(titles.collect()).chain(lines) {
         let mut columns = String::new();
-        for ((cell, column), width) in line.into_iter().zip(sheet.columns).zip(&widths) {
+        for ((cell, column), width) in line.into_iter().zip(&sheet.columns).zip(&widths) {
             columns.push_str(&fit(cell, *width, column.is_number, ""));
             columns.push_str(&" ".repeat(GAP));
         }

@@ -4,26 +4,21 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use beamline_node::NodeName;
+use beamline_observe::columns::{self, Column, Header};
 use beamline_observe::unit;
 
-/// A column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Column {
-    /// Its name for machines and for the command line.
-    pub(crate) key: &'static str,
-    pub(crate) title: &'static str,
-    /// Numbers stand at the right, and the largest come first.
-    pub(crate) is_number: bool,
+pub(crate) fn headers<T>(columns: &[Column<T>]) -> Vec<Header> {
+    columns.iter().map(|column| column.header).collect()
 }
 
-impl Column {
-    pub(crate) const fn text(key: &'static str, title: &'static str) -> Column {
-        Column { key, title, is_number: false }
-    }
+/// Returns one cell per column for `row`.
+pub(crate) fn cells<T>(columns: &[Column<T>], row: &T) -> Vec<Cell> {
+    styled_cells(columns, row, |_, cell| cell)
+}
 
-    pub(crate) const fn number(key: &'static str, title: &'static str) -> Column {
-        Column { key, title, is_number: true }
-    }
+/// Like [`cells`], but `style` can adjust each cell. It receives the key of the cell's column.
+pub(crate) fn styled_cells<T>(columns: &[Column<T>], row: &T, style: impl Fn(&str, Cell) -> Cell) -> Vec<Cell> {
+    columns.iter().map(|column| style(column.header.key, Cell::from_column(column, row))).collect()
 }
 
 /// The value of a cell for sorting and JSON output.
@@ -78,13 +73,16 @@ impl Cell {
         Cell::number(bytes.map(|bytes| bytes as f64), |_| unit::bytes(bytes.unwrap_or_default()))
     }
 
-    pub(crate) fn duration(time: Option<Duration>) -> Cell {
-        Cell::number(time.map(|time| time.as_secs_f64()), |_| unit::duration(time.unwrap_or_default()))
-    }
-
-    /// A share from 0 to 1.
-    pub(crate) fn share(share: Option<f64>) -> Cell {
-        Cell::number(share, unit::percent)
+    pub(crate) fn from_column<T>(column: &Column<T>, row: &T) -> Cell {
+        match column.value(row) {
+            Some(columns::Value::Text(text)) => Cell::text(text),
+            Some(columns::Value::Count(count)) => Cell::count(count),
+            Some(columns::Value::Bytes(bytes)) => Cell::bytes(bytes),
+            Some(columns::Value::Duration(time)) => Cell::ranked(unit::duration(time), time.as_secs_f64()),
+            Some(columns::Value::Fraction(fraction)) => Cell::ranked(unit::percent(fraction), fraction),
+            None if column.header.is_number => Cell::count(None),
+            None => Cell::text(""),
+        }
     }
 
     /// Creates a text cell that sorts by `rank`.
@@ -144,7 +142,7 @@ pub(crate) struct Chart {
 /// The content of a page: a table or charts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Sheet {
-    pub(crate) columns: &'static [Column],
+    pub(crate) columns: Vec<Header>,
     pub(crate) rows: Vec<Row>,
     /// Drawn instead of the rows, which hold the same data as numbers.
     pub(crate) charts: Vec<Chart>,
@@ -165,7 +163,7 @@ pub(crate) struct Order {
 
 impl Order {
     /// Returns the default order for a column: descending for numbers, ascending for text.
-    pub(crate) fn by(columns: &[Column], column: usize) -> Order {
+    pub(crate) fn by(columns: &[Header], column: usize) -> Order {
         Order { column, descending: columns.get(column).is_some_and(|column| column.is_number) }
     }
 

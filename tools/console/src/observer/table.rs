@@ -117,7 +117,7 @@ impl Table {
 
     /// Sorts by a column in its default direction.
     pub(crate) fn order_by(&mut self, column: usize) {
-        self.order = Some(Order::by(self.sheet.columns, column));
+        self.order = Some(Order::by(&self.sheet.columns, column));
         self.reorder();
     }
 
@@ -136,7 +136,7 @@ impl Table {
             Some(order) => (order.column + columns).saturating_add_signed(by) % columns,
             None => 0,
         };
-        self.order = Some(Order::by(self.sheet.columns, column));
+        self.order = Some(Order::by(&self.sheet.columns, column));
         self.reorder();
     }
 
@@ -148,14 +148,16 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sheet::{Cell, Column};
+    use beamline_observe::columns::Header;
+
+    use super::super::sheet::Cell;
     use super::*;
 
-    const COLUMNS: &[Column] = &[Column::text("name", "Name"), Column::number("size", "Size")];
+    const COLUMNS: &[Header] = &[Header::text("name", "Name"), Header::number("size", "Size")];
 
     fn sheet(rows: &[(&str, u64)]) -> Sheet {
         let rows = rows.iter().map(|(name, size)| Row::new(*name, [Cell::text(*name), Cell::count(*size)]));
-        Sheet { columns: COLUMNS, rows: rows.collect(), ..Sheet::default() }
+        Sheet { columns: COLUMNS.to_vec(), rows: rows.collect(), ..Sheet::default() }
     }
 
     fn names(table: &Table) -> String {

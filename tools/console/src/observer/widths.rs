@@ -1,8 +1,9 @@
 //! Computes column widths, and drops columns that do not fit.
 
+use beamline_observe::columns::Header;
 use ratatui::text::Span;
 
-use super::sheet::{Column, Order, Row};
+use super::sheet::{Order, Row};
 
 /// The space between two columns.
 pub(super) const GAP: usize = 2;
@@ -41,14 +42,14 @@ pub(super) fn fit(text: &str, target: usize, is_number: bool, ellipsis: &str) ->
 ///
 /// Columns are dropped from the right, except for the first column, the sort column and a non-empty last column, whose
 /// information appears nowhere else. The first column identifies the row, so it is truncated last.
-pub(super) fn widths(columns: &[Column], rows: &[&Row], order: Option<Order>, available: usize) -> Vec<usize> {
+pub(super) fn widths(columns: &[Header], rows: &[&Row], order: Option<Order>, available: usize) -> Vec<usize> {
     let widest = |index: usize| {
         let cells = rows.iter().filter_map(|row| row.cells.get(index));
         cells.map(|cell| width(&cell.text)).max().unwrap_or_default()
     };
     let widest: Vec<usize> = (0..columns.len()).map(widest).collect();
     // Leave room for the sort marker.
-    let title = |column: &Column| width(column.title) + 2 * usize::from(!column.title.is_empty());
+    let title = |column: &Header| width(column.short_title) + 2 * usize::from(!column.short_title.is_empty());
     let natural: Vec<usize> = columns.iter().zip(&widest).map(|(column, widest)| title(column).max(*widest)).collect();
     let min_width = |index: usize| match index {
         0 => natural[0].min(available / 2),
@@ -97,11 +98,11 @@ mod tests {
 
     #[test]
     fn keeps_important_columns_when_narrow() {
-        const COLUMNS: &[Column] = &[
-            Column::text("name", "Name"),
-            Column::number("memory", "Memory"),
-            Column::number("queue", "Queue"),
-            Column::text("current", "Where"),
+        const COLUMNS: &[Header] = &[
+            Header::text("name", "Name"),
+            Header::number("memory", "Memory"),
+            Header::number("queue", "Queue"),
+            Header::text("current", "Where"),
         ];
         let cells = ["a_rather_long_name", "12 345 678", "100", "gen_server:loop/7"].map(Cell::text);
         let row = Row::new("", cells);

@@ -1,26 +1,27 @@
 //! The applications on a node, and the supervision tree of one application.
 
 use beamline_observe::ObservedNode;
-use beamline_observe::application::{Branch, applications as read, tree as read_tree};
+use beamline_observe::application::{Application, Branch, applications as read, tree as read_tree};
+use beamline_observe::columns::applications::{DESCRIPTION, NAME, VERSION};
+use beamline_observe::columns::{Column, Header};
 use beamline_observe::error::QueryError;
 
-use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone};
+use super::super::sheet::{Cell, Row, Sheet, Target, Tone, cells, headers};
 
-const COLUMNS: &[Column] =
-    &[Column::text("name", "Application"), Column::text("version", "Version"), Column::text("about", "What it is")];
+const COLUMNS: &[Column<Application>] = &[NAME, VERSION, DESCRIPTION];
 
-const TREE: &[Column] = &[Column::text("process", "Process"), Column::text("pid", "Pid")];
+const TREE: &[Header] = &[Header::text("process", "Process"), Header::text("pid", "Pid")];
 
 pub(super) async fn applications(observed: &ObservedNode<'_>) -> Result<Sheet, QueryError> {
     let client = observed.client();
     let cached = observed.query("applications", || read(&client)).await?;
     let rows = cached.value.iter().map(|application| {
-        let texts = [&application.name, &application.version, &application.description];
-        Row::new(&application.name, texts.map(Cell::text)).with_target(Target::Application(application.name.clone()))
+        Row::new(&application.name, cells(COLUMNS, application))
+            .with_target(Target::Application(application.name.clone()))
     });
     let rows: Vec<Row> = rows.collect();
     let summary = super::total(rows.len(), "application", "applications");
-    Ok(Sheet { columns: COLUMNS, rows, summary, took: Some(cached.took), ..Sheet::default() })
+    Ok(Sheet { columns: headers(COLUMNS), rows, summary, took: Some(cached.took), ..Sheet::default() })
 }
 
 pub(super) async fn tree(observed: &ObservedNode<'_>, name: &str) -> Result<Sheet, QueryError> {
@@ -28,7 +29,7 @@ pub(super) async fn tree(observed: &ObservedNode<'_>, name: &str) -> Result<Shee
     let cached = match observed.scan(&format!("tree {name}"), || read_tree(&client, name)).await {
         Err(error) if error.is_missing() => {
             let note = observed.identity().backend_advice().map(str::to_owned).unwrap_or_else(|| error.to_string());
-            return Ok(Sheet { columns: TREE, notes: vec![note], ..Sheet::default() });
+            return Ok(Sheet { columns: TREE.to_vec(), notes: vec![note], ..Sheet::default() });
         }
         cached => cached?,
     };
@@ -43,7 +44,7 @@ pub(super) async fn tree(observed: &ObservedNode<'_>, name: &str) -> Result<Shee
         None => notes.push("This application has no processes.".to_owned()),
     }
     let summary = super::total(rows.len(), "process", "processes");
-    Ok(Sheet { columns: TREE, rows, summary, notes, took: Some(cached.took), ..Sheet::default() })
+    Ok(Sheet { columns: TREE.to_vec(), rows, summary, notes, took: Some(cached.took), ..Sheet::default() })
 }
 
 fn add_rows(branch: &Branch, depth: usize, observed: &ObservedNode<'_>, rows: &mut Vec<Row>) {

@@ -1,6 +1,8 @@
 //! Problems in the cluster and early warnings for the current node, with suggested next steps.
 
 use beamline_node::NodeName;
+use beamline_observe::columns::Header;
+use beamline_observe::columns::processes::LONG_QUEUE;
 use beamline_observe::error::QueryError;
 use beamline_observe::event::EventKind;
 use beamline_observe::process::{Query, Sort, list};
@@ -9,14 +11,13 @@ use beamline_observe::system::system;
 use beamline_observe::unit::{Fullness, percent};
 use beamline_observe::{Cluster, ObservedNode, Sampler};
 
-use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
-use super::processes::LONG_QUEUE;
+use super::super::sheet::{Cell, Row, Sheet, Target, Tone, plain_count};
 
-const COLUMNS: &[Column] = &[
-    Column::text("weight", "Severity"),
-    Column::text("node", "Node"),
-    Column::text("what", "Problem"),
-    Column::text("try", "Next step"),
+const COLUMNS: &[Header] = &[
+    Header::text("weight", "Severity"),
+    Header::text("node", "Node"),
+    Header::text("what", "Problem"),
+    Header::text("try", "Next step"),
 ];
 
 /// The maximum number of processes reported for a long message queue.
@@ -41,7 +42,7 @@ pub(super) async fn checks(sampler: &Sampler, node: &NodeName) -> Sheet {
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),
     };
-    Sheet { columns: COLUMNS, rows, summary, ..Sheet::default() }
+    Sheet { columns: COLUMNS.to_vec(), rows, summary, ..Sheet::default() }
 }
 
 /// Creates a finding. `key` identifies its subject, so that the row keeps its identity when the numbers change.

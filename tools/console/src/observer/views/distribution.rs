@@ -2,22 +2,15 @@
 
 use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
-use beamline_observe::distribution::distribution as read;
+use beamline_observe::columns::Column;
+use beamline_observe::columns::connections::{ADDRESS, FRAMES_IN, FRAMES_OUT, KIND, PEER, QUEUE, RECEIVED, SENT};
+use beamline_observe::distribution::{Connection, distribution as read};
 use beamline_observe::error::QueryError;
 use beamline_observe::unit::Fullness;
 
-use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone};
+use super::super::sheet::{Row, Sheet, Target, Tone, headers, styled_cells};
 
-pub(super) const COLUMNS: &[Column] = &[
-    Column::text("peer", "Peer"),
-    Column::text("kind", "Kind"),
-    Column::number("received", "Received"),
-    Column::number("sent", "Sent"),
-    Column::number("frames_in", "Frames in"),
-    Column::number("frames_out", "Frames out"),
-    Column::number("queue", "Waiting"),
-    Column::text("remote", "Address"),
-];
+pub(super) const COLUMNS: &[Column<Connection>] = &[PEER, KIND, RECEIVED, SENT, FRAMES_IN, FRAMES_OUT, QUEUE, ADDRESS];
 
 pub(super) async fn distribution(observed: &ObservedNode<'_>) -> Result<Sheet, QueryError> {
     let (client, identity) = (observed.client(), observed.identity());
@@ -31,16 +24,11 @@ pub(super) async fn distribution(observed: &ObservedNode<'_>) -> Result<Sheet, Q
             Fullness::Filling => Tone::Warning,
             Fullness::Full => Tone::Bad,
         };
-        let cells = [
-            Cell::text(&connection.peer),
-            Cell::text(if connection.is_hidden { "hidden" } else { "visible" }).tone(Tone::Quiet),
-            Cell::bytes(connection.bytes_in),
-            Cell::bytes(connection.bytes_out),
-            Cell::count(connection.frames_in),
-            Cell::count(connection.frames_out),
-            Cell::bytes(connection.queue).tone(tone),
-            Cell::text(connection.remote.clone().unwrap_or_default()),
-        ];
+        let cells = styled_cells(COLUMNS, connection, |key, cell| match key {
+            "kind" => cell.tone(Tone::Quiet),
+            "queue" => cell.tone(tone),
+            _ => cell,
+        });
         let peer = connection.peer.parse::<NodeName>().ok().filter(|_| !connection.is_hidden);
         Row::new(&connection.peer, cells).with_target(peer.map(Target::Node))
     });
@@ -50,5 +38,5 @@ pub(super) async fn distribution(observed: &ObservedNode<'_>) -> Result<Sheet, Q
         summary.push_str(&format!(", tick time {seconds} s"));
     }
     let notes = found.note.iter().cloned().collect();
-    Ok(Sheet { columns: COLUMNS, rows, summary, notes, took: Some(cached.took), ..Sheet::default() })
+    Ok(Sheet { columns: headers(COLUMNS), rows, summary, notes, took: Some(cached.took), ..Sheet::default() })
 }

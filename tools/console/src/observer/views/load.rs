@@ -2,18 +2,19 @@
 
 use beamline_node::NodeName;
 use beamline_observe::Sampler;
+use beamline_observe::columns::Header;
 use beamline_observe::error::QueryError;
 use beamline_observe::history::{History, Point, Series};
 use beamline_observe::state::Reachability;
 use beamline_observe::unit;
 
-use super::super::sheet::{Cell, Chart, Column, Row, Sheet, plain_count};
+use super::super::sheet::{Cell, Chart, Row, Sheet, plain_count};
 
-const COLUMNS: &[Column] = &[
-    Column::text("figure", "Metric"),
-    Column::number("now", "Now"),
-    Column::number("least", "Min"),
-    Column::number("most", "Max"),
+const COLUMNS: &[Header] = &[
+    Header::text("figure", "Metric"),
+    Header::number("now", "Now"),
+    Header::number("least", "Min"),
+    Header::number("most", "Max"),
 ];
 
 #[derive(Clone, Copy)]
@@ -46,8 +47,11 @@ pub(super) async fn load(sampler: &Sampler, node: &NodeName) -> Result<Sheet, Qu
 
 fn sheet(history: &History) -> Sheet {
     let points: Vec<&Point> = history.points().collect();
-    let mut sheet =
-        Sheet { columns: COLUMNS, summary: super::total(points.len(), "sample", "samples"), ..Sheet::default() };
+    let mut sheet = Sheet {
+        columns: COLUMNS.to_vec(),
+        summary: super::total(points.len(), "sample", "samples"),
+        ..Sheet::default()
+    };
     for (title, series, unit) in METRICS {
         let values: Vec<f32> = points.iter().map(|point| point.value(series)).collect();
         let known = || values.iter().copied().filter(|value| !value.is_nan());

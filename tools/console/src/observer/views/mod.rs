@@ -11,13 +11,14 @@ mod processes;
 mod tables;
 
 use beamline_node::NodeName;
+use beamline_observe::columns::Column;
 use beamline_observe::error::QueryError;
 use beamline_observe::state::Reachability;
 use beamline_observe::{ObservedNode, Sampler};
 
 use super::help;
 use super::page::{Location, Page, View};
-use super::sheet::{Column, Order, Sheet};
+use super::sheet::{Order, Sheet, headers};
 
 /// The row limit for lists that can be very long.
 const MAX_ROWS: usize = 500;
@@ -40,10 +41,10 @@ impl LoadOptions {
 
 /// Returns the default sort order of a view.
 pub(crate) fn order(view: View) -> Option<Order> {
-    let by = |columns: &[Column], key: &str| {
-        let column = columns.iter().position(|column| column.key == key)?;
-        Some(Order::by(columns, column))
-    };
+    fn by<T>(columns: &[Column<T>], key: &str) -> Option<Order> {
+        let column = columns.iter().position(|column| column.header.key == key)?;
+        Some(Order::by(&headers(columns), column))
+    }
     match view {
         View::Nodes => by(cluster::NODES, "node"),
         View::Processes => by(processes::COLUMNS, "reductions"),
@@ -63,19 +64,17 @@ pub(crate) async fn load(sampler: &Sampler, location: &Location, options: &LoadO
         Page::View(View::Load) => load::load(sampler, node).await,
         Page::View(View::Checks) => Ok(checks::checks(sampler, node).await),
         Page::Help => Ok(help::sheet()),
-        Page::View(View::Processes) => processes::processes(sampler, &observed(sampler, node).await?, options).await,
-        Page::View(View::Applications) => applications::applications(&observed(sampler, node).await?).await,
-        Page::View(View::Network) => network::network(&observed(sampler, node).await?, options).await,
-        Page::View(View::Tables) => tables::tables(&observed(sampler, node).await?, options).await,
-        Page::View(View::Distribution) => distribution::distribution(&observed(sampler, node).await?).await,
-        Page::Application(name) => applications::tree(&observed(sampler, node).await?, name).await,
-        Page::Process { pid, tab } => {
-            process::process(&observed(sampler, node).await?, pid, *tab, options.reveal).await
-        }
+        Page::View(View::Processes) => processes::processes(sampler, &observe(sampler, node).await?, options).await,
+        Page::View(View::Applications) => applications::applications(&observe(sampler, node).await?).await,
+        Page::View(View::Network) => network::network(&observe(sampler, node).await?, options).await,
+        Page::View(View::Tables) => tables::tables(&observe(sampler, node).await?, options).await,
+        Page::View(View::Distribution) => distribution::distribution(&observe(sampler, node).await?).await,
+        Page::Application(name) => applications::tree(&observe(sampler, node).await?, name).await,
+        Page::Process { pid, tab } => process::process(&observe(sampler, node).await?, pid, *tab, options.reveal).await,
     }
 }
 
-async fn observed<'a>(sampler: &'a Sampler, node: &'a NodeName) -> Result<ObservedNode<'a>, QueryError> {
+async fn observe<'a>(sampler: &'a Sampler, node: &'a NodeName) -> Result<ObservedNode<'a>, QueryError> {
     ObservedNode::of(sampler, node).await.map_err(|error| match sampler.departed(node).map(|gone| gone.member.reach) {
         // The reason why the node left is more useful than "not a member".
         Some(Reachability::Down { why, .. }) if matches!(error, QueryError::Absent { .. }) => why,

@@ -2,24 +2,17 @@
 
 use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
+use beamline_observe::columns::ports::{ID, LOCAL, NAME, OWNER, QUEUE, RECEIVED, REMOTE, SENT};
+use beamline_observe::columns::{Column, sockets};
 use beamline_observe::error::QueryError;
 use beamline_observe::port::{Port, Ports, Socket, ports};
 use beamline_observe::selection::Selector;
 
 use super::super::page::View;
-use super::super::sheet::{Cell, Column, Order, Row, Sheet, Target};
+use super::super::sheet::{Cell, Order, Row, Sheet, Target, cells, headers};
 use super::{LoadOptions, MAX_ROWS, count};
 
-pub(super) const COLUMNS: &[Column] = &[
-    Column::text("id", "Id"),
-    Column::text("kind", "Kind"),
-    Column::text("owner", "Owner"),
-    Column::number("received", "Received"),
-    Column::number("sent", "Sent"),
-    Column::number("queue", "Waiting"),
-    Column::text("local", "Here"),
-    Column::text("remote", "There"),
-];
+pub(super) const COLUMNS: &[Column<Port>] = &[ID, NAME, OWNER, RECEIVED, SENT, QUEUE, LOCAL, REMOTE];
 
 pub(super) async fn network(observed: &ObservedNode<'_>, options: &LoadOptions) -> Result<Sheet, QueryError> {
     let (client, order, search) = (observed.client(), options.order(View::Network), options.search.as_str());
@@ -36,7 +29,7 @@ pub(super) async fn network(observed: &ObservedNode<'_>, options: &LoadOptions) 
     let rows: Vec<Row> = found.ports.rows.iter().map(|port| port_row(port, node)).chain(sockets).collect();
     let summary = count(rows.len(), found.ports.total + found.sockets.total, "port or socket", "ports and sockets");
     Ok(Sheet {
-        columns: COLUMNS,
+        columns: headers(COLUMNS),
         rows,
         summary,
         notes: note.map(str::to_owned).into_iter().collect(),
@@ -46,39 +39,26 @@ pub(super) async fn network(observed: &ObservedNode<'_>, options: &LoadOptions) 
 
 /// Compares two ports the way their rows would compare, for selecting the top rows.
 fn compare(order: Order, one: &Port, other: &Port) -> std::cmp::Ordering {
-    let row = |port: &Port| Row::new("", cells(port));
+    let row = |port: &Port| Row::new("", cells(COLUMNS, port));
     order.compare(&row(one), &row(other))
 }
 
-fn cells(port: &Port) -> [Cell; 8] {
-    let text = |text: &Option<String>| Cell::text(text.clone().unwrap_or_default());
-    [
-        Cell::text(&port.id),
-        Cell::text(&port.name),
-        text(&port.owner),
-        Cell::bytes(port.received),
-        Cell::bytes(port.sent),
-        Cell::bytes(port.queue),
-        text(&port.local),
-        text(&port.remote),
-    ]
-}
-
 fn port_row(port: &Port, node: &NodeName) -> Row {
-    Row::new(&port.id, cells(port)).with_target(owner(port.owner.as_ref(), node))
+    Row::new(&port.id, cells(COLUMNS, port)).with_target(owner(port.owner.as_ref(), node))
 }
 
+/// Fits a socket into the port columns, because this view shows both in one table.
 fn socket_row(socket: &Socket, node: &NodeName) -> Row {
-    let text = |text: &Option<String>| Cell::text(text.clone().unwrap_or_default());
+    let cell = |column| Cell::from_column(&column, socket);
     let cells = [
-        Cell::text(&socket.id),
+        cell(sockets::ID),
         Cell::text(format!("{} {}", socket.kind, socket.state)),
-        text(&socket.owner),
-        Cell::bytes(socket.received),
-        Cell::bytes(socket.sent),
+        cell(sockets::OWNER),
+        cell(sockets::RECEIVED),
+        cell(sockets::SENT),
         Cell::bytes(None),
-        text(&socket.local),
-        text(&socket.remote),
+        cell(sockets::LOCAL),
+        cell(sockets::REMOTE),
     ];
     Row::new(&socket.id, cells).with_target(owner(socket.owner.as_ref(), node))
 }

@@ -1,17 +1,18 @@
 //! The tabs of one process: details, links, stack and, with permission, its messages, dictionary and state.
 
 use beamline_observe::ObservedNode;
+use beamline_observe::columns::Header;
 use beamline_observe::error::QueryError;
 use beamline_observe::process::{Detail, Related, SensitiveData, detail, parse, reveal};
 use beamline_observe::unit;
 
 use super::super::page::Tab;
-use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
+use super::super::sheet::{Cell, Row, Sheet, Target, Tone, plain_count};
 
-const INFO: &[Column] = &[Column::text("what", "Property"), Column::text("value", "Value")];
-const LINKS: &[Column] = &[Column::text("tie", "Relation"), Column::text("with", "Target")];
-const STACK: &[Column] = &[Column::text("function", "Function (innermost first)")];
-const TEXT: &[Column] = &[Column::text("text", "")];
+const INFO: &[Header] = &[Header::text("what", "Property"), Header::text("value", "Value")];
+const LINKS: &[Header] = &[Header::text("tie", "Relation"), Header::text("with", "Target")];
+const STACK: &[Header] = &[Header::text("function", "Function (innermost first)")];
+const TEXT: &[Header] = &[Header::text("text", "")];
 
 pub(super) async fn process(
     observed: &ObservedNode<'_>,
@@ -30,12 +31,12 @@ pub(super) async fn process(
     if let Some(secret) = secret {
         if !may_reveal {
             let note = "This tab may contain secrets. Restart the observer with --reveal to show it.";
-            return Ok(Sheet { columns: TEXT, notes: vec![note.to_owned()], ..Sheet::default() });
+            return Ok(Sheet { columns: TEXT.to_vec(), notes: vec![note.to_owned()], ..Sheet::default() });
         }
         let text = reveal(&client, &process, secret).await?;
         let lines = text.lines().enumerate();
         let rows = lines.map(|(number, line)| Row::new(number.to_string(), [Cell::text(line)])).collect();
-        return Ok(Sheet { columns: TEXT, rows, ..Sheet::default() });
+        return Ok(Sheet { columns: TEXT.to_vec(), rows, ..Sheet::default() });
     }
     let cached = observed.query(&format!("process {pid}"), || detail(&client, &process)).await?;
     let Some(detail) = cached.value.as_ref() else {
@@ -51,7 +52,7 @@ pub(super) async fn process(
     };
     let more = (detail.more > 0).then(|| format!("{} more links and monitors are not shown.", detail.more));
     let notes = more.into_iter().collect();
-    Ok(Sheet { columns, rows, notes, took: Some(cached.took), ..Sheet::default() })
+    Ok(Sheet { columns: columns.to_vec(), rows, notes, took: Some(cached.took), ..Sheet::default() })
 }
 
 fn info(detail: &Detail) -> Vec<Row> {

@@ -1,27 +1,18 @@
 //! The top processes on a node, selected from all its processes.
 
+use beamline_observe::columns::Column;
+use beamline_observe::columns::processes::{ALL, LONG_QUEUE};
 use beamline_observe::error::QueryError;
 use beamline_observe::process::{Query, Row as Process, Sort, list};
 use beamline_observe::{ObservedNode, Sampler};
 
 use super::super::page::View;
-use super::super::sheet::{Cell, Column, Row, Sheet, Target, Tone, plain_count};
+use super::super::sheet::{Cell, Row, Sheet, Target, Tone, headers, plain_count, styled_cells};
 use super::{LoadOptions, count};
 
 const MAX_ROWS: usize = 200;
 
-/// Messages that wait, from which on a process is behind.
-pub(super) const LONG_QUEUE: u64 = 1000;
-
-pub(super) const COLUMNS: &[Column] = &[
-    Column::text("pid", "Pid"),
-    Column::text("name", "Name or first call"),
-    Column::number("memory", "Memory"),
-    Column::number("reductions", "Reds/s"),
-    Column::number("total", "Reds in all"),
-    Column::number("queue", "Queue"),
-    Column::text("current", "Where it is"),
-];
+pub(super) const COLUMNS: &[Column<Process>] = ALL;
 
 /// The sort key of each column.
 const SORTS: [Sort; 7] =
@@ -43,7 +34,7 @@ pub(super) async fn processes(
     let skipped = (listing.unasked > 0)
         .then(|| format!("{} processes were skipped: too many to query.", plain_count(listing.unasked as u64)));
     Ok(Sheet {
-        columns: COLUMNS,
+        columns: headers(COLUMNS),
         rows: listing.rows.iter().map(|process| row(process, observed)).collect(),
         summary: count(listing.rows.len(), listing.total, "process", "processes"),
         notes: listing.note.map(str::to_owned).into_iter().chain(skipped).collect(),
@@ -53,16 +44,11 @@ pub(super) async fn processes(
 }
 
 fn row(process: &Process, observed: &ObservedNode<'_>) -> Row {
-    let is_behind = process.queue >= LONG_QUEUE;
-    let cells = [
-        Cell::ranked(&process.pid, rank(&process.pid)),
-        Cell::text(&process.name),
-        Cell::bytes(process.memory),
-        Cell::count(process.reductions_per_second),
-        Cell::count(process.reductions),
-        Cell::count(process.queue).tone(if is_behind { Tone::Bad } else { Tone::Plain }),
-        Cell::text(&process.current),
-    ];
+    let cells = styled_cells(COLUMNS, process, |key, cell| match key {
+        "pid" => Cell::ranked(cell.text, rank(&process.pid)),
+        "queue" if process.queue >= LONG_QUEUE => cell.tone(Tone::Bad),
+        _ => cell,
+    });
     let target = Target::Process { node: observed.name().clone(), pid: process.pid.clone() };
     Row::new(&process.pid, cells).with_target(target)
 }
@@ -86,7 +72,7 @@ mod tests {
     #[test]
     fn every_column_has_a_sort_key() {
         assert_eq!(SORTS.len(), COLUMNS.len());
-        let differ = |(sort, column): (&Sort, &Column)| sort.key() != column.key;
+        let differ = |(sort, column): (&Sort, &Column<Process>)| sort.key() != column.header.key;
         assert!(!SORTS.iter().zip(COLUMNS).any(differ));
     }
 }

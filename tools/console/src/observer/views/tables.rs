@@ -1,23 +1,18 @@
 //! The ETS tables of a node.
 
 use beamline_observe::ObservedNode;
+use beamline_observe::columns::Column;
+use beamline_observe::columns::tables::{MEMORY, NAME, OWNER, PROTECTION, SIZE, TYPE};
 use beamline_observe::error::QueryError;
 use beamline_observe::selection::Selector;
 use beamline_observe::table::{Table, Tables, tables as read};
 use beamline_observe::unit;
 
 use super::super::page::View;
-use super::super::sheet::{Cell, Column, Row, Sheet, Target};
+use super::super::sheet::{Row, Sheet, Target, cells, headers};
 use super::{LoadOptions, MAX_ROWS, count};
 
-pub(super) const COLUMNS: &[Column] = &[
-    Column::text("name", "Table"),
-    Column::number("memory", "Memory"),
-    Column::number("size", "Objects"),
-    Column::text("kind", "Kind"),
-    Column::text("protection", "Protection"),
-    Column::text("owner", "Owner"),
-];
+pub(super) const COLUMNS: &[Column<Table>] = &[NAME, MEMORY, SIZE, TYPE, PROTECTION, OWNER];
 
 pub(super) async fn tables(observed: &ObservedNode<'_>, options: &LoadOptions) -> Result<Sheet, QueryError> {
     let (client, order, search) = (observed.client(), options.order(View::Tables), options.search.as_str());
@@ -39,7 +34,7 @@ pub(super) async fn tables(observed: &ObservedNode<'_>, options: &LoadOptions) -
     let summary =
         format!("{}, {}", count(rows.len(), found.tables.total, "table", "tables"), unit::bytes(found.memory));
     Ok(Sheet {
-        columns: COLUMNS,
+        columns: headers(COLUMNS),
         rows,
         summary,
         notes: note.map(str::to_owned).into_iter().collect(),
@@ -48,14 +43,5 @@ pub(super) async fn tables(observed: &ObservedNode<'_>, options: &LoadOptions) -
 }
 
 fn row(table: &Table) -> Row {
-    let owner = table.owner_name.as_ref().or(table.owner.as_ref());
-    let cells = [
-        Cell::text(&table.name),
-        Cell::bytes(table.memory),
-        Cell::count(table.size),
-        Cell::text(&table.kind),
-        Cell::text(&table.protection),
-        Cell::text(owner.cloned().unwrap_or_default()),
-    ];
-    Row::new(format!("{} {:?} {:?}", table.name, table.id, table.owner), cells)
+    Row::new(format!("{} {:?} {:?}", table.name, table.id, table.owner), cells(COLUMNS, table))
 }
