@@ -8,6 +8,7 @@
 mod deprecated;
 mod evaluator;
 mod io_server;
+mod json;
 mod kind;
 #[cfg(feature = "observer")]
 mod observer;
@@ -19,8 +20,9 @@ pub use evaluator::{
     Completion, Context, EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language, Table,
 };
 pub use io_server::{Device, ReadLineFuture};
+pub use json::json;
 pub use kind::Kind;
 #[cfg(feature = "observer")]
 pub use observer::{Observer, ObserverError, View, ViewFormat};
-pub use oneshot::{Format, Oneshot, OneshotError, check, json};
+pub use oneshot::{Format, Oneshot, OneshotError, check};
 pub use shell::{Shell, ShellError};

@@ -1,6 +1,5 @@
 //! Evaluates one expression on a node and formats the value for scripts. This implements `beamline rpc`.
 
-use std::collections::HashSet;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +9,11 @@ use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
 use beamline_remsh::{CallScope, InputStatus, Outcome, Prompt};
 use beamline_term::print::Erlang;
-use beamline_term::{Inspect, Map, Term, atom};
+use beamline_term::{Inspect, Term, atom};
 
 use crate::evaluator::{DeviceOutput, GroupLeader};
 use crate::io_server::Device;
+use crate::json::json;
 use crate::kind::Kind;
 
 /// Effectively unlimited. The caller decides when to cancel.
@@ -178,126 +178,6 @@ impl Oneshot {
     }
 }
 
-/// A term as JSON: atoms and binaries as strings, `nil` as null, keyword lists and maps as objects, tuples and sets as arrays,
-/// dates and times as ISO 8601 writes them.
-pub fn json(value: &Term) -> String {
-    let mut out = String::new();
-    write_json(value, &mut out, 0);
-    out
-}
-
-fn write_json(value: &Term, out: &mut String, depth: usize) {
-    let list = |items: &[Term], out: &mut String| {
-        out.push('[');
-        for (place, item) in items.iter().enumerate() {
-            if place > 0 {
-                out.push(',');
-            }
-            write_json(item, out, depth + 1);
-        }
-        out.push(']');
-    };
-    match value {
-        _ if depth > 500 => quoted("...", out),
-        Term::Atom(name) => match name.as_str() {
-            "nil" => out.push_str("null"),
-            text @ ("true" | "false") => out.push_str(text),
-            text => quoted(text.strip_prefix("Elixir.").unwrap_or(text), out),
-        },
-        Term::Integer(_) | Term::BigInteger(_) => out.push_str(&value.to_string()),
-        Term::Float(number) if number.is_finite() => out.push_str(&format!("{number:?}")),
-        Term::Binary(_) if value.as_str().is_some() => quoted(value.as_str().unwrap_or_default(), out),
-        Term::Tuple(items) => list(items, out),
-        Term::List(items) => {
-            let items = items.to_vec();
-            match pairs(&items) {
-                Some(pairs) => object(&pairs, out, depth),
-                None => list(&items, out),
-            }
-        }
-        Term::Map(map) if map.struct_name().is_some_and(|name| name.as_str() == "Elixir.MapSet") => {
-            let inner = map.get_atom("map").and_then(Term::as_map);
-            let elements = inner.map(|inner| inner.iter().map(|(element, _)| element.clone()).collect());
-            list(&elements.unwrap_or_else(Vec::new), out);
-        }
-        Term::Map(map) if let Some(text) = iso_8601(value, map) => quoted(&text, out),
-        Term::Map(map) => {
-            let pairs: Vec<(String, &Term)> = map
-                .iter()
-                .filter(|(key, _)| !key.is_atom("__struct__"))
-                .map(|(key, value)| (key_text(key), value))
-                .collect();
-            object(&pairs, out, depth);
-        }
-        other => quoted(&other.to_string(), out),
-    }
-}
-
-/// Formats a date or time as ISO 8601, based on its Elixir form: `~N[2024-02-29 10:00:00]` or
-/// `#DateTime<2024-02-29 10:00:00+01:00 CET Europe/Berlin>`.
-fn iso_8601(value: &Term, map: &Map) -> Option<String> {
-    let name = map.struct_name()?.as_str().strip_prefix("Elixir.")?;
-    if !["Date", "Time", "NaiveDateTime", "DateTime"].contains(&name) {
-        return None;
-    }
-    let shown = value.to_string();
-    let (_, inner) = shown.strip_prefix(['~', '#'])?.split_once(['[', '<'])?;
-    Some(inner.trim_end_matches([']', '>']).split(' ').take(2).collect::<Vec<_>>().join("T"))
-}
-
-fn key_text(key: &Term) -> String {
-    match (key.as_atom(), key.as_str()) {
-        (Some(name), _) => name.as_str().to_owned(),
-        (_, Some(text)) => text.to_owned(),
-        _ => key.to_string(),
-    }
-}
-
-/// Returns the pairs of a non-empty keyword list. Returns `None` if a key repeats, because an object would lose a
-/// value.
-fn pairs(items: &[Term]) -> Option<Vec<(String, &Term)>> {
-    if items.is_empty() {
-        return None;
-    }
-    let mut keys = HashSet::new();
-    items
-        .iter()
-        .map(|item| match item.as_tuple() {
-            Some([Term::Atom(key), value]) if keys.insert(key) => Some((key.as_str().to_owned(), value)),
-            _ => None,
-        })
-        .collect()
-}
-
-fn object(pairs: &[(String, &Term)], out: &mut String, depth: usize) {
-    out.push('{');
-    for (place, (key, value)) in pairs.iter().enumerate() {
-        if place > 0 {
-            out.push(',');
-        }
-        quoted(key, out);
-        out.push(':');
-        write_json(value, out, depth + 1);
-    }
-    out.push('}');
-}
-
-fn quoted(text: &str, out: &mut String) {
-    out.push('"');
-    for next in text.chars() {
-        match next {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            next if next < ' ' => out.push_str(&format!("\\u{:04x}", u32::from(next))),
-            next => out.push(next),
-        }
-    }
-    out.push('"');
-}
-
 struct Stdout;
 
 /// Provides no input, because the script itself may have come from stdin.
@@ -312,35 +192,6 @@ impl Device for Stdout {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use beamline_term::term;
-
-    #[test]
-    fn converts_basic_terms() {
-        let value = term!(%{name: "a\"b", list: [1, 2.5, :ok, nil, true], "k" => {:error, "x"}});
-        let text = json(&value);
-        assert!(text.contains(r#""name":"a\"b""#) && text.contains(r#""list":[1,2.5,"ok",null,true]"#), "{text}");
-        assert!(text.contains(r#""k":["error","x"]"#), "{text}");
-        assert_eq!(json(&Term::list([(atom("a"), 1).into()])), r#"{"a":1}"#);
-        assert_eq!(json(&Term::nil()), "[]");
-        assert_eq!(json(&Term::atom("Elixir.AppA")), r#""AppA""#);
-        assert_eq!(json(&Term::binary(vec![0xff])), r#""<<255>>""#);
-    }
-
-    #[test]
-    fn converts_elixir_structs() {
-        let date = term!(%Date{calendar: Elixir.Calendar.ISO, year: 2026, month: 12, day: 18});
-        assert_eq!(json(&date), r#""2026-12-18""#);
-        let timeout = term!(%NaiveDateTime{
-            calendar: Elixir.Calendar.ISO, year: 2026, month: 1, day: 8, hour: 9, minute: 0, second: 5, microsecond: {0, 0}
-        });
-        assert_eq!(json(&timeout), r#""2026-01-08T09:00:05""#);
-        // An invalid date becomes an ordinary object.
-        assert_eq!(json(&term!(%Date{year: 1})), r#"{"year":1}"#);
-        // The set layouts of Elixir 1.14 and of later releases.
-        for set in [term!(%MapSet{map: %{1 => []}, version: 2}), term!(%MapSet{map: %{1 => []}})] {
-            assert_eq!(json(&set), "[1]");
-        }
-    }
 
     #[test]
     fn rejects_incomplete_expression_without_connecting() {
