@@ -31,7 +31,7 @@ const TREE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A running application.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Application {
-    /// The name that `application:start_server/1` takes, such as `kernel`.
+    /// The name that `application:start/1` takes, such as `kernel`.
     pub name: String,
     /// The description from the `.app` file.
     pub description: String,

@@ -47,7 +47,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(30);
 /// A node's identity does not change, but its exports can.
 const IDENTITY_TTL: Duration = Duration::from_secs(30);
 
-/// When a connection closes, the other nodes are polled after each of these delays, because they may notice the loss
+/// When a connection closes, the other nodes are polled after each of these delays, because they can notice the loss
 /// later than this node does.
 const REPOLL_DELAYS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(150), Duration::from_millis(400), Duration::from_millis(700)];

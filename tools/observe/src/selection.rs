@@ -29,8 +29,8 @@ pub struct Selector<F, O> {
 }
 
 impl<F, O> Selector<F, O> {
-    /// Selects rows from `all`, and calls `on_match` for every row that matches the filter.
-    pub fn select<T>(&self, all: impl Iterator<Item = T>, mut on_match: impl FnMut(&T)) -> Selection<T>
+    /// Selects rows from `input`, and calls `on_match` for every row that matches the filter.
+    pub fn select<T>(&self, input: impl Iterator<Item = T>, mut on_match: impl FnMut(&T)) -> Selection<T>
     where
         F: Fn(&T) -> bool,
         O: Fn(&mut Vec<T>),
@@ -40,7 +40,7 @@ impl<F, O> Selector<F, O> {
             (self.order)(rows);
             rows.truncate(self.most);
         };
-        for row in all {
+        for row in input {
             selection.total += 1;
             if (self.fits)(&row) {
                 selection.matched += 1;

@@ -239,7 +239,7 @@ impl Owner {
         }
     }
 
-    /// Handles `{done, Number, Reply, Variables}`, `{interrupted, Number, Reason}` or `{expanded, Number, Expansion}`.
+    /// Handles `{done, Number, Reply, Variables}`, `{ended, Number, Reason}` or `{expanded, Number, Expansion}`.
     /// Returns `None` for other messages.
     fn handle_reply(&self, message: &Term) -> Option<()> {
         let [tag, number, rest @ ..] = message.as_tuple()? else { return None };
