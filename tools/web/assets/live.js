@@ -1,27 +1,28 @@
-// Keeps an open page up to date. The server sends the page's new <main>; what is equal stays, so that focus, selection,
-// scroll positions and open <details> stay too. Without this file every page is complete, and old until it is loaded again.
+// Keeps an open page up to date. The server sends the page's new <main>, and only the parts that differ are replaced,
+// which preserves focus, selection, scroll positions and open <details>. Pages work without this script, but have to be
+// reloaded by hand.
 "use strict";
 
 (() => {
   const main = () => document.getElementById("main");
   const state = document.getElementById("live");
-  const minimumPause = 1000;
-  const longestPause = 15000;
+  const minRetryDelay = 1000;
+  const maxRetryDelay = 15000;
   let source = null;
-  let pause = minimumPause;
+  let retryDelay = minRetryDelay;
   let timer = null;
-  // A form that somebody is filling in must not change under their hands.
-  const isHeld = (element) => element.hasAttribute("data-keep");
+  // Elements such as half-filled forms opt out of updates with `data-keep`.
+  const isPreserved = (element) => element.hasAttribute("data-keep");
 
-  const say = (kind, text) => {
+  const setStatus = (kind, text) => {
     if (!state) return;
     state.dataset.state = kind;
     state.textContent = text;
   };
 
-  // Makes `old` equal to `fresh`, changing as little as there is to change.
+  // Makes `old` equal to `fresh` with as few changes as possible.
   const morph = (old, fresh) => {
-    if (isHeld(old) && isHeld(fresh)) return;
+    if (isPreserved(old) && isPreserved(fresh)) return;
     attributes(old, fresh);
     children(old, fresh);
   };
@@ -40,40 +41,40 @@
 
   const key = (node) => (node.nodeType === Node.ELEMENT_NODE && node.id ? node.id : null);
 
-  const isAlike = (one, other) =>
+  const canMorph = (one, other) =>
     one.nodeType === other.nodeType && one.nodeName === other.nodeName && key(one) === key(other);
 
   const children = (old, fresh) => {
     const byKey = new Map();
     for (const child of old.childNodes) if (key(child)) byKey.set(key(child), child);
-    const wanted = new Set();
-    for (const child of fresh.childNodes) if (key(child)) wanted.add(key(child));
-    let place = old.firstChild;
+    const freshKeys = new Set();
+    for (const child of fresh.childNodes) if (key(child)) freshKeys.add(key(child));
+    let cursor = old.firstChild;
     for (const child of [...fresh.childNodes]) {
-      // What has a key that is no longer wanted only stands in the way.
-      while (place && key(place) && !wanted.has(key(place))) {
-        const next = place.nextSibling;
-        place.remove();
-        place = next;
+      // Remove keyed nodes that are not in the new page.
+      while (cursor && key(cursor) && !freshKeys.has(key(cursor))) {
+        const next = cursor.nextSibling;
+        cursor.remove();
+        cursor = next;
       }
-      const known = key(child) ? byKey.get(key(child)) : null;
-      if (known && isAlike(known, child)) {
-        // A node that is moved loses its focus; one that is in its place is left there.
-        if (known === place) place = place.nextSibling;
-        else old.insertBefore(known, place);
-        update(known, child);
-      } else if (place && !key(place) && isAlike(place, child)) {
-        const next = place.nextSibling;
-        update(place, child);
-        place = next;
+      const existing = key(child) ? byKey.get(key(child)) : null;
+      if (existing && canMorph(existing, child)) {
+        // Moving a node makes it lose focus, so only move it if it is out of place.
+        if (existing === cursor) cursor = cursor.nextSibling;
+        else old.insertBefore(existing, cursor);
+        update(existing, child);
+      } else if (cursor && !key(cursor) && canMorph(cursor, child)) {
+        const next = cursor.nextSibling;
+        update(cursor, child);
+        cursor = next;
       } else {
-        old.insertBefore(document.importNode(child, true), place);
+        old.insertBefore(document.importNode(child, true), cursor);
       }
     }
-    while (place) {
-      const next = place.nextSibling;
-      place.remove();
-      place = next;
+    while (cursor) {
+      const next = cursor.nextSibling;
+      cursor.remove();
+      cursor = next;
     }
   };
 
@@ -96,7 +97,7 @@
     document.dispatchEvent(new CustomEvent("beamline:shown"));
   };
 
-  const address = () => {
+  const eventsUrl = () => {
     const url = new URL(window.location.href);
     url.hash = "";
     url.searchParams.set("version", main().dataset.version || "");
@@ -111,63 +112,63 @@
 
   const open = () => {
     close();
-    // EventSource asks for text/event-stream, and so gets this page's events at its own address.
-    source = new EventSource(address());
+    // EventSource requests text/event-stream, so the page's own URL returns its events.
+    source = new EventSource(eventsUrl());
     source.addEventListener("open", () => {
-      pause = minimumPause;
-      say("on", "live");
+      retryDelay = minRetryDelay;
+      setStatus("on", "live");
     });
     source.addEventListener("page", (event) => {
       show(JSON.parse(event.data), event.lastEventId);
-      say("on", "live");
+      setStatus("on", "live");
     });
-    source.addEventListener("over", leave);
+    source.addEventListener("over", onSessionExpired);
     source.addEventListener("error", () => {
       const isRefused = source && source.readyState === EventSource.CLOSED;
       close();
-      say("off", "reconnecting");
-      timer = setTimeout(open, pause);
-      pause = Math.min(pause * 2, longestPause);
-      if (isRefused) explain();
+      setStatus("off", "reconnecting");
+      timer = setTimeout(open, retryDelay);
+      retryDelay = Math.min(retryDelay * 2, maxRetryDelay);
+      if (isRefused) showRejection();
     });
   };
 
-  // The login is what the address gives then. A script that holds what somebody is writing prevents it, since that would go
-  // with the page; who enters again in another tab goes on here.
-  const leave = () => {
-    say("off", "the session is over");
+  // Reloading leads to the sign-in page. A script with unsent edits cancels the reload so that they are not lost. The
+  // page then resumes once the user signs in from another tab.
+  const onSessionExpired = () => {
+    setStatus("off", "session expired");
     if (document.dispatchEvent(new CustomEvent("beamline:over", { cancelable: true }))) window.location.reload();
   };
 
-  // An EventSource that was refused does not say why; the same question by other means does.
-  const explain = async () => {
+  // EventSource does not expose why a request was rejected, so repeat the request with fetch.
+  const showRejection = async () => {
     const stop = new AbortController();
     try {
-      const answer = await fetch(address(), { headers: { accept: "text/event-stream" }, signal: stop.signal });
-      if (answer.status === 401) leave();
-      else if (!answer.ok) say("off", (await answer.json()).error);
+      const response = await fetch(eventsUrl(), { headers: { accept: "text/event-stream" }, signal: stop.signal });
+      if (response.status === 401) onSessionExpired();
+      else if (!response.ok) setStatus("off", (await response.json()).error);
     } catch {
-      // Nobody answers: there is nothing to say but that it is tried again.
+      // The server is unreachable. Keep showing "reconnecting".
     } finally {
       stop.abort();
     }
   };
 
-  // A browser gives a host six connections: pages that nobody sees leave theirs to others.
-  const attend = () => {
+  // Browsers allow six connections per host, so background tabs release theirs.
+  const syncConnection = () => {
     if (!main() || !main().hasAttribute("data-version")) return;
     if (document.visibilityState === "visible") open();
     else close();
   };
-  document.addEventListener("visibilitychange", attend);
-  window.addEventListener("pageshow", attend);
+  document.addEventListener("visibilitychange", syncConnection);
+  window.addEventListener("pageshow", syncConnection);
   window.addEventListener("pagehide", close);
-  window.addEventListener("offline", () => say("off", "offline"));
-  window.addEventListener("online", attend);
-  // A script has seen that the visitor has entered again.
-  document.addEventListener("beamline:entered", attend);
+  window.addEventListener("offline", () => setStatus("off", "offline"));
+  window.addEventListener("online", syncConnection);
+  // Another script detected that the user signed in again.
+  document.addEventListener("beamline:entered", syncConnection);
 
-  // Menus close when the focus goes elsewhere, and by Escape.
+  // Close menus on an outside click or Escape.
   const menus = () => document.querySelectorAll("details.menu[open]");
   document.addEventListener("click", (event) => {
     for (const menu of menus()) if (!menu.contains(event.target)) menu.open = false;
@@ -187,7 +188,7 @@
       }
     }
   });
-  // A picker that is a form sends itself; without this file it has its button.
+  // Submit a picker's form on change. Without JavaScript, the user clicks its button.
   document.addEventListener("change", (event) => {
     const picker = event.target.closest("[data-submit]");
     if (picker && picker.form) picker.form.requestSubmit();

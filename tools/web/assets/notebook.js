@@ -1,19 +1,20 @@
-// What a notebook does beyond its forms: they are sent without leaving the page, text is sent while it is written, and keys do
-// what they do in Livebook. What is shown comes from the server alone, through live.js.
+// Enhances the notebook's forms: submits them without leaving the page, sends edits as the user types, and adds
+// Livebook's keyboard shortcuts. All rendering is done by the server and applied by live.js.
 "use strict";
 
 (() => {
   const root = () => document.getElementById("notebook");
   if (!root()) return;
-  const may = root().dataset.may === "true";
+  const canEdit = root().dataset.may === "true";
   const tokenOf = (page) => page.querySelector('meta[name="form-token"]')?.content || "";
   let token = tokenOf(document);
-  const pause = 300;
+  const debounceDelay = 300;
 
-  // Sending.
+  // Requests.
 
-  // The session is over, or the site was started anew: who has entered again, in another tab, goes on here with a new token.
-  const renew = async () => {
+  // Fetches a new form token after the session expired or the server restarted. This succeeds once the user has signed
+  // in again from another tab.
+  const renewToken = async () => {
     const response = await fetch(window.location.href, { headers: { accept: "text/html" } });
     const fresh = tokenOf(new DOMParser().parseFromString(await response.text(), "text/html"));
     if (!fresh || fresh === token) return false;
@@ -23,70 +24,70 @@
   };
 
   const send = async (action, fields, options = {}) => {
-    const ask = () =>
+    const request = () =>
       fetch(root().dataset[action], {
         method: "POST",
         headers: { "content-type": "application/json", accept: "application/json", "x-form-token": token },
         body: JSON.stringify(fields),
         ...options,
       });
-    let response = await ask();
-    if ((response.status === 401 || response.status === 403) && (await renew())) response = await ask();
+    let response = await request();
+    if ((response.status === 401 || response.status === 403) && (await renewToken())) response = await request();
     const text = await response.text();
-    const answer = text ? JSON.parse(text) : {};
-    if (response.ok) return answer;
-    let told = answer.error ? `${answer.error}${answer.try ? ` Try: ${answer.try}` : ""}` : response.statusText;
-    if (response.status === 401) told = "the session is over. Enter again in another tab: what is written here stays, and is sent then.";
-    throw Object.assign(new Error(told), { status: response.status, what: answer.error });
+    const reply = text ? JSON.parse(text) : {};
+    if (response.ok) return reply;
+    let message = reply.error ? `${reply.error}${reply.try ? ` Try: ${reply.try}` : ""}` : response.statusText;
+    if (response.status === 401) message = "Your session has expired. Sign in again in another tab. Your edits are kept and will be sent afterwards.";
+    throw Object.assign(new Error(message), { status: response.status, reason: reply.error });
   };
 
-  let silence = null;
-  const say = (text) => {
+  let toastTimer = null;
+  const showToast = (text) => {
     if (text && document.getElementById("says")?.textContent === text) return;
     document.getElementById("says")?.remove();
-    clearTimeout(silence);
+    clearTimeout(toastTimer);
     if (!text) return;
     const box = document.createElement("div");
     box.id = "says";
     box.setAttribute("role", "alert");
     box.textContent = text;
     document.body.append(box);
-    silence = setTimeout(() => box.remove(), 8000);
+    toastTimer = setTimeout(() => box.remove(), 8000);
   };
 
   const post = async (action, fields) => {
     try {
-      const answer = await send(action, fields);
-      say("");
-      return answer;
+      const reply = await send(action, fields);
+      showToast("");
+      return reply;
     } catch (error) {
-      say(error.message);
+      showToast(error.message);
       return null;
     }
   };
 
-  // Text.
+  // Editing.
 
-  // What has been written and is not known to the server yet, by cell: the text, and the sum of the one that it was written upon.
+  // Unsent edits by cell ID: the text, and the hash of the version it is based on.
   const drafts = new Map();
-  // What the server has last taken from here: the number of that change, and the text's sum.
+  // The last edit the server accepted for each cell: its revision number and the hash of the text.
   const acknowledged = new Map();
   const number = () => Number(root().dataset.number);
   const cellOf = (element) => element?.closest?.(".cell");
   const areaOf = (cell) => cell?.querySelector("textarea");
   const idOf = (cell) => Number(cell.dataset.cell);
 
-  // The colours come from the server; until they do, what has been typed is put between those that are still right.
+  // The server does the highlighting. Until it replies, splice the new text between the unchanged highlighted spans.
   const recolour = (area) => {
     const under = area.parentElement.querySelector(".under");
     const text = `${area.value}\n`;
     const old = under.textContent;
     if (old === text) return;
     let start = 0;
-    const most = Math.min(old.length, text.length);
-    while (start < most && old[start] === text[start]) start += 1;
+    const maxLength = Math.min(old.length, text.length);
+    while (start < maxLength && old[start] === text[start]) start += 1;
     let end = 0;
-    while (end < most - start && old[old.length - 1 - end] === text[text.length - 1 - end]) end += 1;
+    while (end < maxLength - start && old[old.length - 1 - end] === text[text.length - 1 - end]) end += 1;
     const fresh = document.createDocumentFragment();
     const copy = (from, to) => {
       let at = 0;
@@ -108,33 +109,33 @@
     under.replaceChildren(fresh);
   };
 
-  const typed = (area) => {
+  const onEdit = (area) => {
     const cell = cellOf(area);
     const id = idOf(cell);
-    ranId = null;
+    lastRunId = null;
     recolour(area);
     if (!drafts.has(id)) {
       const last = acknowledged.get(id);
-      // The page may not show yet what it has sent.
+      // The page can lag behind the last accepted edit.
       drafts.set(id, { base: last?.number > number() ? last.base : cell.dataset.base });
     }
     drafts.get(id).text = area.value;
-    later(id, pause);
+    scheduleFlush(id, debounceDelay);
   };
 
-  const later = (id, time) => {
+  const scheduleFlush = (id, time) => {
     const draft = drafts.get(id);
     clearTimeout(draft.timer);
     draft.timer = setTimeout(() => flush(id), time);
   };
 
-  // Sends what has been written in a cell; true if the server has all of it. There is one request at a time: one that overtook
-  // another would bring old text back.
+  // Sends a cell's unsent edits and resolves to true once the server has them all. Requests go one at a time, because
+  // reordered requests would restore old text.
   const flush = async (id) => {
     while (drafts.has(id)) {
       const draft = drafts.get(id);
       if (document.querySelector(`#cell-${id} .conflict`)) {
-        later(id, 3000);
+        scheduleFlush(id, 3000);
         return false;
       }
       draft.sending ??= deliver(id, draft).finally(() => {
@@ -148,41 +149,42 @@
 
   const deliver = async (id, draft) => {
     clearTimeout(draft.timer);
-    // What had no answer may have arrived. It is sent again as it was: another text would seem to be written upon somebody else's.
+    // A request that got no response might still have arrived. Resend the same text, because newer text would look like
+    // a conflict with another user's edit.
     draft.sent ??= draft.text;
     const source = draft.sent;
     try {
-      const answer = await send("edit", { do: "source", cell: id, source, base: draft.base });
+      const reply = await send("edit", { do: "source", cell: id, source, base: draft.base });
       if (drafts.get(id) !== draft) return true;
-      acknowledged.set(id, answer);
-      Object.assign(draft, { base: answer.base, sent: null, trouble: null });
+      acknowledged.set(id, reply);
+      Object.assign(draft, { base: reply.base, sent: null, error: null });
       if (draft.text === source) drafts.delete(id);
-      say("");
+      showToast("");
       return true;
     } catch (error) {
       if (drafts.get(id) !== draft) return true;
       if (error.status) draft.sent = null;
-      draft.trouble = error;
+      draft.error = error;
       if (error.status === 404) {
         drafts.delete(id);
-        rescue(draft.text);
+        showOrphanedText(draft.text);
       } else {
-        // What somebody has written is not given up.
-        later(id, 3000);
-        // To load the page again, as the server advises others, would lose the text, and this page goes on by itself.
-        say(`Not saved: ${error.status === 409 ? error.what : error.message}`);
-        offer();
+        // Keep retrying so that the edit is not lost.
+        scheduleFlush(id, 3000);
+        // Omit the server's advice to reload. That would lose the text, and this page can recover without it.
+        showToast(`Not saved: ${error.status === 409 ? error.reason : error.message}`);
+        showConflicts();
       }
       return false;
     }
   };
 
-  const notice = (kind, told, text, choices) => {
+  const createBanner = (kind, message, text, choices) => {
     const box = document.createElement("div");
     box.className = `banner ${kind}`;
     box.setAttribute("role", "alert");
     const [line, kept] = [document.createElement("p"), document.createElement("pre")];
-    [line.textContent, kept.textContent] = [told, text];
+    [line.textContent, kept.textContent] = [message, text];
     box.append(line, kept);
     for (const [name, choose] of Object.entries(choices)) {
       const button = document.createElement("button");
@@ -196,61 +198,60 @@
     return box;
   };
 
-  // What was written in a cell that is gone can still be copied.
-  const rescue = (text) => {
+  // Shows the unsent text of a deleted cell so that the user can copy it.
+  const showOrphanedText = (text) => {
     if (!text.trim()) return;
-    document.body.append(notice("rescued", "The cell that you were writing in is no longer there. You wrote:", text, { Close: () => {} }));
+    document.body.append(createBanner("rescued", "The cell you were editing no longer exists. Your text was:", text, { Close: () => {} }));
   };
 
-  // Somebody else has written in the same cell: both texts are shown, and nothing is sent until one is chosen.
-  const offer = () => {
+  // Shows both versions of a cell that another user also edited. Nothing is sent until the user picks one.
+  const showConflicts = () => {
     for (const [id, draft] of drafts) {
       const cell = document.getElementById(`cell-${id}`);
-      if (draft.trouble?.status !== 409 || !cell || cell.dataset.base === draft.base || cell.querySelector(".conflict")) continue;
-      const told = "Somebody else has written in this cell meanwhile. Yours stands above, and is not saved. This is theirs:";
+      if (draft.error?.status !== 409 || !cell || cell.dataset.base === draft.base || cell.querySelector(".conflict")) continue;
+      const message = "Someone else edited this cell. Your version, above, has not been saved. Their version is:";
       const mine = () => {
-        Object.assign(draft, { base: cell.dataset.base, trouble: null });
+        Object.assign(draft, { base: cell.dataset.base, error: null });
         flush(id);
       };
       const theirs = () => {
         clearTimeout(draft.timer);
         drafts.delete(id);
         acknowledged.delete(id);
-        settle();
+        syncPage();
       };
-      cell.append(notice("conflict", told, areaOf(cell).defaultValue, { "Keep mine": mine, "Take theirs": theirs }));
+      cell.append(createBanner("conflict", message, areaOf(cell).defaultValue, { "Keep mine": mine, "Take theirs": theirs }));
     }
   };
 
-  // The notebook was closed and opened again, and its cells have other numbers: what is not sent yet goes to the cell that has the
-  // text on which it was written.
+  // Cell IDs change when a notebook is closed and reopened. Move each draft to the cell with the text it was based on.
   let epoch = root().dataset.epoch;
-  const rehome = () => {
+  const remapDrafts = () => {
     if (epoch === root().dataset.epoch) return;
     epoch = root().dataset.epoch;
-    const homeless = [...drafts];
+    const orphans = [...drafts];
     drafts.clear();
     acknowledged.clear();
-    for (const [id, { text, base, sent, timer }] of homeless) {
+    for (const [id, { text, base, sent, timer }] of orphans) {
       clearTimeout(timer);
-      const fits = (cell) =>
+      const isMatch = (cell) =>
         areaOf(cell) && !drafts.has(idOf(cell)) && (cell.dataset.base === base || areaOf(cell).defaultValue === sent);
-      const all = cells().filter(fits);
+      const all = cells().filter(isMatch);
       const cell = all.find((it) => idOf(it) === id) || all[0];
       if (cell) {
         areaOf(cell).value = text;
-        typed(areaOf(cell));
-      } else rescue(text);
+        onEdit(areaOf(cell));
+      } else showOrphanedText(text);
     }
   };
 
-  // The page has been shown anew: the text that others have written is taken, and ours is kept.
-  const settle = () => {
-    rehome();
+  // Runs after each page update. Applies other users' edits and preserves local ones.
+  const syncPage = () => {
+    remapDrafts();
     for (const area of root().querySelectorAll("textarea")) {
       const cell = cellOf(area);
       const last = acknowledged.get(idOf(cell));
-      // What the server has from here stays as it was typed, however the page says it.
+      // Keep accepted local edits exactly as typed, even if the server normalised them.
       const isOurs = drafts.has(idOf(cell)) || last?.number > number() || last?.base === cell.dataset.base;
       if (!isOurs) acknowledged.delete(idOf(cell));
       if (!isOurs && area.value !== area.defaultValue) {
@@ -260,33 +261,33 @@
       }
       recolour(area);
     }
-    offer();
+    showConflicts();
     for (const table of root().querySelectorAll("table[data-sortable]:not([data-ready])")) sortable(table);
-    attendQuestion();
+    focusPrompt();
     const chosen = document.getElementById(chosenId);
     if (chosen && !chosen.classList.contains("chosen")) chosen.classList.add("chosen");
-    if (wanted && document.getElementById(wanted)) {
-      const cell = document.getElementById(wanted);
-      wanted = null;
+    if (pendingCellId && document.getElementById(pendingCellId)) {
+      const cell = document.getElementById(pendingCellId);
+      pendingCellId = null;
       choose(cell);
-      write(cell);
+      startEditing(cell);
     }
   };
 
-  // What a cell asks gets the cursor if it was run from here, and nothing has been written elsewhere since.
-  let ranId = null;
-  const attendQuestion = () => {
-    const field = ranId && document.getElementById(ranId)?.querySelector(".asks input[name=text]");
+  // Focus a cell's input prompt if the cell was run from this page and the user has not typed elsewhere since.
+  let lastRunId = null;
+  const focusPrompt = () => {
+    const field = lastRunId && document.getElementById(lastRunId)?.querySelector(".asks input[name=text]");
     if (!field) return;
     const active = document.activeElement;
-    if (!isField(active) || cellOf(active)?.id === ranId) field.focus();
-    ranId = null;
+    if (!isField(active) || cellOf(active)?.id === lastRunId) field.focus();
+    lastRunId = null;
   };
 
   // Cells.
 
   let chosenId = null;
-  let wanted = null;
+  let pendingCellId = null;
   const cells = () => [...root().querySelectorAll(".cell")];
   const chosen = () => document.getElementById(chosenId);
 
@@ -305,8 +306,8 @@
     choose(all[at < 0 ? 0 : Math.min(Math.max(at + by, 0), all.length - 1)]);
   };
 
-  const write = (cell) => {
-    if (!may || !cell) return;
+  const startEditing = (cell) => {
+    if (!canEdit || !cell) return;
     const writing = cell.querySelector("details.writing");
     if (writing) writing.open = true;
     const area = areaOf(cell);
@@ -316,7 +317,7 @@
     }
   };
 
-  const leave = (cell) => {
+  const stopEditing = (cell) => {
     if (!cell) return;
     flush(idOf(cell));
     const writing = cell.querySelector("details.writing");
@@ -330,9 +331,9 @@
   const run = async (cell) => {
     if (!isCode(cell)) return;
     if (!(await flush(idOf(cell)))) return;
-    const answer = await post("run", { do: "run", cell: idOf(cell) });
-    ranId = answer && cell.id;
-    attendQuestion();
+    const reply = await post("run", { do: "run", cell: idOf(cell) });
+    lastRunId = reply && cell.id;
+    focusPrompt();
   };
 
   const runStale = async () => {
@@ -345,14 +346,14 @@
     if (!section) return;
     const at = [...section.querySelectorAll(".cell")].indexOf(cell);
     const index = at < 0 ? (below ? 1e6 : 0) : at + (below ? 1 : 0);
-    const answer = await post("edit", { do: kind, section: Number(section.dataset.section), index: String(index) });
-    if (answer) await look(answer.cell);
+    const reply = await post("edit", { do: kind, section: Number(section.dataset.section), index: String(index) });
+    if (reply) await selectWhenShown(reply.cell);
   };
 
-  // Goes to a cell as soon as the page has it.
-  const look = async (id) => {
-    wanted = `cell-${id}`;
-    settle();
+  // Selects a cell as soon as it appears in the page.
+  const selectWhenShown = async (id) => {
+    pendingCellId = `cell-${id}`;
+    syncPage();
   };
 
   const remove = async (cell) => {
@@ -369,14 +370,14 @@
 
   const save = async () => {
     if (!(await flushAll())) return;
-    const answer = await post("save", { do: "save" });
-    if (answer?.changed_outside) say("The file has been changed by somebody else: choose what to keep, at the top of the page.");
+    const reply = await post("save", { do: "save" });
+    if (reply?.changed_outside) showToast("The file was changed outside this notebook. Choose which version to keep at the top of the page.");
   };
 
   // Completion.
 
   let words = null;
-  const closeWords = () => {
+  const closeCompletions = () => {
     document.getElementById("words")?.remove();
     words = null;
   };
@@ -384,95 +385,95 @@
   const complete = async (area) => {
     const cell = cellOf(area);
     const before = area.value.slice(0, area.selectionStart);
-    const answer = await post("complete", { cell: idOf(cell), before });
-    if (!answer || area.value.slice(0, area.selectionStart) !== before) return;
-    closeWords();
-    if (answer.words.length === 0) return;
-    words = { area, list: answer.words, at: 0 };
-    if (answer.words.length === 1) return take();
+    const reply = await post("complete", { cell: idOf(cell), before });
+    if (!reply || area.value.slice(0, area.selectionStart) !== before) return;
+    closeCompletions();
+    if (reply.words.length === 0) return;
+    words = { area, list: reply.words, at: 0 };
+    if (reply.words.length === 1) return acceptCompletion();
     const list = document.createElement("ul");
     list.id = "words";
     list.setAttribute("role", "listbox");
     list.setAttribute("aria-label", "Completions");
-    answer.words.forEach((word, index) => {
+    reply.words.forEach((word, index) => {
       const item = document.createElement("li");
       item.setAttribute("role", "option");
       item.textContent = word.shown;
       item.addEventListener("mousedown", (event) => {
         event.preventDefault();
         words.at = index;
-        take();
+        acceptCompletion();
       });
       list.append(item);
     });
     const lines = before.split("\n");
     const box = area.getBoundingClientRect();
-    const wide = 7.83;
-    list.style.left = `${Math.max(8, Math.min(box.left + window.scrollX + 14 + lines[lines.length - 1].length * wide, window.innerWidth - 200))}px`;
+    const charWidth = 7.83;
+    list.style.left = `${Math.max(8, Math.min(box.left + window.scrollX + 14 + lines[lines.length - 1].length * charWidth, window.innerWidth - 200))}px`;
     list.style.top = `${box.top + window.scrollY + 11 + lines.length * 20}px`;
     document.body.append(list);
-    mark();
+    highlightCompletion();
   };
 
-  const mark = () => {
+  const highlightCompletion = () => {
     const items = [...document.querySelectorAll("#words li")];
     items.forEach((item, index) => item.setAttribute("aria-selected", String(index === words.at)));
     items[words.at]?.scrollIntoView({ block: "nearest" });
   };
 
-  const take = () => {
+  const acceptCompletion = () => {
     const { area, list, at } = words;
-    closeWords();
+    closeCompletions();
     area.setRangeText(list[at].text, list[at].start, area.selectionStart, "end");
-    typed(area);
+    onEdit(area);
   };
 
-  const inWords = (event) => {
+  const handleCompletionKey = (event) => {
     if (!words) return false;
     const moves = { ArrowDown: 1, ArrowUp: -1 };
     if (event.key in moves) {
       words.at = (words.at + moves[event.key] + words.list.length) % words.list.length;
-      mark();
-    } else if (event.key === "Enter" || event.key === "Tab") take();
-    else if (event.key === "Escape") closeWords();
+      highlightCompletion();
+    } else if (event.key === "Enter" || event.key === "Tab") acceptCompletion();
+    else if (event.key === "Escape") closeCompletions();
     else {
-      closeWords();
+      closeCompletions();
       return false;
     }
     return true;
   };
 
-  // Keys.
+  // Keyboard shortcuts.
 
-  const inText = (event, area) => {
+  const handleEditorKey = (event, area) => {
     const cell = cellOf(area);
-    if (inWords(event)) return true;
-    if (event.key === "Escape") leave(cell);
+    if (handleCompletionKey(event)) return true;
+    if (event.key === "Escape") stopEditing(cell);
     else if (event.key === " " && event.ctrlKey && isCode(cell)) complete(area);
     else if (event.key === "Tab" && !event.shiftKey && isCode(cell) && !event.ctrlKey && !event.altKey) {
       area.setRangeText("  ", area.selectionStart, area.selectionEnd, "end");
-      typed(area);
+      onEdit(area);
     } else if (event.key === "Enter" && isCode(cell)) {
       const line = area.value.slice(0, area.selectionStart).split("\n").pop();
-      const deeper = /(\bdo|->|\bfn|[([{])\s*$/.test(line) ? "  " : "";
-      area.setRangeText(`\n${line.match(/^\s*/)[0]}${deeper}`, area.selectionStart, area.selectionEnd, "end");
-      typed(area);
+      const indent = /(\bdo|->|\bfn|[([{])\s*$/.test(line) ? "  " : "";
+      area.setRangeText(`\n${line.match(/^\s*/)[0]}${indent}`, area.selectionStart, area.selectionEnd, "end");
+      onEdit(area);
     } else return false;
     return true;
   };
 
-  const withModifier = (event) => {
+  const handleModifierKey = (event) => {
     if (event.target.closest?.(".asks")) return false;
     const cell = cellOf(event.target) || chosen();
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && event.shiftKey) runStale();
     else if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
       if (isCode(cell)) run(cell);
-      else leave(cell);
+      else stopEditing(cell);
     } else if (event.key === "Enter" && event.shiftKey) {
       run(cell);
       const all = cells();
       const next = all[all.indexOf(cell) + 1];
-      if (event.target.tagName === "TEXTAREA") leave(cell);
+      if (event.target.tagName === "TEXTAREA") stopEditing(cell);
       if (next) choose(next);
     } else if (event.key === "s" && (event.ctrlKey || event.metaKey)) save();
     else return false;
@@ -480,7 +481,7 @@
   };
 
   let first = null;
-  const single = {
+  const singleKeys = {
     j: () => step(1),
     k: () => step(-1),
     J: () => chosen() && post("edit", { do: "down", cell: idOf(chosen()) }),
@@ -489,12 +490,12 @@
     N: () => insert("insert-code", false),
     m: () => insert("insert-text", true),
     M: () => insert("insert-text", false),
-    i: () => write(chosen()),
-    Enter: () => write(chosen()),
+    i: () => startEditing(chosen()),
+    Enter: () => startEditing(chosen()),
     s: () => post("edit", { do: "insert-section", index: String(sectionIndex() + 1) }),
     "?": () => document.getElementById("help").showModal(),
   };
-  const double = {
+  const keySequences = {
     dd: () => remove(chosen()),
     ee: () => run(chosen()),
     ea: () => runStale(),
@@ -507,14 +508,14 @@
   };
   const sectionIndex = () => [...root().querySelectorAll("[data-section]")].indexOf(chosen()?.closest("[data-section]"));
 
-  const inPage = (event) => {
+  const handleNavigationKey = (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return false;
-    if (!may && !["j", "k", "?"].includes(event.key)) return false;
-    const pair = first && double[first + event.key];
+    if (!canEdit && !["j", "k", "?"].includes(event.key)) return false;
+    const pair = first && keySequences[first + event.key];
     first = null;
     if (pair) pair();
-    else if (event.key in single) single[event.key]();
-    else if (Object.keys(double).some((keys) => keys[0] === event.key)) first = event.key;
+    else if (event.key in singleKeys) singleKeys[event.key]();
+    else if (Object.keys(keySequences).some((keys) => keys[0] === event.key)) first = event.key;
     else return false;
     return true;
   };
@@ -524,24 +525,24 @@
   document.addEventListener("keydown", (event) => {
     if (event.isComposing || document.querySelector("dialog[open]")) return;
     const area = event.target.closest?.(".editor textarea");
-    // A button that has the focus is pressed by Enter.
+    // Let Enter activate a focused button or link.
     const isPressed = event.key === "Enter" && /^(BUTTON|A|SUMMARY)$/.test(event.target.tagName);
     const isDone =
-      (may && withModifier(event)) || (area ? inText(event, area) : !isField(event.target) && !isPressed && inPage(event));
+      (canEdit && handleModifierKey(event)) || (area ? handleEditorKey(event, area) : !isField(event.target) && !isPressed && handleNavigationKey(event));
     if (isDone) event.preventDefault();
   });
 
-  // The mouse, and forms.
+  // Mouse and form events.
 
   document.addEventListener("input", (event) => {
     const area = event.target.closest?.(".editor textarea");
     if (!area) return;
-    typed(area);
+    onEdit(area);
   });
   document.addEventListener("focusin", (event) => {
     const cell = cellOf(event.target);
     if (cell) choose(cell, false);
-    if (words && event.target !== words.area) closeWords();
+    if (words && event.target !== words.area) closeCompletions();
   });
   document.addEventListener("focusout", (event) => {
     const cell = cellOf(event.target);
@@ -549,7 +550,7 @@
   });
   document.addEventListener("dblclick", (event) => {
     const cell = cellOf(event.target);
-    if (cell?.dataset.kind === "text" && event.target.closest(".prose")) write(cell);
+    if (cell?.dataset.kind === "text" && event.target.closest(".prose")) startEditing(cell);
   });
   document.addEventListener("click", async (event) => {
     const cell = cellOf(event.target);
@@ -573,7 +574,7 @@
     const fresh = page.getElementById(link.hash.slice(1));
     const place = document.getElementById(link.dataset.rest);
     if (!fresh || !place) return;
-    // It stays until the cell is evaluated again, which shows another element.
+    // The full output stays until the cell runs again, which replaces the element.
     place.replaceChildren(...document.importNode(fresh, true).childNodes);
     link.parentElement.remove();
   };
@@ -593,17 +594,17 @@
     fields.do = button?.value || fields.do;
     if (action === "runtime") form.reset();
     if (cell && fields.do === "run") return run(cell);
-    if (cell && fields.do === "source") return leave(cell);
+    if (cell && fields.do === "source") return stopEditing(cell);
     if (cell && fields.do === "delete") return remove(cell);
     if (fields.do === "save") return save();
     const isSent = cell ? await flush(idOf(cell)) : await flushAll();
     if (!isSent && /^(all|stale|section|close|keep)$/.test(fields.do)) return;
     delete fields.source;
     delete fields.base;
-    const answer = await post(action, fields);
-    if (answer && form.matches(".asks")) ranId = cell.id;
-    if (answer?.see && fields.do === "close") window.location.assign(answer.see);
-    if (answer && /^insert-(code|text)$/.test(fields.do)) await look(answer.cell);
+    const reply = await post(action, fields);
+    if (reply && form.matches(".asks")) lastRunId = cell.id;
+    if (reply?.see && fields.do === "close") window.location.assign(reply.see);
+    if (reply && /^insert-(code|text)$/.test(fields.do)) await selectWhenShown(reply.cell);
     form.closest("details.menu, details.rename")?.removeAttribute("open");
   });
 
@@ -615,7 +616,7 @@
       button.textContent = head.textContent;
       head.replaceChildren(button);
       button.addEventListener("click", async () => {
-        // What is not there cannot be sorted.
+        // Load all rows before sorting.
         const rest = table.closest("[data-keep]")?.querySelector("[data-rest]");
         if (rest) await showRest(rest);
         const isDown = head.getAttribute("aria-sort") === "ascending";
@@ -629,7 +630,7 @@
     });
   };
 
-  // What has been written goes with the page; a request that is under way may arrive, or not.
+  // Send the remaining drafts before the page unloads. An earlier request might still be in flight.
   window.addEventListener("pagehide", () => {
     for (const [id, draft] of drafts) {
       const fields = { do: "source", cell: id, source: draft.text, base: draft.base, sent: draft.sent };
@@ -637,13 +638,13 @@
       draft.sent = draft.text;
     }
   });
-  // What the server does not take would be lost: the browser asks before.
+  // Ask for confirmation before leaving if the server has not accepted some edits.
   window.addEventListener("beforeunload", (event) => {
-    if ([...drafts.values()].some((draft) => draft.trouble)) event.preventDefault();
+    if ([...drafts.values()].some((draft) => draft.error)) event.preventDefault();
   });
   document.addEventListener("beamline:over", (event) => {
     if (drafts.size > 0) event.preventDefault();
   });
-  document.addEventListener("beamline:shown", settle);
-  settle();
+  document.addEventListener("beamline:shown", syncPage);
+  syncPage();
 })();

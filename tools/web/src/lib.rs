@@ -1,9 +1,9 @@
-//! Beamline in the browser: a dashboard of the whole cluster, and notebooks that run at any of its nodes.
+//! A web dashboard for your cluster, and notebooks that run on any of its nodes.
 //!
-//! Pages are plain HTML that works without JavaScript; a page that is open is kept up to date by server-sent events. What a
-//! node is asked goes through its function table as any call does; nothing is loaded into it.
+//! Pages are plain HTML and work without JavaScript. Open pages are updated with server-sent events. Nodes are queried
+//! with ordinary remote calls, and no code is loaded into them.
 //!
-//! By itself, on a port of its own:
+//! Serve the site on a dedicated port:
 //!
 //! ```no_run
 //! # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
@@ -17,7 +17,7 @@
 //! # }
 //! ```
 //!
-//! Or within an axum application, in one line:
+//! Or mount it in an axum application:
 //!
 //! ```
 //! # fn example(node: beamline_node::Node) -> axum::Router {

@@ -1,4 +1,4 @@
-//! The public face: what is served, from which node, to whom.
+//! The [`Web`] builder, which configures and serves the site.
 
 use std::fmt;
 use std::future::Future;
@@ -20,16 +20,18 @@ use crate::notebook::{self, Library};
 use crate::site::access::{Access, Hosts, Keys, Lifetime, Password, Token};
 use crate::site::{Figures, Power, Setup, Site, around, server};
 
-/// The site of a node: set up here, then [served](Web::serve), or [mounted](Web::router) into an axum application.
+/// A builder for the dashboard and notebook site.
 ///
-/// | what | unless it is set |
+/// Configure it, then either [serve](Web::serve) it or [mount](Web::router) it in an axum application.
+///
+/// | setting | default |
 /// | --- | --- |
-/// | who may enter | who has the token, which is new for each `Web` |
-/// | what may be done | figures and names are shown; nothing secret, nothing is changed |
-/// | names that it answers to | `localhost`, `127.0.0.1`, `[::1]`, and the address at which a request comes in |
-/// | a session | ends after 8 hours without a request or an open page, and after 7 days |
-/// | listens | only on loopback, unless there is a [password](Web::password) |
-#[must_use = "it does nothing until it is served or mounted"]
+/// | authentication | a random token, generated for each `Web` |
+/// | permissions | view statistics and names, but no process contents and no changes |
+/// | allowed hosts | `localhost`, `127.0.0.1`, `[::1]`, and the IP address that the client connected to |
+/// | session timeout | 8 hours without a request or an open page, and 7 days at most |
+/// | listen address | loopback only, unless a [password](Web::password) is set |
+#[must_use = "the site does nothing until it is served or mounted"]
 pub struct Web {
     node: Node,
     base: String,
@@ -37,13 +39,13 @@ pub struct Web {
     power: Power,
     token: Token,
     view_token: Token,
-    once: Vec<Token>,
+    single_use_tokens: Vec<Token>,
     password: Option<Password>,
     hosts: Hosts,
     lifetime: Lifetime,
     trusts_proxy: bool,
     is_admitted: bool,
-    listens_anywhere: bool,
+    insecure_listen: bool,
     metrics: Option<Figures>,
     doctor: Option<Options>,
     notebooks: Option<Library>,
@@ -51,28 +53,29 @@ pub struct Web {
     runtime: Option<NodeName>,
 }
 
-/// Why a site is not served.
+/// An error that prevented the site from being served.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// Whoever reaches the address could try the token, and listen to it: the site is for loopback, unless it is told.
+    /// The listener is not on loopback, so others on the network could try to sign in or intercept the token. Set a
+    /// [password](Web::password) or call [`Web::insecure_listen`].
     #[error(
-        "{0} is not on loopback, and whoever can reach it may try to enter: set a password of at least 12 characters, or \
-         allow it by name (--insecure-listen)"
+        "cannot serve on {0}: it is not a loopback address, so anyone who can reach it could try to sign in; set a \
+         password of at least 12 characters, or pass --insecure-listen"
     )]
     Exposed(SocketAddr),
-    /// The listener does not say where it listens.
-    #[error("the listener has no address: {0}")]
+    /// The listener's local address could not be read.
+    #[error("cannot get the listener's address")]
     Listener(#[from] io::Error),
 }
 
-/// A name that the site is to answer to, and that is none.
+/// The error returned by [`Web::allow_host`] for an invalid host name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no name of a host; write it as ops.example.com, or ops.example.com:8443 for that port alone")]
+#[error("invalid host name {0:?}; use a name such as ops.example.com, or ops.example.com:8443 for a single port")]
 pub struct HostError(String);
 
 impl Web {
-    /// The site of this node, which shows its cluster.
+    /// Creates a site that shows the cluster `node` belongs to.
     pub fn new(node: &Node) -> Self {
         let hours = |hours: u64| Duration::from_secs(hours * 60 * 60);
         Self {
@@ -82,13 +85,13 @@ impl Web {
             power: Power::VIEW,
             token: Token::random(),
             view_token: Token::random(),
-            once: Vec::new(),
+            single_use_tokens: Vec::new(),
             password: None,
             hosts: Hosts::default(),
             lifetime: Lifetime { idle: hours(8), absolute: hours(7 * 24) },
             trusts_proxy: false,
             is_admitted: false,
-            listens_anywhere: false,
+            insecure_listen: false,
             metrics: None,
             doctor: None,
             notebooks: None,
@@ -97,140 +100,151 @@ impl Web {
         }
     }
 
-    /// Where the site is mounted, such as `/beamline`: its links begin with it. The same path goes to [`Router::nest`].
+    /// Sets the mount path, such as `/beamline`, which prefixes every link. Pass the same path to [`Router::nest`].
     pub fn at(mut self, path: &str) -> Self {
         let path = path.trim_matches('/');
         self.base = if path.is_empty() { String::new() } else { format!("/{path}") };
         self
     }
 
-    /// Shows the cluster of this node, in place of that of the site's own: for tools, which are no members. It may be called
-    /// again, for more clusters, or for more ways into one.
+    /// Shows the cluster that `node` belongs to instead of the local node's.
+    ///
+    /// This is for tools that are not cluster members. Call it repeatedly to show several clusters, or to provide
+    /// several entry points into one.
     pub fn target(mut self, node: NodeName) -> Self {
         self.targets.push(node);
         self
     }
 
-    /// Shows what may hold secrets too: messages, dictionaries and states of processes.
+    /// Allows visitors to view the messages, dictionaries and state of processes, which might contain secrets.
     pub fn reveal(mut self) -> Self {
         self.power = self.power.and(Power::REVEAL);
         self
     }
 
-    /// Lets visitors end processes. It shows nothing of what they hold.
+    /// Allows visitors to kill processes. This does not imply [`reveal`](Web::reveal).
     pub fn allow_destructive(mut self) -> Self {
         self.power = self.power.and(Power::ACT);
         self
     }
 
-    /// Shows the notebooks of a folder, and lets visitors edit and run them, at any node that they name: whoever enters can run
-    /// code. Nothing outside the folder is shown. The site then starts with `path`, a notebook or a folder within it.
+    /// Serves the notebooks in `folder`. The sign-in link opens `path`, a notebook or subfolder within it.
+    ///
+    /// Anyone who signs in can edit the notebooks and **run code** on any node they name. Files outside `folder` are
+    /// not served.
     ///
     /// # Errors
-    /// The folder cannot be read.
+    /// Fails if the folder cannot be read.
     pub fn notebooks(mut self, folder: &Path, path: &str) -> io::Result<Self> {
         self.notebooks = Some(Library::new(folder)?);
-        self.start = notebook::start(path);
+        self.start = notebook::url_path(path);
         self.power = Power::EVAL;
         Ok(self)
     }
 
-    /// Attaches notebooks to this node when they are opened. Nothing runs by that.
+    /// Attaches notebooks to `node` when they are opened. This does not run any cells.
     pub fn runtime(mut self, node: NodeName) -> Self {
         self.runtime = Some(node);
         self
     }
 
-    /// Takes all powers but to look: what would change or reveal something has no address then. Call it last.
+    /// Removes every permission except viewing, along with the routes that need one. Call this last, because other
+    /// methods can add permissions again.
     pub fn readonly(mut self) -> Self {
         self.power = Power::VIEW;
         self
     }
 
-    /// Uses this token in place of a new one.
+    /// Sets the full-access token instead of generating one.
     pub fn token(mut self, token: Token) -> Self {
         self.token = token;
         self
     }
 
-    /// Asks for this password in place of the token.
+    /// Requires a password instead of the full-access token.
     pub fn password(mut self, password: Password) -> Self {
         self.password = Some(password);
         self
     }
 
-    /// Answers to this name too: `ops.example.com`, or `ops.example.com:8443` for that port alone.
+    /// Accepts requests for another host name, such as `ops.example.com`, or `ops.example.com:8443` for a single port.
     ///
     /// # Errors
-    /// It is no name of a host.
+    /// Fails if `name` is not a valid host name.
     pub fn allow_host(mut self, name: &str) -> Result<Self, HostError> {
         if self.hosts.allow(name) { Ok(self) } else { Err(HostError(name.to_owned())) }
     }
 
-    /// Ends sessions after so long without a request or an open page, and after so long in any case.
+    /// Sets the session timeouts. A session expires after `idle` without a request or an open page, and after
+    /// `absolute` at the latest.
     pub fn sessions(mut self, idle: Duration, absolute: Duration) -> Self {
         self.lifetime = Lifetime { idle, absolute };
         self
     }
 
-    /// Believes `X-Forwarded-For` and `X-Forwarded-Proto`. Only where a proxy in front of the site sets them itself.
+    /// Trusts `X-Forwarded-For` and `X-Forwarded-Proto`. Use this only behind a proxy that sets both headers itself.
     pub fn trust_proxy(mut self) -> Self {
         self.trusts_proxy = true;
         self
     }
 
-    /// Lets everybody in: the application around the site has asked already. Names and forms are checked all the same.
+    /// Disables sign-in, for applications that authenticate users themselves. Host, origin and CSRF checks still apply.
     pub fn already_authenticated(mut self) -> Self {
         self.is_admitted = true;
         self
     }
 
-    /// Listens where others than this machine can reach it, with nothing but the token to keep them out, and without TLS.
+    /// Allows a non-loopback listener without a password. The token is then the only protection, and there is no TLS.
     pub fn insecure_listen(mut self) -> Self {
-        self.listens_anywhere = true;
+        self.insecure_listen = true;
         self
     }
 
-    /// Puts these figures, in Prometheus' text format, before the cluster's own at `/metrics`: those of the recorder that the
-    /// program has installed, such as `move || handle.render()` of `metrics-exporter-prometheus`.
+    /// Adds your application's metrics to `/metrics`, ahead of the cluster metrics.
+    ///
+    /// `render` must return the Prometheus text format. With `metrics-exporter-prometheus`, pass
+    /// `move || handle.render()`.
     pub fn metrics(mut self, render: impl Fn() -> String + Send + Sync + 'static) -> Self {
         self.metrics = Some(Arc::new(render));
         self
     }
 
-    /// Lets the doctor examine nodes of the cluster on the site's page for it, with these cookies and ports. Nothing of the
-    /// cookies is shown.
+    /// Enables the checks on the doctor page, using the cookies and ports in `options`. Nothing about the cookies is
+    /// shown.
     pub fn doctor(mut self, options: Options) -> Self {
         self.doctor = Some(options);
         self
     }
 
-    /// The token that opens all that the site can do. Where a password is set, it opens nothing.
+    /// Returns the full-access token. It is not accepted if a password is set.
     pub fn main_token(&self) -> &Token {
         &self.token
     }
 
-    /// A token that opens the site to look, and no more: for Prometheus, and for walls.
+    /// Returns a view-only token, for example for Prometheus or a wall display.
     pub fn view_token(&self) -> &Token {
         &self.view_token
     }
 
-    /// The address to open: with the token, unless there is a password. `origin` is `http://127.0.0.1:4040`.
+    /// Returns the sign-in link for an `origin` such as `http://127.0.0.1:4040`.
+    ///
+    /// The link includes the token, unless a password is set or sign-in is disabled.
     pub fn entry(&self, origin: &str) -> String {
-        let site = self.place(origin);
-        if self.password.is_some() || self.is_admitted { site } else { with(&site, &self.token) }
+        let site = self.start_url(origin);
+        if self.password.is_some() || self.is_admitted { site } else { with_token(&site, &self.token) }
     }
 
-    /// The same with a token that opens the site once, within a minute of its start: others may see it, as in the list of
-    /// processes when a browser is started.
+    /// Returns a sign-in link that works only once, within a minute of the site starting.
+    ///
+    /// Use it where other users could see the link, such as on a browser's command line.
     pub fn entry_once(&mut self, origin: &str) -> String {
         let token = Token::random();
-        let address = with(&self.place(origin), &token);
-        self.once.push(token);
+        let address = with_token(&self.start_url(origin), &token);
+        self.single_use_tokens.push(token);
         address
     }
 
-    fn place(&self, origin: &str) -> String {
+    fn start_url(&self, origin: &str) -> String {
         let path = match (self.base.as_str(), self.start.as_str()) {
             ("", start) => start.to_owned(),
             (base, "/") => base.to_owned(),
@@ -239,15 +253,17 @@ impl Web {
         format!("{}{path}", origin.trim_end_matches('/'))
     }
 
-    /// The site's routes, for [`Router::nest`] where [`at`](Web::at) says. Edits of notebooks are saved within seconds, and those
-    /// of the last seconds are lost when the application ends; [`serve`](Web::serve) saves them.
+    /// Returns the site's router. Pass it to [`Router::nest`] with the path given to [`at`](Web::at).
+    ///
+    /// Notebooks autosave after a few seconds, so the most recent edits are lost when the application exits.
+    /// [`serve`](Web::serve) also saves them at shutdown.
     pub fn router(self) -> Router {
-        self.parts().0
+        self.build().0
     }
 
-    fn parts(self) -> (Router, Option<Library>) {
+    fn build(self) -> (Router, Option<Library>) {
         let keys = Keys::new(&self.view_token, &self.token, self.password.as_ref(), self.power);
-        for token in &self.once {
+        for token in &self.single_use_tokens {
             keys.opens_once(token);
         }
         let mut access = Access::new(self.hosts, keys, self.lifetime);
@@ -268,30 +284,35 @@ impl Web {
     /// Serves the site until its node stops.
     ///
     /// # Errors
-    /// The listener is not on loopback, and nobody has said that it may be elsewhere.
+    /// Fails if the listener is not on loopback, unless a [password](Web::password) is required or
+    /// [`insecure_listen`](Web::insecure_listen) is set.
     pub async fn serve(self, listener: TcpListener) -> Result<(), ServeError> {
         self.serve_until(listener, std::future::pending()).await
     }
 
-    /// Serves the site until `end`, or until its node stops. Pages that are open are cut off then, and notebooks are saved.
+    /// Serves the site until `shutdown` completes or the node stops, then disconnects open pages and saves all notebooks.
     ///
     /// # Errors
-    /// As [`serve`](Web::serve).
-    pub async fn serve_until(self, listener: TcpListener, end: impl Future<Output = ()>) -> Result<(), ServeError> {
+    /// Fails in the same cases as [`serve`](Web::serve).
+    pub async fn serve_until(
+        self,
+        listener: TcpListener,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), ServeError> {
         let address = listener.local_addr()?;
         self.check_listen(address)?;
         let node = self.node.clone();
-        let end = async {
+        let shutdown = async {
             tokio::select! {
-                () = end => {}
+                () = shutdown => {}
                 _ = node.stopped() => {}
             }
         };
-        // A mounted site's links would lead nowhere without what it is mounted in.
+        // Links include the base path, so the routes must be served under it.
         let base = self.base.clone();
-        let (router, notebooks) = self.parts();
+        let (router, notebooks) = self.build();
         let router = if base.is_empty() { router } else { Router::new().nest(&base, router) };
-        server::serve(listener, router, end).await;
+        server::serve(listener, router, shutdown).await;
         if let Some(notebooks) = notebooks {
             notebooks.save_all().await;
         }
@@ -300,20 +321,20 @@ impl Web {
 
     fn check_listen(&self, address: SocketAddr) -> Result<(), ServeError> {
         let is_loopback = address.ip().to_canonical().is_loopback();
-        if is_loopback || self.listens_anywhere || (self.password.is_some() && !self.is_admitted) {
+        if is_loopback || self.insecure_listen || (self.password.is_some() && !self.is_admitted) {
             return Ok(());
         }
         Err(ServeError::Exposed(address))
     }
 }
 
-/// An address that opens the site.
-fn with(address: &str, token: &Token) -> String {
-    let join = if address.contains('?') { '&' } else { '?' };
-    format!("{address}{join}token={}", token.reveal())
+/// Appends the token to a URL's query string.
+fn with_token(address: &str, token: &Token) -> String {
+    let separator = if address.contains('?') { '&' } else { '?' };
+    format!("{address}{separator}token={}", token.reveal())
 }
 
-/// No secret is in it.
+/// Omits tokens and passwords.
 impl fmt::Debug for Web {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Web")

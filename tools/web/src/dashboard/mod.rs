@@ -1,6 +1,6 @@
-//! The dashboard: what the nodes of a cluster say of themselves, as pages, and as JSON at the same addresses.
+//! The cluster dashboard. Each URL serves both an HTML page and JSON.
 //!
-//! What it shows is read by `beamline-observe`; [`page`] has a file for each page, [`view`] what pages are put together from.
+//! The data comes from `beamline-observe`. [`page`] has one module per page, and [`view`] has the shared components.
 
 mod page;
 mod view;

@@ -1,19 +1,18 @@
-//! `/metrics`, for Prometheus: the figures that the program records, if it does, and those that every node of the cluster
-//! tells of itself.
+//! The Prometheus endpoint, `/metrics`. It exports the application's own metrics, if any, and these for the cluster:
 //!
 //! | name | unit | labels | meaning |
 //! | --- | --- | --- | --- |
-//! | `beamline_seen_nodes` | nodes | | nodes of the cluster |
-//! | `beamline_seen_missing_links` | links | | pairs of nodes of which one does not see the other |
-//! | `beamline_seen_up` | 0 or 1 | `node` | whether the node answers; 0 for 15 minutes after it has left |
-//! | `beamline_seen_peers` | nodes | `node` | visible nodes that it is connected with |
-//! | `beamline_seen_processes` | processes | `node` | its processes |
-//! | `beamline_seen_run_queue` | processes | `node` | those that wait for a scheduler |
-//! | `beamline_seen_memory_bytes` | bytes | `node` | all of its memory |
-//! | `beamline_seen_memory_class_bytes` | bytes | `node`, `kind` | what is in that: `processes`, `binary`, `code`, `ets`, `atom` |
-//! | `beamline_seen_sample_seconds` | seconds | `node` | how long it took to ask it |
+//! | `beamline_seen_nodes` | nodes | | cluster members |
+//! | `beamline_seen_missing_links` | connections | | node pairs that are not connected in both directions |
+//! | `beamline_seen_up` | 0 or 1 | `node` | whether the node responds; 0 for 15 minutes after it leaves |
+//! | `beamline_seen_peers` | nodes | `node` | visible nodes that the node is connected to |
+//! | `beamline_seen_processes` | processes | `node` | live processes |
+//! | `beamline_seen_run_queue` | processes | `node` | processes waiting for a scheduler |
+//! | `beamline_seen_memory_bytes` | bytes | `node` | total memory |
+//! | `beamline_seen_memory_class_bytes` | bytes | `node`, `kind` | memory for `processes`, `binary`, `code`, `ets`, `atom` |
+//! | `beamline_seen_sample_seconds` | seconds | `node` | time taken to sample the node |
 //!
-//! They are gauges. A node that is down has only `beamline_seen_up`.
+//! All of these are gauges. A node that is down has only `beamline_seen_up`.
 
 mod recording;
 
@@ -33,8 +32,8 @@ use beamline_observe::Cluster;
 use beamline_observe::mesh::links;
 use beamline_observe::state::{Member, Reach};
 
-/// So long a node that has left is told to be down.
-const DEPARTED: Duration = Duration::from_secs(15 * 60);
+/// How long a node is still reported as down after it leaves.
+const DEPARTED_RETENTION: Duration = Duration::from_secs(15 * 60);
 
 /// Adds `/metrics`.
 pub(crate) fn routes(router: Router<Site>) -> Router<Site> {
@@ -43,22 +42,22 @@ pub(crate) fn routes(router: Router<Site>) -> Router<Site> {
 
 async fn serve(site: Site) -> Response {
     let cluster = site.sources().known().await;
-    let mut text = site.figures();
-    text.push_str(&told(&cluster));
+    let mut text = site.render_metrics();
+    text.push_str(&render_cluster(&cluster));
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
-/// The cluster's figures. The recorder is this answer's own, so that a node that has left leaves nothing behind.
-fn told(cluster: &Cluster) -> String {
+/// Renders the cluster's metrics. Each scrape uses a new recorder, so departed nodes leave no stale series.
+fn render_cluster(cluster: &Cluster) -> String {
     let recorder = PrometheusBuilder::new().build_recorder();
     with_local_recorder(&recorder, || {
         gauge!("beamline_seen_nodes").set(count(cluster.members.len()));
         let links = links(&cluster.members, cluster.at);
         gauge!("beamline_seen_missing_links").set(count(links.iter().filter(|link| link.state.is_missing()).count()));
-        cluster.members.iter().chain(&cluster.absent).for_each(tell);
-        // A node that crashed is to be heard of, not to vanish; one that was taken away on purpose is forgotten in time.
+        cluster.members.iter().chain(&cluster.absent).for_each(record_member);
+        // A crashed node should show as down rather than vanish, but a retired node should eventually disappear.
         for (node, at) in &cluster.departed {
-            if at.elapsed().is_ok_and(|ago| ago < DEPARTED) {
+            if at.elapsed().is_ok_and(|ago| ago < DEPARTED_RETENTION) {
                 gauge!("beamline_seen_up", "node" => node.to_string()).set(0.0);
             }
         }
@@ -66,7 +65,7 @@ fn told(cluster: &Cluster) -> String {
     recorder.handle().render()
 }
 
-fn tell(member: &Member) {
+fn record_member(member: &Member) {
     let node = member.name.to_string();
     let set = |name: &'static str, value: f64| gauge!(name, "node" => node.clone()).set(value);
     let is_up = member.reach == Reach::Up;
@@ -75,8 +74,8 @@ fn tell(member: &Member) {
     set("beamline_seen_peers", count(sample.visible.len()));
     set("beamline_seen_sample_seconds", member.cost.as_secs_f64());
     let figures = &sample.figures;
-    let told = [("beamline_seen_processes", figures.processes), ("beamline_seen_run_queue", figures.run_queue)];
-    for (name, value) in told {
+    let gauges = [("beamline_seen_processes", figures.processes), ("beamline_seen_run_queue", figures.run_queue)];
+    for (name, value) in gauges {
         if let Some(value) = value {
             set(name, number(value));
         }
@@ -102,8 +101,7 @@ fn count(value: usize) -> f64 {
     number(value as u64)
 }
 
-/// Prometheus has floats: whole up to 2^53, which no such figure reaches.
-#[expect(clippy::cast_precision_loss, reason = "see above")]
+#[expect(clippy::cast_precision_loss, reason = "f64 is exact up to 2^53, which these metrics never reach")]
 fn number(value: u64) -> f64 {
     value as f64
 }
@@ -117,10 +115,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_has_left_is_down_for_a_while_and_then_forgotten() {
+    fn departed_node_is_reported_down_then_dropped() {
         let left = |name: &str, minutes: u64| {
-            let at = SystemTime::now().checked_sub(Duration::from_secs(minutes * 60)).expect("a time");
-            (name.parse().expect("a name"), at)
+            let at = SystemTime::now().checked_sub(Duration::from_secs(minutes * 60)).expect("a valid time");
+            (name.parse().expect("a valid name"), at)
         };
         let cluster = Cluster {
             members: Vec::new(),
@@ -130,7 +128,7 @@ mod tests {
             unread: 0,
             at: Instant::now(),
         };
-        let text = told(&cluster);
+        let text = render_cluster(&cluster);
         assert!(text.contains("beamline_seen_up{node=\"crashed@h\"} 0") && !text.contains("retired@h"), "{text}");
     }
 }

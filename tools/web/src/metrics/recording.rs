@@ -1,19 +1,20 @@
-//! What a program records for `/metrics` if it has no recorder of its own.
+//! A ready-made metrics recorder for applications that do not install one.
 
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::task::AbortHandle;
 
-/// Upper ends of the ranges in which calls are counted by their time, in seconds.
-const CALLS: [f64; 14] = [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
+/// Histogram bucket bounds for call durations, in seconds.
+const DURATION_BUCKETS: [f64; 14] =
+    [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
-/// How often what was recorded is summed up, so that it takes little memory though nobody asks.
-const SUMMED_UP: Duration = Duration::from_secs(5);
+/// How often recorded samples are aggregated. This bounds memory use when `/metrics` is never scraped.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// All that the program measures through the [`metrics`] facade, a node's figures among them, in Prometheus' text format.
+/// A global recorder for the [`metrics`] facade that renders all metrics, including the node's, for Prometheus.
 ///
-/// It is for programs that install no recorder of their own, and must begin before the node starts.
+/// Use it if your application has no other recorder. Install it before you start the node.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -33,35 +34,35 @@ pub struct Recording {
     upkeep: AbortHandle,
 }
 
-/// Why nothing is recorded.
+/// An error from installing a [`Recording`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordingError {
-    /// The program has a recorder already; give what that one renders to [`Web::metrics`](crate::Web::metrics).
-    #[error("no figures are recorded: {0}")]
+    /// Another recorder is already installed. Pass its output to [`Web::metrics`](crate::Web::metrics) instead.
+    #[error("cannot install the metrics recorder")]
     Recorder(#[from] BuildError),
 }
 
 impl Recording {
-    /// Installs the program's recorder. It must be called in a tokio runtime.
+    /// Installs the global recorder. Must be called from within a tokio runtime.
     ///
     /// # Errors
-    /// There is a recorder already.
+    /// Fails if a recorder is already installed.
     pub fn begin() -> Result<Self, RecordingError> {
         let builder = PrometheusBuilder::new();
-        let builder = builder.set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &CALLS)?;
+        let builder = builder.set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &DURATION_BUCKETS)?;
         let handle = builder.install_recorder()?;
-        let upkept = handle.clone();
+        let upkeep_handle = handle.clone();
         let upkeep = tokio::spawn(async move {
             loop {
-                tokio::time::sleep(SUMMED_UP).await;
-                upkept.run_upkeep();
+                tokio::time::sleep(UPKEEP_INTERVAL).await;
+                upkeep_handle.run_upkeep();
             }
         });
         Ok(Self { handle, upkeep: upkeep.abort_handle() })
     }
 
-    /// All figures now.
+    /// Renders the current metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         self.handle.render()
     }

@@ -1,4 +1,4 @@
-//! Notebooks: files in Livebook's format, whose cells run at any node of the cluster.
+//! Notebooks: Livebook files whose cells run on any node in the cluster.
 
 mod page;
 pub(crate) mod run;
@@ -15,7 +15,7 @@ pub(crate) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
     page::routes(site, router)
 }
 
-/// Where a notebook or a folder of them is shown.
-pub(crate) fn start(path: &str) -> String {
-    page::start(path)
+/// Returns the URL path of a notebook or folder.
+pub(crate) fn url_path(path: &str) -> String {
+    page::url_path(path)
 }

@@ -1,6 +1,6 @@
-//! What a page's forms do: a POST that changes something, by a visitor who may, from a form of this site.
+//! Actions: POST requests that change state and require a permission.
 //!
-//! That the form is this site's own is checked before any action, where sessions are ([`super::visitor`]).
+//! [`super::access`] verifies the CSRF token before any action runs.
 
 use std::future::Future;
 
@@ -14,25 +14,25 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde::de::DeserializeOwned;
 
-use super::ask::{Form, asked, form_of};
+use super::ask::{Format, asked, form_of};
 use super::{Level, Permit, Problem, Site};
 
-/// The longest form or JSON text that is taken, in bytes.
+/// The maximum size of a form or JSON body in bytes.
 pub(crate) const BODY_LIMIT: usize = 2 * 1024 * 1024;
 
-/// Something that is done by a POST.
+/// A handler for a POST request.
 pub(crate) trait Action: 'static {
-    /// What the visitor must be allowed to. Where no visitor of the site may, the action has no route at all.
+    /// The required permission. If the site never grants it, the action gets no route.
     type Power: Level;
-    /// What the address asks: path parameters and query together.
+    /// The combined path and query parameters.
     type Ask: DeserializeOwned + Clone + Send + Sync;
-    /// What the form holds, or the same as JSON (`Content-Type: application/json`).
+    /// The request body, sent as a form or as JSON (`Content-Type: application/json`).
     type Form: DeserializeOwned + Send;
 
-    /// The path as axum writes it, below the site's own.
+    /// The route in axum syntax, relative to the site's base path.
     const PATH: &'static str;
 
-    /// Does it.
+    /// Performs the action.
     fn act(
         site: &Site,
         permit: Permit<Self::Power>,
@@ -41,18 +41,18 @@ pub(crate) trait Action: 'static {
     ) -> impl Future<Output = Result<Done, Problem>> + Send;
 }
 
-/// How an action ended.
+/// The response to a successful action.
 #[derive(Debug)]
 pub(crate) enum Done {
-    /// The browser goes on to this path of the site; who asked for JSON gets `{"see": PATH}`.
+    /// Redirects browsers to a path within the site. JSON clients get `{"see": PATH}`.
     See(String),
-    /// The browser goes on to this path of the site; who asked for JSON gets the value.
-    Told { see: String, told: serde_json::Value },
-    /// The answer itself, for scripts.
+    /// Redirects browsers to `path`. JSON clients get `json`.
+    Told { path: String, json: serde_json::Value },
+    /// Returns JSON to every client.
     Json(serde_json::Value),
 }
 
-/// Adds an action to the site, if any of its visitors may do it.
+/// Adds an action's route if the site grants the required permission to any visitor.
 pub(crate) fn action<A: Action>(site: &Site, router: Router<Site>) -> Router<Site> {
     if !site.most().has(A::Power::POWER) {
         return router;
@@ -61,27 +61,27 @@ pub(crate) fn action<A: Action>(site: &Site, router: Router<Site>) -> Router<Sit
 }
 
 async fn perform<A: Action>(site: Site, request: Request) -> Response {
-    let form = form_of(request.headers());
-    match attempt::<A>(&site, request).await {
-        Ok(Done::See(path) | Done::Told { see: path, .. }) if form == Form::Html => {
+    let format = form_of(request.headers());
+    match try_perform::<A>(&site, request).await {
+        Ok(Done::See(path) | Done::Told { path, .. }) if format == Format::Html => {
             (StatusCode::SEE_OTHER, [(LOCATION, site.path(&path))]).into_response()
         }
         Ok(Done::See(path)) => Json(serde_json::json!({ "see": site.path(&path) })).into_response(),
-        Ok(Done::Told { told: value, .. } | Done::Json(value)) => Json(value).into_response(),
-        Err(problem) => problem.respond(&site, form),
+        Ok(Done::Told { json: value, .. } | Done::Json(value)) => Json(value).into_response(),
+        Err(problem) => problem.respond(&site, format),
     }
 }
 
-async fn attempt<A: Action>(site: &Site, request: Request) -> Result<Done, Problem> {
+async fn try_perform<A: Action>(site: &Site, request: Request) -> Result<Done, Problem> {
     let permit = site.permit().ok_or(Problem::Forbidden { needs: A::Power::POWER })?;
     let (mut parts, body) = request.into_parts();
     let ask = asked(&mut parts).await?;
     let bytes = to_bytes(body, BODY_LIMIT).await.map_err(|error| Problem::bad_address(error.to_string()))?;
-    let form = read::<A::Form>(&parts.headers, &bytes)?;
+    let form = parse_body::<A::Form>(&parts.headers, &bytes)?;
     A::act(site, permit, ask, form).await
 }
 
-fn read<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, Problem> {
+fn parse_body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, Problem> {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     if kind.starts_with("application/json") {
         return serde_json::from_slice(bytes).map_err(|error| Problem::bad_address(error.to_string()));

@@ -1,4 +1,4 @@
-//! What a request asks: the parameters of its path and query as one value, and the form of the answer.
+//! Parses a request's parameters, response format and refresh interval.
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::Problem;
 
-/// The form in which an answer is wanted.
+/// The response format that a client requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
     Html,
@@ -16,7 +16,7 @@ pub(crate) enum Form {
     Events,
 }
 
-/// The first of the three forms that `Accept` names; HTML without one.
+/// Returns the first supported format in the `Accept` header. Defaults to HTML.
 pub(crate) fn form_of(headers: &HeaderMap) -> Form {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let kinds = accept.split(',').map(|kind| kind.split(';').next().unwrap_or_default().trim());
@@ -31,7 +31,7 @@ pub(crate) fn form_of(headers: &HeaderMap) -> Form {
         .unwrap_or(Form::Html)
 }
 
-/// Reads path parameters and query together; a name that occurs twice is refused.
+/// Deserialises the path and query parameters into one value. Duplicate names are rejected.
 pub(crate) async fn asked<T: DeserializeOwned>(parts: &mut Parts) -> Result<T, Problem> {
     let path =
         RawPathParams::from_request_parts(parts, &()).await.map_err(|error| Problem::bad_address(error.to_string()))?;
@@ -44,7 +44,7 @@ pub(crate) async fn asked<T: DeserializeOwned>(parts: &mut Parts) -> Result<T, P
     serde_urlencoded::from_str(&text).map_err(|error| Problem::bad_address(error.to_string()))
 }
 
-/// How often an open page is shown anew: `?refresh=SECONDS`, or `pause`.
+/// The refresh interval of an open page: `?refresh=SECONDS` or `?refresh=pause`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refresh {
     Every(u8),
@@ -52,25 +52,24 @@ pub(crate) enum Refresh {
 }
 
 impl Refresh {
-    /// What the picker offers.
+    /// The intervals in the refresh menu.
     pub(crate) const CHOICES: [Refresh; 6] =
         [Self::Every(1), Self::Every(2), Self::Every(5), Self::Every(15), Self::Every(30), Self::Pause];
 
-    /// Where an address asks nothing.
     pub(crate) const USUAL: Refresh = Self::Every(2);
 
-    /// What an address asks; the usual where it asks nothing, or what is not offered.
+    /// Reads the interval from a URL. Falls back to the default if it is missing or not one of the choices.
     pub(crate) fn of(uri: &Uri) -> Refresh {
         #[derive(Deserialize)]
-        struct Asked {
+        struct RefreshParam {
             refresh: Option<String>,
         }
-        let asked = serde_urlencoded::from_str::<Asked>(uri.query().unwrap_or_default()).ok();
-        let asked = asked.and_then(|asked| asked.refresh);
-        Self::CHOICES.into_iter().find(|choice| asked.as_deref() == Some(&choice.value())).unwrap_or(Self::USUAL)
+        let requested = serde_urlencoded::from_str::<RefreshParam>(uri.query().unwrap_or_default()).ok();
+        let requested = requested.and_then(|requested| requested.refresh);
+        Self::CHOICES.into_iter().find(|choice| requested.as_deref() == Some(&choice.value())).unwrap_or(Self::USUAL)
     }
 
-    /// As it stands in the query.
+    /// Returns the value of the query parameter.
     pub(crate) fn value(self) -> String {
         match self {
             Self::Every(seconds) => seconds.to_string(),
@@ -84,21 +83,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_form_that_is_known_counts() {
-        let form = |accept: &str| {
+    fn uses_first_supported_accept_type() {
+        let format = |accept: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::ACCEPT, accept.parse().unwrap());
             form_of(&headers)
         };
-        assert_eq!(form("text/html,application/xhtml+xml,*/*;q=0.8"), Form::Html);
-        assert_eq!(form("application/json"), Form::Json);
-        assert_eq!(form("text/event-stream"), Form::Events);
-        assert_eq!(form("*/*"), Form::Html);
+        assert_eq!(format("text/html,application/xhtml+xml,*/*;q=0.8"), Form::Html);
+        assert_eq!(format("application/json"), Form::Json);
+        assert_eq!(format("text/event-stream"), Form::Events);
+        assert_eq!(format("*/*"), Form::Html);
         assert_eq!(form_of(&HeaderMap::new()), Form::Html);
     }
 
     #[test]
-    fn only_the_intervals_of_the_picker_are_taken() {
+    fn accepts_only_listed_refresh_intervals() {
         let of = |uri: &str| Refresh::of(&uri.parse().unwrap());
         assert_eq!(of("/"), Refresh::Every(2));
         assert_eq!(of("/?q=a&refresh=15"), Refresh::Every(15));

@@ -1,4 +1,4 @@
-//! The frame of every page: header, navigation, the node and refresh pickers, and `<main>`.
+//! The layout shared by every page: header, navigation, node and refresh menus, and `<main>`.
 
 use axum::http::Uri;
 use maud::{DOCTYPE, Markup, html};
@@ -10,27 +10,26 @@ use super::assets::{Asset, ICON, LIVE, STYLE};
 use super::live::version;
 use crate::dashboard;
 
-/// A page in the navigation.
+/// An entry in the navigation.
 pub(crate) struct Place {
-    /// What it is called there.
     pub(crate) label: &'static str,
-    /// Its path: from the site's root, or, of a page about a node, from the node's own page (`""`, `/processes`).
+    /// The path, relative to the site's root or, for a node's pages, to its home page (`""`, `/processes`).
     pub(crate) path: &'static str,
 }
 
-/// What a page puts into its frame.
+/// The page-specific parts of the layout.
 pub(super) struct Inside<'a> {
     pub(super) uri: &'a Uri,
     pub(super) node: Option<&'a str>,
     pub(super) refresh: Refresh,
-    /// Whether it is kept up to date.
+    /// Whether the page updates automatically.
     pub(super) is_live: bool,
     pub(super) assets: &'static [&'static Asset],
     pub(super) title: &'a str,
     pub(super) body: &'a Markup,
 }
 
-/// A page of the site.
+/// Renders a page in the full layout.
 pub(super) fn page(site: &Site, inside: &Inside<'_>) -> Markup {
     document(
         site,
@@ -40,19 +39,19 @@ pub(super) fn page(site: &Site, inside: &Inside<'_>) -> Markup {
             (header(site, Some(inside)))
             @if let Some(node) = inside.node { (tabs(site, inside.uri, node)) }
             noscript {
-                p { "This page is as of its loading. " a href=(with(site, inside.uri, inside.refresh)) { "Load it again" } }
+                p { "This page does not update. " a href=(url_with_refresh(site, inside.uri, inside.refresh)) { "Reload it for current data." } }
             }
             main #main data-version=[inside.is_live.then(|| version(&inside.body.0))] tabindex="-1" { (inside.body) }
         },
     )
 }
 
-/// A page that is about nothing in particular, such as a problem.
+/// Renders a page without the node and refresh menus, such as an error page.
 pub(super) fn bare(site: &Site, title: &str, body: &Markup) -> Markup {
     document(site, title, &[], &html! { (header(site, None)) main #main tabindex="-1" { (body) } })
 }
 
-/// A page for somebody who has not entered: it shows nothing of the site.
+/// Renders a page for an unauthenticated client, without any navigation.
 pub(super) fn outside(site: &Site, title: &str, body: &Markup) -> Markup {
     document(site, title, &[], &html! { main #main { (body) } })
 }
@@ -85,14 +84,14 @@ fn document(site: &Site, title: &str, assets: &[&'static Asset], inside: &Markup
 
 fn header(site: &Site, inside: Option<&Inside<'_>>) -> Markup {
     let path = inside.map_or("", |inside| inside.uri.path());
-    let kept = inside.map(|inside| kept(inside.uri)).unwrap_or_default();
+    let refresh_query = inside.map(|inside| refresh_query(inside.uri)).unwrap_or_default();
     html! {
-        a.skip href="#main" { "Skip to the content" }
+        a.skip href="#main" { "Skip to content" }
         header.site {
             a.brand href=(site.path("/")) { img src=(site.path(&ICON.path())) alt=""; "Beamline" }
             nav.places aria-label="Site" {
-                @for place in dashboard::PLACES {
-                    a href={ (site.path(place.path)) (kept) } aria-current=[(path == place.path).then_some("page")] { (place.label) }
+                @for item in dashboard::PLACES {
+                    a href={ (site.path(item.path)) (refresh_query) } aria-current=[(path == item.path).then_some("page")] { (item.label) }
                 }
                 @if site.notebooks().is_some() {
                     a href=(site.path("/notebooks")) aria-current=[path.starts_with("/notebook").then_some("page")] { "Notebooks" }
@@ -101,34 +100,34 @@ fn header(site: &Site, inside: Option<&Inside<'_>>) -> Markup {
             div.tools {
                 span #live role="status" aria-live="polite" {}
                 @if let Some(inside) = inside {
-                    (nodes(site, inside))
-                    // One that is never kept up to date offers no interval.
-                    @if inside.is_live || inside.refresh == Refresh::Pause { (refreshes(site, inside)) }
+                    (node_menu(site, inside))
+                    // Pages that never update have no refresh menu.
+                    @if inside.is_live || inside.refresh == Refresh::Pause { (refresh_menu(site, inside)) }
                 }
                 @if site.access().has_login() && site.visitor().session.is_some() {
-                    form method="post" action=(site.path("/logout")) { (site.form_token()) button type="submit" { "Log out" } }
+                    form method="post" action=(site.path("/logout")) { (site.form_token()) button type="submit" { "Sign out" } }
                 }
             }
         }
     }
 }
 
-/// Leads to the same page about another node, or to a node's own page.
-fn nodes(site: &Site, inside: &Inside<'_>) -> Markup {
+/// Renders the node menu. Each entry links to the same page for that node, or to its home page.
+fn node_menu(site: &Site, inside: &Inside<'_>) -> Markup {
     let names = site.sources().names();
-    let rest = inside.node.and_then(|node| rest_of(inside.uri, node)).unwrap_or_default();
-    // A page below a node's page is about something that only this node has.
-    let rest = if dashboard::NODE_PLACES.iter().any(|place| place.path == rest) { rest } else { String::new() };
-    let kept = kept(inside.uri);
+    let subpath = inside.node.and_then(|node| node_subpath(inside.uri, node)).unwrap_or_default();
+    // Deeper pages, such as a process page, have no equivalent on another node.
+    let subpath = if dashboard::NODE_PLACES.iter().any(|item| item.path == subpath) { subpath } else { String::new() };
+    let refresh_query = refresh_query(inside.uri);
     html! {
         @if !names.is_empty() {
             details #nodes.menu {
                 summary { span.hidden { "Node: " } span.picked { (inside.node.unwrap_or("All nodes")) } }
                 ul {
-                    li { a href={ (site.path("/")) (kept) } aria-current=[inside.node.is_none().then_some("true")] { "All nodes" } }
+                    li { a href={ (site.path("/")) (refresh_query) } aria-current=[inside.node.is_none().then_some("true")] { "All nodes" } }
                     @for name in &names {
                         li {
-                            a href={ (site.path(&format!("/n/{}{rest}", segment(name.as_str())))) (kept) }
+                            a href={ (site.path(&format!("/n/{}{subpath}", segment(name.as_str())))) (refresh_query) }
                                 aria-current=[(inside.node == Some(name.as_str())).then_some("true")] { (name) }
                         }
                     }
@@ -138,7 +137,7 @@ fn nodes(site: &Site, inside: &Inside<'_>) -> Markup {
     }
 }
 
-fn refreshes(site: &Site, inside: &Inside<'_>) -> Markup {
+fn refresh_menu(site: &Site, inside: &Inside<'_>) -> Markup {
     let label = |refresh: Refresh| match refresh {
         Refresh::Every(seconds) => format!("{seconds} s"),
         Refresh::Pause => "Paused".to_owned(),
@@ -149,7 +148,7 @@ fn refreshes(site: &Site, inside: &Inside<'_>) -> Markup {
             ul {
                 @for choice in Refresh::CHOICES {
                     li {
-                        a href=(with(site, inside.uri, choice)) aria-current=[(choice == inside.refresh).then_some("true")] {
+                        a href=(url_with_refresh(site, inside.uri, choice)) aria-current=[(choice == inside.refresh).then_some("true")] {
                             (label(choice))
                         }
                     }
@@ -160,37 +159,37 @@ fn refreshes(site: &Site, inside: &Inside<'_>) -> Markup {
 }
 
 fn tabs(site: &Site, uri: &Uri, node: &str) -> Markup {
-    let here = rest_of(uri, node).unwrap_or_default();
-    let kept = kept(uri);
-    let is_here = |path: &str| if path.is_empty() { here.is_empty() } else { here.starts_with(path) };
+    let subpath = node_subpath(uri, node).unwrap_or_default();
+    let refresh_query = refresh_query(uri);
+    let is_current = |path: &str| if path.is_empty() { subpath.is_empty() } else { subpath.starts_with(path) };
     html! {
-        nav.tabs aria-label={ "Pages of " (node) } {
-            @for place in dashboard::NODE_PLACES {
-                a href={ (site.path(&format!("/n/{}{}", segment(node), place.path))) (kept) }
-                    aria-current=[is_here(place.path).then_some("page")] { (place.label) }
+        nav.tabs aria-label={ "Pages for " (node) } {
+            @for item in dashboard::NODE_PLACES {
+                a href={ (site.path(&format!("/n/{}{}", segment(node), item.path))) (refresh_query) }
+                    aria-current=[is_current(item.path).then_some("page")] { (item.label) }
             }
         }
     }
 }
 
-/// What follows the node in the path of a page about it.
-fn rest_of(uri: &Uri, _node: &str) -> Option<String> {
+/// Returns the part of the path after `/n/{node}`.
+fn node_subpath(uri: &Uri, _node: &str) -> Option<String> {
     let after = uri.path().strip_prefix("/n/")?;
-    Some(after.split_once('/').map(|(_, rest)| format!("/{rest}")).unwrap_or_default())
+    Some(after.split_once('/').map(|(_, subpath)| format!("/{subpath}")).unwrap_or_default())
 }
 
-/// What an address asks of every page: how often it is shown anew.
-fn kept(uri: &Uri) -> String {
+/// Returns the query string that carries the refresh interval over to other pages.
+fn refresh_query(uri: &Uri) -> String {
     match Refresh::of(uri) {
         refresh if refresh == Refresh::USUAL => String::new(),
         refresh => format!("?refresh={}", refresh.value()),
     }
 }
 
-/// The same address with another refresh.
-fn with(site: &Site, uri: &Uri, refresh: Refresh) -> String {
+/// Returns the current URL with a different refresh interval.
+fn url_with_refresh(site: &Site, uri: &Uri, refresh: Refresh) -> String {
     let pairs: Vec<(String, String)> = serde_urlencoded::from_str(uri.query().unwrap_or_default()).unwrap_or_default();
-    let kept = pairs.into_iter().filter(|(name, _)| name != "refresh" && name != "version");
-    let all: Vec<(String, String)> = kept.chain([("refresh".to_owned(), refresh.value())]).collect();
+    let others = pairs.into_iter().filter(|(name, _)| name != "refresh" && name != "version");
+    let all: Vec<(String, String)> = others.chain([("refresh".to_owned(), refresh.value())]).collect();
     site.path(&format!("{}?{}", uri.path(), serde_urlencoded::to_string(all).unwrap_or_default()))
 }

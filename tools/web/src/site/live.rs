@@ -1,4 +1,4 @@
-//! An open page: server-sent events whose data is the page's new `<main>`, sent only where it differs from the last.
+//! Live updates: server-sent events that carry a page's new `<main>` whenever it changes.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -16,43 +16,51 @@ use super::ask::{Form, Refresh};
 use super::state::OPEN_PAGES;
 use super::{Page, Problem, Site};
 
-/// Changes that follow each other faster than this are shown as one.
-const LEAST: Duration = Duration::from_millis(200);
+/// The minimum time between updates. Faster changes are merged.
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The stream of one open page. It begins with the present state, unless the browser says by `Last-Event-ID` or
-/// `?version=` that it has it.
+/// Returns the event stream for an open page. It starts with the current content, unless `Last-Event-ID` or `?version=`
+/// shows that the browser already has it.
 pub(super) fn stream<P: Page>(site: Site, ask: P::Ask, refresh: Refresh, parts: &Parts) -> Response {
-    let Some(place) = site.open_page() else {
+    let Some(permit) = site.open_page() else {
         return Problem::TooMany { what: "open pages", limit: OPEN_PAGES }.respond(&site, Form::Events);
     };
-    let open = Open::<P> { site, ask, refresh, seen: seen(parts), changed: None, is_over: false, _place: place };
-    let events = stream::unfold(open, |mut open| async {
-        if open.is_over {
+    let page = LivePage::<P> {
+        site,
+        ask,
+        refresh,
+        client_version: client_version(parts),
+        changed: None,
+        is_finished: false,
+        _permit: permit,
+    };
+    let events = stream::unfold(page, |mut page| async {
+        if page.is_finished {
             return None;
         }
-        let node = open.site.node().clone();
+        let node = page.site.node().clone();
         let event = tokio::select! {
-            event = open.next() => event,
-            // Nothing more will come, and an application that ends waits for its open requests.
+            event = page.next() => event,
+            // End the stream, or it would block the application's graceful shutdown.
             _ = node.stopped() => return None,
         };
-        Some((Ok::<_, Infallible>(event), open))
+        Some((Ok::<_, Infallible>(event), page))
     });
     Sse::new(events).keep_alive(KeepAlive::new().interval(Duration::from_secs(15))).into_response()
 }
 
-struct Open<P: Page> {
+struct LivePage<P: Page> {
     site: Site,
     ask: P::Ask,
     refresh: Refresh,
-    seen: String,
-    /// Ends when what was shown last is so no longer; nothing was shown yet without it.
+    client_version: String,
+    /// Completes when the last rendered content is outdated. `None` before the first render.
     changed: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
-    is_over: bool,
-    _place: OwnedSemaphorePermit,
+    is_finished: bool,
+    _permit: OwnedSemaphorePermit,
 }
 
-impl<P: Page> Open<P> {
+impl<P: Page> LivePage<P> {
     async fn next(&mut self) -> Event {
         loop {
             if let Some(changed) = self.changed.take() {
@@ -64,12 +72,12 @@ impl<P: Page> Open<P> {
                 };
                 tokio::select! {
                     () = due => {}
-                    () = async { tokio::join!(changed, tokio::time::sleep(LEAST)); } => {}
+                    () = async { tokio::join!(changed, tokio::time::sleep(MIN_INTERVAL)); } => {}
                 }
             }
             if !self.site.lasts() {
-                self.is_over = true;
-                return Event::default().event("over").data("the session is over");
+                self.is_finished = true;
+                return Event::default().event("over").data("session expired");
             }
             self.changed = Some(Box::pin(P::changed(&self.site, &self.ask)));
             let (title, main) = match P::load(&self.site, &self.ask).await {
@@ -77,8 +85,8 @@ impl<P: Page> Open<P> {
                 Err(problem) => (problem.to_string(), problem.markup()),
             };
             let version = version(&main.0);
-            if version != self.seen {
-                self.seen.clone_from(&version);
+            if version != self.client_version {
+                self.client_version.clone_from(&version);
                 let data = serde_json::json!({ "title": title, "main": main.0 });
                 return Event::default().event("page").id(version).data(data.to_string());
             }
@@ -86,16 +94,16 @@ impl<P: Page> Open<P> {
     }
 }
 
-/// Tells one state of a page from another.
+/// Returns a hash that identifies a page's content.
 pub(super) fn version(main: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(main)[..8])
 }
 
-fn seen(parts: &Parts) -> String {
+fn client_version(parts: &Parts) -> String {
     let last = parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
-    let asked = || {
+    let from_query = || {
         let pairs = serde_urlencoded::from_str::<Vec<(String, String)>>(parts.uri.query()?).ok()?;
         pairs.into_iter().find(|(name, _)| name == "version").map(|(_, value)| value)
     };
-    last.or_else(asked).unwrap_or_default()
+    last.or_else(from_query).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! What all pages stand on: the server, who may enter, the frame of a page, and how an open page is kept up to date.
+//! The infrastructure shared by every page: the HTTP server, access control, layout and live updates.
 
 pub(crate) mod access;
 mod action;
@@ -8,6 +8,7 @@ mod assets;
 mod frame;
 mod live;
 mod page;
+mod plural;
 mod power;
 mod problem;
 mod public;
@@ -23,6 +24,7 @@ pub(crate) use ask::Refresh;
 pub(crate) use assets::{Asset, NOTEBOOK, NOTEBOOK_STYLE};
 pub(crate) use frame::Place;
 pub(crate) use page::{Nothing, Page, Versioned, route};
+pub(crate) use plural::plural;
 pub(crate) use power::{Act, Eval, Level, Permit, Power, Reveal};
 pub(crate) use problem::Problem;
 pub(crate) use public::around;

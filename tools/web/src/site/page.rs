@@ -1,7 +1,7 @@
-//! A page, and the one way in which all pages are served.
+//! The [`Page`] trait and the handler that serves every page.
 //!
-//! A page says what its address asks, what is shown, and how. The same address gives it as HTML, as JSON
-//! (`Accept: application/json`), and, while a browser has it open, as server-sent events (`Accept: text/event-stream`).
+//! A page defines its parameters, its data and how to render it. One URL serves it as HTML, as JSON
+//! (`Accept: application/json`) or as live updates (`Accept: text/event-stream`).
 
 use std::future::Future;
 
@@ -21,50 +21,51 @@ use super::frame::{self, Inside};
 use super::live;
 use super::{Asset, Problem, Site};
 
-/// A page. Implementations hold nothing: they are types that name functions.
+/// A page of the site. Implementations are stateless marker types.
 pub(crate) trait Page: 'static {
-    /// What the address asks: path parameters and query together. Fields that may be missing are `Option`s or have
-    /// `#[serde(default)]`; parameters that no field names are not looked at.
+    /// The combined path and query parameters. Optional fields need `Option` or `#[serde(default)]`. Unknown parameters
+    /// are ignored.
     type Ask: DeserializeOwned + Clone + Send + Sync;
-    /// What is shown. As JSON it is an object; the site adds `"schema_version"`.
+    /// The page's data. It must serialise to a JSON object, to which the site adds `"schema_version"`.
     type View: Serialize + Send + Sync;
 
-    /// The path as axum writes it, below the site's own: `/n/{node}/processes`.
+    /// The route in axum syntax, relative to the site's base path, such as `/n/{node}/processes`.
     const PATH: &'static str;
 
-    /// Finds out what is to be shown.
+    /// Loads the page's data.
     fn load(site: &Site, ask: &Self::Ask) -> impl Future<Output = Result<Self::View, Problem>> + Send;
 
-    /// What the browser's tab says before the site's name.
+    /// Returns the page title, without the site's name.
     fn title(ask: &Self::Ask, view: &Self::View) -> String;
 
-    /// What stands inside `<main>`. Elements that stay from one refresh to the next have an `id`: the browser keeps its
-    /// focus, selection, scroll position and open `<details>` by it.
+    /// Renders the content of `<main>`. Give an `id` to elements that persist across updates, so that they keep their
+    /// focus, selection, scroll position and open `<details>`.
     fn body(site: &Site, ask: &Self::Ask, view: &Self::View) -> Markup;
 
-    /// Styles and scripts beside those of all pages.
+    /// Additional stylesheets and scripts for this page.
     const ASSETS: &'static [&'static Asset] = &[];
 
-    /// The node that the page is about: the frame shows its pages beside it.
+    /// Returns the node that the page is about, if any. The layout then shows that node's tabs.
     fn node(_ask: &Self::Ask) -> Option<String> {
         None
     }
 
-    /// Whether a browser that has it open is sent what is new, if the address asks for this refresh. One that is not is as of its
-    /// loading.
+    /// Returns whether the page updates automatically with this refresh setting.
     fn is_live(_ask: &Self::Ask, refresh: Refresh) -> bool {
         refresh != Refresh::Pause
     }
 
-    /// Ends when an open page should be shown anew before its interval is over; never, unless a page says otherwise. It is
-    /// called before [`load`](Page::load), and what happens from the call on counts, even before the first poll: subscribe
+    /// Returns a future that completes when the page should update ahead of its interval. By default it never
+    /// completes.
+    ///
+    /// This is called before [`load`](Page::load), and must catch changes that happen before the first poll. Subscribe
     /// first, then return the future.
     fn changed(_site: &Site, _ask: &Self::Ask) -> impl Future<Output = ()> + Send + use<Self> {
         std::future::pending()
     }
 }
 
-/// The [`Ask`](Page::Ask) of a page whose address asks nothing.
+/// The [`Ask`](Page::Ask) of a page that takes no parameters.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Nothing {}
 
@@ -75,14 +76,14 @@ pub(crate) fn route<P: Page>(router: Router<Site>) -> Router<Site> {
 
 async fn serve<P: Page>(site: Site, request: Request) -> Response {
     let (mut parts, _) = request.into_parts();
-    let form = form_of(&parts.headers);
+    let format = form_of(&parts.headers);
     let ask = match asked::<P::Ask>(&mut parts).await {
         Ok(ask) => ask,
-        Err(problem) => return problem.respond(&site, form),
+        Err(problem) => return problem.respond(&site, format),
     };
     let refresh = Refresh::of(&parts.uri);
-    if form == Form::Events {
-        // A browser that is answered this does not ask again.
+    if format == Form::Events {
+        // Status 204 stops the browser from reconnecting.
         return match P::is_live(&ask, refresh) {
             true => live::stream::<P>(site, ask, refresh, &parts),
             false => StatusCode::NO_CONTENT.into_response(),
@@ -90,9 +91,9 @@ async fn serve<P: Page>(site: Site, request: Request) -> Response {
     }
     let view = match P::load(&site, &ask).await {
         Ok(view) => view,
-        Err(problem) => return problem.respond(&site, form),
+        Err(problem) => return problem.respond(&site, format),
     };
-    match form {
+    match format {
         Form::Json => Json(Versioned::of(&view)).into_response(),
         _ => {
             let title = P::title(&ask, &view);
@@ -112,7 +113,7 @@ async fn serve<P: Page>(site: Site, request: Request) -> Response {
     }
 }
 
-/// What a page shows, as programs get it.
+/// A page's JSON data with its schema version.
 #[derive(Serialize)]
 pub(crate) struct Versioned<'a, V> {
     schema_version: u32,
@@ -126,7 +127,7 @@ impl<'a, V> Versioned<'a, V> {
     }
 }
 
-/// A handler takes the site as the visitor of its request sees it.
+/// Extracts the site, scoped to the request's visitor.
 impl FromRequestParts<Site> for Site {
     type Rejection = Problem;
 

@@ -1,31 +1,42 @@
-//! What a visitor may do, as types: a function that does more than show takes a [`Permit`] that only the site gives.
+//! Permissions, enforced by types. A privileged function takes a [`Permit`], which only the site can issue.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// What a visitor may do: to see figures and names, and any of these besides. To end a process reveals nothing of it, so one
-/// can be had without the other.
+/// A set of permissions. Viewing is always allowed. Killing a process reveals nothing about it, so the permissions to
+/// kill and to reveal are independent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Power(u8);
 
 impl Power {
-    /// See figures and names.
+    /// View statistics and names.
     pub(crate) const VIEW: Power = Power(0);
-    /// See what may hold secrets: messages, dictionaries, states.
+    /// View data that might contain secrets: messages, dictionaries and process state.
     pub(crate) const REVEAL: Power = Power(1);
-    /// End processes and the like.
+    /// Perform destructive actions, such as killing processes.
     pub(crate) const ACT: Power = Power(2);
-    /// Run code, and so all else.
+    /// Run code. This implies all other permissions.
     pub(crate) const EVAL: Power = Power(7);
 
-    /// Both of them.
+    /// Returns the union of both sets.
     pub(crate) fn and(self, other: Power) -> Power {
         Power(self.0 | other.0)
     }
 
-    /// Whether the other is part of it.
+    /// Returns whether this set includes all of `other`.
     pub(crate) fn has(self, other: Power) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    /// Describes the permitted operation, for error messages.
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            Power::VIEW => "view this page",
+            Power::REVEAL => "view process contents",
+            Power::ACT => "kill processes",
+            Power::EVAL => "edit or run notebooks",
+            _ => "view process contents and kill processes",
+        }
     }
 }
 
@@ -41,7 +52,7 @@ impl fmt::Display for Power {
     }
 }
 
-/// A power as a type; to view needs no proof.
+/// A marker type for a permission. Viewing needs no marker.
 pub(crate) trait Level: Send + Sync + 'static {
     const POWER: Power;
 }
@@ -60,7 +71,7 @@ macro_rules! levels {
 
 levels!(Reveal: REVEAL, Act: ACT, Eval: EVAL);
 
-/// The proof that the visitor of a request has a power: [`Site::permit`](super::Site::permit) gives it.
+/// Proof that a request's visitor has a permission. Issued by [`Site::permit`](super::Site::permit).
 #[derive(Debug, Clone)]
 pub(crate) struct Permit<L: Level> {
     visitor: String,
@@ -72,13 +83,13 @@ impl<L: Level> Permit<L> {
         Self { visitor, level: PhantomData }
     }
 
-    /// Of whoever runs the program itself.
+    /// Returns a permit for the user who started the program.
     pub(crate) fn operator() -> Self {
         Self::new("operator".to_owned())
     }
 
-    /// Writes a line for those who must know later who did what: the visitor, the action (`eval`, `kill`), the node, and
-    /// what was done to what, without secrets (of code its hash). It goes to the tracing target `beamline::audit`.
+    /// Logs the visitor, the action (such as `eval` or `kill`) and the node to the `beamline::audit` tracing target.
+    /// `what` identifies the object and must not contain secrets, so pass a hash instead of source code.
     pub(crate) fn audit(&self, action: &str, node: &str, what: &str) {
         tracing::info!(target: "beamline::audit", visitor = %self.visitor, action, node, what);
     }
@@ -89,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn to_end_processes_is_not_to_see_into_them() {
+    fn act_and_reveal_are_independent() {
         assert!(!Power::ACT.has(Power::REVEAL) && !Power::REVEAL.has(Power::ACT));
         let both = Power::VIEW.and(Power::REVEAL).and(Power::ACT);
         assert!(both.has(Power::ACT) && both.has(Power::REVEAL) && !both.has(Power::EVAL));

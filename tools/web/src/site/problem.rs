@@ -1,4 +1,4 @@
-//! Why a page cannot be shown, or an action was not done: what was tried, with whom, what came back, what to try.
+//! Errors from pages and actions, and how they are rendered as HTML and JSON.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -12,40 +12,40 @@ use super::frame;
 use super::{Power, Site};
 use beamline_observe::trouble::Trouble;
 
-/// Why a page cannot be shown, or an action was not done.
+/// An error from loading a page or performing an action.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum Problem {
-    /// The address or the form says something that is not understood.
-    #[error("the address is not understood: {what}")]
+    /// The URL or the request body is invalid.
+    #[error("invalid request: {what}")]
     BadAddress { what: String },
-    /// There is no such thing: `what` is the whole sentence.
+    /// The resource does not exist. `what` is a full sentence.
     #[error("{what}")]
     NotFound { what: String },
-    /// The visitor, or any visitor of this site, may not do this.
-    #[error("this needs the power to {needs}, which this session does not have")]
+    /// The visitor lacks a permission.
+    #[error("You do not have permission to {}.", .needs.description())]
     Forbidden { needs: Power },
-    /// What was asked cannot be done now: `what` is the whole sentence, `advice` what to do about it.
+    /// The request cannot be carried out in the current state. `what` is a full sentence.
     #[error("{what}")]
     Refused { what: String, advice: String },
-    /// Too much at once: streams, sessions, checks.
-    #[error("too many {what} at once (at most {limit})")]
+    /// A concurrency limit was reached.
+    #[error("too many {what}: the limit is {limit}")]
     TooMany { what: &'static str, limit: usize },
-    /// What the dashboard asked a node for did not come.
+    /// A query to a node failed.
     #[error(transparent)]
     Source(#[from] Trouble),
-    /// The request was turned away before any page saw it.
+    /// The guard rejected the request.
     #[error(transparent)]
     Refusal(#[from] Refusal),
 }
 
 impl Problem {
-    /// The address, or a form, is not understood.
+    /// Creates an error for an invalid URL or request body.
     pub(crate) fn bad_address(what: impl Into<String>) -> Self {
         Self::BadAddress { what: what.into() }
     }
 
-    /// The whole sentence: `There is no process <0.9.0> at app@host.`
+    /// Creates a 404 error from a full sentence, such as `The cell has no output.`
     pub(crate) fn not_found(what: impl Into<String>) -> Self {
         Self::NotFound { what: what.into() }
     }
@@ -64,18 +64,18 @@ impl Problem {
         }
     }
 
-    /// What to try next.
+    /// Returns a suggestion for what to do next.
     pub(crate) fn advice(&self) -> Option<String> {
         match self {
             Self::Source(trouble) => trouble.advice(),
             Self::Refused { advice, .. } => Some(advice.clone()),
             Self::Refusal(refusal) => Some(refusal.advice()),
-            Self::Forbidden { .. } => Some("enter with a token of more power".to_owned()),
+            Self::Forbidden { .. } => Some("sign in with the full-access token".to_owned()),
             _ => None,
         }
     }
 
-    /// What stands in a page in place of what could not be shown.
+    /// Renders the error in place of the page's content.
     pub(crate) fn markup(&self) -> Markup {
         html! {
             section.problem role="alert" {
@@ -86,14 +86,14 @@ impl Problem {
         }
     }
 
-    pub(super) fn respond(&self, site: &Site, form: Form) -> Response {
+    pub(super) fn respond(&self, site: &Site, format: Form) -> Response {
         let status = self.status();
-        match form {
+        match format {
             Form::Html => {
                 let title = status.canonical_reason().unwrap_or("Problem");
-                // Who was turned away is shown nothing of the site.
-                let around = if matches!(self, Self::Refusal(_)) { frame::outside } else { frame::bare };
-                (status, around(site, title, &self.markup())).into_response()
+                // Rejected clients must not see the navigation.
+                let render = if matches!(self, Self::Refusal(_)) { frame::outside } else { frame::bare };
+                (status, render(site, title, &self.markup())).into_response()
             }
             _ => (status, self.json()).into_response(),
         }
@@ -104,7 +104,7 @@ impl Problem {
     }
 }
 
-/// Where no page can be made around it.
+/// Responds with JSON, for handlers that cannot render the layout.
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         (self.status(), self.json()).into_response()

@@ -1,4 +1,4 @@
-//! What stands around the pages: the assets, the health for load balancers, the answer to unknown addresses, and the guard.
+//! Builds the site's router from its pages, the assets, the health check, the 404 handler and the guard.
 
 use axum::extract::Request;
 use axum::middleware::from_fn_with_state;
@@ -11,21 +11,21 @@ use super::access::guard;
 use super::ask::form_of;
 use super::{Problem, Site, assets};
 
-/// Puts all of it around the site's pages.
+/// Adds the shared routes to `pages` and puts the guard in front of everything.
 pub(crate) fn around(site: &Site, pages: Router<Site>) -> Router {
     assets::routes(pages)
         .route("/public/health", get(health))
-        .fallback(unknown)
+        .fallback(not_found)
         .layer(from_fn_with_state(site.clone(), guard))
         .with_state(site.clone())
 }
 
-/// That the site answers, and nothing else: whoever asks need not have entered.
+/// Serves the health check. It is unauthenticated, so it reveals nothing about the cluster.
 async fn health() -> Json<Value> {
     Json(json!({ "application": "beamline" }))
 }
 
-async fn unknown(site: Site, request: Request) -> Response {
+async fn not_found(site: Site, request: Request) -> Response {
     let path = request.uri().path().to_owned();
-    Problem::not_found(format!("There is no page {path}.")).respond(&site, form_of(request.headers()))
+    Problem::not_found(format!("The page {path} does not exist.")).respond(&site, form_of(request.headers()))
 }

@@ -1,4 +1,4 @@
-//! The site: what every page is made from.
+//! The state shared by every page and action.
 
 use std::sync::Arc;
 
@@ -13,37 +13,37 @@ use super::{Level, Permit, Power, Visitor};
 use crate::notebook::Library;
 use beamline_observe::Sources;
 
-/// Pages that are kept up to date at the same time, at most.
+/// The maximum number of pages that receive live updates at once.
 pub(super) const OPEN_PAGES: usize = 128;
 
-/// The site, as one visitor sees it. A cheap clone.
+/// A handle to the site, scoped to one visitor. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Site {
-    inner: Arc<Inner>,
+    inner: Arc<SiteState>,
     visitor: Arc<Visitor>,
 }
 
-/// What a site is made of.
+/// The configuration of a site.
 pub(crate) struct Setup {
     pub(crate) node: Node,
-    /// Where it is mounted: empty, or `/beamline`.
+    /// The mount path, such as `/beamline`, or empty for the root.
     pub(crate) base: String,
-    /// Whose cluster it shows; without any, that of the node itself.
+    /// The nodes whose clusters to show. If empty, the local node's cluster is shown.
     pub(crate) targets: Vec<NodeName>,
-    /// How the doctor examines nodes; without, it does not.
+    /// The options for the doctor page. `None` disables its checks.
     pub(crate) doctor: Option<Options>,
-    /// What any of its visitors may do at most.
+    /// The permissions of a visitor with full access.
     pub(crate) power: Power,
     pub(crate) access: Access,
     pub(crate) figures: Option<Figures>,
-    /// The notebooks that it shows, if it shows any.
+    /// The notebook folder, if notebooks are enabled.
     pub(crate) notebooks: Option<Library>,
 }
 
-/// Writes what the program has measured in Prometheus' text format.
+/// A callback that renders the application's metrics in the Prometheus text format.
 pub(crate) type Figures = Arc<dyn Fn() -> String + Send + Sync>;
 
-struct Inner {
+struct SiteState {
     node: Node,
     base: String,
     sources: Sources,
@@ -60,12 +60,12 @@ impl Site {
         let sources = Sources::new(&node, targets, doctor);
         let open_pages = Arc::new(Semaphore::new(OPEN_PAGES));
         Self {
-            inner: Arc::new(Inner { node, base, sources, power, access, open_pages, figures, notebooks }),
+            inner: Arc::new(SiteState { node, base, sources, power, access, open_pages, figures, notebooks }),
             visitor: Arc::new(Visitor::nobody()),
         }
     }
 
-    /// The folder of notebooks that the site shows, if it shows one.
+    /// Returns the notebook folder, if notebooks are enabled.
     pub(crate) fn notebooks(&self) -> Option<&Library> {
         self.inner.notebooks.as_ref()
     }
@@ -74,48 +74,48 @@ impl Site {
         Self { inner: Arc::clone(&self.inner), visitor: visitor.unwrap_or_else(|| Arc::clone(&self.visitor)) }
     }
 
-    /// The node from which the cluster is looked at.
+    /// Returns the local node, which queries the cluster.
     pub(crate) fn node(&self) -> &Node {
         &self.inner.node
     }
 
-    /// Where the site is mounted: empty, or `/beamline`.
+    /// Returns the mount path, such as `/beamline`, or an empty string for the root.
     pub(crate) fn base(&self) -> &str {
         &self.inner.base
     }
 
-    /// The address of one of the site's paths, for links: `site.path("/names")`. Parts that come from elsewhere go through
-    /// [`segment`](super::segment) before: `site.path(&format!("/n/{}", segment(name)))`.
+    /// Prefixes `path` with the mount path, for use in links. Encode untrusted parts with [`segment`](super::segment)
+    /// first: `site.path(&format!("/n/{}", segment(name)))`.
     pub(crate) fn path(&self, path: &str) -> String {
         match path {
-            // A nested router answers to its own path without a slash behind it.
+            // A nested router serves its root without a trailing slash.
             "/" if !self.base().is_empty() => self.base().to_owned(),
             _ => format!("{}{path}", self.base()),
         }
     }
 
-    /// What the dashboard knows of the cluster.
+    /// Returns the source of the dashboard's cluster data.
     pub(crate) fn sources(&self) -> &Sources {
         &self.inner.sources
     }
 
-    /// What the program around the site has measured, if it tells.
-    pub(crate) fn figures(&self) -> String {
-        self.inner.figures.as_ref().map(|figures| figures()).unwrap_or_default()
+    /// Renders the application's own metrics, or an empty string if none are configured.
+    pub(crate) fn render_metrics(&self) -> String {
+        self.inner.figures.as_ref().map(|render| render()).unwrap_or_default()
     }
 
-    /// The proof that the visitor may do something; `None` if not.
+    /// Returns a permit if the visitor has permission `L`.
     pub(crate) fn permit<L: Level>(&self) -> Option<Permit<L>> {
         self.visitor.power.has(L::POWER).then(|| Permit::new(self.visitor.name.clone()))
     }
 
-    /// What any visitor of this site may do at most.
+    /// Returns the permissions of a visitor with full access.
     pub(crate) fn most(&self) -> Power {
         self.inner.power
     }
 
-    /// What every form needs inside: `form method="post" action=(..) { (site.form_token()) .. }`. Scripts send the same as
-    /// the header `x-form-token`; they find it in the page's `<meta name="form-token">`.
+    /// Renders the hidden CSRF field that every POST form must include. Scripts read the token from
+    /// `<meta name="form-token">` and send it in the `x-form-token` header.
     pub(crate) fn form_token(&self) -> Markup {
         html! { input type="hidden" name="form_token" value=(self.visitor.form_token); }
     }
@@ -124,12 +124,12 @@ impl Site {
         &self.inner.access
     }
 
-    /// Whether the visitor's session still lasts; a page that is open uses it.
+    /// Returns whether the visitor's session is still valid, and resets its idle timer.
     pub(super) fn lasts(&self) -> bool {
         self.access().lasts(&self.visitor)
     }
 
-    /// A place for a page that is kept up to date, if there is one.
+    /// Reserves a slot for a live page. Returns `None` at the limit.
     pub(super) fn open_page(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.inner.open_pages).try_acquire_owned().ok()
     }

@@ -1,34 +1,34 @@
-//! The visitor of a request: by which session, and what it may do.
+//! The identity and permissions of the client behind a request.
 
 use super::Power;
 use super::access::Key;
 
-/// Who asks, as far as pages need to know it.
+/// The client behind a request.
 #[derive(Clone)]
 pub(crate) struct Visitor {
-    /// Names the session in the audit log; it is no secret.
+    /// The name used in the audit log. It is not secret.
     pub(super) name: String,
-    /// The token that the session's forms carry.
+    /// The CSRF token for the session's forms.
     pub(super) form_token: String,
-    /// What the session may do.
     pub(super) power: Power,
-    /// The session, if it came by one.
+    /// The session key, or `None` for bearer tokens and anonymous clients.
     pub(super) session: Option<Key>,
 }
 
 impl Visitor {
-    /// Nobody: sees, and has no forms.
+    /// Creates an anonymous, view-only visitor with no CSRF token.
     pub(super) fn nobody() -> Self {
         Self { name: "nobody".to_owned(), form_token: String::new(), power: Power::VIEW, session: None }
     }
 
-    /// All whom the application around the site has let in. Its forms carry a token as those of a session do.
+    /// Creates the visitor shared by all clients that the embedding application authenticated. It still needs a CSRF
+    /// token.
     pub(super) fn admitted(power: Power, form_token: String) -> Self {
         let session = Some(Key::of(&form_token));
         Self { name: "application".to_owned(), form_token, power, session }
     }
 
-    /// A program that shows its token with each request.
+    /// Creates a visitor that sends a bearer token with each request.
     pub(super) fn bearer(power: Power) -> Self {
         Self { name: "token".to_owned(), power, ..Self::nobody() }
     }

@@ -1,4 +1,4 @@
-//! The applications of a node, and the tree of one.
+//! The applications page: a node's running applications and the process tree of the selected one.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link::{self, Address};
 use super::super::view::table::{Column, Direction, Sorting, filters, has};
 use super::subject::{Named, note, subject};
-use crate::site::{Page, Problem, Site};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::application::{Application, Branch, applications, tree};
 use beamline_observe::trouble::Trouble;
 
@@ -16,7 +16,7 @@ pub(super) struct Applications;
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Asked {
     node: Named,
-    /// Whose tree is to be shown.
+    /// The application whose process tree to show.
     app: Option<String>,
     sort: Option<String>,
     dir: Option<Direction>,
@@ -37,18 +37,18 @@ impl Asked {
     }
 }
 
-/// The applications as JSON shows them.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
-    /// How many run.
+    /// The number of running applications.
     total: usize,
-    /// Those that fit, ordered as the address says.
+    /// The applications that match the search, in the requested order.
     applications: Vec<Application>,
-    /// The application whose tree is shown, and the tree, if it has processes.
+    /// The selected application. `tree` is set if it has any processes.
     app: Option<String>,
     tree: Option<Branch>,
-    /// Why there is no tree, or no list.
+    /// The reason the tree or the list is unavailable.
     note: Option<String>,
 }
 
@@ -64,19 +64,22 @@ impl Page for Applications {
         let (mut applications, mut note) = match listed {
             Ok(looked) => (looked.value.to_vec(), None),
             Err(Trouble::Missing { .. }) => {
-                (Vec::new(), Some("This node does not tell which applications it has.".to_owned()))
+                (Vec::new(), Some("This node does not report its applications.".to_owned()))
             }
             Err(trouble) => return Err(trouble.into()),
         };
-        let mut grown = None;
+        let mut app_tree = None;
         if let Some(app) = &ask.app {
-            // Only of an application that runs: the node would make an atom of any other name.
+            // Reject unknown names here, because the node would create an atom for each one.
             if !applications.iter().any(|known| known.name == *app) {
-                return Err(Problem::not_found(format!("{} has no application of that name.", subject.name())));
+                return Err(Problem::not_found(format!(
+                    "No application with that name is running on {}.",
+                    subject.name()
+                )));
             }
-            let what = format!("tree {app}");
-            match subject.once_in_turn(&what, || tree(&question, app)).await {
-                Ok(looked) => grown = looked.value.as_ref().clone(),
+            let key = format!("tree {app}");
+            match subject.once_in_turn(&key, || tree(&question, app)).await {
+                Ok(looked) => app_tree = looked.value.as_ref().clone(),
                 Err(trouble) if trouble.is_missing() => {
                     note = subject.identity().without_observer().map(str::to_owned).or(Some(trouble.to_string()));
                 }
@@ -86,13 +89,13 @@ impl Page for Applications {
         let total = applications.len();
         applications.retain(|it| has(&it.name, &ask.q) || has(&it.description, &ask.q));
         ask.sorting().order(&mut applications);
-        Ok(View { node: subject.name().to_string(), total, applications, app: ask.app.clone(), tree: grown, note })
+        Ok(View { node: subject.name().to_string(), total, applications, app: ask.app.clone(), tree: app_tree, note })
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
         match &view.app {
-            Some(app) => format!("{app} of {}", view.node),
-            None => format!("Applications of {}", view.node),
+            Some(app) => format!("{app} on {}", view.node),
+            None => format!("Applications on {}", view.node),
         }
     }
 
@@ -102,13 +105,13 @@ impl Page for Applications {
         let here = here.keep("sort", ask.sort.as_ref()).keep("dir", ask.dir.map(Direction::name).as_ref());
         let here = here.keep("refresh", ask.refresh.as_ref());
         html! {
-            h1 { "Applications of " (view.node) }
+            h1 { "Applications on " (view.node) }
             (note(view.note.as_deref()))
-            @if let Some(app) = &view.app { (shown(site, view, app)) }
+            @if let Some(app) = &view.app { (tree_panel(site, view, app)) }
             (filters(&here, &ask.q, "Name or description", None))
             div.scroll {
                 table #applications {
-                    caption { (view.applications.len()) " of " (view.total) " that run" }
+                    caption { (view.applications.len()) " of " (plural(view.total, "running application", "running applications")) }
                     (ask.sorting().head(&here))
                     tbody {
                         @for it in &view.applications {
@@ -129,7 +132,7 @@ impl Page for Applications {
     }
 }
 
-fn shown(site: &Site, view: &View, app: &str) -> Markup {
+fn tree_panel(site: &Site, view: &View, app: &str) -> Markup {
     html! {
         section.panel #tree {
             h2 { (app) }
@@ -137,38 +140,38 @@ fn shown(site: &Site, view: &View, app: &str) -> Markup {
                 Some(tree) => {
                     @let left_out = tree.left_out();
                     p.hint {
-                        (tree.count()) " processes and ports"
-                        @if left_out > 0 { "; " (left_out) " more, and what is below them, are not shown" } "."
+                        (plural(tree.count(), "process or port", "processes and ports"))
+                        @if left_out > 0 { " (" (plural(left_out, "more subtree", "more subtrees")) " not shown)" } "."
                     }
                     ul.tree { (branch(site, &view.node, tree, 0)) }
                 }
-                None => p.quiet { "It has no processes." },
+                None => p.quiet { "This application has no processes." },
             }
         }
     }
 }
 
-/// Nested, so that it reads the same without its picture; what is deep begins closed.
-fn branch(site: &Site, node: &str, it: &Branch, depth: usize) -> Markup {
+/// Renders a subtree as nested lists, which stay readable without styles. Deep levels start collapsed.
+fn branch(site: &Site, node: &str, subtree: &Branch, depth: usize) -> Markup {
     let label = html! {
-        @match &it.pid {
+        @match &subtree.pid {
             Some(pid) => {
-                (link::process(site, node, pid, &it.name))
-                @if it.name != *pid { " " span.quiet.mono { (pid) } }
+                (link::process(site, node, pid, &subtree.name))
+                @if subtree.name != *pid { " " span.quiet.mono { (pid) } }
             }
-            None => span.mono { (it.name) },
+            None => span.mono { (subtree.name) },
         }
     };
     html! {
-        li id={ "in-" (it.name) } {
-            @if it.below.is_empty() && it.more == 0 {
+        li id={ "in-" (subtree.name) } {
+            @if subtree.below.is_empty() && subtree.more == 0 {
                 (label)
             } @else {
-                details id={ "branch-" (it.name) } open[depth < 3] {
-                    summary { (label) " " span.quiet { (it.below.len() + it.more) } }
+                details id={ "branch-" (subtree.name) } open[depth < 3] {
+                    summary { (label) " " span.quiet { (subtree.below.len() + subtree.more) } }
                     ul {
-                        @for child in &it.below { (branch(site, node, child, depth + 1)) }
-                        @if it.more > 0 { li.quiet { "and " (it.more) " more" } }
+                        @for child in &subtree.below { (branch(site, node, child, depth + 1)) }
+                        @if subtree.more > 0 { li.quiet { "and " (subtree.more) " more" } }
                     }
                 }
             }

@@ -1,4 +1,4 @@
-//! The last 15 minutes of a node: full when the page is opened, since the dashboard remembers.
+//! The charts page: a node's last 15 minutes. The dashboard keeps the history, so charts are already filled on load.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -18,23 +18,23 @@ pub(super) struct Asked {
     node: Named,
 }
 
-/// Columns of figures, as JSON shows them. `null` is what was not known.
+/// The page's data, also served as JSON. Unknown values are `null`.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
-    /// How long ago each point was, in milliseconds; the oldest first.
+    /// The age of each sample in milliseconds, oldest first.
     age_ms: Vec<u64>,
-    series: Vec<Values>,
+    series: Vec<SeriesValues>,
 }
 
 #[derive(Debug, Serialize)]
-struct Values {
+struct SeriesValues {
     series: Series,
-    /// Bytes, a count, a share from 0 to 1, or bytes a second.
+    /// Bytes, a count, a ratio from 0 to 1, or bytes per second, depending on the series.
     values: Vec<Option<f32>>,
 }
 
-const ALL: [Series; 11] = [
+const ALL_SERIES: [Series; 11] = [
     Series::MemoryTotal,
     Series::MemoryProcesses,
     Series::MemoryBinary,
@@ -54,9 +54,9 @@ impl View {
         let age = |point: &Point| unit::milliseconds(now.duration_since(point.at));
         let values = |series: Series| {
             let known = |point: &Point| Some(point.value(series)).filter(|value| value.is_finite());
-            Values { series, values: history.points().map(known).collect() }
+            SeriesValues { series, values: history.points().map(known).collect() }
         };
-        View { node, age_ms: history.points().map(age).collect(), series: ALL.map(values).into() }
+        View { node, age_ms: history.points().map(age).collect(), series: ALL_SERIES.map(values).into() }
     }
 
     fn line(&self, name: &'static str, series: Series) -> Line {
@@ -75,13 +75,13 @@ impl Page for Charts {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         match site.sources().history(&ask.node.0) {
             Some(history) => Ok(View::of(ask.node.0.to_string(), &history)),
-            // It says why there is none.
+            // There is no history. If the node is unknown, the lookup returns the reason.
             None => member(site, &ask.node).await.map(|found| View::of(found.name.to_string(), &History::default())),
         }
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Charts of {}", view.node)
+        format!("Charts for {}", view.node)
     }
 
     fn body(_site: &Site, _ask: &Asked, view: &View) -> Markup {
@@ -91,7 +91,7 @@ impl Page for Charts {
             chart(id, title, unit, span, &lines)
         };
         html! {
-            h1 { "Charts of " (view.node) }
+            h1 { "Charts for " (view.node) }
             div.columns {
                 (draw("memory", "Memory", Unit::Bytes, &[
                     ("total", Series::MemoryTotal),
@@ -101,14 +101,14 @@ impl Page for Charts {
                     ("ETS", Series::MemoryEts),
                     ("atoms", Series::MemoryAtom),
                 ]))
-                (draw("load", "Scheduler utilisation", Unit::Share, &[("busy", Series::Utilisation)]))
+                (draw("load", "Scheduler utilisation", Unit::Ratio, &[("busy", Series::Utilisation)]))
                 (draw("queue", "Run queue", Unit::Count, &[("waiting", Series::RunQueue)]))
                 (draw("processes", "Processes", Unit::Count, &[("alive", Series::Processes)]))
                 (draw("io", "Ports and connections", Unit::BytesPerSecond, &[("in", Series::IoIn), ("out", Series::IoOut)]))
             }
             p.hint {
-                "A point a second while somebody looks, else every five. Utilisation is counted only while somebody looks, "
-                "since the node must be told to count."
+                "One sample per second while a page is open, otherwise one every 5 seconds. "
+                "Scheduler use is only measured while a page is open."
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The whole cluster: every node with its figures, and who sees whom.
+//! The cluster overview: statistics for every node, and the connections between nodes.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::super::view::link::{self, Address};
 use super::super::view::table::{Column, Direction, Sorting, filters, has};
 use super::super::view::unit;
 use super::{mesh, snapshot};
-use crate::site::{Page, Problem, Site};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::identity::Kind;
 use beamline_observe::mesh::{Link, LinkState, links};
 use beamline_observe::state::{MEMBERS, Member, Reach};
@@ -19,7 +19,7 @@ use beamline_observe::{self as source, Sources};
 /// `/`
 pub(super) struct Cluster;
 
-/// How the table is ordered, and what is searched for.
+/// The sort order and search text of the node table.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(super) struct Asked {
     sort: Option<String>,
@@ -52,30 +52,30 @@ impl Asked {
     }
 }
 
-/// The cluster as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     pub(crate) nodes: Vec<Row>,
-    /// By the places of their ends in `nodes`; those of hidden nodes are left out.
+    /// The connections between visible nodes. Endpoints are indexes into `nodes`.
     pub(crate) links: Vec<Link>,
     pub(crate) missing: Vec<MissingLink>,
-    /// Targets that are no members at this moment.
+    /// Target nodes that are not currently cluster members.
     pub(crate) absent: Vec<Absent>,
-    /// Hidden nodes, such as tools, and how many members are connected with each.
+    /// Hidden nodes, such as tools, with the number of members connected to each.
     pub(crate) hidden: Vec<Hidden>,
-    /// How many more nodes there are than are read.
+    /// The number of nodes that are not sampled because the cluster exceeds the limit.
     pub(crate) unread: usize,
-    /// Those that the address searches for, in its order, by their places in `nodes`.
+    /// The indexes into `nodes` that match the search, in the requested order.
     pub(crate) shown: Vec<usize>,
 }
 
-/// A node.
+/// A row of the node table.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     pub(crate) node: String,
-    /// `up`, `new` before its first answer, `down` if it does not answer.
+    /// `up`, `new` before the node's first reply, or `down` if it does not respond.
     pub(crate) state: &'static str,
-    /// Why not.
+    /// The reason the node is down.
     pub(crate) reason: Option<String>,
     pub(crate) kind: Option<Kind>,
     pub(crate) version: Option<String>,
@@ -84,19 +84,19 @@ pub(crate) struct Row {
     pub(crate) processes: Option<u64>,
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) run_queue: Option<u64>,
-    /// 0 to 1.
+    /// Scheduler utilisation, from 0 to 1.
     pub(crate) load: Option<f32>,
-    /// Visible nodes that it sees.
+    /// The number of visible nodes that this node is connected to.
     pub(crate) peers: Option<usize>,
     pub(crate) is_hidden: bool,
     pub(crate) strategies: Vec<Strategy>,
-    /// How old these figures are.
+    /// The age of the last sample.
     pub(crate) age_ms: Option<u64>,
-    /// How long asking took.
+    /// The time it took to collect the last sample.
     pub(crate) sample_ms: u64,
 }
 
-/// A topology of a Rust node, in short.
+/// A summary of one topology on a Rust node.
 #[derive(Debug, Serialize)]
 pub(crate) struct Strategy {
     pub(crate) topology: String,
@@ -105,7 +105,7 @@ pub(crate) struct Strategy {
     pub(crate) error: Option<String>,
 }
 
-/// A link that should be there.
+/// A pair of nodes that should be connected but are not.
 #[derive(Debug, Serialize)]
 pub(crate) struct MissingLink {
     pub(crate) from: String,
@@ -114,19 +114,19 @@ pub(crate) struct MissingLink {
 }
 
 impl MissingLink {
-    /// All of a cluster.
+    /// Returns all missing connections in the cluster.
     pub(super) fn all(cluster: &source::Cluster) -> Vec<MissingLink> {
         MissingLink::of(&links(&cluster.members, cluster.at), cluster)
     }
 
     fn of(links: &[Link], cluster: &source::Cluster) -> Vec<MissingLink> {
-        let name = |place: usize| cluster.members[place].name.to_string();
+        let name = |index: usize| cluster.members[index].name.to_string();
         let missing = links.iter().filter(|link| link.state.is_missing());
         missing.map(|link| MissingLink { from: name(link.from), to: name(link.to), state: link.state }).collect()
     }
 }
 
-/// A target that does not answer and that nobody sees.
+/// A target node that does not respond and that no member is connected to.
 #[derive(Debug, Serialize)]
 pub(crate) struct Absent {
     pub(crate) node: String,
@@ -141,23 +141,23 @@ pub(crate) struct Hidden {
 }
 
 impl View {
-    /// The whole cluster, by name.
+    /// Loads all nodes, sorted by name.
     pub(super) async fn load(sources: &Sources) -> View {
         View::of(&sources.cluster().await)
     }
 
-    /// Searched and ordered as an address says.
-    pub(super) fn shown(mut self, ask: &Asked) -> View {
-        let fits = |(_, row): &(usize, &Row)| has(&row.node, &ask.q);
-        let mut rows: Vec<(usize, &Row)> = self.nodes.iter().enumerate().filter(fits).collect();
+    /// Applies the requested search and sort order.
+    pub(super) fn filter_and_sort(mut self, ask: &Asked) -> View {
+        let is_match = |(_, row): &(usize, &Row)| has(&row.node, &ask.q);
+        let mut rows: Vec<(usize, &Row)> = self.nodes.iter().enumerate().filter(is_match).collect();
         ask.sorting().order_by(&mut rows, |(_, row)| row);
-        self.shown = rows.into_iter().map(|(place, _)| place).collect();
+        self.shown = rows.into_iter().map(|(index, _)| index).collect();
         self
     }
 
-    /// How many links are in one of these states.
-    fn count(&self, is_it: fn(LinkState) -> bool) -> usize {
-        self.links.iter().filter(|link| is_it(link.state)).count()
+    /// Counts the connections whose state matches `predicate`.
+    fn count(&self, predicate: fn(LinkState) -> bool) -> usize {
+        self.links.iter().filter(|link| predicate(link.state)).count()
     }
 
     fn of(cluster: &source::Cluster) -> View {
@@ -234,13 +234,14 @@ impl Page for Cluster {
     const PATH: &'static str = "/";
 
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        Ok(View::load(site.sources()).await.shown(ask))
+        Ok(View::load(site.sources()).await.filter_and_sort(ask))
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
+        let nodes = plural(view.nodes.len(), "node", "nodes");
         match view.missing.len() {
-            0 => format!("{} nodes", view.nodes.len()),
-            missing => format!("{} nodes, {missing} links missing", view.nodes.len()),
+            0 => nodes,
+            missing => format!("{nodes}, {} missing", plural(missing, "connection", "connections")),
         }
     }
 
@@ -249,11 +250,11 @@ impl Page for Cluster {
             h1 { "Cluster" }
             (summary(view))
             (absent(site, view))
-            (mesh::gaps(site, &view.missing))
+            (mesh::missing_banner(site, &view.missing))
             (table(site, ask, view))
-            (mesh::seen(site, view))
+            (mesh::section(site, view))
             (hidden(view))
-            p.hint { a href=(site.path(snapshot::FILE)) download { "Download all of this as JSON" } }
+            p.hint { a href=(site.path(snapshot::FILE)) download { "Download a JSON snapshot" } }
         }
     }
 
@@ -263,25 +264,25 @@ impl Page for Cluster {
 }
 
 fn summary(view: &View) -> Markup {
-    let answer = view.nodes.iter().filter(|node| node.state == "up").count();
-    let sum = |figure: fn(&Row) -> Option<u64>| view.nodes.iter().filter_map(figure).fold(0, u64::saturating_add);
+    let responding = view.nodes.iter().filter(|node| node.state == "up").count();
+    let sum = |metric: fn(&Row) -> Option<u64>| view.nodes.iter().filter_map(metric).fold(0, u64::saturating_add);
     let (links, missing) = (view.links.len(), view.missing.len());
     let (up, unknown) = (view.count(|state| state == LinkState::Up), view.count(|state| state == LinkState::Unknown));
     let mesh = match (missing, unknown) {
-        (0, 0) => "the mesh is whole".to_owned(),
-        (0, unknown) => format!("{unknown} not known"),
+        (0, 0) => "fully connected".to_owned(),
+        (0, unknown) => format!("{unknown} unknown"),
         (missing, 0) => format!("{missing} missing"),
-        (missing, unknown) => format!("{missing} missing, {unknown} not known"),
+        (missing, unknown) => format!("{missing} missing, {unknown} unknown"),
     };
     html! {
         ul.cards {
-            (unit::card("Nodes", "Members of the cluster; tools that are hidden are not counted.", unit::count(view.nodes.len() as u64), &format!("{answer} answer")))
-            (unit::card("Links", "Pairs of nodes that see each other, of all pairs.", format!("{up} of {links}"), &mesh))
-            (unit::card("Processes", "Of all nodes that tell.", unit::count(sum(|node| node.processes)), ""))
-            (unit::card("Memory", "Of all nodes that tell.", unit::bytes(sum(|node| node.memory_bytes)), ""))
+            (unit::card("Nodes", "Cluster members, excluding hidden tools.", unit::count(view.nodes.len() as u64), &format!("{responding} responding")))
+            (unit::card("Connections", "Connected node pairs, out of all possible pairs.", format!("{up} of {links}"), &mesh))
+            (unit::card("Processes", "Total across the nodes that report it.", unit::count(sum(|node| node.processes)), ""))
+            (unit::card("Memory", "Total across the nodes that report it.", unit::bytes(sum(|node| node.memory_bytes)), ""))
         }
         @if view.unread > 0 {
-            p.hint { (view.unread) " more nodes are not read: the dashboard reads " (MEMBERS) " at most." }
+            p.hint { (plural(view.unread, "more node is", "more nodes are")) " not shown. The dashboard monitors at most " (MEMBERS) "." }
         }
     }
 }
@@ -291,8 +292,8 @@ fn absent(site: &Site, view: &View) -> Markup {
         @for target in &view.absent {
             section.problem role="alert" id={ "absent-" (target.node) } {
                 p {
-                    strong { (target.node) } " is not there: " (target.reason.as_deref().unwrap_or("it has not answered yet")) ". "
-                    a href=(Address::of(site, "/doctor").set("node", &target.node).href()) { "Ask the doctor" }
+                    strong { (target.node) } " is down: " (target.reason.as_deref().unwrap_or("no reply yet")) ". "
+                    a href=(Address::of(site, "/doctor").set("node", &target.node).href()) { "Diagnose" }
                 }
             }
         }
@@ -304,19 +305,19 @@ fn table(site: &Site, ask: &Asked, view: &View) -> Markup {
         Address::of(site, "/").keep("sort", ask.sort.as_ref()).keep("dir", ask.dir.map(Direction::name).as_ref());
     let here = here.set("q", &ask.q).keep("refresh", ask.refresh.as_ref());
     html! {
-        (filters(&here, &ask.q, "Name of a node", None))
+        (filters(&here, &ask.q, "Node name", None))
         div.scroll {
             table #nodes-table {
-                caption.hidden { "The nodes of the cluster" }
+                caption.hidden { "Cluster nodes" }
                 (ask.sorting().head(&here))
-                tbody { @for row in view.shown.iter().filter_map(|place| view.nodes.get(*place)) { (line(site, row)) } }
+                tbody { @for row in view.shown.iter().filter_map(|index| view.nodes.get(*index)) { (table_row(site, row)) } }
             }
         }
     }
 }
 
-fn line(site: &Site, row: &Row) -> Markup {
-    let number = |figure: Option<u64>| unit::or_dash(figure.map(unit::count));
+fn table_row(site: &Site, row: &Row) -> Markup {
+    let number = |metric: Option<u64>| unit::or_dash(metric.map(unit::count));
     let load = f64::from(row.load.unwrap_or_default());
     let fullness = unit::Fullness::of(load);
     html! {
@@ -353,7 +354,7 @@ fn state(row: &Row) -> Markup {
             "up" => span.chip data-state="ok" { "up" },
             "new" => span.chip data-state="off" { "connecting" },
             _ => {
-                span.chip data-state="bad" title=[row.reason.as_ref()] { "no answer" }
+                span.chip data-state="bad" title=[row.reason.as_ref()] { "not responding" }
                 @if let Some(age) = row.age_ms { span.quiet { " as of " (unit::duration(Duration::from_millis(age))) " ago" } }
             }
         }
@@ -364,8 +365,8 @@ fn hidden(view: &View) -> Markup {
     html! {
         @if !view.hidden.is_empty() {
             details #hidden {
-                summary { (view.hidden.len()) " hidden nodes: tools, as a rule" }
-                ul { @for node in &view.hidden { li { code { (node.node) } ", connected with " (node.seen_by) } } }
+                summary { (plural(view.hidden.len(), "hidden node (usually a tool", "hidden nodes (usually tools")) " such as this dashboard)" }
+                ul { @for node in &view.hidden { li { code { (node.node) } ", connected to " (plural(node.seen_by, "node", "nodes")) } } }
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The connections of a node with its peers, and what goes over them.
+//! The distribution page: a node's peer connections and their traffic.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,7 @@ impl Asked {
     }
 }
 
-/// The connections as JSON shows them.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
@@ -67,25 +67,25 @@ impl Page for Distribution {
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Distribution of {}", view.node)
+        format!("Distribution on {}", view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
         let here = Address::of_node(site, &view.node, "/distribution").keep("refresh", ask.refresh.as_ref());
         let View { distribution, .. } = view;
         html! {
-            h1 { "Distribution of " (view.node) }
+            h1 { "Distribution on " (view.node) }
             (note(distribution.note.as_deref()))
             ul.cards {
-                (unit::card("Connections", "With visible and hidden nodes.", unit::count(distribution.connections.len() as u64), ""))
-                (unit::card("Buffer", "So much may wait for a peer before senders to it wait.", unit::or_dash(distribution.limit.map(unit::bytes)), "a peer"))
-                (unit::card("Tick time", "After so long a silence a peer is down.", unit::or_dash(distribution.tick_time.map(|time| format!("{time} s"))), ""))
+                (unit::card("Connections", "Connections to visible and hidden nodes.", unit::count(distribution.connections.len() as u64), ""))
+                (unit::card("Buffer", "Senders are paused when this much data is queued for one peer.", unit::or_dash(distribution.limit.map(unit::bytes)), "per peer"))
+                (unit::card("Tick time", "A peer that has been silent this long is considered down.", unit::or_dash(distribution.tick_time.map(|time| format!("{time} s"))), ""))
             }
             div.scroll {
                 table #connections {
-                    caption.hidden { "The connections of the node" }
+                    caption.hidden { "Peer connections" }
                     (ask.sorting().head(&here))
-                    tbody { @for row in &distribution.connections { (line(site, row, distribution.limit)) } }
+                    tbody { @for row in &distribution.connections { (table_row(site, row, distribution.limit)) } }
                 }
             }
         }
@@ -96,9 +96,9 @@ impl Page for Distribution {
     }
 }
 
-fn line(site: &Site, row: &Connection, limit: Option<u64>) -> Markup {
-    let bytes = |figure: Option<u64>| unit::or_dash(figure.map(unit::bytes));
-    let count = |figure: Option<u64>| unit::or_dash(figure.map(unit::count));
+fn table_row(site: &Site, row: &Connection, limit: Option<u64>) -> Markup {
+    let bytes = |value: Option<u64>| unit::or_dash(value.map(unit::bytes));
+    let count = |value: Option<u64>| unit::or_dash(value.map(unit::count));
     let share = row.queue.zip(limit).map_or(0.0, |(queue, limit)| queue as f64 / limit.max(1) as f64);
     let fullness = unit::Fullness::of(share);
     html! {

@@ -1,4 +1,5 @@
-//! Why a node is not reached, or why two do not see each other: the doctor's ladder, and what the nodes themselves say.
+//! The doctor page: explains why a node is unreachable or why two nodes are not connected. It combines the doctor's
+//! checks with the state that the nodes report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,41 +26,42 @@ pub(super) struct Doctor;
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Asked {
-    /// Who is to be looked at; without, a choice is shown.
+    /// The node to check. Without one, the page only shows the form.
     #[serde(default, deserialize_with = "maybe")]
     node: Option<Named>,
-    /// The other end of a link that is missing.
+    /// The other end of a missing connection.
     #[serde(default, deserialize_with = "maybe")]
     peer: Option<Named>,
 }
 
-/// What was found as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: Option<String>,
     peer: Option<String>,
-    /// Who can be looked at.
+    /// The nodes that can be checked.
     nodes: Vec<String>,
     missing: Vec<MissingLink>,
-    sees: Vec<Sees>,
-    told: Vec<Told>,
+    sees: Vec<ConnectionReport>,
+    #[serde(rename = "told")]
+    discovery_reports: Vec<DiscoveryReport>,
     examinations: Vec<Examined>,
-    /// How old the examinations are at most.
+    /// The age of the oldest result in `examinations`.
     age_ms: u64,
     note: Option<String>,
 }
 
-/// Whether one node sees another; `null` if it could not be asked.
+/// One node's view of its connection to another. `sees` is `null` if the node could not be queried.
 #[derive(Debug, Serialize)]
-struct Sees {
+struct ConnectionReport {
     from: String,
     to: String,
     sees: Option<bool>,
 }
 
-/// What a topology of one node says of another.
+/// The state of a peer according to one node's topology.
 #[derive(Debug, Serialize)]
-struct Told {
+struct DiscoveryReport {
     by: String,
     topology: String,
     #[serde(flatten)]
@@ -74,31 +76,31 @@ impl Page for Doctor {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let sources = site.sources();
         let cluster = sources.cluster().await;
-        let known = known(&cluster);
-        let wanted: Vec<&NodeName> = ask.node.iter().chain(&ask.peer).map(|named| &named.0).collect();
-        if let Some(stranger) = wanted.iter().find(|name| !known.contains(name.as_str())) {
-            let what = format!("{stranger} is no node of this cluster, and the doctor looks at no others from here.");
-            return Err(Problem::Refused { what, advice: format!("beamline doctor {stranger}") });
+        let known_nodes = known_nodes(&cluster);
+        let selected: Vec<&NodeName> = ask.node.iter().chain(&ask.peer).map(|named| &named.0).collect();
+        if let Some(unknown) = selected.iter().find(|name| !known_nodes.contains(name.as_str())) {
+            let what = format!("Cannot check {unknown}: this page only checks nodes in this cluster.");
+            return Err(Problem::Refused { what, advice: format!("beamline doctor {unknown}") });
         }
         let (examinations, age, note) = match sources.clinic() {
             Some(clinic) => {
-                let (examined, age) = examine(sources, clinic, &wanted).await?;
-                (examined, age, None)
+                let (results, age) = examine(sources, clinic, &selected).await?;
+                (results, age, None)
             }
-            None => (Vec::new(), Duration::ZERO, Some(NO_CLINIC.to_owned())),
+            None => (Vec::new(), Duration::ZERO, Some(CHECKS_DISABLED.to_owned())),
         };
         let member = |name: &NodeName| cluster.members.iter().find(|member| member.name == *name);
-        let pairs = match wanted.as_slice() {
+        let pairs = match selected.as_slice() {
             [one, other] if one != other => vec![(*one, *other), (*other, *one)],
             _ => Vec::new(),
         };
         Ok(View {
-            sees: pairs.iter().map(|(from, to)| Sees::of(member(from), from, to)).collect(),
-            told: told(&cluster, &wanted),
+            sees: pairs.iter().map(|(from, to)| ConnectionReport::of(member(from), from, to)).collect(),
+            discovery_reports: discovery_reports(&cluster, &selected),
             missing: MissingLink::all(&cluster),
             node: ask.node.as_ref().map(|named| named.0.to_string()),
             peer: ask.peer.as_ref().map(|named| named.0.to_string()),
-            nodes: known.into_iter().collect(),
+            nodes: known_nodes.into_iter().collect(),
             examinations,
             age_ms: unit::milliseconds(age),
             note,
@@ -116,14 +118,14 @@ impl Page for Doctor {
     fn body(site: &Site, _ask: &Asked, view: &View) -> Markup {
         html! {
             h1 { "Doctor" }
-            (choice(site, view))
+            (node_form(site, view))
             @if let Some(note) = &view.note { p.hint role="note" { (note) } }
-            @if !view.sees.is_empty() || !view.told.is_empty() { (testimony(site, view)) }
-            @for examined in &view.examinations { (examination(site, examined)) }
+            @if !view.sees.is_empty() || !view.discovery_reports.is_empty() { (node_reports(site, view)) }
+            @for results in &view.examinations { (results_panel(site, results)) }
             @if !view.examinations.is_empty() {
                 p.hint {
-                    "Looked at from the dashboard's machine " (unit::duration(Duration::from_millis(view.age_ms)))
-                    " ago; again after " (WORTH.as_secs()) " s. What the nodes see from theirs: "
+                    "Checked from the dashboard's machine " (unit::duration(Duration::from_millis(view.age_ms)))
+                    " ago; results are reused for " (WORTH.as_secs()) " s. To check from a node's own machine, run "
                     code { "beamline doctor" } " there."
                 }
             }
@@ -131,12 +133,12 @@ impl Page for Doctor {
     }
 }
 
-const NO_CLINIC: &str = "The program around this site gave the doctor no cookie, so that it cannot visit nodes: run beamline \
-                         doctor, or see Web::doctor.";
+const CHECKS_DISABLED: &str = "Checks are disabled because this application has not given the doctor a cookie. Run beamline doctor, or enable \
+     checks with Web::doctor.";
 
-/// Members, those that have left, targets, and whom topologies look for. No others: the site is no way to try other machines'
-/// ports.
-fn known(cluster: &Cluster) -> BTreeSet<String> {
+/// Returns the nodes that can be checked: current and former members, targets and discovered peers. Other names are
+/// rejected so that the page cannot be used to scan ports on other machines.
+fn known_nodes(cluster: &Cluster) -> BTreeSet<String> {
     let members = cluster.members.iter().chain(&cluster.absent);
     let peers = members.clone().flat_map(Member::topologies).flat_map(|topology| &topology.peers);
     let departed = cluster.departed.iter().map(|(name, _)| name.to_string());
@@ -147,39 +149,43 @@ fn known(cluster: &Cluster) -> BTreeSet<String> {
 async fn examine(
     sources: &Sources,
     clinic: &Clinic,
-    wanted: &[&NodeName],
+    selected: &[&NodeName],
 ) -> Result<(Vec<Examined>, Duration), Problem> {
-    let looks = wanted.iter().map(|name| {
+    let checks = selected.iter().map(|name| {
         sources.once(Terms::For(WORTH), format!("doctor {name}"), move || async move { Ok(clinic.examine(name).await) })
     });
-    let mut examined = Vec::new();
+    let mut results = Vec::new();
     let mut oldest = Duration::ZERO;
-    for looked in join_all(looks).await {
+    for looked in join_all(checks).await {
         let looked = looked?;
         oldest = oldest.max(looked.age);
-        examined.push(Examined::clone(&looked.value));
+        results.push(Examined::clone(&looked.value));
     }
-    Ok((examined, oldest))
+    Ok((results, oldest))
 }
 
-impl Sees {
-    fn of(member: Option<&Member>, from: &NodeName, to: &NodeName) -> Sees {
+impl ConnectionReport {
+    fn of(member: Option<&Member>, from: &NodeName, to: &NodeName) -> ConnectionReport {
         let seen = member.filter(|member| member.reach == Reach::Up).and_then(Member::visible);
-        Sees { from: from.to_string(), to: to.to_string(), sees: seen.map(|seen| seen.binary_search(to).is_ok()) }
+        ConnectionReport {
+            from: from.to_string(),
+            to: to.to_string(),
+            sees: seen.map(|seen| seen.binary_search(to).is_ok()),
+        }
     }
 }
 
-fn told(cluster: &Cluster, wanted: &[&NodeName]) -> Vec<Told> {
-    let is_wanted = |name: &str| wanted.iter().any(|wanted| wanted.as_str() == name);
+fn discovery_reports(cluster: &Cluster, selected: &[&NodeName]) -> Vec<DiscoveryReport> {
+    let is_selected = |name: &str| selected.iter().any(|selected| selected.as_str() == name);
     let mut all = Vec::new();
     for member in &cluster.members {
-        // Of a pair, what each says of the other; of one node, what all others say.
-        if wanted.len() > 1 && !is_wanted(member.name.as_str()) {
+        // For a pair, show each node's view of the other. For a single node, show every other node's view of it.
+        if selected.len() > 1 && !is_selected(member.name.as_str()) {
             continue;
         }
         for topology in member.topologies() {
-            let peers = topology.peers.iter().filter(|peer| is_wanted(&peer.node));
-            all.extend(peers.map(|peer| Told {
+            let peers = topology.peers.iter().filter(|peer| is_selected(&peer.node));
+            all.extend(peers.map(|peer| DiscoveryReport {
                 by: member.name.to_string(),
                 topology: topology.name.clone(),
                 peer: peer.clone(),
@@ -189,7 +195,7 @@ fn told(cluster: &Cluster, wanted: &[&NodeName]) -> Vec<Told> {
     all
 }
 
-fn choice(site: &Site, view: &View) -> Markup {
+fn node_form(site: &Site, view: &View) -> Markup {
     let select = |name: &str, label: &str, chosen: &Option<String>| {
         html! {
             label {
@@ -203,32 +209,32 @@ fn choice(site: &Site, view: &View) -> Markup {
     };
     html! {
         form.filters method="get" action=(site.path("/doctor")) {
-            (select("node", "Look at", &view.node))
-            (select("peer", "and why it does not see", &view.peer))
-            button.primary type="submit" { "Examine" }
+            (select("node", "Check node", &view.node))
+            (select("peer", "Optional: why can't it connect to", &view.peer))
+            button.primary type="submit" { "Run checks" }
         }
-        (mesh::gaps(site, &view.missing))
+        (mesh::missing_banner(site, &view.missing))
     }
 }
 
-fn testimony(site: &Site, view: &View) -> Markup {
+fn node_reports(site: &Site, view: &View) -> Markup {
     html! {
         section.panel {
-            h2 { "What the nodes say" }
+            h2 { "Reported by the nodes" }
             ul {
                 @for sees in &view.sees {
                     li {
                         @match sees.sees {
-                            Some(true) => span.good { "✓ " (sees.from) " sees " (sees.to) },
-                            Some(false) => span.bad { "✕ " (sees.from) " does not see " (sees.to) },
-                            None => span.quiet { "? " (sees.from) " could not be asked whether it sees " (sees.to) },
+                            Some(true) => span.good { "✓ " (sees.from) " is connected to " (sees.to) },
+                            Some(false) => span.bad { "✕ " (sees.from) " is not connected to " (sees.to) },
+                            None => span.quiet { "? " (sees.from) " did not report whether it is connected to " (sees.to) },
                         }
                     }
                 }
-                @for told in &view.told {
+                @for report in &view.discovery_reports {
                     li {
-                        (link::node(site, &told.by)) ", topology " (told.topology) ": " (told.peer.node) " is " (told.peer.state.replace('_', ", "))
-                        @if let Some(failure) = &told.peer.last_failure { span.warn { "; the last dial failed: " (failure) } }
+                        (link::node(site, &report.by)) ", topology " (report.topology) ": " (report.peer.node) " is " (report.peer.state.replace('_', ", "))
+                        @if let Some(failure) = &report.peer.last_failure { span.warn { "; last connection error: " (failure) } }
                     }
                 }
             }
@@ -236,17 +242,17 @@ fn testimony(site: &Site, view: &View) -> Markup {
     }
 }
 
-fn examination(site: &Site, examined: &Examined) -> Markup {
-    let is_well = examined.rungs.iter().all(|step| step.findings.is_empty());
+fn results_panel(site: &Site, results: &Examined) -> Markup {
+    let is_healthy = results.rungs.iter().all(|step| step.findings.is_empty());
     html! {
-        section.panel id={ "examined-" (examined.node) } {
-            h2 { (link::node(site, &examined.node)) " from here" @if is_well { " " span.chip data-state="ok" { "well" } } }
-            ol.rungs { @for step in &examined.rungs { (rung(step)) } }
+        section.panel id={ "examined-" (results.node) } {
+            h2 { (link::node(site, &results.node)) " (checked from the dashboard)" @if is_healthy { " " span.chip data-state="ok" { "healthy" } } }
+            ol.rungs { @for step in &results.rungs { (check_item(step)) } }
         }
     }
 }
 
-fn rung(step: &Step) -> Markup {
+fn check_item(step: &Step) -> Markup {
     html! {
         li {
             span.chip data-state=(step.mark()) { (step.rung) ": " (step.state) } " "

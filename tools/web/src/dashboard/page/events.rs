@@ -1,4 +1,4 @@
-//! What happened in the cluster since the dashboard looks.
+//! The events page: cluster events since the dashboard started.
 
 use std::time::UNIX_EPOCH;
 
@@ -9,7 +9,7 @@ use super::super::view::link::{self, Address};
 use super::super::view::mesh;
 use super::super::view::table::{filters, has, limit};
 use super::super::view::unit;
-use crate::site::{Page, Problem, Site};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::event::{Event, What};
 
 /// `/events`
@@ -23,26 +23,26 @@ pub(super) struct Asked {
     refresh: Option<String>,
 }
 
-/// The events as JSON shows them, the newest first.
+/// The page's data, also served as JSON. The newest event comes first.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
-    /// How many there were in all.
+    /// The total number of events, including those that are no longer kept.
     count: u64,
     pub(crate) events: Vec<Row>,
 }
 
-/// An event.
+/// A row of the event table.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     number: u64,
-    /// Milliseconds since 1970.
+    /// Unix time in milliseconds.
     at_ms: u64,
     age_ms: u64,
     node: String,
     event: &'static str,
     text: String,
     is_bad: bool,
-    /// The other end of a link.
+    /// The other node, for events about a connection.
     peer: Option<String>,
 }
 
@@ -66,11 +66,11 @@ impl Row {
 }
 
 impl View {
-    pub(super) fn load(site: &Site, q: &str, most: usize) -> View {
+    pub(super) fn load(site: &Site, q: &str, max_rows: usize) -> View {
         site.sources().look();
         let (events, count) = site.sources().events(usize::MAX);
         let rows = events.iter().map(Row::of).filter(|row| has(&row.node, q) || has(&row.text, q) || has(row.event, q));
-        View { count, events: rows.take(most).collect() }
+        View { count, events: rows.take(max_rows).collect() }
     }
 }
 
@@ -92,9 +92,9 @@ impl Page for Events {
         let here = here.keep("limit", ask.limit.as_ref());
         html! {
             h1 { "Events" }
-            p.hint { "What the dashboard has noticed since it looks: " (unit::count(view.count)) " events. It remembers the last 1000." }
-            (filters(&here, &ask.q, "Node or what happened", Some(limit(ask.limit))))
-            @if view.events.is_empty() { p.quiet { "Nothing yet." } }
+            p.hint { (plural(view.count, "event", "events")) " since the dashboard started. The last 1000 are kept." }
+            (filters(&here, &ask.q, "Node or event", Some(limit(ask.limit))))
+            @if view.events.is_empty() { p.quiet { "No events to show." } }
             div.scroll {
                 table #events {
                     thead { tr { th scope="col" { "When" } th scope="col" { "Node" } th scope="col" { "What" } } }
@@ -107,7 +107,7 @@ impl Page for Events {
                                     span.chip data-state=(if row.is_bad { "warn" } else { "ok" }) { (row.event.replace('_', " ")) } " "
                                     (row.text)
                                     @if row.event == "link_missing" {
-                                        @if let Some(peer) = &row.peer { " " a href=(mesh::pair(site, &row.node, peer).href()) { "Why?" } }
+                                        @if let Some(peer) = &row.peer { " " a href=(mesh::pair(site, &row.node, peer).href()) { "Diagnose" } }
                                     }
                                 }
                             }

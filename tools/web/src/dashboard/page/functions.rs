@@ -1,4 +1,4 @@
-//! What can be called on a node: the modules that are loaded, and what each exports.
+//! The functions page: a node's loaded modules and their exports.
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link::Address;
 use super::super::view::table::{filters, has, limit};
 use super::subject::{Named, subject};
-use crate::site::{Page, Problem, Site};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::identity::Kind;
 use beamline_observe::module::{Function, Module, functions, modules};
 use beamline_observe::trouble::Trouble;
@@ -15,13 +15,13 @@ use beamline_observe::trouble::Trouble;
 /// `/n/{node}/functions`
 pub(super) struct Functions;
 
-/// Of a Rust node all modules are shown with their functions: there are few. So many at most.
-const OPEN: usize = 200;
+/// The maximum number of modules whose functions are listed up front. Applies to Rust nodes, which have few modules.
+const MAX_EXPANDED: usize = 200;
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Asked {
     node: Named,
-    /// The module whose functions are to be shown, as the node knows it: `Elixir.Enum`.
+    /// The module to expand, by its atom name, such as `Elixir.Enum`.
     module: Option<String>,
     #[serde(default)]
     q: String,
@@ -29,17 +29,17 @@ pub(super) struct Asked {
     refresh: Option<String>,
 }
 
-/// Modules as JSON shows them.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
     total: usize,
-    modules: Vec<Opened>,
+    modules: Vec<ModuleRow>,
 }
 
-/// A module, and what it exports if that was asked for.
+/// A module, with its exports if they were loaded.
 #[derive(Debug, Clone, Serialize)]
-struct Opened {
+struct ModuleRow {
     #[serde(flatten)]
     module: Module,
     functions: Option<Vec<Function>>,
@@ -53,36 +53,37 @@ impl Page for Functions {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let subject = subject(site, &ask.node).await?;
         let question = subject.ask();
-        let is_small = subject.identity().kind == Kind::Rust;
-        let what = format!("modules {is_small}");
-        let looked = subject.once(&what, || async {
+        let expand_all = subject.identity().kind == Kind::Rust;
+        let key = format!("modules {expand_all}");
+        let looked = subject.once(&key, || async {
             let all = modules(&question).await?;
-            let exports = all.iter().take(if is_small { OPEN } else { 0 }).map(|it| functions(&question, &it.atom));
+            let exports =
+                all.iter().take(if expand_all { MAX_EXPANDED } else { 0 }).map(|row| functions(&question, &row.atom));
             let exports: Vec<Vec<Function>> = join_all(exports).await.into_iter().collect::<Result<_, Trouble>>()?;
             let mut exports = exports.into_iter();
-            Ok(all.into_iter().map(|module| Opened { module, functions: exports.next() }).collect::<Vec<_>>())
+            Ok(all.into_iter().map(|module| ModuleRow { module, functions: exports.next() }).collect::<Vec<_>>())
         });
         let looked = looked.await?;
-        let fits = |it: &&Opened| {
-            let inside = it.functions.iter().flatten().any(|function| has(&function.name, &ask.q));
-            has(&it.module.name, &ask.q) || inside || ask.module.as_ref() == Some(&it.module.atom)
+        let is_match = |row: &&ModuleRow| {
+            let has_function = row.functions.iter().flatten().any(|function| has(&function.name, &ask.q));
+            has(&row.module.name, &ask.q) || has_function || ask.module.as_ref() == Some(&row.module.atom)
         };
-        let mut shown: Vec<Opened> = looked.value.iter().filter(fits).cloned().collect();
-        if let Some(wanted) = &ask.module {
-            // One that is loaded: the node would make an atom of any other name.
-            let found = shown.iter().position(|it| it.module.atom == *wanted);
-            let place =
-                found.ok_or_else(|| Problem::not_found(format!("{} has no module {wanted}.", subject.name())))?;
-            let mut opened = shown.remove(place);
-            opened.functions = Some(functions(&question, wanted).await?);
-            shown.insert(0, opened);
+        let mut shown: Vec<ModuleRow> = looked.value.iter().filter(is_match).cloned().collect();
+        if let Some(selected) = &ask.module {
+            // Reject unknown names here, because the node would create an atom for each one.
+            let found = shown.iter().position(|row| row.module.atom == *selected);
+            let index = found
+                .ok_or_else(|| Problem::not_found(format!("Module {selected} is not loaded on {}.", subject.name())))?;
+            let mut expanded = shown.remove(index);
+            expanded.functions = Some(functions(&question, selected).await?);
+            shown.insert(0, expanded);
         }
         shown.truncate(limit(ask.limit));
         Ok(View { node: subject.name().to_string(), total: looked.value.len(), modules: shown })
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Functions of {}", view.node)
+        format!("Functions on {}", view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -90,21 +91,21 @@ impl Page for Functions {
         let here = here.keep("limit", ask.limit.as_ref());
         let here = here.keep("refresh", ask.refresh.as_ref());
         html! {
-            h1 { "Functions of " (view.node) }
-            p.hint { "What other nodes can call, if they are let." }
-            (filters(&here, &ask.q, "Name of a module", Some(limit(ask.limit))))
+            h1 { "Functions on " (view.node) }
+            p.hint { "Exported functions. Other nodes can call them if access rules allow it." }
+            (filters(&here, &ask.q, "Module name", Some(limit(ask.limit))))
             div.scroll {
                 table #modules {
-                    caption { (view.modules.len()) " of " (view.total) " modules" }
+                    caption { (view.modules.len()) " of " (plural(view.total, "module", "modules")) }
                     thead { tr { th scope="col" { "Module" } th scope="col" { "Exports" } } }
                     tbody {
-                        @for it in &view.modules {
-                            tr id={ "m-" (it.module.atom) } {
-                                th scope="row" { a.mono href=(here.clone().set("module", &it.module.atom).href()) { (it.module.name) } }
+                        @for row in &view.modules {
+                            tr id={ "m-" (row.module.atom) } {
+                                th scope="row" { a.mono href=(here.clone().set("module", &row.module.atom).href()) { (row.module.name) } }
                                 td.mono {
-                                    @match &it.functions {
+                                    @match &row.functions {
                                         Some(all) => @for function in all { (function.name) "/" (function.arity) " " },
-                                        None => span.quiet { "choose the module" },
+                                        None => a.quiet href=(here.clone().set("module", &row.module.atom).href()) { "Show functions" },
                                     }
                                 }
                             }

@@ -1,4 +1,5 @@
-//! One node: what it is, how full it is, how it finds its peers. Of one that has left, what was seen last.
+//! A node's home page: system information, limits, peers and discovery. Shows the last known values if the node has
+//! left.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link::{self, Address};
 use super::super::view::unit;
 use super::subject::{Named, member, note, subject};
-use crate::site::{Page, Problem, Site};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::figures::Memory;
 use beamline_observe::identity::Identity;
 use beamline_observe::seen::Glimpse;
@@ -24,14 +25,14 @@ pub(super) struct Asked {
     node: Named,
 }
 
-/// A node as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
-    /// `up`, `down`, or `left` if it is no member any more.
+    /// `up`, `down`, or `left` if the node is no longer a member.
     state: &'static str,
     reason: Option<String>,
-    /// How old what is shown is.
+    /// The age of the last sample.
     age_ms: Option<u64>,
     identity: Option<Identity>,
     uptime_ms: Option<u64>,
@@ -45,7 +46,7 @@ pub(crate) struct View {
     hidden_peers: usize,
     topologies: Vec<Topology>,
     note: Option<&'static str>,
-    /// Of a node that cannot be asked, the processes whose pages still show what was seen last.
+    /// For an unreachable node, the previously viewed processes whose last snapshot is still available.
     looked_at: Vec<Glimpse>,
 }
 
@@ -87,24 +88,24 @@ impl Page for Home {
             Ok(found) => found,
             Err(problem) => {
                 let departed = site.sources().departed(&ask.node.0).ok_or(problem)?;
-                // How long ago is told elsewhere: what screen readers say at once must not change each second.
-                let reason = "It left the cluster; this was seen last.".to_owned();
+                // Keep the age out of this alert, or screen readers would announce it again every second.
+                let reason = "This node left the cluster. Showing the last known values.".to_owned();
                 let mut view = View::of(&departed.member, "left", Some(reason));
                 view.looked_at = site.sources().seen().of(&ask.node.0);
                 return Ok(view);
             }
         };
         let mut view = match &found.reach {
-            Reach::Down { why, .. } => View::of(&found, "down", Some(format!("{why}. This was seen last."))),
+            Reach::Down { why, .. } => View::of(&found, "down", Some(format!("{why}. Showing the last known values."))),
             _ => View::of(&found, "up", None),
         };
         if view.state == "down" {
             view.looked_at = site.sources().seen().of(&ask.node.0);
         } else {
             let subject = subject(site, &ask.node).await?;
-            let asked = subject.once("system", || async { system(&subject.ask()).await });
-            // A node that answers all but this is shown without.
-            view.system = asked.await.ok().map(|looked| System::clone(&looked.value));
+            let query = subject.once("system", || async { system(&subject.ask()).await });
+            // If only this query fails, show the rest of the page.
+            view.system = query.await.ok().map(|looked| System::clone(&looked.value));
         }
         Ok(view)
     }
@@ -120,19 +121,19 @@ impl Page for Home {
                 section.problem role="alert" {
                     p {
                         (reason) " "
-                        a href=(Address::of(site, "/doctor").set("node", &view.node).href()) { "Ask the doctor" }
+                        a href=(Address::of(site, "/doctor").set("node", &view.node).href()) { "Diagnose" }
                     }
                 }
             }
             (note(view.note))
-            (figures(view))
+            (cards(view))
             div.columns {
-                section.panel { h2 { "What it is" } (identity(view)) }
+                section.panel { h2 { "System" } (identity(view)) }
                 section.panel { h2 { "Limits" } (limits(view)) }
                 section.panel { h2 { "Peers" } (peers(site, view)) }
-                section.panel { h2 { "How it finds peers" } (topologies(view)) }
+                section.panel { h2 { "Peer discovery" } (topologies(view)) }
                 @if !view.looked_at.is_empty() {
-                    section.panel { h2 { "Processes that were looked at" } (looked_at(site, view)) }
+                    section.panel { h2 { "Previously viewed processes" } (viewed_processes(site, view)) }
                 }
             }
         }
@@ -151,7 +152,7 @@ fn state(view: &View) -> Markup {
     html! {
         @match view.state {
             "up" => span.chip data-state="ok" { "up" },
-            "down" => span.chip data-state="bad" { "no answer" },
+            "down" => span.chip data-state="bad" { "not responding" },
             _ => span.chip data-state="off" { "left" },
         }
         @if view.state != "up" {
@@ -162,37 +163,38 @@ fn state(view: &View) -> Markup {
     }
 }
 
-fn figures(view: &View) -> Markup {
-    let dash = |figure: Option<String>| unit::or_dash(figure);
+fn cards(view: &View) -> Markup {
+    let dash = |value: Option<String>| unit::or_dash(value);
     html! {
         ul.cards {
-            (unit::card("Up for", "Since the node's start.", dash(view.uptime_ms.map(|time| unit::duration(Duration::from_millis(time)))), ""))
-            (unit::card("Processes", "Processes that are alive.", dash(view.processes.map(unit::count)), ""))
-            (unit::card("Memory", "What the node has taken, in all classes.", dash(view.memory.map(|memory| unit::bytes(memory.total))), ""))
-            (unit::card("Run queue", "Processes that are ready and wait for a scheduler. More than schedulers for long means too little CPU.", dash(view.run_queue.map(unit::count)), ""))
-            (unit::card("Load", "How busy its schedulers were in the last second.", dash(view.load.map(|load| format!("{:.0} %", load * 100.0))), ""))
-            (unit::card("Peers", "Visible nodes that it is connected with.", unit::count(view.peers.len() as u64), &format!("and {} hidden", view.hidden_peers)))
+            (unit::card("Uptime", "Time since the node started.", dash(view.uptime_ms.map(|time| unit::duration(Duration::from_millis(time)))), ""))
+            (unit::card("Processes", "Number of live processes.", dash(view.processes.map(unit::count)), ""))
+            (unit::card("Memory", "Total memory allocated by the node.", dash(view.memory.map(|memory| unit::bytes(memory.total))), ""))
+            (unit::card("Run queue", "Processes waiting for a scheduler. If this stays above the number of schedulers, the node needs \
+                 more CPU.", dash(view.run_queue.map(unit::count)), ""))
+            (unit::card("Load", "Scheduler utilisation over the last second.", dash(view.load.map(|load| format!("{:.0} %", load * 100.0))), ""))
+            (unit::card("Peers", "Visible nodes that this node is connected to.", unit::count(view.peers.len() as u64), &format!("plus {} hidden", view.hidden_peers)))
             @if let Some(system) = &view.system {
-                (unit::card("Received", "Bytes by ports and connections since the start.", dash(system.io_in.map(unit::bytes)), ""))
-                (unit::card("Sent", "Bytes by ports and connections since the start.", dash(system.io_out.map(unit::bytes)), ""))
+                (unit::card("Received", "Bytes received through ports and connections since the node started.", dash(system.io_in.map(unit::bytes)), ""))
+                (unit::card("Sent", "Bytes sent through ports and connections since the node started.", dash(system.io_out.map(unit::bytes)), ""))
             }
         }
     }
 }
 
 fn identity(view: &View) -> Markup {
-    let Some(identity) = &view.identity else { return html! { p.quiet { "It has not told yet." } } };
+    let Some(identity) = &view.identity else { return html! { p.quiet { "The node has not reported this yet." } } };
     html! {
         dl.facts {
-            dt { "Runs" } dd { (identity.kind.name()) ": " (identity.version) }
+            dt { "Runtime" } dd { (identity.kind.name()) ": " (identity.version) }
             @if let Some(otp) = &identity.otp { dt { "Erlang/OTP" } dd { (otp) @if let Some(erts) = &identity.erts { span.quiet { ", ERTS " (erts) } } } }
-            @if let Some(architecture) = &identity.architecture { dt { "Machine" } dd { (architecture) } }
-            dt { abbr title="Processors that run processes at the same time; worker threads of a Rust node." { "Schedulers" } } dd { (identity.schedulers) }
-            dt { abbr title="Tells this run of the node from those before it." { "Creation" } } dd.mono { (identity.creation) }
+            @if let Some(architecture) = &identity.architecture { dt { "Architecture" } dd { (architecture) } }
+            dt { abbr title="Threads that run processes in parallel. On a Rust node, the worker threads." { "Schedulers" } } dd { (identity.schedulers) }
+            dt { abbr title="Distinguishes this incarnation of the node from earlier ones." { "Creation" } } dd.mono { (identity.creation) }
             @if let Some(system) = &view.system {
                 @if let Some(processors) = system.logical_processors { dt { "Processors" } dd { (processors) } }
                 @if let Some(buffer) = system.distribution_buffer {
-                    dt { abbr title="So much may wait for a peer before senders to it wait." { "Distribution buffer" } } dd { (unit::bytes(buffer)) }
+                    dt { abbr title="Senders are paused when this much data is queued for one peer." { "Distribution buffer" } } dd { (unit::bytes(buffer)) }
                 }
             }
         }
@@ -205,24 +207,26 @@ fn limits(view: &View) -> Markup {
         dl.facts {
             @for limited in limits { dt { (limited.what) } dd { (unit::meter(limited.what, limited.used, limited.limit)) } }
         }
-        @if limits.is_empty() { p.quiet { "The node does not tell." } }
+        @if limits.is_empty() {
+            p.quiet { @if view.state == "up" { "Not reported by this node." } @else { "Not recorded before the node went down." } }
+        }
     }
 }
 
 fn peers(site: &Site, view: &View) -> Markup {
     html! {
-        @if view.peers.is_empty() { p.quiet { "It sees nobody." } }
+        @if view.peers.is_empty() { p.quiet { "Not connected to any visible node." } }
         ul { @for peer in &view.peers { li { (link::node(site, peer)) } } }
         @for lost in &view.does_not_see {
             p.bad {
-                "✕ does not see " (lost) ". "
-                a href=(super::super::view::mesh::pair(site, &view.node, lost).href()) { "Why?" }
+                "✕ Not connected to " (lost) ". "
+                a href=(super::super::view::mesh::pair(site, &view.node, lost).href()) { "Diagnose" }
             }
         }
     }
 }
 
-fn looked_at(site: &Site, view: &View) -> Markup {
+fn viewed_processes(site: &Site, view: &View) -> Markup {
     html! {
         ul {
             @for Glimpse { pid, name, creation } in &view.looked_at {
@@ -238,13 +242,13 @@ fn looked_at(site: &Site, view: &View) -> Markup {
 fn topologies(view: &View) -> Markup {
     html! {
         @if view.topologies.is_empty() {
-            p.quiet { "No topology of Beamline's tells; an Elixir node's libcluster is not asked." }
+            p.quiet { "No topologies reported. Peer discovery is only shown for Beamline (Rust) nodes." }
         }
         @for topology in &view.topologies {
             h3 { (topology.name) ": " (topology.short()) " " span.chip data-state=(if topology.state() == "ok" { "ok" } else { "warn" }) { (topology.state()) } }
-            @if let Some(error) = &topology.last_error { p.warn { "Cannot find out: " (error) } }
+            @if let Some(error) = &topology.last_error { p.warn { "Discovery failed: " (error) } }
             @if let Some((count, age)) = topology.last_answer {
-                p.quiet { (count) " nodes in its last answer, " (unit::duration(Duration::from_millis(age))) " ago" }
+                p.quiet { "Last result: " (plural(count, "node", "nodes")) ", " (unit::duration(Duration::from_millis(age))) " ago" }
             }
             ul {
                 @for peer in &topology.peers {

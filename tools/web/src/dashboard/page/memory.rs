@@ -1,4 +1,4 @@
-//! The memory of a node by class, and what its allocators have taken from the system for it.
+//! The memory page: a node's memory by category, and its allocators.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub(super) struct Asked {
     node: Named,
 }
 
-/// Memory as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
@@ -39,12 +39,12 @@ impl Page for Memory {
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Memory of {}", view.node)
+        format!("Memory on {}", view.node)
     }
 
     fn body(_site: &Site, _ask: &Asked, view: &View) -> Markup {
         html! {
-            h1 { "Memory of " (view.node) }
+            h1 { "Memory on " (view.node) }
             (note(view.note))
             @if let Some(memory) = &view.memory { (classes(memory)) }
             @if !view.allocators.is_empty() { (allocators(&view.allocators)) }
@@ -58,16 +58,16 @@ impl Page for Memory {
 
 fn classes(memory: &figures::Memory) -> Markup {
     let classes = [
-        ("Processes", "Heaps, stacks and messages of processes.", memory.processes),
-        ("Binaries", "Larger binaries, which processes share.", memory.binary),
-        ("Code", "Modules that are loaded.", memory.code),
-        ("ETS", "Tables.", memory.ets),
-        ("Atoms", "Names, which are never given back.", memory.atom),
-        ("Other", "All else: ports, schedulers, the runtime itself.", memory.other()),
+        ("Processes", "Process heaps, stacks and messages.", memory.processes),
+        ("Binaries", "Large binaries, shared between processes.", memory.binary),
+        ("Code", "Loaded modules.", memory.code),
+        ("ETS", "ETS tables.", memory.ets),
+        ("Atoms", "The atom table. Atoms are never freed.", memory.atom),
+        ("Other", "Ports, schedulers and the runtime itself.", memory.other()),
     ];
     html! {
         ul.cards {
-            (unit::card("Total", "What the node has taken, in all classes.", unit::bytes(memory.total), ""))
+            (unit::card("Total", "Total memory allocated by the node.", unit::bytes(memory.total), ""))
             @for (label, hint, bytes) in classes {
                 (unit::card(label, hint, unit::bytes(bytes), &unit::percent(bytes as f64 / memory.total.max(1) as f64)))
             }
@@ -76,27 +76,28 @@ fn classes(memory: &figures::Memory) -> Markup {
 }
 
 fn allocators(all: &[Allocator]) -> Markup {
-    let sum = |figure: fn(&Allocator) -> u64| all.iter().map(figure).fold(0, u64::saturating_add);
-    let whole = Allocator {
-        name: "All".to_owned(),
+    let sum = |metric: fn(&Allocator) -> u64| all.iter().map(metric).fold(0, u64::saturating_add);
+    let total = Allocator {
+        name: "Total".to_owned(),
         blocks: sum(|it| it.blocks),
         carriers: sum(|it| it.carriers),
         most_carriers: sum(|it| it.most_carriers),
     };
     html! {
         h2 { "Allocators" }
-        p.hint { "Blocks are in use; carriers were taken from the system for them. What is between is free, and kept." }
+        p.hint { "Blocks are memory in use. Carriers are memory reserved from the OS. The difference is free but not \
+             returned to the OS." }
         div.scroll {
             table #allocators {
                 thead { tr {
                     th scope="col" { "Allocator" }
                     th.num scope="col" { "Blocks" }
                     th.num scope="col" { "Carriers" }
-                    th.num scope="col" { abbr title="How much of its carriers is in use." { "Used" } }
-                    th.num scope="col" { abbr title="The most that its instances took, each by itself, since the node's start." { "Most ever" } }
+                    th.num scope="col" { abbr title="Share of the carrier memory that is in use." { "Used" } }
+                    th.num scope="col" { abbr title="Sum of each allocator instance's peak since the node started." { "Peak" } }
                 } }
                 tbody {
-                    @for it in [&whole].into_iter().chain(all) {
+                    @for it in [&total].into_iter().chain(all) {
                         tr {
                             th scope="row" { (it.name) }
                             td.num { (unit::bytes(it.blocks)) }

@@ -1,40 +1,40 @@
-//! Who sees whom, on the page of the cluster: as a picture, as a matrix, and what is missing in words.
+//! The connections section of the cluster page: a diagram, a matrix and a list of missing connections.
 
 use maud::{Markup, html};
 
-use super::super::view::mesh::{Spot, pair, picture, told};
+use super::super::view::mesh::{Spot, describe, pair, picture};
 use super::cluster::{MissingLink, View};
-use crate::site::Site;
+use crate::site::{Site, plural};
 use beamline_observe::mesh::LinkState;
 
-/// All of it.
-pub(super) fn seen(site: &Site, view: &View) -> Markup {
+/// Renders the diagram and the matrix.
+pub(super) fn section(site: &Site, view: &View) -> Markup {
     html! {
-        section aria-label="Who sees whom" {
-            h2 { "Who sees whom" }
+        section aria-label="Connections" {
+            h2 { "Connections" }
             div.columns {
-                div.panel { (picture(site, &spots(view), &view.links)) (pairs(view)) }
+                div.panel { (picture(site, &spots(view), &view.links)) (diagram_caption(view)) }
                 (matrix(view))
             }
         }
     }
 }
 
-/// What is missing, in words.
-pub(super) fn gaps(site: &Site, missing: &[MissingLink]) -> Markup {
-    const SHOWN: usize = 8;
+/// Renders an alert that lists the missing connections, if there are any.
+pub(super) fn missing_banner(site: &Site, missing: &[MissingLink]) -> Markup {
+    const MAX_LISTED: usize = 8;
     html! {
         @if !missing.is_empty() {
             section.problem #gaps role="alert" {
-                h2 { (missing.len()) @if missing.len() == 1 { " link is missing" } @else { " links are missing" } }
+                h2 { (plural(missing.len(), "connection is", "connections are")) " missing" }
                 ul {
-                    @for gap in missing.iter().take(SHOWN) {
+                    @for link in missing.iter().take(MAX_LISTED) {
                         li {
-                            (told(&gap.from, &gap.to, gap.state)) ". "
-                            a href=(pair(site, &gap.from, &gap.to).href()) { "Why?" }
+                            (describe(&link.from, &link.to, link.state)) ". "
+                            a href=(pair(site, &link.from, &link.to).href()) { "Diagnose" }
                         }
                     }
-                    @if missing.len() > SHOWN { li { "and " (missing.len() - SHOWN) " more" } }
+                    @if missing.len() > MAX_LISTED { li { "and " (missing.len() - MAX_LISTED) " more" } }
                 }
             }
         }
@@ -43,41 +43,41 @@ pub(super) fn gaps(site: &Site, missing: &[MissingLink]) -> Markup {
 
 fn spots(view: &View) -> Vec<Spot<'_>> {
     let visible = view.nodes.iter().enumerate().filter(|(_, row)| !row.is_hidden);
-    visible.map(|(place, row)| Spot { name: &row.node, place, is_up: row.state == "up" }).collect()
+    visible.map(|(index, row)| Spot { name: &row.node, index, is_up: row.state == "up" }).collect()
 }
 
-fn pairs(view: &View) -> Markup {
-    const SHOWN: usize = 8;
+fn diagram_caption(view: &View) -> Markup {
+    const MAX_LISTED: usize = 8;
     let unknown: Vec<_> = view.links.iter().filter(|link| link.state == LinkState::Unknown).collect();
-    let name = |place: usize| view.nodes.get(place).map_or("", |row| row.node.as_str());
+    let name = |index: usize| view.nodes.get(index).map_or("", |row| row.node.as_str());
     html! {
         p.hint {
             @if view.links.is_empty() {
-                "One node has nobody to be connected with."
+                "There are no other nodes to connect to."
             } @else if view.missing.is_empty() && unknown.is_empty() {
-                "Every node sees every other."
+                "All nodes are connected to each other."
             } @else if !view.missing.is_empty() {
-                "Dashed red lines with a cross are links that are missing; choose one to ask the doctor. "
+                "Dashed red lines with a cross are missing connections. Click one to diagnose it. "
             }
             @if !unknown.is_empty() {
-                "Not known, since they have just met or neither could be asked: "
-                @for (number, link) in unknown.iter().take(SHOWN).enumerate() {
+                "Unknown, because the nodes have just joined or neither one responded: "
+                @for (number, link) in unknown.iter().take(MAX_LISTED).enumerate() {
                     @if number > 0 { ", " }
                     (name(link.from)) " and " (name(link.to))
                 }
-                @if unknown.len() > SHOWN { ", and " (unknown.len() - SHOWN) " more pairs" }
+                @if unknown.len() > MAX_LISTED { ", and " (plural(unknown.len() - MAX_LISTED, "more pair", "more pairs")) }
                 "."
             }
         }
     }
 }
 
-/// Each row's node, and whether it sees each column's: both directions. Of many nodes the picture and the list must do.
+/// Renders a table of whether each row's node reports a connection to each column's node. Omitted for large clusters.
 fn matrix(view: &View) -> Markup {
-    const MOST: usize = 24;
-    let places: Vec<usize> =
-        view.nodes.iter().enumerate().filter(|(_, row)| !row.is_hidden).map(|(place, _)| place).collect();
-    let sees = |from: usize, to: usize| {
+    const MAX_NODES: usize = 24;
+    let indexes: Vec<usize> =
+        view.nodes.iter().enumerate().filter(|(_, row)| !row.is_hidden).map(|(index, _)| index).collect();
+    let is_connected = |from: usize, to: usize| {
         let link = view.links.iter().find(|link| (link.from, link.to) == (from.min(to), from.max(to)))?;
         match (link.state, from < to) {
             (LinkState::Up, _) => Some(true),
@@ -88,24 +88,24 @@ fn matrix(view: &View) -> Markup {
         }
     };
     html! {
-        @if places.len() > 1 && places.len() <= MOST {
+        @if indexes.len() > 1 && indexes.len() <= MAX_NODES {
             div.scroll {
                 table #matrix {
-                    caption { "Each row's node sees" }
+                    caption { "Connections reported by the node in each row" }
                     thead { tr {
                         td {}
-                        @for to in &places { th scope="col" title=(view.nodes[*to].node) { (to + 1) } }
+                        @for to in &indexes { th scope="col" title=(view.nodes[*to].node) { (to + 1) } }
                     } }
                     tbody {
-                        @for from in &places {
+                        @for from in &indexes {
                             tr {
                                 th scope="row" { (from + 1) " " (view.nodes[*from].node) }
-                                @for to in &places {
-                                    @match sees(*from, *to) {
+                                @for to in &indexes {
+                                    @match is_connected(*from, *to) {
                                         _ if from == to => td.quiet { "·" },
-                                        Some(true) => td.good title="sees it" { "✓" },
-                                        Some(false) => td.bad title="does not see it" { "✕" },
-                                        None => td.quiet title="not known" { "?" },
+                                        Some(true) => td.good title="connected" { "✓" },
+                                        Some(false) => td.bad title="not connected" { "✕" },
+                                        None => td.quiet title="unknown" { "?" },
                                     }
                                 }
                             }

@@ -1,4 +1,4 @@
-//! The pages, one file each: what an address asks, what is found out, and how it is shown.
+//! The dashboard's pages. Each module defines a page's parameters, loads its data and renders it.
 
 mod applications;
 mod charts;
@@ -25,7 +25,7 @@ use axum::routing::get;
 
 use crate::site::{Place, Site, route};
 
-/// The pages about the whole cluster, for the frame's navigation.
+/// Navigation entries for the cluster-wide pages.
 pub(crate) const PLACES: &[Place] = &[
     Place { label: "Cluster", path: "/" },
     Place { label: "Names", path: "/names" },
@@ -33,7 +33,7 @@ pub(crate) const PLACES: &[Place] = &[
     Place { label: "Doctor", path: "/doctor" },
 ];
 
-/// The pages about one node, from the node's own page on.
+/// Navigation entries for a node's pages. Paths are relative to the node's home page.
 pub(crate) const NODE_PLACES: &[Place] = &[
     Place { label: "Home", path: "" },
     Place { label: "Charts", path: "/charts" },
@@ -46,7 +46,7 @@ pub(crate) const NODE_PLACES: &[Place] = &[
     Place { label: "Functions", path: "/functions" },
 ];
 
-/// Adds all pages.
+/// Adds the dashboard's routes.
 pub(crate) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
     let router = route::<cluster::Cluster>(router);
     let router = route::<names::Names>(router);

@@ -1,4 +1,4 @@
-//! The names of the whole cluster, as one of its nodes has them.
+//! The names page: cluster-wide registered names, as seen by one node.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub(super) struct Names;
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Asked {
-    /// Who is asked; the first that answers if nobody is named.
+    /// The node to query. Defaults to the first responding node.
     from: Option<Named>,
     #[serde(default)]
     q: String,
@@ -24,19 +24,19 @@ pub(super) struct Asked {
     refresh: Option<String>,
 }
 
-/// The names as JSON shows them, searched and cut as the address says.
+/// The page's data, also served as JSON. The search and row limit are already applied.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
-    /// Whose view it is.
+    /// The node that was queried.
     from: String,
-    /// Who else can be asked.
+    /// All nodes that can be queried.
     nodes: Vec<String>,
     total: usize,
     global: Vec<Name>,
     /// `null` if that node has no NodeRegistry.
     registry: Option<Vec<Service>>,
     registry_total: usize,
-    /// Whether there are more than are read.
+    /// Whether the node has more names than the dashboard fetches.
     is_cut: bool,
 }
 
@@ -47,7 +47,7 @@ impl Page for Names {
 
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let cluster = site.sources().cluster().await;
-        let answering: Vec<String> = cluster
+        let responding: Vec<String> = cluster
             .members
             .iter()
             .filter(|member| member.reach == Reach::Up && !member.is_hidden)
@@ -57,29 +57,30 @@ impl Page for Names {
             Some(from) => from.clone(),
             None => {
                 let first = cluster.members.into_iter().find(|member| member.reach == Reach::Up);
-                Named(first.ok_or_else(|| Problem::not_found("No node of the cluster answers."))?.name)
+                Named(first.ok_or_else(|| Problem::not_found("No node in the cluster is responding."))?.name)
             }
         };
         let subject = subject(site, &from).await?;
         let question = subject.ask();
         let looked = subject.once("names", || names(&question)).await?;
         let source::Names { global, registry, is_cut } = looked.value.as_ref();
-        let fits = |name: &&Name| has(&name.name, &ask.q) || name.node.as_ref().is_some_and(|node| has(node, &ask.q));
-        let serves = |service: &&Service| has(&service.name, &ask.q) || has(&service.node, &ask.q);
-        let most = limit(ask.limit);
+        let name_matches =
+            |name: &&Name| has(&name.name, &ask.q) || name.node.as_ref().is_some_and(|node| has(node, &ask.q));
+        let service_matches = |service: &&Service| has(&service.name, &ask.q) || has(&service.node, &ask.q);
+        let max_rows = limit(ask.limit);
         Ok(View {
             from: from.0.to_string(),
-            nodes: answering,
+            nodes: responding,
             total: global.len(),
-            global: global.iter().filter(fits).take(most).cloned().collect(),
-            registry: registry.as_ref().map(|all| all.iter().filter(serves).take(most).cloned().collect()),
+            global: global.iter().filter(name_matches).take(max_rows).cloned().collect(),
+            registry: registry.as_ref().map(|all| all.iter().filter(service_matches).take(max_rows).cloned().collect()),
             registry_total: registry.as_ref().map_or(0, Vec::len),
             is_cut: *is_cut,
         })
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Names, as {} has them", view.from)
+        format!("Names as seen by {}", view.from)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -87,13 +88,13 @@ impl Page for Names {
         let here = here.keep("limit", ask.limit.as_ref());
         let here = here.keep("refresh", ask.refresh.as_ref());
         html! {
-            h1 { "Names of the cluster" }
+            h1 { "Registered names" }
             p.hint {
-                "As " (link::node(site, &view.from)) " has them. All nodes of one cluster should agree; ask "
-                @for node in view.nodes.iter().filter(|node| **node != view.from) {
-                    a href=(here.clone().set("from", node).href()) { (node) } " "
+                "As seen by " (link::node(site, &view.from)) ". All nodes in a cluster should agree."
+                @for (index, node) in view.nodes.iter().filter(|node| **node != view.from).enumerate() {
+                    @if index == 0 { " Compare with: " } @else { ", " }
+                    a href=(here.clone().set("from", node).href()) { (node) }
                 }
-                @if view.nodes.len() < 2 { "another, once there is one" } "."
             }
             (filters(&here, &ask.q, "Name or node", Some(limit(ask.limit))))
             div.columns {
@@ -101,7 +102,7 @@ impl Page for Names {
                     h2 { "Global names" }
                     div.scroll {
                         table #global {
-                            caption { (view.global.len()) " of " (unit::count(view.total as u64)) @if view.is_cut { "; more than " (MOST) " are not read" } }
+                            caption { (view.global.len()) " of " (unit::count(view.total as u64)) @if view.is_cut { " (only the first " (MOST) " are fetched)" } }
                             thead { tr { th scope="col" { "Name" } th scope="col" { "Process" } th scope="col" { "Node" } } }
                             tbody {
                                 @for name in &view.global {
@@ -112,7 +113,7 @@ impl Page for Names {
                                                 td { (link::process(site, node, pid, pid)) }
                                                 td { (link::node(site, node)) }
                                             }
-                                            _ => { td.quiet { "gone" } td {} }
+                                            _ => { td.quiet { "exited" } td {} }
                                         }
                                     }
                                 }
@@ -121,13 +122,13 @@ impl Page for Names {
                     }
                 }
                 section {
-                    h2 { "Services of NodeRegistry" }
+                    h2 { "NodeRegistry services" }
                     @match &view.registry {
-                        None => p.hint { (view.from) " has no NodeRegistry." },
+                        None => p.hint { (view.from) " is not running NodeRegistry." },
                         Some(services) => {
                             div.scroll {
                                 table #registry {
-                                    caption { (services.len()) " of " (unit::count(view.registry_total as u64)) @if view.is_cut { "; more than " (MOST) " are not read" } }
+                                    caption { (services.len()) " of " (unit::count(view.registry_total as u64)) @if view.is_cut { " (only the first " (MOST) " are fetched)" } }
                                     thead { tr { th scope="col" { "Service" } th scope="col" { "Node" } } }
                                     tbody {
                                         @for service in services {

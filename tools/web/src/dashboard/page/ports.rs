@@ -1,4 +1,4 @@
-//! Ports and sockets of a node.
+//! The ports page: a node's ports and sockets.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use super::super::view::unit;
 use super::subject::{Named, note, subject};
 use crate::site::{Page, Problem, Site};
 use beamline_observe::pick::Wanted;
-use beamline_observe::port::{Port, Ports as Found, Socket, ports};
+use beamline_observe::port::{Port, Ports as PortList, Socket, ports};
 
 /// `/n/{node}/ports`
 pub(super) struct Ports;
@@ -45,14 +45,14 @@ impl Asked {
     }
 }
 
-/// Ports and sockets as JSON shows them, ordered and cut as the address says.
+/// The page's data, also served as JSON. The search, sort order and row limit are already applied.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
     total: usize,
     matched: usize,
     ports: Vec<Port>,
-    /// How many sockets of the new kind there are.
+    /// The number of sockets opened with the `socket` module.
     sockets_total: usize,
     sockets: Vec<Socket>,
     note: Option<&'static str>,
@@ -66,16 +66,16 @@ impl Page for Ports {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let subject = subject(site, &ask.node).await?;
         let (question, q, sorting) = (subject.ask(), ask.q.clone(), ask.sorting());
-        let wanted = Wanted {
+        let selection = Wanted {
             fits: move |port: &Port| {
-                let ends = [port.local.as_deref(), port.remote.as_deref(), port.owner.as_deref()];
-                has(&port.name, &q) || has(&port.id, &q) || ends.into_iter().flatten().any(|end| has(end, &q))
+                let fields = [port.local.as_deref(), port.remote.as_deref(), port.owner.as_deref()];
+                has(&port.name, &q) || has(&port.id, &q) || fields.into_iter().flatten().any(|field| has(field, &q))
             },
             order: move |rows: &mut Vec<Port>| sorting.order(rows),
             most: limit(ask.limit),
         };
-        let what = format!("ports {} {} {:?}", ask.sorting().name(), wanted.most, ask.q);
-        let (Found { ports, sockets }, note) = subject.once_if_told(&what, || ports(&question, wanted)).await?;
+        let key = format!("ports {} {} {:?}", ask.sorting().name(), selection.most, ask.q);
+        let (PortList { ports, sockets }, note) = subject.once_if_told(&key, || ports(&question, selection)).await?;
         Ok(View {
             node: subject.name().to_string(),
             total: ports.total,
@@ -88,7 +88,7 @@ impl Page for Ports {
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("Ports of {}", view.node)
+        format!("Ports on {}", view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -100,12 +100,12 @@ impl Page for Ports {
             None => unit::or_dash(None),
         };
         html! {
-            h1 { "Ports of " (view.node) }
+            h1 { "Ports on " (view.node) }
             (note(view.note))
             (filters(&here, &ask.q, "Name, address or owner", Some(limit(ask.limit))))
             div.scroll {
                 table #ports {
-                    caption { (view.ports.len()) " of " (view.matched) ", " (view.total) " in all" }
+                    caption { (view.ports.len()) " of " (view.matched) " matching, " (view.total) " in total" }
                     (sorting.head(&here))
                     tbody {
                         @for port in &view.ports {

@@ -1,5 +1,5 @@
-//! One process: what it is tied to, where it is. Of one that has ended, what was seen last, so that its address stays good.
-//! What it holds (messages, dictionary, state) only for visitors who may see secrets.
+//! The process page: statistics, links, monitors and stack trace. After a process exits, its URL shows the last
+//! snapshot. Messages, dictionary and state require the reveal permission.
 
 use std::time::SystemTime;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link::{self, Address};
 use super::super::view::unit;
 use super::subject::{Named, note, subject};
-use crate::site::{Act, Action, Done, Page, Permit, Power, Problem, Refresh, Reveal, Site, action, segment};
+use crate::site::{Act, Action, Done, Page, Permit, Power, Problem, Refresh, Reveal, Site, action, plural, segment};
 use beamline_observe::ask::Ask;
 use beamline_observe::identity::Kind;
 use beamline_observe::process::{self as source, Related, Reveals};
@@ -24,33 +24,33 @@ pub(super) struct Detail;
 pub(super) struct Asked {
     node: Named,
     pid: String,
-    /// Of which run of the node it is: pids begin anew with each. The present one, if the address does not say.
+    /// The node incarnation, which matters because pids are reused after a restart. Defaults to the current one.
     creation: Option<u32>,
-    /// What of its secrets is to be shown.
+    /// The sensitive data to show, if any.
     reveal: Option<Reveals>,
     refresh: Option<String>,
 }
 
-/// Bytes in a word: of 64-bit machines, on which alone nodes run today.
-const WORD: u64 = 8;
+/// The word size in bytes. Nodes are assumed to be 64-bit.
+const WORD_BYTES: u64 = 8;
 
-/// A process as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
-    /// The run of the node that it is of; who ends a process says it.
+    /// The node incarnation. A kill request must include it.
     creation: u32,
-    /// Whether it is known to run; if not, all else is what was seen last.
+    /// Whether the process is known to be alive. If not, the other fields come from the last snapshot.
     is_alive: bool,
-    /// Why it is not known.
+    /// The reason the process could not be queried.
     note: Option<String>,
-    /// How long ago that was, in milliseconds.
+    /// The age of the data in milliseconds.
     age_ms: u64,
     kind: Kind,
     process: source::Detail,
-    /// What was to be revealed, printed.
+    /// The requested messages, dictionary or state, formatted as text.
     revealed: Option<String>,
-    /// Or why it was not.
+    /// The reason the requested data is unavailable.
     not_revealed: Option<String>,
 }
 
@@ -62,34 +62,43 @@ impl Page for Detail {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let subject = match subject(site, &ask.node).await {
             Ok(subject) => subject,
-            Err(problem) => return remembered(site, ask, ask.creation, Some(problem.to_string())).ok_or(problem),
+            Err(problem) => return last_snapshot(site, ask, ask.creation, Some(problem.to_string())).ok_or(problem),
         };
         let (name, creation) = (subject.name(), subject.identity().creation);
-        if ask.creation.is_some_and(|asked| asked != creation) {
-            let seen = remembered(site, ask, ask.creation, Some(format!("{name} was started anew since.")));
-            return seen.ok_or_else(|| former_run(name));
+        if ask.creation.is_some_and(|requested| requested != creation) {
+            let seen = last_snapshot(
+                site,
+                ask,
+                ask.creation,
+                Some(format!("{name} has restarted since this snapshot was taken.")),
+            );
+            return seen.ok_or_else(|| node_restarted(name));
         }
         let pid = source::parse(&ask.pid, name, subject.identity())?;
         let question = subject.ask();
-        let what = format!("process {}.{}", pid.id(), pid.serial());
-        let looked = match subject.once(&what, || source::detail(&question, &pid)).await {
+        let key = format!("process {}.{}", pid.id(), pid.serial());
+        let looked = match subject.once(&key, || source::detail(&question, &pid)).await {
             Ok(looked) => looked,
             Err(trouble) => {
-                return remembered(site, ask, Some(creation), Some(trouble.to_string())).ok_or_else(|| trouble.into());
+                return last_snapshot(site, ask, Some(creation), Some(trouble.to_string()))
+                    .ok_or_else(|| trouble.into());
             }
         };
         let Some(process) = looked.value.as_ref() else {
-            let none = || {
-                Problem::not_found(format!("There is no process {} at {name}, and none was seen here before.", ask.pid))
+            let not_found = || {
+                Problem::not_found(format!(
+                    "Process {} does not exist on {name}, and there is no snapshot of it.",
+                    ask.pid
+                ))
             };
-            return remembered(site, ask, Some(creation), None).ok_or_else(none);
+            return last_snapshot(site, ask, Some(creation), None).ok_or_else(not_found);
         };
         let (detail, kind) = (process.clone(), subject.identity().kind);
         site.sources().seen().note(Sight { node: name.clone(), creation, kind, detail, at: SystemTime::now() });
         let (revealed, not_revealed) = match ask.reveal {
             Some(what) => match reveal(site, &question, &pid, what).await? {
                 Ok(text) => (Some(text), None),
-                Err(why) => (None, Some(why)),
+                Err(reason) => (None, Some(reason)),
             },
             None => (None, None),
         };
@@ -106,14 +115,14 @@ impl Page for Detail {
         })
     }
 
-    /// What is revealed is asked for once: it wakes the process, is noted in the audit log, and should not change under the
-    /// reader's eyes.
+    /// Revealed data is fetched only once. Each fetch wakes the process and is audited, and the text should not change
+    /// while the user reads it.
     fn is_live(ask: &Asked, refresh: Refresh) -> bool {
         ask.reveal.is_none() && refresh != Refresh::Pause
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("{} of {}", view.process.name.as_ref().unwrap_or(&view.process.pid), view.node)
+        format!("{} on {}", view.process.name.as_ref().unwrap_or(&view.process.pid), view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -125,17 +134,17 @@ impl Page for Detail {
                 @if view.is_alive {
                     span.chip data-state="ok" { (process.status.as_deref().unwrap_or("alive")) }
                 } @else {
-                    span.chip data-state="off" { @if view.note.is_none() { "ended; " } "seen last " (unit::duration(std::time::Duration::from_millis(view.age_ms))) " ago" }
+                    span.chip data-state="off" { @if view.note.is_none() { "exited, " } "last seen " (unit::duration(std::time::Duration::from_millis(view.age_ms))) " ago" }
                 }
             }
-            p.hint { "A process of " (link::node(site, &view.node)) "." }
+            p.hint { "Process on " (link::node(site, &view.node)) "." }
             (note(view.note.as_deref()))
-            (figures(view))
+            (cards(view))
             div.columns {
-                section.panel { h2 { "What it is" } (facts(site, view)) }
-                section.panel { h2 { "Ties" } (ties(site, view)) }
+                section.panel { h2 { "Overview" } (facts(site, view)) }
+                section.panel { h2 { "Links and monitors" } (links_and_monitors(site, view)) }
                 @if !process.stack_trace.is_empty() {
-                    section.panel { h2 { "Where it is" } ol.mono { @for call in &process.stack_trace { li { (call) } } } }
+                    section.panel { h2 { "Stack trace" } ol.mono { @for call in &process.stack_trace { li { (call) } } } }
                 }
                 @if !process.garbage_collection.is_empty() {
                     section.panel {
@@ -153,8 +162,8 @@ impl Page for Detail {
     }
 }
 
-/// What was seen last of a process that cannot be asked about any more.
-fn remembered(site: &Site, ask: &Asked, creation: Option<u32>, note: Option<String>) -> Option<View> {
+/// Returns the last snapshot of a process that can no longer be queried.
+fn last_snapshot(site: &Site, ask: &Asked, creation: Option<u32>, note: Option<String>) -> Option<View> {
     let pid = format!("<{}>", ask.pid.trim_start_matches('<').trim_end_matches('>'));
     let Sight { node, creation, kind, detail, at } = site.sources().seen().last(&ask.node.0, &pid, creation)?;
     Some(View {
@@ -170,36 +179,36 @@ fn remembered(site: &Site, ask: &Asked, creation: Option<u32>, note: Option<Stri
     })
 }
 
-fn former_run(node: &NodeName) -> Problem {
-    let what =
-        format!("{node} was started anew since: this process was of a former run, and its pid may be another's now.");
-    Problem::Refused { what, advice: "look for the process in the list of the node's processes".to_owned() }
+fn node_restarted(node: &NodeName) -> Problem {
+    let what = format!("{node} has restarted, so this pid may now belong to a different process.");
+    Problem::Refused { what, advice: "find the process in the node's process list".to_owned() }
 }
 
-/// What a process holds, or why it was not told: the page shows either.
+/// Fetches a process's messages, dictionary or state. The inner error is displayed in place of the data.
 async fn reveal(
     site: &Site,
-    ask: &Ask<'_>,
+    client: &Ask<'_>,
     pid: &beamline_term::Pid,
     what: Reveals,
 ) -> Result<Result<String, String>, Problem> {
     let permit = site.permit::<Reveal>().ok_or(Problem::Forbidden { needs: Power::REVEAL })?;
-    permit.audit("reveal", ask.peer().as_str(), &format!("{} of {pid:?}", what.name()));
-    Ok(source::reveal(ask, pid, what).await.map_err(|trouble| trouble.to_string()))
+    permit.audit("reveal", client.peer().as_str(), &format!("{} of {pid:?}", what.name()));
+    Ok(source::reveal(client, pid, what).await.map_err(|trouble| trouble.to_string()))
 }
 
-fn figures(view: &View) -> Markup {
+fn cards(view: &View) -> Markup {
     let process = &view.process;
-    let words = |words: Option<u64>| unit::or_dash(words.map(|words| unit::bytes(words.saturating_mul(WORD))));
+    let words = |words: Option<u64>| unit::or_dash(words.map(|words| unit::bytes(words.saturating_mul(WORD_BYTES))));
     html! {
         ul.cards {
             (unit::card("Memory", "Heap, stack and messages.", unit::or_dash(process.memory.map(unit::bytes)), ""))
-            (unit::card("Queue", "Messages that wait for it.", unit::or_dash(process.queue.map(unit::count)), ""))
-            (unit::card("Reductions", "Work since its start: calls, about. Of a Rust process, the messages that it has taken.", unit::or_dash(process.reductions.map(unit::count)), ""))
+            (unit::card("Queue", "Messages in the process's queue.", unit::or_dash(process.queue.map(unit::count)), ""))
+            (unit::card("Reductions", "Work done since the process started, roughly in function calls. For a Rust process, messages \
+                 received.", unit::or_dash(process.reductions.map(unit::count)), ""))
             @if view.kind != Kind::Rust {
-                (unit::card("Heap", "Of the youngest generation.", words(process.heap), ""))
-                (unit::card("All heaps", "Of all generations.", words(process.total_heap), ""))
-                (unit::card("Stack", "Of calls that are not done.", words(process.stack), ""))
+                (unit::card("Heap", "Size of the youngest heap generation.", words(process.heap), ""))
+                (unit::card("Total heap", "Size of all heap generations.", words(process.total_heap), ""))
+                (unit::card("Stack", "Size of the call stack.", words(process.stack), ""))
             }
         }
     }
@@ -210,12 +219,12 @@ fn facts(site: &Site, view: &View) -> Markup {
     let texts = [
         ("Registered name", &process.name),
         ("Label", &process.label),
-        ("Began with", &process.initial_call),
-        ("Is in", &process.current),
+        ("Initial call", &process.initial_call),
+        ("Current function", &process.current),
         ("Priority", &process.priority),
         ("Error handler", &process.error_handler),
     ];
-    let ties = [("Parent", &process.parent), ("Group leader", &process.group_leader)];
+    let relatives = [("Parent", &process.parent), ("Group leader", &process.group_leader)];
     html! {
         dl.facts {
             @for (label, text) in texts { @if let Some(text) = text { dt { (label) } dd.mono { (text) } } }
@@ -223,50 +232,51 @@ fn facts(site: &Site, view: &View) -> Markup {
                 dt { abbr title="Whether exit signals arrive as messages." { "Traps exits" } }
                 dd { @if traps { "yes" } @else { "no" } }
             }
-            @for (label, tie) in ties { @if let Some(tie) = tie { dt { (label) } dd { (related(site, tie)) } } }
-            @if process.suspending > 0 { dt { "Suspends" } dd { (process.suspending) " processes" } }
+            @for (label, other) in relatives { @if let Some(other) = other { dt { (label) } dd { (related(site, other)) } } }
+            @if process.suspending > 0 { dt { "Suspending" } dd { (plural(process.suspending, "process", "processes")) } }
         }
     }
 }
 
-fn ties(site: &Site, view: &View) -> Markup {
+fn links_and_monitors(site: &Site, view: &View) -> Markup {
     let process = &view.process;
     let all = [
-        ("Links", "End together.", &process.links),
-        ("Monitors", "It hears when these end.", &process.monitors),
-        ("Monitored by", "These hear when it ends.", &process.monitored_by),
+        ("Links", "Linked processes receive each other's exit signals.", &process.links),
+        ("Monitors", "This process is notified when any of these exits.", &process.monitors),
+        ("Monitored by", "These are notified when this process exits.", &process.monitored_by),
     ];
     html! {
         @for (label, hint, list) in all {
             h3 { abbr title=(hint) { (label) } " " span.quiet { (list.len()) } }
             @if list.is_empty() { p.quiet { "none" } }
-            ul { @for tie in list { li { (related(site, tie)) } } }
+            ul { @for other in list { li { (related(site, other)) } } }
         }
         @if process.more > 0 { p.quiet { "and " (process.more) " more" } }
     }
 }
 
-fn related(site: &Site, tie: &Related) -> Markup {
-    match (&tie.node, &tie.pid) {
-        (Some(node), Some(pid)) => link::process(site, node, pid, &tie.text),
-        _ => html! { span.mono { (tie.text) } },
+fn related(site: &Site, other: &Related) -> Markup {
+    match (&other.node, &other.pid) {
+        (Some(node), Some(pid)) => link::process(site, node, pid, &other.text),
+        _ => html! { span.mono { (other.text) } },
     }
 }
 
-fn here(site: &Site, view: &View) -> Address {
+fn process_url(site: &Site, view: &View) -> Address {
     link::process_address(site, &view.node, &view.process.pid, Some(view.creation))
 }
 
-/// What it holds, for who may see that. A Rust node tells none of it.
+/// Renders the messages, dictionary and state panel if the visitor is allowed to see it. Rust nodes do not expose
+/// these.
 fn secrets(site: &Site, ask: &Asked, view: &View) -> Markup {
     if site.permit::<Reveal>().is_none() || view.kind == Kind::Rust {
         return html! {};
     }
-    let here = here(site, view).keep("refresh", ask.refresh.as_ref());
+    let here = process_url(site, view).keep("refresh", ask.refresh.as_ref());
     html! {
         section.panel #secrets {
-            h2 { "What it holds" }
-            nav.tabs aria-label="What it holds" {
+            h2 { "Process contents" }
+            nav.tabs aria-label="Process contents" {
                 @for what in [Reveals::Messages, Reveals::Dictionary, Reveals::State] {
                     a href=(here.clone().set("reveal", what.name()).href())
                         aria-current=[(ask.reveal == Some(what)).then_some("true")] { (what.name()) }
@@ -274,11 +284,11 @@ fn secrets(site: &Site, ask: &Asked, view: &View) -> Markup {
             }
             @match (&view.revealed, &view.not_revealed) {
                 (Some(text), _) => {
-                    p.hint { "As of the loading of this page, which is not kept up to date. " a href=(here.href()) { "Hide it" } }
+                    p.hint { "Snapshot taken when the page loaded. " a href=(here.href()) { "Hide" } }
                     pre { (text) }
                 }
-                (_, Some(why)) => p.warn role="note" { (why) },
-                _ => p.hint { "It may hold secrets; whoever looks is noted in the audit log." },
+                (_, Some(reason)) => p.warn role="note" { (reason) },
+                _ => p.hint { "This may contain secrets. Every view is recorded in the audit log." },
             }
         }
     }
@@ -290,50 +300,53 @@ fn kill(site: &Site, view: &View) -> Markup {
     }
     html! {
         section.panel #kill {
-            h2 { "End it" }
-            form.filters method="post" action={ (here(site, view).path()) "/kill" } {
+            h2 { "Kill process" }
+            form.filters method="post" action={ (process_url(site, view).path()) "/kill" } {
                 (site.form_token())
                 input type="hidden" name="creation" value=(view.creation);
-                label { input type="checkbox" name="sure" value="yes" required; "End it with reason kill: what is linked with it ends too." }
+                label { input type="checkbox" name="sure" value="yes" required; "Kill this process. Linked processes may exit too." }
                 button.danger type="submit" { "Kill" }
             }
         }
     }
 }
 
-/// Ends a process of a BEAM node.
+/// The action that kills a process on a BEAM node.
 struct Kill;
 
 #[derive(Debug, Clone, Deserialize)]
-struct Target {
+struct KillParams {
     node: Named,
     pid: String,
 }
 
 #[derive(Debug, Deserialize)]
-struct Sure {
+struct KillForm {
     sure: Option<String>,
-    /// The run of the node that the page was about: after a restart the same pid is another process.
+    /// The node incarnation that the page showed. After a restart, the same pid is a different process.
     creation: u32,
 }
 
 impl Action for Kill {
     type Power = Act;
-    type Ask = Target;
-    type Form = Sure;
+    type Ask = KillParams;
+    type Form = KillForm;
     const PATH: &'static str = "/n/{node}/processes/{pid}/kill";
 
-    async fn act(site: &Site, permit: Permit<Act>, ask: Target, form: Sure) -> Result<Done, Problem> {
+    async fn act(site: &Site, permit: Permit<Act>, ask: KillParams, form: KillForm) -> Result<Done, Problem> {
         if form.sure.as_deref() != Some("yes") {
-            return Err(Problem::bad_address("the form does not say `sure=yes`"));
+            return Err(Problem::bad_address("the form must include `sure=yes` to confirm"));
         }
         let subject = subject(site, &ask.node).await?;
         if subject.identity().kind == Kind::Rust {
-            let what = format!("{} is a Rust node, whose processes end by themselves only.", subject.name());
-            return Err(Problem::Refused { what, advice: "end it by the program's own means".to_owned() });
+            let what = format!(
+                "Cannot kill the process: {} is a Rust node, and the dashboard can only kill BEAM processes.",
+                subject.name()
+            );
+            return Err(Problem::Refused { what, advice: "stop the process from within the application".to_owned() });
         }
         if form.creation != subject.identity().creation {
-            return Err(former_run(subject.name()));
+            return Err(node_restarted(subject.name()));
         }
         let pid = source::parse(&ask.pid, subject.name(), subject.identity())?;
         permit.audit("kill", subject.name().as_str(), &format!("{pid:?}"));
@@ -342,7 +355,7 @@ impl Action for Kill {
     }
 }
 
-/// Adds what may be done to a process, if anything may.
+/// Adds the kill route if the site allows destructive actions.
 pub(super) fn actions(site: &Site, router: Router<Site>) -> Router<Site> {
     action::<Kill>(site, router)
 }

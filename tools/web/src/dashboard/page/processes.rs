@@ -1,4 +1,4 @@
-//! The processes of a node: the first by some order, searched and cut by the node's own stream.
+//! The process list page. Search, sorting and the row limit are applied while the list streams in from the node.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link::{self, Address};
 use super::super::view::table::{Column, Direction, Sorting, filters, limit};
 use super::super::view::unit;
-use super::subject::{Named, cost, note, subject};
-use crate::site::{Page, Problem, Site};
+use super::subject::{Named, note, query_time, subject};
+use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::process::{Listing, Query, Row, Sort, list};
 
 /// `/n/{node}/processes`
@@ -43,14 +43,14 @@ const COLUMNS: &[Column<Row>] = &[
     Column::text("current", "Where it is", "The function that it is in."),
 ];
 
-/// The list as JSON shows it.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
     sort: &'static str,
     dir: Direction,
     limit: usize,
-    /// How long asking took.
+    /// The duration of the query.
     took_ms: u64,
     #[serde(flatten)]
     listing: Listing,
@@ -76,10 +76,10 @@ impl Page for Processes {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let subject = subject(site, &ask.node).await?;
         let query = ask.query();
-        let what = format!("processes {query:?}");
+        let key = format!("processes {query:?}");
         let (question, identity) = (subject.ask(), subject.identity());
         let looked = subject
-            .once_in_turn(&what, || async { list(&question, identity, &query, site.sources().work()).await })
+            .once_in_turn(&key, || async { list(&question, identity, &query, site.sources().work()).await })
             .await?;
         Ok(View {
             node: ask.node.0.to_string(),
@@ -92,7 +92,7 @@ impl Page for Processes {
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("{} processes of {}", unit::count(view.listing.total as u64), view.node)
+        format!("{} on {}", plural(view.listing.total, "process", "processes"), view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -104,13 +104,13 @@ impl Page for Processes {
         let listing = &view.listing;
         let (shown, total) = (unit::count(listing.rows.len() as u64), unit::count(listing.total as u64));
         html! {
-            h1 { "Processes of " (view.node) }
+            h1 { "Processes on " (view.node) }
             (note(listing.note))
             @if listing.unasked > 0 {
                 p.hint role="note" #unasked {
-                    "Only " (unit::count((listing.total - listing.unasked) as u64)) " processes were asked about, since this "
-                    "node must be asked about each. The other " (unit::count(listing.unasked as u64))
-                    " may come before those that are shown."
+                    "Processes on this node have to be queried one by one, so the list covers only "
+                    (unit::count((listing.total - listing.unasked) as u64)) " of them. The other "
+                    (unit::count(listing.unasked as u64)) " might rank higher than those shown."
                 }
             }
             (filters(&here, &ask.q, "Pid, name or function", Some(view.limit)))
@@ -118,7 +118,7 @@ impl Page for Processes {
                 table #processes {
                     caption {
                         (shown) " of "
-                        @if listing.matched < listing.total { (unit::count(listing.matched as u64)) " that fit, of " }
+                        @if listing.matched < listing.total { (unit::count(listing.matched as u64)) " matching, out of " }
                         (total)
                     }
                     (ask.sorting().head(&here))
@@ -132,7 +132,7 @@ impl Page for Processes {
                                 td.num { (unit::count(row.reductions)) }
                                 td.num.warn[row.queue >= 1000] {
                                     (unit::count(row.queue))
-                                    @if row.queue >= 1000 { span title="Messages pile up." { " ▲" } }
+                                    @if row.queue >= 1000 { span title="The message queue is backing up." { " ▲" } }
                                 }
                                 td.mono { (row.current) }
                             }
@@ -140,7 +140,7 @@ impl Page for Processes {
                     }
                 }
             }
-            (cost(std::time::Duration::from_millis(view.took_ms), &format!("{shown} of {total}")))
+            (query_time(std::time::Duration::from_millis(view.took_ms), &format!("{shown} of {total}")))
         }
     }
 

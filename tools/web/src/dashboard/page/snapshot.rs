@@ -1,4 +1,4 @@
-//! All that the dashboard knows of the cluster at one moment, to keep or to send to somebody.
+//! The snapshot page: the state of the whole cluster in one document, to save or share.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -20,44 +20,43 @@ use beamline_observe::system::{System, system};
 /// `/snapshot`
 pub(super) struct Snapshot;
 
-/// Where a browser, which asks for pages, gets it as a file.
+/// The download URL. A browser link cannot request JSON through the `Accept` header.
 pub(super) const FILE: &str = "/snapshot.json";
 
-/// The file.
+/// Serves the snapshot as a JSON download.
 pub(super) async fn file(site: Site) -> Result<Response, Problem> {
     let view = Snapshot::load(&site, &Nothing {}).await?;
     let name = "attachment; filename=\"beamline-cluster.json\"";
     Ok(([(CONTENT_DISPOSITION, name)], Json(Versioned::of(&view))).into_response())
 }
 
-/// So many nodes are asked for more than the cluster's page shows; who else there is, is named.
-const NODES: usize = 64;
+/// The maximum number of nodes to query for details. The rest are listed in `left_out`.
+const MAX_NODES: usize = 64;
 
-/// So many processes of each.
-const PROCESSES: usize = 50;
+/// The number of processes to include per node.
+const MAX_PROCESSES: usize = 50;
 
-/// Everything.
+/// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
-    /// Milliseconds since 1970.
+    /// Unix time in milliseconds.
     at_ms: u64,
     cluster: cluster::View,
     events: Vec<events::Row>,
-    nodes: Vec<Node>,
-    /// Nodes of which there is no more than in `cluster`: they did not answer, or were too many.
+    nodes: Vec<NodeDetails>,
+    /// Nodes that appear only in `cluster`, because they did not respond or the node limit was reached.
     left_out: Vec<String>,
 }
 
-/// A node in full.
+/// The details of one node.
 #[derive(Debug, Serialize)]
-struct Node {
+struct NodeDetails {
     node: String,
     system: Option<System>,
-    /// The first by memory.
+    /// The processes that use the most memory.
     processes: Vec<Row>,
-    /// How many it has.
     processes_total: usize,
-    /// How many were not asked about; they may come before these.
+    /// The number of processes that were not queried. They might use more memory than those listed.
     processes_unasked: usize,
 }
 
@@ -68,17 +67,17 @@ impl Page for Snapshot {
 
     async fn load(site: &Site, _ask: &Nothing) -> Result<View, Problem> {
         let cluster = cluster::View::load(site.sources()).await;
-        let names = cluster.nodes.iter().filter(|node| node.state == "up").take(NODES);
+        let names = cluster.nodes.iter().filter(|node| node.state == "up").take(MAX_NODES);
         let names: Vec<Named> = names.filter_map(|node| node.node.parse().ok().map(Named)).collect();
-        let found = join_all(names.iter().map(|name| one(site, name))).await;
-        let nodes: Vec<Node> = found.into_iter().filter_map(Result::ok).collect();
-        let is_bare = |row: &&cluster::Row| !nodes.iter().any(|node| node.node == row.node);
-        let left_out = cluster.nodes.iter().filter(is_bare).map(|row| row.node.clone()).collect();
+        let found = join_all(names.iter().map(|name| node_details(site, name))).await;
+        let nodes: Vec<NodeDetails> = found.into_iter().filter_map(Result::ok).collect();
+        let lacks_details = |row: &&cluster::Row| !nodes.iter().any(|node| node.node == row.node);
+        let left_out = cluster.nodes.iter().filter(lacks_details).map(|row| row.node.clone()).collect();
         let at_ms = SystemTime::now().duration_since(UNIX_EPOCH).map(unit::milliseconds).unwrap_or_default();
         Ok(View { at_ms, cluster, events: events::View::load(site, "", 1000).events, nodes, left_out })
     }
 
-    /// It is of one moment, and asks much of all nodes.
+    /// A snapshot never updates: it records one moment, and is expensive for every node.
     fn is_live(_ask: &Nothing, _refresh: Refresh) -> bool {
         false
     }
@@ -87,28 +86,28 @@ impl Page for Snapshot {
         "Snapshot".to_owned()
     }
 
-    /// Read by people it is the same as for programs.
+    /// Shows the same JSON that API clients receive.
     fn body(site: &Site, _ask: &Nothing, view: &View) -> Markup {
         let text = serde_json::to_string_pretty(&Versioned::of(view)).unwrap_or_default();
         html! {
             h1 { "Snapshot" }
-            p.hint { a href=(site.path(FILE)) download { "Download it" } "; programs get it by " code { "Accept: application/json" } " too." }
+            p.hint { a href=(site.path(FILE)) download { "Download this snapshot" } ", or request this page with " code { "Accept: application/json" } "." }
             pre { (text) }
         }
     }
 }
 
-async fn one(site: &Site, name: &Named) -> Result<Node, Problem> {
+async fn node_details(site: &Site, name: &Named) -> Result<NodeDetails, Problem> {
     let subject = subject(site, name).await?;
     let (question, identity) = (subject.ask(), subject.identity());
-    let query = Query { sort: Sort::Memory, descending: true, search: String::new(), limit: PROCESSES };
-    let what = format!("processes {query:?}");
+    let query = Query { sort: Sort::Memory, descending: true, search: String::new(), limit: MAX_PROCESSES };
+    let key = format!("processes {query:?}");
     let (system, processes) = tokio::join!(
         subject.once("system", || async { system(&question).await }),
-        subject.once_in_turn(&what, || async { list(&question, identity, &query, site.sources().work()).await }),
+        subject.once_in_turn(&key, || async { list(&question, identity, &query, site.sources().work()).await }),
     );
     let listing = processes.map(|looked| Listing::clone(&looked.value)).unwrap_or_default();
-    Ok(Node {
+    Ok(NodeDetails {
         node: subject.name().to_string(),
         system: system.ok().map(|looked| System::clone(&looked.value)),
         processes: listing.rows,

@@ -1,4 +1,4 @@
-//! The node that a page is about: named in the address, known to the cluster, and answering.
+//! Helpers for pages about a single node: parsing its name from the URL and looking it up in the cluster.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer};
 use super::super::view::unit;
 use crate::site::{Problem, Site};
 
-/// A node's name in an address.
+/// A node name in a URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Named(pub(super) NodeName);
 
@@ -22,7 +22,7 @@ impl<'de> Deserialize<'de> for Named {
     }
 }
 
-/// A name that a form may leave empty.
+/// Deserialises a node name, treating an empty form field as `None`.
 pub(super) fn maybe<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Named>, D::Error> {
     match String::deserialize(deserializer)?.as_str() {
         "" => Ok(None),
@@ -36,22 +36,22 @@ impl Named {
     }
 }
 
-/// The node of an address, which answers.
+/// Returns a handle for querying the node. Fails if the node is unknown or not responding.
 pub(super) async fn subject<'a>(site: &'a Site, name: &'a Named) -> Result<Subject<'a>, Problem> {
     Ok(Subject::of(site.sources(), &name.0).await?)
 }
 
-/// What is known of the node of an address.
+/// Returns the last known state of the node.
 pub(super) async fn member(site: &Site, name: &Named) -> Result<Member, Problem> {
     Ok(site.sources().member(&name.0).await?)
 }
 
-/// What a node lacks, in a sentence.
+/// Renders an optional note, such as why some data is unavailable.
 pub(super) fn note(text: Option<&str>) -> Markup {
     html! { @if let Some(text) = text { p.hint role="note" { (text) } } }
 }
 
-/// What it cost to find out.
-pub(super) fn cost(took: Duration, what: &str) -> Markup {
-    html! { p.hint { "Asking took " (unit::short(took)) ", " (what) "." } }
+/// Renders the query duration and the number of rows shown.
+pub(super) fn query_time(took: Duration, rows: &str) -> Markup {
+    html! { p.hint { "Showing " (rows) ". The query took " (unit::short(took)) "." } }
 }

@@ -1,4 +1,4 @@
-//! The ETS tables of a node. What is in them is not shown.
+//! The ETS page: a node's tables, without their contents.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use super::super::view::unit;
 use super::subject::{Named, note, subject};
 use crate::site::{Page, Problem, Site};
 use beamline_observe::pick::Wanted;
-use beamline_observe::table::{Table, Tables as Found, tables};
+use beamline_observe::table::{Table, Tables as TableList, tables};
 
 /// `/n/{node}/ets`
 pub(super) struct Tables;
@@ -22,7 +22,7 @@ pub(super) struct Asked {
     #[serde(default)]
     q: String,
     limit: Option<usize>,
-    /// With Erlang's own tables, and those that only their owner may read.
+    /// Whether to include system and private tables.
     #[serde(default)]
     all: bool,
     refresh: Option<String>,
@@ -47,7 +47,7 @@ impl Asked {
     }
 }
 
-/// The tables as JSON shows them, ordered and cut as the address says.
+/// The page's data, also served as JSON. The search, sort order and row limit are already applied.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
@@ -66,16 +66,16 @@ impl Page for Tables {
     async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
         let subject = subject(site, &ask.node).await?;
         let (question, q, sorting) = (subject.ask(), ask.q.clone(), ask.sorting());
-        let wanted = Wanted {
+        let selection = Wanted {
             fits: move |table: &Table| {
                 has(&table.name, &q) || table.owner_name.as_ref().is_some_and(|name| has(name, &q))
             },
             order: move |rows: &mut Vec<Table>| sorting.order(rows),
             most: limit(ask.limit),
         };
-        let what = format!("tables {} {} {} {:?}", ask.all, ask.sorting().name(), wanted.most, ask.q);
-        let (Found { tables, memory }, note) =
-            subject.once_if_told(&what, || tables(&question, ask.all, wanted)).await?;
+        let key = format!("tables {} {} {} {:?}", ask.all, ask.sorting().name(), selection.most, ask.q);
+        let (TableList { tables, memory }, note) =
+            subject.once_if_told(&key, || tables(&question, ask.all, selection)).await?;
         Ok(View {
             node: subject.name().to_string(),
             total: tables.total,
@@ -87,7 +87,7 @@ impl Page for Tables {
     }
 
     fn title(_ask: &Asked, view: &View) -> String {
-        format!("ETS tables of {}", view.node)
+        format!("ETS tables on {}", view.node)
     }
 
     fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
@@ -96,19 +96,19 @@ impl Page for Tables {
         let here = here.set("all", if ask.all { "true" } else { "" });
         let here = here.keep("limit", ask.limit.as_ref()).keep("refresh", ask.refresh.as_ref());
         html! {
-            h1 { "ETS tables of " (view.node) }
+            h1 { "ETS tables on " (view.node) }
             (note(view.note))
-            (filters(&here, &ask.q, "Name of a table or its owner", Some(limit(ask.limit))))
+            (filters(&here, &ask.q, "Table or owner name", Some(limit(ask.limit))))
             p.hint {
                 @if ask.all {
-                    a href=(here.clone().set("all", "").href()) { "Without Erlang's own and unreadable tables" }
+                    a href=(here.clone().set("all", "").href()) { "Hide system and private tables" }
                 } @else {
-                    a href=(here.clone().set("all", "true").href()) { "With Erlang's own and unreadable tables" }
+                    a href=(here.clone().set("all", "true").href()) { "Include system and private tables" }
                 }
             }
             div.scroll {
                 table #tables {
-                    caption { (view.tables.len()) " of " (view.matched) ", " (unit::bytes(view.memory_bytes)) " in all" }
+                    caption { (view.tables.len()) " of " (view.matched) ", " (unit::bytes(view.memory_bytes)) " in total" }
                     (sorting.head(&here))
                     tbody {
                         @for table in &view.tables {

@@ -1,4 +1,4 @@
-//! What pages show of peers that are called, or say, what they should not.
+//! Tests for page rendering, including malicious node names and values.
 
 use std::time::SystemTime;
 
@@ -16,7 +16,7 @@ use beamline_observe::seen::Sight;
 
 async fn site() -> Site {
     let node = Node::builder("pages@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
-    let node = node.start().await.expect("a node");
+    let node = node.start().await.expect("the node starts");
     let hour = std::time::Duration::from_secs(3600);
     let keys = Keys::new(&Token::random(), &Token::random(), None, Power::VIEW);
     let access = Access::new(Hosts::default(), keys, Lifetime { idle: hour, absolute: hour });
@@ -67,7 +67,7 @@ fn view(one: &str, other: &str) -> View {
 }
 
 #[tokio::test]
-async fn hostile_names_stay_text_and_links_stay_in_the_site() {
+async fn escapes_malicious_names_and_keeps_links_local() {
     let hostile = "\"><script>alert(1)</script>&?#/../x@h";
     let page = Cluster::body(&site().await, &Default::default(), &view(hostile, "b@h")).into_string();
     for raw in ["<script", "<i>", "<u>", "<b>", "alert(1)</"] {
@@ -81,75 +81,84 @@ async fn hostile_names_stay_text_and_links_stay_in_the_site() {
 }
 
 #[tokio::test]
-async fn states_are_told_in_words_too() {
+async fn describes_states_in_text() {
     let site = site().await;
     let page = Cluster::body(&site, &Default::default(), &view("a@h", "b@h")).into_string();
-    for words in
-        ["no answer", "as of 4 s ago", "b@h does not see a@h, which sees it", "sees it", "does not see it", "90 %"]
-    {
-        assert!(page.contains(words), "{words}: {page}");
+    for text in [
+        "not responding",
+        "as of 4 s ago",
+        "a@h reports a connection to b@h, but b@h does not",
+        "title=\"connected\"",
+        "title=\"not connected\"",
+        "90 %",
+        "1 hidden node (",
+    ] {
+        assert!(page.contains(text), "{text}: {page}");
     }
     assert!(
         page.contains("data-state=\"missing\"") && page.contains("/here/doctor?node=a%40h&amp;peer=b%40h"),
         "{page}"
     );
-    assert_eq!(Cluster::title(&Default::default(), &view("a@h", "b@h")), "2 nodes, 1 links missing");
+    assert_eq!(Cluster::title(&Default::default(), &view("a@h", "b@h")), "2 nodes, 1 connection missing");
 }
 
 #[tokio::test]
-async fn the_address_orders_and_searches() {
+async fn query_string_sorts_and_filters_nodes() {
     let site = site().await;
-    let ask = serde_json::from_value(json!({"sort": "node", "dir": "desc", "q": "@H"})).expect("an address");
-    let page = Cluster::body(&site, &ask, &view("a@h", "b@h").shown(&ask)).into_string();
-    let place = |name: &str| page.find(&format!("id=\"node-{name}\"")).expect("it is listed");
-    assert!(place("b@h") < place("a@h"));
-    let none = serde_json::from_value(json!({"q": "zzz"})).expect("an address");
-    assert!(!Cluster::body(&site, &none, &view("a@h", "b@h").shown(&none)).into_string().contains("id=\"node-"));
+    let ask = serde_json::from_value(json!({"sort": "node", "dir": "desc", "q": "@H"})).expect("valid parameters");
+    let page = Cluster::body(&site, &ask, &view("a@h", "b@h").filter_and_sort(&ask)).into_string();
+    let position = |name: &str| page.find(&format!("id=\"node-{name}\"")).expect("the node is listed");
+    assert!(position("b@h") < position("a@h"));
+    let none = serde_json::from_value(json!({"q": "zzz"})).expect("valid parameters");
+    assert!(
+        !Cluster::body(&site, &none, &view("a@h", "b@h").filter_and_sort(&none)).into_string().contains("id=\"node-")
+    );
 }
 
 #[tokio::test]
-async fn a_link_that_nobody_could_check_is_not_said_to_be_there() {
+async fn unknown_connection_is_not_shown_as_connected() {
     let mut view = view("a@h", "b@h");
     (view.links[0].state, view.missing) = (LinkState::Unknown, Vec::new());
     let page = Cluster::body(&site().await, &Default::default(), &view).into_string();
-    assert!(!page.contains("the mesh is whole") && !page.contains("Every node sees every other"), "{page}");
-    for words in ["0 of 1", "1 not known", "could be asked: a@h and b@h."] {
-        assert!(page.contains(words), "{words}: {page}");
+    assert!(!page.contains("fully connected") && !page.contains("All nodes are connected"), "{page}");
+    for text in ["0 of 1", "1 unknown", "neither one responded: a@h and b@h."] {
+        assert!(page.contains(text), "{text}: {page}");
     }
 }
 
-fn sight(node: &NodeName, creation: u32) -> Sight {
+fn snapshot(node: &NodeName, creation: u32) -> Sight {
     let detail = Detail { pid: "<0.9.0>".to_owned(), name: Some("keeper".to_owned()), ..Detail::default() };
     Sight { node: node.clone(), creation, kind: Kind::Elixir, detail, at: SystemTime::now() }
 }
 
-fn address<P: Page>(pairs: &serde_json::Value) -> P::Ask {
-    let text = serde_urlencoded::to_string(pairs.as_object().expect("pairs")).expect("an address");
-    serde_urlencoded::from_str(&text).expect("it is understood")
+fn parse_params<P: Page>(pairs: &serde_json::Value) -> P::Ask {
+    let text = serde_urlencoded::to_string(pairs.as_object().expect("pairs")).expect("valid parameters");
+    serde_urlencoded::from_str(&text).expect("valid parameters")
 }
 
 #[tokio::test]
-async fn a_process_of_a_former_run_or_of_a_node_that_is_gone_is_shown_as_it_was() {
+async fn shows_last_process_snapshot_after_node_restarts_or_leaves() {
     let site = site().await;
-    let (here, gone) = (site.node().name().clone(), "gone@h".parse().expect("a name"));
-    site.sources().seen().note(sight(&here, 7));
-    site.sources().seen().note(sight(&gone, 8));
-    for (node, creation) in [(&here, 7), (&gone, 8)] {
-        let ask = address::<process::Detail>(&json!({"node": node.as_str(), "pid": "0.9.0", "creation": creation}));
-        let view = process::Detail::load(&site, &ask).await.expect("it was seen");
+    let (local, gone) = (site.node().name().clone(), "gone@h".parse().expect("a valid name"));
+    site.sources().seen().note(snapshot(&local, 7));
+    site.sources().seen().note(snapshot(&gone, 8));
+    for (node, creation) in [(&local, 7), (&gone, 8)] {
+        let ask =
+            parse_params::<process::Detail>(&json!({"node": node.as_str(), "pid": "0.9.0", "creation": creation}));
+        let view = process::Detail::load(&site, &ask).await.expect("a snapshot exists");
         let view = serde_json::to_value(&view).expect("JSON");
         assert_eq!((&view["is_alive"], &view["process"]["name"]), (&false.into(), &"keeper".into()), "{view}");
         assert!(view["note"].is_string(), "{view}");
     }
-    // Its number may be another's by now.
-    let ask = address::<process::Detail>(&json!({"node": here.as_str(), "pid": "0.1.0", "creation": 7}));
-    let problem = process::Detail::load(&site, &ask).await.expect_err("it was not seen");
-    assert!(problem.status() == 409 && problem.to_string().contains("started anew"), "{problem}");
+    // Without a snapshot the request fails, because the pid might have been reused.
+    let ask = parse_params::<process::Detail>(&json!({"node": local.as_str(), "pid": "0.1.0", "creation": 7}));
+    let problem = process::Detail::load(&site, &ask).await.expect_err("no snapshot exists");
+    assert!(problem.status() == 409 && problem.to_string().contains("has restarted"), "{problem}");
 }
 
 #[test]
-fn what_is_revealed_or_paused_is_not_loaded_again_by_itself() {
-    let ask = |pairs| address::<process::Detail>(&pairs);
+fn revealed_and_paused_pages_do_not_update() {
+    let ask = |pairs| parse_params::<process::Detail>(&pairs);
     let plain = ask(json!({"node": "a@h", "pid": "0.9.0"}));
     let reveals = ask(json!({"node": "a@h", "pid": "0.9.0", "reveal": "state"}));
     assert!(process::Detail::is_live(&plain, Refresh::USUAL) && !process::Detail::is_live(&plain, Refresh::Pause));

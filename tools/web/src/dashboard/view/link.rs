@@ -1,10 +1,10 @@
-//! Links to the pages: an address holds the whole state of its page.
+//! Links between pages. A page's URL holds all of its state.
 
 use maud::{Markup, html};
 
 use crate::site::{Site, segment};
 
-/// The address of a page with what it asks.
+/// A builder for a page's path and query string.
 #[derive(Debug, Clone)]
 pub(crate) struct Address {
     path: String,
@@ -12,17 +12,17 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// A page of the site.
+    /// Creates the URL for a path within the site.
     pub(crate) fn of(site: &Site, path: &str) -> Address {
         Address { path: site.path(path), pairs: Vec::new() }
     }
 
-    /// A page about a node: `""`, `/processes`.
+    /// Creates the URL for one of a node's pages, such as `""` or `/processes`.
     pub(crate) fn of_node(site: &Site, node: &str, path: &str) -> Address {
         Address::of(site, &format!("/n/{}{path}", segment(node)))
     }
 
-    /// With this in the query, in place of what was there under this name; not at all if it is empty.
+    /// Sets a query parameter, replacing any previous value. An empty value removes the parameter.
     pub(crate) fn set(mut self, name: &'static str, value: impl Into<String>) -> Address {
         let value = value.into();
         self.pairs.retain(|(before, _)| *before != name);
@@ -32,7 +32,7 @@ impl Address {
         self
     }
 
-    /// With what the page's own address says, if it does.
+    /// Sets a query parameter if `value` is present.
     pub(crate) fn keep(self, name: &'static str, value: Option<&impl ToString>) -> Address {
         match value {
             Some(value) => self.set(name, value.to_string()),
@@ -40,7 +40,7 @@ impl Address {
         }
     }
 
-    /// For `href` and `action`.
+    /// Formats the URL for an `href` or `action` attribute.
     pub(crate) fn href(&self) -> String {
         if self.pairs.is_empty() {
             return self.path.clone();
@@ -52,28 +52,28 @@ impl Address {
         &self.path
     }
 
-    /// What a form must send along, but for the fields that it has itself.
-    pub(crate) fn fields(&self, own: &[&str]) -> Markup {
+    /// Renders the query parameters as hidden form fields, omitting those in `except`.
+    pub(crate) fn fields(&self, except: &[&str]) -> Markup {
         html! {
-            @for (name, value) in self.pairs.iter().filter(|(name, _)| !own.contains(name)) {
+            @for (name, value) in self.pairs.iter().filter(|(name, _)| !except.contains(name)) {
                 input type="hidden" name=(name) value=(value);
             }
         }
     }
 }
 
-/// A node's name, which leads to its page.
+/// Renders a link to a node's page.
 pub(crate) fn node(site: &Site, name: &str) -> Markup {
     html! { a href=(Address::of_node(site, name, "").href()) { (name) } }
 }
 
-/// A process, which leads to its page. `pid` is as its own node prints it.
+/// Renders a link to a process's page. `pid` must be formatted the way the process's own node prints it.
 pub(crate) fn process(site: &Site, node: &str, pid: &str, text: &str) -> Markup {
     let creation = node.parse().ok().and_then(|node| site.sources().creation(&node));
     html! { a.mono href=(process_address(site, node, pid, creation).href()) { (text) } }
 }
 
-/// The page of a process. Pids begin anew with each run of a node, so the address says of which run this one is.
+/// Returns the URL of a process's page. It includes the node's creation, because pids are reused after a restart.
 pub(crate) fn process_address(site: &Site, node: &str, pid: &str, creation: Option<u32>) -> Address {
     let inner = pid.trim_start_matches('<').trim_end_matches('>');
     let page = Address::of_node(site, node, &format!("/processes/{}", segment(inner)));

@@ -1,5 +1,5 @@
-//! The picture of a mesh: nodes on a circle, links between them, those that are missing marked. The same is told in a table
-//! beside it, for who does not see the picture.
+//! The connection diagram: nodes on a circle, with missing connections highlighted. For accessibility, the cluster page
+//! also shows the same information as a table.
 
 use std::f32::consts::TAU;
 
@@ -9,52 +9,51 @@ use super::link::Address;
 use crate::site::Site;
 use beamline_observe::mesh::{Link, LinkState};
 
-/// Of more nodes only missing links are drawn.
-const ALL: usize = 40;
+/// Above this number of nodes, only missing connections are drawn.
+const MAX_DETAILED_NODES: usize = 40;
 
-/// More nodes are not drawn.
-pub(crate) const MOST: usize = 120;
+/// Above this number of nodes, the diagram is omitted.
+pub(crate) const MAX_NODES: usize = 120;
 
 const WIDTH: f32 = 640.0;
 const HEIGHT: f32 = 420.0;
 
-/// A node of the picture.
+/// A node in the diagram.
 #[derive(Debug, Clone)]
 pub(crate) struct Spot<'a> {
     pub(crate) name: &'a str,
-    /// The place in the list that links count by.
-    pub(crate) place: usize,
-    /// Whether it answers.
+    /// The index that links use to refer to this node.
+    pub(crate) index: usize,
     pub(crate) is_up: bool,
 }
 
-/// The doctor's page about a pair.
+/// Returns the URL of the doctor page for a pair of nodes.
 pub(crate) fn pair(site: &Site, from: &str, to: &str) -> Address {
     Address::of(site, "/doctor").set("node", from).set("peer", to)
 }
 
-/// The picture; nothing if there are too many nodes, or just one.
+/// Renders the diagram, or nothing if there are too many nodes or fewer than two.
 pub(crate) fn picture(site: &Site, spots: &[Spot<'_>], links: &[Link]) -> Markup {
-    if spots.len() < 2 || spots.len() > MOST {
+    if spots.len() < 2 || spots.len() > MAX_NODES {
         return html! {};
     }
-    let at = |place: usize| spots.iter().position(|spot| spot.place == place).map(|number| point(number, spots.len()));
-    let name = |place: usize| spots.iter().find(|spot| spot.place == place).map_or("", |spot| spot.name);
+    let at = |index: usize| spots.iter().position(|spot| spot.index == index).map(|number| point(number, spots.len()));
+    let name = |index: usize| spots.iter().find(|spot| spot.index == index).map_or("", |spot| spot.name);
     let missing = links.iter().filter(|link| link.state.is_missing()).count();
-    let label = format!("The mesh of {} nodes; {missing} of {} links are missing.", spots.len(), links.len());
-    let drawn = links.iter().filter(|link| link.state.is_missing() || spots.len() <= ALL);
+    let label = format!("Diagram of {} nodes. Missing connections: {missing} of {}.", spots.len(), links.len());
+    let drawn = links.iter().filter(|link| link.state.is_missing() || spots.len() <= MAX_DETAILED_NODES);
     html! {
         svg.mesh #mesh viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="group" aria-label=(label) {
             @for link in drawn {
                 @if let (Some(from), Some(to)) = (at(link.from), at(link.to)) {
                     @if link.state.is_missing() {
                         a href=(pair(site, name(link.from), name(link.to)).href()) id={ "link-" (link.from) "-" (link.to) } {
-                            (line(from, to, "missing", &told(name(link.from), name(link.to), link.state)))
-                            // Its middle, so that a thin line can be met, and a sign that is no colour.
+                            (line(from, to, "missing", &describe(name(link.from), name(link.to), link.state)))
+                            // The cross is easier to click than a thin line, and does not rely on colour.
                             text x=((from.0 + to.0) / 2.0) y=((from.1 + to.1) / 2.0 + 4.0) text-anchor="middle" { "✕" }
                         }
                     } @else {
-                        (line(from, to, if link.state == LinkState::Unknown { "unknown" } else { "up" }, &told(name(link.from), name(link.to), link.state)))
+                        (line(from, to, if link.state == LinkState::Unknown { "unknown" } else { "up" }, &describe(name(link.from), name(link.to), link.state)))
                     }
                 }
             }
@@ -65,9 +64,9 @@ pub(crate) fn picture(site: &Site, spots: &[Spot<'_>], links: &[Link]) -> Markup
     }
 }
 
-fn line(from: (f32, f32), to: (f32, f32), state: &str, told: &str) -> Markup {
+fn line(from: (f32, f32), to: (f32, f32), state: &str, description: &str) -> Markup {
     html! {
-        line.link data-state=(state) x1=(from.0) y1=(from.1) x2=(to.0) y2=(to.1) { title { (told) } }
+        line.link data-state=(state) x1=(from.0) y1=(from.1) x2=(to.0) y2=(to.1) { title { (description) } }
     }
 }
 
@@ -81,34 +80,34 @@ fn dot(site: &Site, spot: &Spot<'_>, (x, y): (f32, f32), count: usize) -> Markup
     } else {
         "middle"
     };
-    let aside = if right {
+    let dx = if right {
         14.0
     } else if left {
         -14.0
     } else {
         0.0
     };
-    let below = if right || left {
+    let dy = if right || left {
         4.0
     } else if y < HEIGHT / 2.0 {
         -14.0
     } else {
         24.0
     };
-    // The whole name is in the title; what is cut still fits the picture.
-    let short = short(spot.name);
+    // Shorten the label to fit. The tooltip has the full name.
+    let short_name = short_name(spot.name);
     html! {
         a href=(Address::of_node(site, spot.name, "").href()) {
-            circle.node cx=(x) cy=(y) r=(if count > ALL { 4.0 } else { 8.0 }) data-state=(if spot.is_up { "up" } else { "down" }) {
-                title { (spot.name) @if !spot.is_up { ": does not answer" } }
+            circle.node cx=(x) cy=(y) r=(if count > MAX_DETAILED_NODES { 4.0 } else { 8.0 }) data-state=(if spot.is_up { "up" } else { "down" }) {
+                title { (spot.name) @if !spot.is_up { ": not responding" } }
             }
-            @if count <= ALL { text.name x=(x + aside) y=(y + below) text-anchor=(anchor) { (short) } }
+            @if count <= MAX_DETAILED_NODES { text.name x=(x + dx) y=(y + dy) text-anchor=(anchor) { (short_name) } }
         }
     }
 }
 
-/// The name without its host, or its beginning.
-fn short(name: &str) -> String {
+/// Returns the node name without its host, truncated to 20 characters.
+fn short_name(name: &str) -> String {
     let alive = name.split('@').next().unwrap_or(name);
     match alive.char_indices().nth(20) {
         Some((end, _)) => format!("{}…", &alive[..end]),
@@ -122,13 +121,13 @@ fn point(number: usize, count: usize) -> (f32, f32) {
     (round(WIDTH / 2.0 + 170.0 * angle.cos()), round(HEIGHT / 2.0 + 165.0 * angle.sin()))
 }
 
-/// A link in words.
-pub(crate) fn told(from: &str, to: &str, state: LinkState) -> String {
+/// Describes the state of a connection.
+pub(crate) fn describe(from: &str, to: &str, state: LinkState) -> String {
     match state {
         LinkState::Up => format!("{from} and {to} are connected"),
-        LinkState::OnlyFrom => format!("{to} does not see {from}, which sees it"),
-        LinkState::OnlyTo => format!("{from} does not see {to}, which sees it"),
+        LinkState::OnlyFrom => format!("{from} reports a connection to {to}, but {to} does not"),
+        LinkState::OnlyTo => format!("{to} reports a connection to {from}, but {from} does not"),
         LinkState::Missing => format!("{from} and {to} are not connected"),
-        LinkState::Unknown => format!("{from} and {to}: not known yet"),
+        LinkState::Unknown => format!("{from} and {to}: connection state unknown"),
     }
 }

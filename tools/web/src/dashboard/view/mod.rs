@@ -1,6 +1,6 @@
-//! What pages are put together from: figures with their units, tables that sort, charts, the picture of a mesh.
+//! Components shared by the dashboard's pages: formatted values, sortable tables, charts and the connection diagram.
 //!
-//! Nothing here asks anything. All that comes from peers is text that maud escapes.
+//! These modules never query a node. All text that comes from peers is escaped by maud.
 
 pub(crate) mod chart;
 pub(crate) mod link;

@@ -1,4 +1,4 @@
-//! Tables that the reader orders, searches and cuts; the address holds how.
+//! Tables with sorting, search and a row limit, all controlled by the URL.
 
 use std::cmp::Ordering;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::link::Address;
 
-/// Which way a table is ordered.
+/// A sort direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Direction {
@@ -16,7 +16,7 @@ pub(crate) enum Direction {
 }
 
 impl Direction {
-    fn other(self) -> Direction {
+    fn reversed(self) -> Direction {
         match self {
             Direction::Asc => Direction::Desc,
             Direction::Desc => Direction::Asc,
@@ -31,25 +31,25 @@ impl Direction {
     }
 }
 
-/// How many rows a page offers to show.
+/// The row limits that the user can choose from.
 pub(crate) const LIMITS: [usize; 4] = [50, 100, 500, 1000];
 
-/// What an address asks, or the first of the offers.
-pub(crate) fn limit(asked: Option<usize>) -> usize {
-    asked.filter(|limit| LIMITS.contains(limit)).unwrap_or(LIMITS[0])
+/// Returns the requested row limit if it is one of [`LIMITS`], and the smallest limit otherwise.
+pub(crate) fn limit(requested: Option<usize>) -> usize {
+    requested.filter(|limit| LIMITS.contains(limit)).unwrap_or(LIMITS[0])
 }
 
-/// A column of a table of such rows.
+/// A column of a table with rows of type `T`.
 #[derive(Debug)]
 pub(crate) struct Column<T> {
-    /// As it stands in the address; empty for one that is not ordered by.
+    /// The value of the `sort` parameter. Empty if the column is not sortable.
     key: &'static str,
     label: &'static str,
-    /// What the figure means.
+    /// The tooltip.
     hint: &'static str,
-    /// Whether it holds numbers, of which the largest come first.
+    /// Whether the column is numeric. Numeric columns sort descending by default.
     is_number: bool,
-    /// How two rows stand to each other, where the page orders them and not the node.
+    /// The comparison function, for tables that the page sorts itself.
     order: Option<fn(&T, &T) -> Ordering>,
 }
 
@@ -62,18 +62,17 @@ impl<T> Column<T> {
         Column { key, label, hint, is_number: true, order: None }
     }
 
-    /// Which rows come first by it, from the smallest on.
+    /// Sets the function that compares rows in ascending order.
     pub(crate) const fn by(self, order: fn(&T, &T) -> Ordering) -> Column<T> {
         Column { order: Some(order), ..self }
     }
 
-    /// Which way it is ordered if the address does not say.
-    fn natural(&self) -> Direction {
+    fn default_direction(&self) -> Direction {
         if self.is_number { Direction::Desc } else { Direction::Asc }
     }
 }
 
-/// By which of its columns a table is ordered, and which way.
+/// The column and direction that a table is sorted by.
 #[derive(Debug)]
 pub(crate) struct Sorting<T: 'static> {
     columns: &'static [Column<T>],
@@ -82,24 +81,24 @@ pub(crate) struct Sorting<T: 'static> {
 }
 
 impl<T> Sorting<T> {
-    /// What an address asks. Where it asks nothing, or for what is not offered, it is by the column `first`.
+    /// Resolves the requested sort order. Falls back to the column at `default_index` if `sort` is missing or unknown.
     pub(crate) fn of(
         columns: &'static [Column<T>],
-        first: usize,
+        default_index: usize,
         sort: Option<&str>,
         direction: Option<Direction>,
     ) -> Sorting<T> {
-        let asked = columns.iter().find(|column| !column.key.is_empty() && Some(column.key) == sort);
-        let column = asked.unwrap_or(&columns[first]);
-        Sorting { columns, column, direction: direction.unwrap_or(column.natural()) }
+        let requested = columns.iter().find(|column| !column.key.is_empty() && Some(column.key) == sort);
+        let column = requested.unwrap_or(&columns[default_index]);
+        Sorting { columns, column, direction: direction.unwrap_or(column.default_direction()) }
     }
 
-    /// Orders rows. Those that are alike stay as they were.
+    /// Sorts the rows. The sort is stable.
     pub(crate) fn order(&self, rows: &mut [T]) {
         self.order_by(rows, |row| row);
     }
 
-    /// The same for what has a row in it.
+    /// Sorts items by the row that each one contains.
     pub(crate) fn order_by<R>(&self, all: &mut [R], row: impl Fn(&R) -> &T) {
         let Some(order) = self.column.order else { return };
         all.sort_by(|a, b| match self.direction {
@@ -108,28 +107,28 @@ impl<T> Sorting<T> {
         });
     }
 
-    /// Tells one order from another.
+    /// Returns a string that identifies this sort order in a cache key.
     pub(crate) fn name(&self) -> String {
         format!("{} {}", self.column.key, self.direction.name())
     }
 
-    /// Which way.
     pub(crate) fn direction(&self) -> Direction {
         self.direction
     }
 
-    /// An address that asks for the same.
+    /// Adds this sort order to a URL.
     pub(crate) fn kept(&self, here: Address) -> Address {
         here.set("sort", self.column.key).set("dir", self.direction.name())
     }
 
-    /// The head of the table: each column's name orders by it, the one that it is ordered by the other way round.
+    /// Renders the table header. Clicking a column sorts by it, and clicking it again reverses the order.
     pub(crate) fn head(&self, here: &Address) -> Markup {
         let Sorting { columns, column: by, direction } = self;
-        let is_it = |column: &Column<T>| !column.key.is_empty() && column.key == by.key;
-        let turned = |column: &Column<T>| if is_it(column) { direction.other() } else { column.natural() };
+        let is_active = |column: &Column<T>| !column.key.is_empty() && column.key == by.key;
+        let next_direction =
+            |column: &Column<T>| if is_active(column) { direction.reversed() } else { column.default_direction() };
         let aria = |column: &Column<T>| {
-            is_it(column).then_some(match direction {
+            is_active(column).then_some(match direction {
                 Direction::Asc => "ascending",
                 Direction::Desc => "descending",
             })
@@ -142,7 +141,7 @@ impl<T> Sorting<T> {
                             (column.label)
                         } @else {
                             a id={ "sort-" (column.key) }
-                                href=(here.clone().set("sort", column.key).set("dir", turned(column).name()).href()) {
+                                href=(here.clone().set("sort", column.key).set("dir", next_direction(column).name()).href()) {
                                 (column.label)
                             }
                         }
@@ -153,13 +152,13 @@ impl<T> Sorting<T> {
     }
 }
 
-/// Orders texts as people do, whatever the case.
+/// Compares two strings, ignoring case.
 pub(crate) fn by_text(a: &str, b: &str) -> Ordering {
-    let small = |text: &str| text.to_lowercase();
-    small(a).cmp(&small(b))
+    let lowercase = |text: &str| text.to_lowercase();
+    lowercase(a).cmp(&lowercase(b))
 }
 
-/// Search, and how many rows: a form that works without a script.
+/// Renders the form for the search text and row limit. It works without JavaScript.
 pub(crate) fn filters(here: &Address, q: &str, hint: &str, rows: Option<usize>) -> Markup {
     html! {
         form.filters method="get" action=(here.path()) role="search" {
@@ -173,13 +172,13 @@ pub(crate) fn filters(here: &Address, q: &str, hint: &str, rows: Option<usize>) 
                     }
                 }
             }
-            button type="submit" { "Show" }
-            @if !q.is_empty() { a.button href=(here.clone().set("q", "").href()) { "All" } }
+            button type="submit" { "Apply" }
+            @if !q.is_empty() { a.button href=(here.clone().set("q", "").href()) { "Clear" } }
         }
     }
 }
 
-/// Whether a text has what is searched for, whatever the case.
+/// Returns whether `text` contains `search`, ignoring case.
 pub(crate) fn has(text: &str, search: &str) -> bool {
     search.is_empty() || text.to_lowercase().contains(&search.to_lowercase())
 }
@@ -201,14 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_says_how_rows_are_ordered() {
+    fn sorts_by_requested_column_and_direction() {
         assert_eq!(sorted(Some("name"), None), ["A", "b", "c"]);
         assert_eq!(sorted(Some("name"), Some(Direction::Desc)), ["c", "b", "A"]);
         assert_eq!(sorted(Some("size"), Some(Direction::Asc)), ["b", "c", "A"]);
     }
 
     #[test]
-    fn where_it_does_not_the_largest_come_first() {
+    fn falls_back_to_default_column_descending() {
         for sort in [None, Some(""), Some("color")] {
             assert_eq!(sorted(sort, None), ["A", "c", "b"]);
         }

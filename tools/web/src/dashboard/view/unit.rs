@@ -1,20 +1,20 @@
-//! Figures as a page shows them.
+//! Renders values as cards, meters and table cells.
 
 pub(crate) use beamline_observe::unit::{Fullness, bytes, count, duration, milliseconds, percent, short};
 
 use maud::{Markup, html};
 
-/// Or a dash with a word for who cannot see it.
-pub(crate) fn or_dash(figure: Option<String>) -> Markup {
+/// Renders the value, or a dash with an explanatory tooltip if it is missing.
+pub(crate) fn or_dash(value: Option<String>) -> Markup {
     html! {
-        @match figure {
-            Some(figure) => (figure),
-            None => span.quiet title="The node does not tell." { "–" },
+        @match value {
+            Some(value) => (value),
+            None => span.quiet title="Not reported by this node." { "–" },
         }
     }
 }
 
-/// The class of a text about it.
+/// Returns the CSS class for a usage level.
 pub(crate) fn class(fullness: Fullness) -> &'static str {
     match fullness {
         Fullness::Fine => "",
@@ -23,18 +23,18 @@ pub(crate) fn class(fullness: Fullness) -> &'static str {
     }
 }
 
-/// How much of a limit is used, as a bar and in words.
-pub(crate) fn meter(what: &str, used: u64, limit: u64) -> Markup {
+/// Renders the usage of a limit as a bar and as text.
+pub(crate) fn meter(label: &str, used: u64, limit: u64) -> Markup {
     let share = if limit == 0 { 0.0 } else { used as f64 / limit as f64 };
     let fullness = Fullness::of(share);
     html! {
-        meter min="0" max="1" low="0.7" high="0.85" optimum="0" value=(format!("{share:.3}")) aria-label=(what) {}
+        meter min="0" max="1" low="0.7" high="0.85" optimum="0" value=(format!("{share:.3}")) aria-label=(label) {}
         " " (count(used)) span.quiet { " of " (count(limit)) } " "
         span class=(class(fullness)) { (percent(share)) " " (fullness.word()) }
     }
 }
 
-/// A figure whose meaning shows when the pointer rests on its name.
+/// Renders a card with a labelled value. `hint` is the label's tooltip.
 pub(crate) fn card(label: &str, hint: &str, value: impl maud::Render, more: &str) -> Markup {
     html! {
         li.card {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_that_is_nearly_reached_is_told_in_a_word_too() {
+    fn meter_describes_high_usage_in_text() {
         let shown = |used| meter("Processes", used, 100).into_string();
         assert!(!shown(69).contains("filling") && shown(70).contains("filling") && shown(85).contains("nearly full"));
         assert!(meter("x", 1, 0).into_string().contains("0 %"));

@@ -1,13 +1,14 @@
-//! What programs print for terminals, as HTML: colours and weights become classes, everything else of a terminal is left out.
+//! Converts terminal output to HTML. Colours and text styles become CSS classes, and other escape sequences are
+//! dropped.
 
 use maud::{Markup, html};
 
-/// How text is shown.
+/// The text attributes set by escape sequences.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Style {
-    /// One of the sixteen colours.
+    /// An index into the 16-colour palette.
     colour: Option<u8>,
-    ground: Option<u8>,
+    background: Option<u8>,
     is_bold: bool,
     is_faint: bool,
     is_italic: bool,
@@ -16,7 +17,7 @@ struct Style {
 
 impl Style {
     fn classes(self) -> String {
-        let colours = [("f", self.colour), ("g", self.ground)];
+        let colours = [("f", self.colour), ("g", self.background)];
         let mut classes: Vec<String> =
             colours.into_iter().filter_map(|(name, colour)| Some(format!("{name}{}", colour?))).collect();
         let flags = [("b", self.is_bold), ("l", self.is_faint), ("i", self.is_italic), ("u", self.is_underlined)];
@@ -24,11 +25,11 @@ impl Style {
         classes.join(" ")
     }
 
-    /// Takes the numbers of one sequence.
+    /// Applies the parameters of one SGR (`ESC [ .. m`) sequence.
     fn apply(&mut self, numbers: &str) {
         let mut numbers = numbers.split([';', ':']).map(|number| number.parse::<u16>().unwrap_or(0));
         while let Some(number) = numbers.next() {
-            let small = |number: u16| u8::try_from(number).ok();
+            let to_u8 = |number: u16| u8::try_from(number).ok();
             match number {
                 0 => *self = Style::default(),
                 1 => self.is_bold = true,
@@ -38,22 +39,22 @@ impl Style {
                 22 => (self.is_bold, self.is_faint) = (false, false),
                 23 => self.is_italic = false,
                 24 => self.is_underlined = false,
-                30..=37 => self.colour = small(number - 30),
+                30..=37 => self.colour = to_u8(number - 30),
                 39 => self.colour = None,
-                40..=47 => self.ground = small(number - 40),
-                49 => self.ground = None,
-                90..=97 => self.colour = small(number - 82),
-                100..=107 => self.ground = small(number - 92),
+                40..=47 => self.background = to_u8(number - 40),
+                49 => self.background = None,
+                90..=97 => self.colour = to_u8(number - 82),
+                100..=107 => self.background = to_u8(number - 92),
                 38 | 48 => {
                     let colour = match numbers.next() {
-                        Some(5) => numbers.next().and_then(sixteen),
+                        Some(5) => numbers.next().and_then(nearest_basic_colour),
                         Some(2) => {
                             numbers.by_ref().take(3).for_each(drop);
                             None
                         }
                         _ => None,
                     };
-                    if number == 38 { self.colour = colour } else { self.ground = colour }
+                    if number == 38 { self.colour = colour } else { self.background = colour }
                 }
                 _ => {}
             }
@@ -61,8 +62,8 @@ impl Style {
     }
 }
 
-/// The nearest of sixteen colours, of 256.
-fn sixteen(number: u16) -> Option<u8> {
+/// Maps a colour from the 256-colour palette to the nearest of the 16 basic colours.
+fn nearest_basic_colour(number: u16) -> Option<u8> {
     match number {
         0..=15 => u8::try_from(number).ok(),
         16..=231 => {
@@ -76,7 +77,7 @@ fn sixteen(number: u16) -> Option<u8> {
     }
 }
 
-/// The text with its colours.
+/// Renders terminal output as styled HTML.
 pub(super) fn html(text: &str) -> Markup {
     let parts = parts(text);
     html! {
@@ -92,7 +93,7 @@ fn parts(text: &str) -> Vec<(Style, String)> {
     let mut rest = text;
     while let Some(at) = rest.find(['\u{1b}', '\u{7}', '\u{8}']) {
         push(&mut parts, style, &rest[..at]);
-        rest = skip(&rest[at..], &mut style);
+        rest = consume_escape(&rest[at..], &mut style);
     }
     push(&mut parts, style, rest);
     parts
@@ -106,8 +107,8 @@ fn push(parts: &mut Vec<(Style, String)>, style: Style, text: &str) {
     }
 }
 
-/// What follows the sequence at the beginning of a text.
-fn skip<'a>(text: &'a str, style: &mut Style) -> &'a str {
+/// Consumes the escape sequence at the start of `text`, applies it to `style` and returns the rest.
+fn consume_escape<'a>(text: &'a str, style: &mut Style) -> &'a str {
     let Some(inner) = text.strip_prefix('\u{1b}') else { return &text[1..] };
     if let Some(inner) = inner.strip_prefix('[') {
         let Some(end) = inner.find(|char| ('@'..='~').contains(&char)) else { return "" };
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_moves_a_cursor_is_left_out() {
+    fn drops_other_escape_sequences() {
         assert_eq!(
             html("a\u{1b}[2Kb\u{1b}[10;5Hc\u{1b}]0;title\u{7}d\u{1b}]8;;x\u{1b}\\e\u{7}f\u{1b}(Bg").0,
             "abcdefBg"

@@ -1,4 +1,4 @@
-//! One cell, as it is shown and edited.
+//! Renders a cell and its editor.
 
 use beamline_livemd::{Cell, Kind, Language};
 use maud::{Markup, html};
@@ -10,68 +10,68 @@ use super::{Which, address, markdown};
 use crate::notebook::run::{Mark, Outcome};
 use crate::site::Site;
 
-/// What all parts of the page are shown with.
+/// The context shared by the functions that render a notebook page.
 #[derive(Clone, Copy)]
 pub(super) struct Look<'a> {
     pub(super) site: &'a Site,
     pub(super) which: &'a Which,
     pub(super) view: &'a View,
-    /// The visitor may edit and run.
+    /// Whether the visitor is allowed to edit and run cells.
     pub(super) may: bool,
 }
 
 impl Look<'_> {
-    /// Where one of the notebook's forms is sent.
+    /// Returns the URL of one of the notebook's actions.
     pub(super) fn action(&self, action: &str) -> String {
         let path = address(&format!("/notebooks/{action}"), &self.which.path);
         self.site.path(&format!("{path}?epoch={}", self.view.snapshot.epoch))
     }
 
-    /// The same for scripts, for those who may.
+    /// Returns the URL of an action for use by scripts, or `None` for a read-only visitor.
     pub(super) fn sends(&self, action: &str) -> Option<String> {
         self.may.then(|| self.action(action))
     }
 
-    /// A form, for those who may.
-    pub(super) fn form(&self, action: &str, class: &str, inside: Markup) -> Markup {
+    /// Renders a form, or nothing for a read-only visitor.
+    pub(super) fn form(&self, action: &str, class: &str, content: Markup) -> Markup {
         html! {
-            @if self.may { form class=(class) method="post" action=(self.action(action)) { (self.site.form_token()) (inside) } }
+            @if self.may { form class=(class) method="post" action=(self.action(action)) { (self.site.form_token()) (content) } }
         }
     }
 }
 
-/// A cell; `label` names one that is not like the others.
+/// Renders a cell. `label` names a special cell, such as the setup cell.
 pub(super) fn cell(look: &Look<'_>, cell: &Cell, label: Option<&str>) -> Markup {
     let kind = match cell.kind() {
         Kind::Markdown => "text",
         Kind::Code(_) | Kind::Smart => "code",
     };
     let mark = look.view.state(cell.id()).map(|state| state.mark);
-    let (state, told) = mark.map_or(("new", ""), told);
-    let language = cell.language().map_or("Text", shown);
+    let (state, status_text) = mark.map_or(("new", ""), status_labels);
+    let language = cell.language().map_or("Text", language_name);
     html! {
         div.cell #{ "cell-" (cell.id()) } data-cell=(cell.id()) data-kind=(kind) data-state=(state) data-base=(sum(cell.source())) tabindex="-1" role="group"
-            aria-label={ (label.unwrap_or(language)) " cell" @if !told.is_empty() { ", " (told) } } {
-            @if cell.kind() == Kind::Markdown { (text(look, cell)) } @else { (code(look, cell, label, state, told)) }
+            aria-label={ (label.unwrap_or(language)) " cell" @if !status_text.is_empty() { ", " (status_text) } } {
+            @if cell.kind() == Kind::Markdown { (text(look, cell)) } @else { (code(look, cell, label, state, status_text)) }
         }
     }
 }
 
-/// How a mark is told: for styles, and for people.
-fn told(mark: Mark) -> (&'static str, &'static str) {
+/// Returns the `data-state` value and the display text for a status.
+fn status_labels(mark: Mark) -> (&'static str, &'static str) {
     match mark {
         Mark::Queued => ("queued", "Queued"),
-        Mark::Evaluating => ("evaluating", "Evaluating"),
-        Mark::Fresh => ("fresh", "Evaluated"),
+        Mark::Evaluating => ("evaluating", "Running"),
+        Mark::Fresh => ("fresh", "Finished"),
         Mark::Failed => ("failed", "Failed"),
-        Mark::Stale => ("stale", "Stale"),
+        Mark::Stale => ("stale", "Outdated"),
         Mark::Aborted => ("aborted", "Aborted"),
-        Mark::NotRun => ("not-run", "Not run here"),
+        Mark::NotRun => ("not-run", "Not supported"),
         Mark::New => ("new", ""),
     }
 }
 
-fn shown(language: Language) -> &'static str {
+fn language_name(language: Language) -> &'static str {
     match language {
         Language::Elixir => "Elixir",
         Language::Erlang => "Erlang",
@@ -84,7 +84,7 @@ fn text(look: &Look<'_>, cell: &Cell) -> Markup {
     let id = cell.id();
     html! {
         div.prose #{ "text-" (id) } {
-            @if cell.source().is_empty() { p.quiet { "Empty text" } } @else { (markdown::html(cell.source())) }
+            @if cell.source().is_empty() { p.quiet { "Empty text cell" } } @else { (markdown::html(cell.source())) }
         }
         @if look.may {
             details.writing #{ "writing-" (id) } {
@@ -93,7 +93,7 @@ fn text(look: &Look<'_>, cell: &Cell) -> Markup {
                     input type="hidden" name="cell" value=(id);
                     div.editor data-language="markdown" {
                         pre.under aria-hidden="true" #{ "under-" (id) } { (cell.source()) "\n" }
-                        (area(cell, "Text, as Markdown"))
+                        (text_area(cell, "Markdown text"))
                     }
                     div.below {
                         button name="do" value="source" type="submit" { "Done" }
@@ -105,38 +105,38 @@ fn text(look: &Look<'_>, cell: &Cell) -> Markup {
     }
 }
 
-fn area(cell: &Cell, label: &str) -> Markup {
+fn text_area(cell: &Cell, label: &str) -> Markup {
     html! {
         input type="hidden" name="base" value=(sum(cell.source()));
         textarea #{ "source-" (cell.id()) } name="source" aria-label=(label) spellcheck=(if cell.kind() == Kind::Markdown { "true" } else { "false" })
             autocomplete="off" autocapitalize="off" wrap=(if cell.kind() == Kind::Markdown { "soft" } else { "off" }) rows="1" {
-            // The first newline of a textarea is not part of its text.
+            // Browsers drop the first newline in a textarea.
             "\n" (cell.source())
         }
     }
 }
 
-/// What else can be done with a cell.
+/// Renders the buttons that move, configure and delete a cell.
 fn tools(cell: &Cell) -> Markup {
     html! {
         button.tool name="do" value="up" type="submit" title="Move up (K)" { span.hidden { "Move up" } "↑" }
         button.tool name="do" value="down" type="submit" title="Move down (J)" { span.hidden { "Move down" } "↓" }
         @if let Kind::Code(_) = cell.kind() {
             button.tool name="do" value="reevaluate" type="submit" aria-pressed=(cell.reevaluates())
-                title="Evaluate again whenever a cell above has been" { span.hidden { "Evaluate automatically" } "⟳" }
+                title="Rerun whenever a cell above has run" { span.hidden { "Rerun automatically" } "⟳" }
             button.tool name="do" value="continue" type="submit" aria-pressed=(cell.continues_on_error())
-                title="Evaluate the cells below even if this one fails" { span.hidden { "Continue on error" } "⇣" }
+                title="Run the cells below even if this one fails" { span.hidden { "Continue on error" } "⇣" }
         }
         button.tool name="do" value="delete" type="submit" title="Delete (dd)" { span.hidden { "Delete" } "✕" }
     }
 }
 
-fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, told: &str) -> Markup {
+fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, status_text: &str) -> Markup {
     let id = cell.id();
     let language = cell.language().unwrap_or(Language::Elixir);
-    let now = look.view.state(id);
-    let output = now.and_then(|state| state.output.as_deref());
-    let wrong = output.and_then(|output| match &output.result {
+    let cell_state = look.view.state(id);
+    let output = cell_state.and_then(|state| state.output.as_deref());
+    let error_line = output.and_then(|output| match &output.result {
         Some(Outcome::Failed(failure)) if state == "failed" => failure.line,
         _ => None,
     });
@@ -150,40 +150,40 @@ fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, told: &s
                     button.run name="do" value="cancel" type="submit" title="Cancel (ex)" { "■ Cancel" }
                 } @else if language != Language::Pyproject && language != Language::Python {
                     button.run name="do" value="run" type="submit" form={ "code-" (id) } formaction=(look.action("run"))
-                        title="Evaluate (Ctrl+Enter)" {
-                        "▶ " @if state == "new" { "Evaluate" } @else { "Reevaluate" }
+                        title="Run (Ctrl+Enter)" {
+                        "▶ " @if state == "new" { "Run" } @else { "Rerun" }
                     }
                 }
             }))
             span.language {
                 @if let Some(label) = label { (label) " · " }
                 @if cell.kind() == Kind::Smart { "Smart · " }
-                (shown(language))
+                (language_name(language))
             }
         }
         form.code #{ "code-" (id) } method="post" action=(look.action("edit")) {
             (look.site.form_token())
             input type="hidden" name="cell" value=(id);
             div.editor data-language=(language.info()) {
-                pre.under aria-hidden="true" #{ "under-" (id) } { (output::coloured(cell.source(), language, wrong)) "\n" }
-                @if look.may { (area(cell, &format!("{} code", shown(language)))) }
+                pre.under aria-hidden="true" #{ "under-" (id) } { (output::coloured(cell.source(), language, error_line)) "\n" }
+                @if look.may { (text_area(cell, &format!("{} code", language_name(language)))) }
             }
             div.below {
                 span.state data-state=(state) #{ "state-" (id) } {
-                    @if !told.is_empty() { (told) }
+                    @if !status_text.is_empty() { (status_text) }
                     @if let Some(took) = took { " · " (output::duration(took)) }
-                    @if now.is_some_and(|state| !state.asks.is_empty()) { " · waits for an answer" }
+                    @if cell_state.is_some_and(|state| !state.asks.is_empty()) { " · waiting for input" }
                 }
                 @if look.may {
-                    noscript { button name="do" value="source" type="submit" { "Keep" } }
+                    noscript { button name="do" value="source" type="submit" { "Apply" } }
                     @if label.is_none() { (tools(cell)) }
                 }
             }
         }
         @if cell.kind() == Kind::Smart {
-            p.hint { "A form of Livebook's has made this code. To edit it here makes a code cell of it." }
+            p.hint { "Generated by a Livebook smart cell. Editing it here turns it into an ordinary code cell." }
         }
-        @if state == "not-run" { p.hint { "Python is shown, and not run: the nodes of a cluster have none." } }
-        (output::output(look, id, now))
+        @if state == "not-run" { p.hint { "Python cells cannot run on cluster nodes." } }
+        (output::output(look, id, cell_state))
     }
 }

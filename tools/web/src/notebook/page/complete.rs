@@ -1,4 +1,4 @@
-//! What could stand where the cursor is.
+//! Code completion in cells.
 
 use beamline_livemd::Id;
 use serde::Deserialize;
@@ -8,10 +8,9 @@ use super::Which;
 use crate::notebook::run::cell_id;
 use crate::site::{Action, Done, Eval, Permit, Problem, Site};
 
-/// So many words are offered.
-const OFFERED: usize = 100;
+const MAX_COMPLETIONS: usize = 100;
 
-/// Offers words.
+/// The action that returns completions for the cursor position.
 pub(super) struct Complete;
 
 #[derive(Debug, Deserialize)]
@@ -31,13 +30,13 @@ impl Action for Complete {
 
     async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
         let session = which.session(site).await?;
-        let cell = form.cell.ok_or_else(|| Problem::bad_address("no cell is named"))?;
+        let cell = form.cell.ok_or_else(|| Problem::bad_address("the `cell` field is missing"))?;
         let found = session.engine().complete(cell_id(cell), &form.before).await;
         let words: Vec<Value> = found
             .into_iter()
-            .take(OFFERED)
+            .take(MAX_COMPLETIONS)
             .filter_map(|word| {
-                // The page counts as JavaScript does: in units of UTF-16.
+                // JavaScript indexes strings in UTF-16 code units.
                 let start = form.before.get(..word.start)?.encode_utf16().count();
                 Some(json!({ "start": start, "text": word.text, "shown": word.shown }))
             })

@@ -1,4 +1,4 @@
-//! Edits: of a cell's text, and of the order of things.
+//! Edits to a notebook's cells, sections and settings.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,14 +12,14 @@ use super::written::Written;
 use crate::notebook::session::EditError;
 use crate::site::{Action, Done, Eval, Permit, Problem, Site};
 
-/// Changes the notebook.
+/// The action that edits a notebook.
 pub(super) struct Edit;
 
-/// What a form of the page says; which fields there are hangs on what is to be done.
+/// An edit request. The required fields depend on the command.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Form {
     #[serde(rename = "do")]
-    what: String,
+    command: String,
     #[serde(default, deserialize_with = "number")]
     cell: Option<Id>,
     #[serde(default, deserialize_with = "number")]
@@ -30,7 +30,7 @@ pub(super) struct Form {
     written: Written,
 }
 
-/// A number, which forms send as text; an empty one is none.
+/// Deserialises a number from a JSON number or a form string. An empty string is `None`.
 pub(super) fn number<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: serde::Deserializer<'de>,
@@ -59,85 +59,85 @@ impl Action for Edit {
 
     async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
         let session = which.session(site).await?;
-        // Whatever a cell's form is sent for, its text comes along.
+        // A cell's form always includes its source, whichever button submitted it.
         let base = form.written.put(&session, form.cell)?;
-        let shown = match form.what.as_str() {
-            "source" => Shown::Cell(form.cell.ok_or(EditError::Gone)?),
-            _ => session.edit(|notebook| change(notebook, &form).ok_or(EditError::Gone))?,
+        let focus = match form.command.as_str() {
+            "source" => Focus::Cell(form.cell.ok_or(EditError::Gone)?),
+            _ => session.edit(|notebook| apply_edit(notebook, &form).ok_or(EditError::Gone))?,
         };
         let number = session.number();
-        Ok(match shown {
-            Shown::Cell(id) => Done::Told {
-                see: format!("{}#cell-{id}", which.page()),
-                told: json!({ "cell": u32::from(id), "number": number, "base": base }),
+        Ok(match focus {
+            Focus::Cell(id) => Done::Told {
+                path: format!("{}#cell-{id}", which.page()),
+                json: json!({ "cell": u32::from(id), "number": number, "base": base }),
             },
-            Shown::Section(id) => Done::Told {
-                see: format!("{}#section-{id}", which.page()),
-                told: json!({ "section": u32::from(id), "number": number }),
+            Focus::Section(id) => Done::Told {
+                path: format!("{}#section-{id}", which.page()),
+                json: json!({ "section": u32::from(id), "number": number }),
             },
-            Shown::Page => Done::Told { see: which.page(), told: json!({ "number": number }) },
+            Focus::Page => Done::Told { path: which.page(), json: json!({ "number": number }) },
         })
     }
 }
 
-/// What is to be looked at after an edit.
-enum Shown {
+/// The part of the page to show after an edit.
+enum Focus {
     Page,
     Cell(Id),
     Section(Id),
 }
 
-/// None, and nothing changed, if what is to be changed is not there.
-fn change(notebook: &mut Notebook, form: &Form) -> Option<Shown> {
+/// Applies an edit. Returns `None` and changes nothing if the target does not exist.
+fn apply_edit(notebook: &mut Notebook, form: &Form) -> Option<Focus> {
     let text = form.text.as_deref().unwrap_or_default();
     let index = form.index.as_deref().and_then(|index| index.parse().ok()).unwrap_or(usize::MAX);
     let cell = || form.cell.ok_or(()).ok();
-    match form.what.as_str() {
+    match form.command.as_str() {
         "insert-code" => {
             let kind = Kind::Code(notebook.default_language());
-            Some(Shown::Cell(notebook.insert_cell(form.section?, index, kind)?))
+            Some(Focus::Cell(notebook.insert_cell(form.section?, index, kind)?))
         }
-        "insert-text" => Some(Shown::Cell(notebook.insert_cell(form.section?, index, Kind::Markdown)?)),
+        "insert-text" => Some(Focus::Cell(notebook.insert_cell(form.section?, index, Kind::Markdown)?)),
         "insert-section" => {
             let name = if text.trim().is_empty() { "Section" } else { text };
-            Some(Shown::Section(notebook.insert_section(index, name)?))
+            Some(Focus::Section(notebook.insert_section(index, name)?))
         }
-        "delete" => notebook.remove_cell(cell()?).map(|_| Shown::Page),
+        "delete" => notebook.remove_cell(cell()?).map(|_| Focus::Page),
         "up" | "down" => {
-            let direction = if form.what == "up" { Direction::Up } else { Direction::Down };
+            let direction = if form.command == "up" { Direction::Up } else { Direction::Down };
             notebook.move_cell(cell()?, direction);
-            cell().map(Shown::Cell)
+            cell().map(Focus::Cell)
         }
         "reevaluate" => {
             let it = notebook.cell_mut(cell()?)?;
             it.set_reevaluates(!it.reevaluates());
-            cell().map(Shown::Cell)
+            cell().map(Focus::Cell)
         }
         "continue" => {
             let it = notebook.cell_mut(cell()?)?;
             it.set_continues_on_error(!it.continues_on_error());
-            cell().map(Shown::Cell)
+            cell().map(Focus::Cell)
         }
         "rename" => {
             notebook.rename(text);
-            Some(Shown::Page)
+            Some(Focus::Page)
         }
-        "rename-section" => notebook.rename_section(form.section?, text).then_some(Shown::Section(form.section?)),
-        "delete-section" => notebook.remove_section(form.section?).map(|_| Shown::Page),
+        "rename-section" => notebook.rename_section(form.section?, text).then_some(Focus::Section(form.section?)),
+        "delete-section" => notebook.remove_section(form.section?).map(|_| Focus::Page),
         "branch" => {
             notebook.set_parent(form.section?, text.parse().ok());
-            form.section.map(Shown::Section)
+            form.section.map(Focus::Section)
         }
         "persist" => {
             notebook.set_persists_outputs(!notebook.persists_outputs());
-            Some(Shown::Page)
+            Some(Focus::Page)
         }
         "setup" => {
-            // Somebody else may have been faster, and have written there.
+            // Another user might already have added and edited the setup cell.
             if notebook.setup().is_empty() {
                 notebook.set_setup("# Runs before all other cells\n");
             }
-            notebook.setup().first().map(|cell| Shown::Cell(cell.id()))
+            notebook.setup().first().map(|cell| Focus::Cell(cell.id()))
         }
         _ => None,
     }

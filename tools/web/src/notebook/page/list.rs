@@ -1,4 +1,4 @@
-//! The list of a folder's notebooks, and making a new one.
+//! The notebook list page, and the action that creates a notebook.
 
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -7,7 +7,7 @@ use super::{address, problem};
 use crate::notebook::session::{Library, Listing};
 use crate::site::{Action, Asset, Done, Eval, Page, Permit, Problem, Site};
 
-/// Its path within the site.
+/// The URL path of the list page.
 pub(crate) const PATH: &str = "/notebooks";
 
 #[derive(Debug, Clone, Deserialize)]
@@ -16,11 +16,11 @@ pub(super) struct Ask {
     folder: String,
 }
 
-/// The list.
+/// The page that lists a folder's notebooks.
 pub(super) struct List;
 
 fn library(site: &Site) -> Result<Library, Problem> {
-    site.notebooks().cloned().ok_or_else(|| Problem::not_found("This site has no notebooks."))
+    site.notebooks().cloned().ok_or_else(|| Problem::not_found("Notebooks are not enabled on this site."))
 }
 
 impl Page for List {
@@ -53,14 +53,14 @@ impl Page for List {
                     form.filters method="post" action=(site.path("/notebooks/new")) {
                         (site.form_token())
                         input type="hidden" name="folder" value=(listing.folder);
-                        label { span.hidden { "Name of a new notebook" }
-                            input name="name" required maxlength="200" placeholder="Name of a new notebook" autocomplete="off"; }
+                        label { span.hidden { "Notebook name" }
+                            input name="name" required maxlength="200" placeholder="Notebook name" autocomplete="off"; }
                         button.primary type="submit" { "New notebook" }
                     }
                 }
                 ul.files {
                     @if !listing.folder.is_empty() {
-                        li #up { a href=(folder_link(site, &up(&listing.folder))) { span.icon aria-hidden="true" { "↰" } "Up" } }
+                        li #up { a href=(folder_link(site, &up(&listing.folder))) { span.icon aria-hidden="true" { "↰" } "Parent folder" } }
                     }
                     @for entry in &listing.entries {
                         li {
@@ -76,7 +76,7 @@ impl Page for List {
                         }
                     }
                     @if listing.entries.is_empty() { li.quiet { "No notebooks here yet." } }
-                    @if listing.left_out > 0 { li.quiet { "and " (listing.left_out) " more, which are not shown" } }
+                    @if listing.left_out > 0 { li.quiet { "and " (listing.left_out) " more (not shown)" } }
                 }
             }
         }
@@ -87,17 +87,17 @@ fn folder_link(site: &Site, path: &str) -> String {
     site.path(&folder(path))
 }
 
-/// Where a folder is shown.
+/// Returns the URL path of a folder's listing.
 pub(super) fn folder(path: &str) -> String {
     let query = serde_urlencoded::to_string([("folder", path)]).unwrap_or_default();
     if path.is_empty() { PATH.to_owned() } else { format!("{PATH}?{query}") }
 }
 
-/// Makes a notebook.
+/// The action that creates a notebook.
 pub(super) struct Create;
 
 #[derive(Debug, Deserialize)]
-pub(super) struct New {
+pub(super) struct CreateForm {
     #[serde(default)]
     folder: String,
     name: String,
@@ -106,14 +106,14 @@ pub(super) struct New {
 impl Action for Create {
     type Power = Eval;
     type Ask = crate::site::Nothing;
-    type Form = New;
+    type Form = CreateForm;
 
     const PATH: &'static str = "/notebooks/new";
 
-    async fn act(site: &Site, _: Permit<Eval>, _: Self::Ask, form: New) -> Result<Done, Problem> {
+    async fn act(site: &Site, _: Permit<Eval>, _: Self::Ask, form: CreateForm) -> Result<Done, Problem> {
         let library = library(site)?;
-        let made = tokio::task::spawn_blocking(move || library.create(&form.folder, &form.name)).await;
-        let path = made.map_err(|_| Problem::not_found("The notebook could not be made."))?.map_err(problem)?;
+        let created = tokio::task::spawn_blocking(move || library.create(&form.folder, &form.name)).await;
+        let path = created.map_err(|_| Problem::not_found("The notebook could not be created."))?.map_err(problem)?;
         Ok(Done::See(address("/notebook", &path)))
     }
 }

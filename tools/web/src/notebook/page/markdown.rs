@@ -1,26 +1,26 @@
-//! The text of a cell as HTML. HTML in it is shown as text; links lead to where a link may lead; pictures are links, since the
-//! page loads nothing from elsewhere.
+//! Renders Markdown cells safely. Raw HTML is escaped and unsafe links are removed. Images become links, because the
+//! page never loads external resources.
 
 use maud::{Markup, PreEscaped};
 use pulldown_cmark::{CowStr, Event, LinkType, Options, Parser, Tag, TagEnd};
 
-/// Makes HTML of Markdown.
+/// Renders Markdown as HTML.
 pub(super) fn html(source: &str) -> Markup {
     let options = Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH | Options::ENABLE_TASKLISTS;
-    // Whether each link that is open is shown as one.
+    // For each open link tag, whether it was emitted.
     let mut links: Vec<bool> = Vec::new();
     let events = Parser::new_ext(source, options).filter_map(|event| match event {
         Event::Html(text) | Event::InlineHtml(text) => {
-            // Comments are notes to whoever reads the file.
+            // Comments are only meant for readers of the source file.
             if text.trim_start().starts_with("<!--") { None } else { Some(Event::Text(text)) }
         }
         Event::Start(Tag::Link { dest_url, title, id, .. } | Tag::Image { dest_url, title, id, .. }) => {
-            let is_allowed = may_lead(&dest_url);
+            let is_allowed = is_safe_link(&dest_url);
             links.push(is_allowed);
             is_allowed.then_some(Event::Start(Tag::Link { link_type: LinkType::Inline, dest_url, title, id }))
         }
         Event::End(TagEnd::Link | TagEnd::Image) => links.pop().unwrap_or(false).then_some(Event::End(TagEnd::Link)),
-        // Alignment is written as a style, which the page does not allow.
+        // Alignment is rendered as an inline style, which the content security policy forbids.
         Event::Start(Tag::Table(columns)) => {
             Some(Event::Start(Tag::Table(vec![pulldown_cmark::Alignment::None; columns.len()])))
         }
@@ -34,13 +34,13 @@ pub(super) fn html(source: &str) -> Markup {
     PreEscaped(out)
 }
 
-/// Only to pages of the web, to mail, and to places of this site: never `javascript:` or what else a browser would run.
-fn may_lead(target: &CowStr<'_>) -> bool {
+/// Returns whether a link is a web, mail or relative URL. Rejects schemes such as `javascript:` that could run code.
+fn is_safe_link(target: &CowStr<'_>) -> bool {
     let target = target.trim();
     let scheme = target.split(['/', '?', '#']).next().unwrap_or_default();
     match scheme.split_once(':') {
         Some((scheme, _)) => ["http", "https", "mailto"].iter().any(|known| scheme.eq_ignore_ascii_case(known)),
-        // A relative one; `//host` leads to a page of the web as well.
+        // A relative URL. This includes `//host`, which is an ordinary web link.
         None => !target.contains(char::is_control),
     }
 }
@@ -50,14 +50,14 @@ mod tests {
     use super::html;
 
     #[test]
-    fn markup_is_made_of_markdown() {
+    fn renders_markdown() {
         assert_eq!(html("a *b* `c`").0, "<p>a <em>b</em> <code>c</code></p>\n");
         assert!(html("| a |\n| :-: |\n| 1 |").0.contains("<td>1</td>"));
         assert!(html("- [x] done").0.contains("checkbox"));
     }
 
     #[test]
-    fn html_is_text_and_comments_are_nothing() {
+    fn escapes_html_and_drops_comments() {
         assert_eq!(html("a <b>c</b>").0, "<p>a &lt;b&gt;c&lt;/b&gt;</p>\n");
         let block = html("<script>alert(1)</script>\n\n<img src=x onerror=alert(1)>\n").0;
         assert!(!block.contains("<script") && !block.contains("<img"), "{block}");
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn links_lead_where_links_may() {
+    fn allows_only_safe_link_schemes() {
         for good in
             ["https://a.b/c:d", "http://a", "mailto:a@b.c", "other.livemd", "#part", "/n/app", "MAILTO:a@b.c", "a/b:c"]
         {

@@ -1,8 +1,8 @@
-//! The notebooks' pages: the folder's list, and an open notebook, whose viewers all see the same.
+//! The notebook pages: the folder listing and the shared editor.
 //!
-//! Without scripts everything is a form that leads back to the page. With them (`notebook.js`) the same forms are sent without
-//! leaving it, text is sent as it is typed, and keys do what they do in Livebook. Pages show and ask; what a notebook is and how
-//! it is saved is the business of `session`, what its cells give that of `run`.
+//! Without JavaScript, every action is a form that redirects back to the page. `notebook.js` submits the same forms in
+//! the background, sends edits as the user types and adds Livebook's shortcuts. These modules only render state and
+//! forward requests: `session` owns the document and its file, and `run` evaluates the cells.
 
 mod ansi;
 mod cell;
@@ -24,6 +24,7 @@ mod tests;
 use std::sync::Arc;
 
 use axum::Router;
+use beamline_node::ErrorChain;
 use serde::Deserialize;
 
 use super::session::{EditError, FileError, Session};
@@ -48,23 +49,24 @@ pub(super) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
     action::<complete::Complete>(site, router)
 }
 
-/// Which notebook an address is about.
+/// The URL parameters that identify a notebook.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Which {
     path: String,
-    /// Of which session the page was ([`Session::epoch`]) that asks to change something. Programs may leave it out.
+    /// The [`Session::epoch`] of the page that sent the request. API clients can omit it.
     epoch: Option<u32>,
 }
 
 impl Which {
-    /// The notebook, which is opened if it is not.
+    /// Returns the notebook's session, opening the file if necessary.
     async fn session(&self, site: &Site) -> Result<Arc<Session>, Problem> {
-        let library = site.notebooks().ok_or_else(|| Problem::not_found("This site has no notebooks."))?.clone();
+        let library =
+            site.notebooks().ok_or_else(|| Problem::not_found("Notebooks are not enabled on this site."))?.clone();
         let session = match library.opened(&self.path) {
             Some(session) => session,
             None => {
                 let (node, path) = (site.node().clone(), self.path.clone());
-                // The session's own task is started on this runtime.
+                // `spawn_blocking` keeps the runtime context, which the session needs to spawn its task.
                 let opened = tokio::task::spawn_blocking(move || library.open(&node, &path)).await;
                 opened.map_err(|_| Problem::not_found("The notebook could not be read."))?.map_err(problem)?
             }
@@ -75,20 +77,20 @@ impl Which {
         Ok(session)
     }
 
-    /// The address of the notebook's page.
+    /// Returns the URL path of the notebook's page.
     fn page(&self) -> String {
         address("/notebook", &self.path)
     }
 }
 
-/// The address of something of a notebook: `/notebook/sub/a.livemd`.
+/// Appends a percent-encoded notebook path to `base`, as in `/notebook/sub/a.livemd`.
 pub(crate) fn address(base: &str, path: &str) -> String {
     let parts: Vec<String> = path.split('/').map(segment).collect();
     format!("{base}/{}", parts.join("/"))
 }
 
-/// Where a notebook or a folder of them is shown.
-pub(super) fn start(path: &str) -> String {
+/// Returns the URL path of a notebook or folder.
+pub(super) fn url_path(path: &str) -> String {
     if path.ends_with(".livemd") { address("/notebook", path) } else { list::folder(path) }
 }
 
@@ -96,21 +98,21 @@ impl From<EditError> for Problem {
     fn from(error: EditError) -> Problem {
         let advice = match error {
             EditError::Gone => return Problem::not_found(error.to_string()),
-            EditError::Written => "go back, copy your text, and load the page again",
-            EditError::Over => "load the page again",
+            EditError::Written => "go back, copy your text and reload the page",
+            EditError::Over => "reload the page",
         };
         Problem::Refused { what: error.to_string(), advice: advice.to_owned() }
     }
 }
 
 fn problem(error: FileError) -> Problem {
-    let what = error.to_string();
+    let what = ErrorChain(&error).to_string();
     let advice = match error {
         FileError::Missing { .. } => return Problem::not_found(format!("{what}.")),
         FileError::Name { .. } | FileError::Taken { .. } => "choose another name",
-        FileError::Long { .. } | FileError::NotText { .. } => "look at it with another program",
-        FileError::Many { .. } => "close one of those that are open",
-        _ => "see that the folder and the file may be read and written",
+        FileError::Long { .. } | FileError::NotText { .. } => "open the file in another program",
+        FileError::Many { .. } => "close another notebook first",
+        _ => "check the permissions of the file and its folder",
     };
     Problem::Refused { what, advice: advice.to_owned() }
 }

@@ -1,4 +1,4 @@
-//! What a cell gave: what it printed, its value as text or table, its error.
+//! Renders a cell's output: printed text, the result as text or a table, errors and input prompts.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 use super::cell::Look;
 use super::{Which, address, ansi};
 use crate::notebook::run::{CellState, Evaluation, Failure, Outcome, Output, Question, Table, cell_id};
-use crate::site::{Asset, Page, Problem, Site};
+use crate::site::{Asset, Page, Problem, Site, plural};
 
-/// So many lines of what is printed stand in the page itself; the others are fetched when they are asked for, since the whole page
-/// is sent whenever something on it changes.
-const LINES: usize = 200;
-/// So many rows of a table.
-const ROWS: usize = 100;
-/// And so many bytes of either.
-const BYTES: usize = 64 << 10;
+/// The maximum number of printed lines in the page. The rest is loaded on demand, because the whole page is resent on
+/// every change.
+const INLINE_LINES: usize = 200;
+/// The maximum number of table rows in the page.
+const INLINE_ROWS: usize = 100;
+/// The maximum size of a cell's printed text or table in the page.
+const INLINE_BYTES: usize = 64 << 10;
 
-/// What a cell gave, and what it asks.
+/// Renders a cell's output and pending input prompts.
 pub(super) fn output(look: &Look<'_>, id: Id, state: Option<&CellState>) -> Markup {
     let output = state.and_then(|state| state.output.as_deref());
     html! {
@@ -35,28 +35,28 @@ pub(super) fn output(look: &Look<'_>, id: Id, state: Option<&CellState>) -> Mark
                     _ => {}
                 }
             }
-            @for question in state.map(|state| state.asks.as_slice()).unwrap_or_default() { (asks(look, id, question)) }
+            @for request in state.map(|state| state.asks.as_slice()).unwrap_or_default() { (input_prompt(look, id, request)) }
         }
     }
 }
 
-/// A line that the cell wants to read: those who may run it may answer.
-fn asks(look: &Look<'_>, id: Id, question: &Question) -> Markup {
-    let field = format!("answer-{id}-{}", question.number);
+/// Renders an input prompt, with a form if the visitor is allowed to run cells.
+fn input_prompt(look: &Look<'_>, id: Id, request: &Question) -> Markup {
+    let field = format!("answer-{id}-{}", request.number);
     let prompt = html! {
-        @if question.prompt.trim().is_empty() { "The cell reads a line" } @else { (ansi::html(&question.prompt)) }
+        @if request.prompt.trim().is_empty() { "Input" } @else { (ansi::html(&request.prompt)) }
     };
     html! {
         @if look.may {
-            // What is being written is kept while the page is shown anew.
+            // `data-keep` preserves partly typed input across page updates.
             form.asks #{ "asks-" (field) } data-keep method="post" action=(look.action("run")) {
                 (look.site.form_token())
                 input type="hidden" name="cell" value=(id);
-                input type="hidden" name="question" value=(question.number);
+                input type="hidden" name="question" value=(request.number);
                 label for=(field) { (prompt) }
                 input #(field) name="text" autocomplete="off" autocapitalize="off" spellcheck="false";
-                button.primary name="do" value="answer" type="submit" { "Answer" }
-                button name="do" value="end" type="submit" title="Nothing more can be read (:eof)" { "End of input" }
+                button.primary name="do" value="answer" type="submit" { "Send" }
+                button name="do" value="end" type="submit" title="Send :eof to the cell" { "End of input" }
             }
         } @else {
             p.asks #{ "asks-" (field) } { (prompt) }
@@ -68,48 +68,48 @@ fn printed(look: &Look<'_>, id: Id, output: &Output) -> Markup {
     let printed = &output.printed;
     let all = printed.kept();
     let is_done = output.result.is_some();
-    // While it runs its end is of interest, and afterwards its beginning.
+    // Follow the end of the output while the cell runs, and show the beginning afterwards.
     let part = if is_done { head(all) } else { tail(all) };
     let lines = |text: &str| text.lines().count();
     let hidden = lines(all).saturating_sub(lines(part));
     html! {
-        @if !is_done && hidden > 0 { p.more { "… " (hidden) " lines before these" } }
+        @if !is_done && hidden > 0 { p.more { "… " (plural(hidden, "earlier line", "earlier lines")) } }
         @if is_done && part.len() < all.len() {
-            // A script puts the rest into it, where it stays until the cell is evaluated again.
+            // The script loads the full output into this element, and `data-keep` preserves it until the next run.
             div #{ "printed-" (id) "-" (output.evaluation.0) } data-keep {
                 pre.printed #{ "lines-" (id) } { (ansi::html(part)) }
-                (rest(look, id, "lines", hidden))
+                (show_all_link(look, id, "line", "lines", hidden))
             }
         } @else {
             pre.printed #{ "printed-" (id) } { (ansi::html(part)) }
         }
-        @if printed.left_out() > 0 { p.more { (printed.left_out()) " more lines were printed and are not kept." } }
+        @if printed.left_out() > 0 { p.more { (plural(printed.left_out(), "more line was", "more lines were")) " discarded." } }
     }
 }
 
-/// Leads to all that the cell has given; a script puts the rest into the place `lines-ID` or `rows-ID` instead.
-fn rest(look: &Look<'_>, id: Id, what: &str, hidden: usize) -> Markup {
-    let all = look.site.path(&format!("{}?cell={id}#{what}", address("/notebooks/output", &look.which.path)));
+/// Renders a link to the full output. With JavaScript, the link loads it into `lines-ID` or `rows-ID` instead.
+fn show_all_link(look: &Look<'_>, id: Id, unit: &str, units: &str, hidden: usize) -> Markup {
+    let all = look.site.path(&format!("{}?cell={id}#{units}", address("/notebooks/output", &look.which.path)));
     html! {
         p.more {
-            a href=(all) data-rest={ (what) "-" (id) } { "Show rest" }
-            @if hidden > 0 { " (" (hidden) " " (what) ")" }
+            a href=(all) data-rest={ (units) "-" (id) } { "Show all" }
+            @if hidden > 0 { " (" (plural(hidden, unit, units)) " hidden)" }
         }
     }
 }
 
 fn head(text: &str) -> &str {
-    let text = &text[..text.floor_char_boundary(BYTES)];
-    text.match_indices('\n').nth(LINES - 1).map_or(text, |(at, _)| &text[..=at])
+    let text = &text[..text.floor_char_boundary(INLINE_BYTES)];
+    text.match_indices('\n').nth(INLINE_LINES - 1).map_or(text, |(at, _)| &text[..=at])
 }
 
 fn tail(text: &str) -> &str {
-    let text = &text[text.ceil_char_boundary(text.len().saturating_sub(BYTES))..];
+    let text = &text[text.ceil_char_boundary(text.len().saturating_sub(INLINE_BYTES))..];
     let body = text.strip_suffix('\n').unwrap_or(text);
-    body.rmatch_indices('\n').nth(LINES - 1).map_or(text, |(at, _)| &text[at + 1..])
+    body.rmatch_indices('\n').nth(INLINE_LINES - 1).map_or(text, |(at, _)| &text[at + 1..])
 }
 
-/// A value, coloured as Elixir where it can be read as such.
+/// Renders a value with its own ANSI colours if it has any, and with Elixir highlighting otherwise.
 fn value(text: &str) -> Markup {
     if text.contains('\u{1b}') { ansi::html(text) } else { coloured(text, Language::Elixir, None) }
 }
@@ -124,25 +124,25 @@ fn failed(failure: &Failure) -> Markup {
 }
 
 fn table(look: &Look<'_>, id: Id, evaluation: Evaluation, table: &Table) -> Markup {
-    let shown = first(&table.rows);
+    let shown = inline_rows(&table.rows);
     html! {
-        // A script sorts it and adds the rest, so it stays as it is until the cell is evaluated again.
+        // The script sorts and extends this table, so `data-keep` preserves it until the next run.
         div #{ "table-" (id) "-" (evaluation.0) } data-keep {
             (grid(table, shown, &format!("rows-{id}")))
-            @if shown.len() < table.rows.len() { (rest(look, id, "rows", table.rows.len() - shown.len())) }
+            @if shown.len() < table.rows.len() { (show_all_link(look, id, "row", "rows", table.rows.len() - shown.len())) }
         }
         (count(table))
     }
 }
 
-/// The rows that stand in the page itself.
-fn first(rows: &[Vec<String>]) -> &[Vec<String>] {
+/// Returns the leading rows that fit in the page.
+fn inline_rows(rows: &[Vec<String>]) -> &[Vec<String>] {
     let mut bytes = 0;
     let fits = |row: &&Vec<String>| {
         bytes += row.iter().map(String::len).sum::<usize>();
-        bytes <= BYTES
+        bytes <= INLINE_BYTES
     };
-    let count = rows.iter().take(ROWS).take_while(fits).count();
+    let count = rows.iter().take(INLINE_ROWS).take_while(fits).count();
     &rows[..count.max(1).min(rows.len())]
 }
 
@@ -162,21 +162,21 @@ fn count(table: &Table) -> Markup {
     html! {
         p.more {
             (table.total_rows) @if table.total_rows == 1 { " row" } @else { " rows" }
-            @if kept < table.total_rows { ", of which the first " (kept) " are kept" }
+            @if kept < table.total_rows { " (truncated to " (kept) ")" }
         }
     }
 }
 
-/// Code with its colours; the line that went wrong is marked.
-pub(super) fn coloured(source: &str, language: Language, wrong: Option<usize>) -> Markup {
+/// Renders source code with syntax highlighting, and marks the line that caused an error.
+pub(super) fn coloured(source: &str, language: Language, error_at: Option<usize>) -> Markup {
     let parts = if language == Language::Elixir { highlight(source) } else { Vec::new() };
-    let wrong = wrong.and_then(|line| {
+    let error_at = error_at.and_then(|line| {
         let starts = std::iter::once(0).chain(source.match_indices('\n').map(|(at, _)| at + 1));
         starts.take(line).nth(line.checked_sub(1)?)
     });
     let mut pieces: Vec<(usize, usize, &str)> = Vec::new();
     let mut done = 0;
-    let mut push = |start: usize, end: usize, class: &'static str| match wrong {
+    let mut push = |start: usize, end: usize, class: &'static str| match error_at {
         Some(at) if start < at && at < end => pieces.extend([(start, at, class), (at, end, class)]),
         _ if start < end => pieces.push((start, end, class)),
         _ => {}
@@ -187,7 +187,7 @@ pub(super) fn coloured(source: &str, language: Language, wrong: Option<usize>) -
         done = span.end.max(done);
     }
     push(done, source.len(), "");
-    let is_marked = |start: usize| wrong == Some(start);
+    let is_marked = |start: usize| error_at == Some(start);
     html! {
         @for (start, end, class) in &pieces {
             @if is_marked(*start) { span.wrong {} }
@@ -213,7 +213,7 @@ fn class(kind: Highlight) -> &'static str {
     }
 }
 
-/// How long something took.
+/// Formats a cell's run time.
 pub(super) fn duration(took: Duration) -> String {
     match took.as_secs_f64() {
         seconds if seconds < 0.001 => "< 1 ms".to_owned(),
@@ -223,7 +223,7 @@ pub(super) fn duration(took: Duration) -> String {
     }
 }
 
-/// All that a cell has given and that is kept.
+/// The page that shows all the retained output of one cell.
 pub(super) struct Rest;
 
 #[derive(Debug, Clone, Deserialize)]
@@ -233,7 +233,7 @@ pub(super) struct Ask {
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct Kept {
+pub(super) struct View {
     cell: String,
     printed: String,
     left_out: u64,
@@ -242,36 +242,36 @@ pub(super) struct Kept {
 
 impl Page for Rest {
     type Ask = Ask;
-    type View = Kept;
+    type View = View;
 
     const PATH: &'static str = "/notebooks/output/{*path}";
     const ASSETS: &'static [&'static Asset] = super::show::ASSETS;
 
-    async fn load(site: &Site, ask: &Ask) -> Result<Kept, Problem> {
+    async fn load(site: &Site, ask: &Ask) -> Result<View, Problem> {
         let session = Which { path: ask.path.clone(), epoch: None }.session(site).await?;
-        let id: Id = ask.cell.parse().map_err(|_| Problem::bad_address("no such cell"))?;
+        let id: Id = ask.cell.parse().map_err(|_| Problem::bad_address("invalid cell ID"))?;
         let cells = session.engine().since(0).cells;
         let output = cells.into_iter().find(|cell| cell.id == cell_id(id)).and_then(|cell| cell.output);
-        let output = output.ok_or_else(|| Problem::not_found("The cell has given nothing."))?;
+        let output = output.ok_or_else(|| Problem::not_found("The cell has no output."))?;
         let printed = output.printed.kept().to_owned();
         let table = match &output.result {
             Some(Outcome::Value { table, .. }) => table.clone(),
             _ => None,
         };
-        Ok(Kept { cell: ask.cell.clone(), printed, left_out: output.printed.left_out(), table })
+        Ok(View { cell: ask.cell.clone(), printed, left_out: output.printed.left_out(), table })
     }
 
-    fn title(ask: &Ask, _: &Kept) -> String {
+    fn title(ask: &Ask, _: &View) -> String {
         format!("Output · {}", ask.path)
     }
 
-    fn body(site: &Site, ask: &Ask, kept: &Kept) -> Markup {
+    fn body(site: &Site, ask: &Ask, view: &View) -> Markup {
         html! {
             div.outputs {
-                p { a href={ (site.path(&address("/notebook", &ask.path))) "#cell-" (kept.cell) } { "Back to the notebook" } }
-                @if !kept.printed.is_empty() { pre.printed #lines { (ansi::html(&kept.printed)) } }
-                @if kept.left_out > 0 { p.more { (kept.left_out) " more lines were printed and are not kept." } }
-                @if let Some(table) = &kept.table { (grid(table, &table.rows, "rows")) (count(table)) }
+                p { a href={ (site.path(&address("/notebook", &ask.path))) "#cell-" (view.cell) } { "Back to the notebook" } }
+                @if !view.printed.is_empty() { pre.printed #lines { (ansi::html(&view.printed)) } }
+                @if view.left_out > 0 { p.more { (plural(view.left_out, "more line was", "more lines were")) " discarded." } }
+                @if let Some(table) = &view.table { (grid(table, &table.rows, "rows")) (count(table)) }
             }
         }
     }
@@ -282,11 +282,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_rows_and_few_bytes_stand_in_the_page() {
+    fn limits_inline_rows_and_bytes() {
         let rows = |count: usize, bytes: usize| vec![vec!["x".repeat(bytes)]; count];
-        let shown = |count: usize, bytes: usize| first(&rows(count, bytes)).len();
-        assert_eq!((shown(1000, 1), shown(1000, 1000), shown(9, 2 * BYTES), shown(0, 0)), (ROWS, BYTES / 1000, 1, 0));
-        let line = format!("a{}", "ž".repeat(BYTES));
-        assert!(head(&line).len() <= BYTES && tail(&line).len() <= BYTES);
+        let shown = |count: usize, bytes: usize| inline_rows(&rows(count, bytes)).len();
+        assert_eq!(
+            (shown(1000, 1), shown(1000, 1000), shown(9, 2 * INLINE_BYTES), shown(0, 0)),
+            (INLINE_ROWS, INLINE_BYTES / 1000, 1, 0)
+        );
+        let line = format!("a{}", "ž".repeat(INLINE_BYTES));
+        assert!(head(&line).len() <= INLINE_BYTES && tail(&line).len() <= INLINE_BYTES);
     }
 }

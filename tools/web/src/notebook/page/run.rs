@@ -1,4 +1,4 @@
-//! Running cells, ending them, and answering what they ask.
+//! Running cells, cancelling them and sending them input.
 
 use beamline_livemd::Id;
 use beamline_proto::NodeName;
@@ -10,18 +10,18 @@ use super::written::Written;
 use crate::notebook::run::{Ask, cell_id, section_id};
 use crate::site::{Action, Done, Eval, Permit, Problem, Site};
 
-/// Runs cells, ends them, or answers what they ask.
+/// The action that runs or cancels cells, or replies to an input prompt.
 pub(super) struct Run;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Form {
     #[serde(rename = "do")]
-    what: String,
+    command: String,
     #[serde(default, deserialize_with = "super::edit::number")]
     cell: Option<Id>,
     #[serde(default, deserialize_with = "super::edit::number")]
     section: Option<Id>,
-    /// Which question is answered, and with what.
+    /// The number of the input request that `text` replies to.
     #[serde(default, deserialize_with = "super::edit::number")]
     question: Option<u64>,
     #[serde(default)]
@@ -39,27 +39,31 @@ impl Action for Run {
 
     async fn act(site: &Site, permit: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
         let session = which.session(site).await?;
-        let gone = || Problem::not_found("The cell is no longer there: somebody else has deleted it.");
+        let not_found = || Problem::not_found("The cell no longer exists. Someone else deleted it.");
         form.written.put(&session, form.cell)?;
         let engine = session.engine();
-        let ask = match form.what.as_str() {
-            "run" => Some(Ask::Cell(cell_id(form.cell.ok_or_else(gone)?))),
-            "section" => Some(Ask::Section(section_id(form.section.ok_or_else(gone)?))),
+        let scope = match form.command.as_str() {
+            "run" => Some(Ask::Cell(cell_id(form.cell.ok_or_else(not_found)?))),
+            "section" => Some(Ask::Section(section_id(form.section.ok_or_else(not_found)?))),
             "stale" => Some(Ask::Stale),
             "all" => Some(Ask::All),
             "cancel" => {
-                engine.cancel(cell_id(form.cell.ok_or_else(gone)?));
+                engine.cancel(cell_id(form.cell.ok_or_else(not_found)?));
                 None
             }
             "answer" | "end" => {
-                let is_end = form.what == "end";
+                let is_eof = form.command == "end";
                 if form.text.contains(['\n', '\r']) {
-                    return Err(Problem::bad_address("an answer is one line"));
+                    return Err(Problem::bad_address("input must be a single line"));
                 }
-                let cell = cell_id(form.cell.ok_or_else(gone)?);
-                let late = || Problem::not_found("Nobody waits for that answer any more.");
-                if !engine.answer(cell, form.question.ok_or_else(late)?, Some(form.text.as_str()).filter(|_| !is_end)) {
-                    return Err(late());
+                let cell = cell_id(form.cell.ok_or_else(not_found)?);
+                let expired = || Problem::not_found("The cell is no longer waiting for this input.");
+                if !engine.answer(
+                    cell,
+                    form.question.ok_or_else(expired)?,
+                    Some(form.text.as_str()).filter(|_| !is_eof),
+                ) {
+                    return Err(expired());
                 }
                 let runtime = engine.since(u64::MAX).runtime;
                 permit.audit("answer", runtime.node().map_or("", NodeName::as_str), session.path());
@@ -69,17 +73,17 @@ impl Action for Run {
                 engine.cancel_all();
                 None
             }
-            other => return Err(Problem::bad_address(format!("{other:?} is nothing that can be done with cells"))),
+            other => return Err(Problem::bad_address(format!("unknown cell command {other:?}"))),
         };
-        if let Some(ask) = ask
-            && !engine.run(ask, &permit)
+        if let Some(scope) = scope
+            && !engine.run(scope, &permit)
         {
             return Err(Problem::Refused {
-                what: "The notebook is attached to no node, so its cells cannot run.".to_owned(),
-                advice: "attach it to a node, at the side of the page".to_owned(),
+                what: "Cannot run cells: the notebook is not attached to a node.".to_owned(),
+                advice: "attach to a node in the sidebar".to_owned(),
             });
         }
-        let at = form.cell.map_or_else(|| which.page(), |cell| format!("{}#cell-{cell}", which.page()));
-        Ok(Done::Told { see: at, told: json!({ "number": session.number() }) })
+        let path = form.cell.map_or_else(|| which.page(), |cell| format!("{}#cell-{cell}", which.page()));
+        Ok(Done::Told { path, json: json!({ "number": session.number() }) })
     }
 }

@@ -1,4 +1,4 @@
-//! The node at which the cells run.
+//! Selecting the node that runs a notebook's cells.
 
 use std::fmt;
 
@@ -8,24 +8,24 @@ use serde::Deserialize;
 use super::Which;
 use crate::site::{Action, Done, Eval, Permit, Problem, Site};
 
-/// Attaches the notebook to a node, or lets go of it.
+/// The action that attaches, reconnects or detaches a notebook.
 pub(super) struct Attach;
 
 #[derive(Deserialize)]
 pub(super) struct Form {
     #[serde(rename = "do")]
-    what: String,
+    command: String,
     #[serde(default)]
     node: String,
-    /// Used for this node alone; the node's own cookie without one.
+    /// The cookie for this node only. If empty, the local node's default cookie is used.
     #[serde(default)]
     cookie: String,
 }
 
-/// The cookie is not in it.
+/// Omits the cookie.
 impl fmt::Debug for Form {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Form").field("what", &self.what).field("node", &self.node).finish_non_exhaustive()
+        f.debug_struct("Form").field("command", &self.command).field("node", &self.node).finish_non_exhaustive()
     }
 }
 
@@ -39,25 +39,25 @@ impl Action for Attach {
     async fn act(site: &Site, permit: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
         let session = which.session(site).await?;
         let engine = session.engine();
-        match form.what.as_str() {
+        match form.command.as_str() {
             "attach" => {
-                let node = name(site, form.node.trim())?;
+                let node = parse_node_name(site, form.node.trim())?;
                 permit.audit("attach", node.as_str(), session.path());
                 engine.attach(&node, Some(form.cookie).filter(|it| !it.is_empty()).map(|it| Cookie::from(it.as_str())));
             }
             "reconnect" => engine.reconnect(),
             "detach" => engine.detach(),
-            other => return Err(Problem::bad_address(format!("{other:?} is nothing that can be done with a node"))),
+            other => return Err(Problem::bad_address(format!("unknown runtime command {other:?}"))),
         }
         Ok(Done::See(which.page()))
     }
 }
 
-/// A name without a host is one of our own host.
-fn name(site: &Site, text: &str) -> Result<NodeName, Problem> {
-    let whole = if text.contains('@') { text.to_owned() } else { format!("{text}@{}", site.node().name().host()) };
-    whole.parse().map_err(|error| Problem::Refused {
-        what: format!("{text:?} is no name of a node: {error}"),
-        advice: "write it as app@127.0.0.1".to_owned(),
+/// Parses a node name. A name without a host gets the local node's host.
+fn parse_node_name(site: &Site, text: &str) -> Result<NodeName, Problem> {
+    let full_name = if text.contains('@') { text.to_owned() } else { format!("{text}@{}", site.node().name().host()) };
+    full_name.parse().map_err(|error| Problem::Refused {
+        what: format!("cannot attach to {text:?}: {error}"),
+        advice: "use a name such as app@127.0.0.1".to_owned(),
     })
 }

@@ -1,4 +1,4 @@
-//! The file: saving it, and what to do when somebody else has changed it.
+//! Saving a notebook, and resolving conflicts with changes on disk.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -7,13 +7,13 @@ use serde_json::json;
 use super::{Which, address, problem};
 use crate::site::{Action, Asset, Done, Eval, Page, Permit, Problem, Site};
 
-/// Saves, reloads or closes.
+/// The action that saves, reloads or closes a notebook.
 pub(super) struct Save;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Form {
     #[serde(rename = "do")]
-    what: String,
+    command: String,
 }
 
 impl Action for Save {
@@ -25,7 +25,7 @@ impl Action for Save {
 
     async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
         let session = which.session(site).await?;
-        match form.what.as_str() {
+        match form.command.as_str() {
             "save" => session.save().await.map_err(problem)?,
             "reload" => session.reload().await.map_err(problem)?,
             "keep" => session.overwrite().await.map_err(problem)?,
@@ -34,34 +34,37 @@ impl Action for Save {
                 if site.notebooks().is_some_and(|library| library.close(&session)) {
                     return Ok(Done::See(super::LIST.to_owned()));
                 }
-                let (why, advice) = match session.snapshot().outside {
-                    Some(_) => ("somebody else has changed or deleted the file", "choose what to keep, on its page"),
-                    None => ("it was edited just now", "close it again"),
+                let (reason, advice) = match session.snapshot().outside {
+                    Some(_) => (
+                        "the file was changed or deleted on disk",
+                        "choose which version to keep on the notebook's page",
+                    ),
+                    None => ("it was edited while saving", "close it again"),
                 };
-                let what = format!("The notebook stays open, since it is not saved: {why}.");
+                let what = format!("Cannot close the notebook: {reason}.");
                 return Err(Problem::Refused { what, advice: advice.to_owned() });
             }
-            other => return Err(Problem::bad_address(format!("{other:?} is nothing that can be done with a file"))),
+            other => return Err(Problem::bad_address(format!("unknown file command {other:?}"))),
         }
         let snapshot = session.snapshot();
-        let told = json!({ "unsaved": snapshot.is_unsaved, "changed_outside": snapshot.outside.is_some() });
-        Ok(Done::Told { see: which.page(), told })
+        let json = json!({ "unsaved": snapshot.is_unsaved, "changed_outside": snapshot.outside.is_some() });
+        Ok(Done::Told { path: which.page(), json })
     }
 }
 
-/// What the file says, beside what would be written to it.
+/// The page that compares the file on disk with the open notebook.
 pub(super) struct Differences;
 
 #[derive(Debug, Serialize)]
-struct Line {
-    /// ` `, `-` for what only the file has, `+` for what only the page has.
+struct DiffLine {
+    /// `-` for a line only in the file, `+` for a line only in the open notebook, or a space for both.
     sign: char,
     text: String,
 }
 
 #[derive(Debug, Serialize)]
 pub(super) struct View {
-    lines: Vec<Line>,
+    lines: Vec<DiffLine>,
 }
 
 impl Page for Differences {
@@ -83,23 +86,23 @@ impl Page for Differences {
 
     fn body(site: &Site, ask: &Which, view: &View) -> Markup {
         html! {
-            h1 { "What differs" }
-            p.quiet { "Lines with − are in the file only, lines with + in the notebook as it is open here." }
+            h1 { "Differences" }
+            p.quiet { "Lines marked − are only in the file on disk. Lines marked + are only in the open notebook." }
             p { a href=(site.path(&address("/notebook", &ask.path))) { "Back to the notebook" } }
             pre.diff {
                 @for line in &view.lines {
                     span class=(match line.sign { '+' => "added", '-' => "gone", _ => "same" }) { (line.sign) " " (line.text) "\n" }
                 }
-                @if view.lines.iter().all(|line| line.sign == ' ') { "Nothing." }
+                @if view.lines.iter().all(|line| line.sign == ' ') { "No differences." }
             }
         }
     }
 }
 
-fn differences(file: &str, page: &str) -> Vec<Line> {
+fn differences(file: &str, page: &str) -> Vec<DiffLine> {
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(2);
     let diff = similar::TextDiff::configure().deadline(deadline).diff_lines(file, page);
-    let line = |change: similar::Change<&str>| Line {
+    let line = |change: similar::Change<&str>| DiffLine {
         sign: change.tag().to_string().chars().next().unwrap_or(' '),
         text: change.value().trim_end_matches(['\n', '\r']).to_owned(),
     };

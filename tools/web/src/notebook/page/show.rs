@@ -1,4 +1,4 @@
-//! The page of one notebook.
+//! The notebook editor page.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -15,13 +15,13 @@ use crate::notebook::run::{CellId, CellState, Mark, Update, cell_id};
 use crate::notebook::session::Snapshot;
 use crate::site::{Asset, Eval, Page, Problem, Refresh, Site};
 
-/// The styles and scripts of notebooks.
+/// The stylesheet and script for notebook pages.
 pub(super) static ASSETS: &[&Asset] = &[&crate::site::NOTEBOOK_STYLE, &crate::site::NOTEBOOK];
 
-/// The page.
+/// `/notebook/{*path}`
 pub(super) struct Show;
 
-/// A notebook and what its cells have given.
+/// A notebook with the status and output of its cells.
 pub(super) struct View {
     pub(super) path: String,
     pub(super) snapshot: Snapshot,
@@ -30,18 +30,18 @@ pub(super) struct View {
 }
 
 impl View {
-    /// How it is with a cell.
+    /// Returns a cell's status and output.
     pub(super) fn state(&self, id: Id) -> Option<&CellState> {
         self.update.cells.get(*self.states.get(&cell_id(id))?)
     }
 
-    /// How many cells would be run to have all of them fresh.
+    /// Counts the cells that "Run outdated cells" would run.
     pub(super) fn stale(&self) -> usize {
         let is_stale = |state: &&CellState| matches!(state.mark, Mark::New | Mark::Stale | Mark::Aborted);
         self.update.cells.iter().filter(is_stale).count()
     }
 
-    /// Whether anything runs or waits to.
+    /// Returns whether any cell is running or queued.
     pub(super) fn is_busy(&self) -> bool {
         self.update.cells.iter().any(|state| matches!(state.mark, Mark::Evaluating | Mark::Queued))
     }
@@ -121,7 +121,7 @@ impl Page for Show {
         }
     }
 
-    /// Others edit it, and cells give what they give, whatever the address says.
+    /// Ignores the refresh setting, because edits and output must always appear.
     fn is_live(_ask: &Which, _refresh: Refresh) -> bool {
         true
     }
@@ -138,7 +138,7 @@ impl Page for Show {
     }
 }
 
-/// The name; a click on it lets one change it.
+/// Renders the notebook's title and the form to rename it.
 fn title(look: &Look<'_>) -> Markup {
     let notebook = &look.view.snapshot.notebook;
     html! {
@@ -148,7 +148,7 @@ fn title(look: &Look<'_>) -> Markup {
                 details #rename.rename {
                     summary title="Rename" { span.hidden { "Rename the notebook" } "✎" }
                     (look.form("edit", "rename-form", html! {
-                        label.hidden for="new-name" { "Name of the notebook" }
+                        label.hidden for="new-name" { "Notebook name" }
                         input #new-name name="text" value=(notebook.name()) required autocomplete="off";
                         button name="do" value="rename" type="submit" { "Rename" }
                     }))
@@ -171,7 +171,7 @@ fn section(look: &Look<'_>, index: usize, section: &Section) -> Markup {
             div.heading {
                 h2 #{ "heading-" (id) } { (section.name()) }
                 @if let Some(parent) = parent {
-                    span.chip title="Runs beside the sections that follow, on top of what that section has bound" {
+                    span.chip title="Starts with the parent section's variables and runs concurrently with later sections" {
                         "↳ from " (parent.name())
                     }
                 }
@@ -196,7 +196,7 @@ fn section_menu(look: &Look<'_>, index: usize, section: &Section) -> Markup {
             div.sheet-menu {
                 (look.form("run", "", html! {
                     input type="hidden" name="section" value=(id);
-                    button name="do" value="section" type="submit" { "▶ Evaluate section" }
+                    button name="do" value="section" type="submit" { "▶ Run section" }
                 }))
                 (look.form("edit", "", html! {
                     input type="hidden" name="section" value=(id);
@@ -228,7 +228,7 @@ fn section_menu(look: &Look<'_>, index: usize, section: &Section) -> Markup {
     }
 }
 
-/// The bar between two cells.
+/// Renders the insert buttons between two cells.
 fn insert(look: &Look<'_>, section: Id, at: usize) -> Markup {
     html! {
         @if look.may {

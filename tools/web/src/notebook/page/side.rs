@@ -1,19 +1,20 @@
-//! What stands beside the cells: the sections, the node, the file, and what there is to be said about them.
+//! Renders the notebook's sidebar, banners and shortcut dialog.
 
 use maud::{Markup, html};
 
 use super::address;
 use super::cell::Look;
 use crate::notebook::run::RuntimeState;
+use crate::site::plural;
 
-/// The column beside the notebook.
+/// Renders the sidebar.
 pub(super) fn side(look: &Look<'_>) -> Markup {
     let notebook = &look.view.snapshot.notebook;
     html! {
         aside.side aria-label="Notebook" {
             (file(look))
             (runtime(look))
-            (all(look))
+            (run_controls(look))
             nav aria-label="Sections" {
                 h2 { "Sections" }
                 ol.sections {
@@ -28,9 +29,9 @@ pub(super) fn side(look: &Look<'_>) -> Markup {
 
 fn file(look: &Look<'_>) -> Markup {
     let snapshot = &look.view.snapshot;
-    let (state, told) = match (&snapshot.trouble, &snapshot.outside, snapshot.is_unsaved) {
+    let (state, status) = match (&snapshot.trouble, &snapshot.outside, snapshot.is_unsaved) {
         (Some(_), ..) => ("bad", "Not saved"),
-        (None, Some(_), _) => ("warn", "Changed outside"),
+        (None, Some(_), _) => ("warn", "Changed on disk"),
         (None, None, true) => ("off", "Unsaved"),
         (None, None, false) => ("ok", "Saved"),
     };
@@ -38,15 +39,15 @@ fn file(look: &Look<'_>) -> Markup {
         section.box #file {
             h2 { "File" }
             p.path.mono title=(look.view.path) { (look.view.path) }
-            p role="status" { span.chip data-state=(state) { (told) } }
+            p role="status" { span.chip data-state=(state) { (status) } }
             (look.form("save", "row", html! {
                 button name="do" value="save" type="submit" title="Ctrl+S" { "Save" }
-                button name="do" value="close" type="submit" title="Saves, and ends what its cells have started" { "Close" }
+                button name="do" value="close" type="submit" title="Save the notebook and stop everything its cells started" { "Close" }
             }))
             (look.form("edit", "row", html! {
                 button name="do" value="persist" type="submit" aria-pressed=(snapshot.notebook.persists_outputs())
-                    title="Whether outputs are written to the file" { "Keep outputs" }
-                button type="button" data-help { "Keys (?)" }
+                    title="Include cell outputs in the saved file" { "Save outputs" }
+                button type="button" data-help { "Shortcuts (?)" }
             }))
         }
     }
@@ -54,25 +55,25 @@ fn file(look: &Look<'_>) -> Markup {
 
 fn runtime(look: &Look<'_>) -> Markup {
     let runtime = &look.view.update.runtime;
-    let (state, told) = match runtime {
+    let (state, status) = match runtime {
         RuntimeState::Detached => ("off", "Not attached"),
         RuntimeState::Connecting { .. } => ("warn", "Connecting"),
         RuntimeState::Ready { .. } => ("ok", "Attached"),
         RuntimeState::Failed { .. } => ("bad", "Unreachable"),
-        RuntimeState::Lost { .. } => ("bad", "Lost"),
+        RuntimeState::Lost { .. } => ("bad", "Disconnected"),
     };
     html! {
         section.box #runtime {
             h2 { "Runtime" }
             p role="status" {
-                span.chip data-state=(state) { (told) }
+                span.chip data-state=(state) { (status) }
                 @if let RuntimeState::Ready { kind, .. } = runtime { " " span.chip { (kind) } }
             }
             @if let Some(node) = runtime.node() { p.path.mono { (node) } }
             @if let RuntimeState::Failed { told, .. } | RuntimeState::Lost { told, .. } = runtime { pre.told role="alert" { (told) } }
             @if !matches!(runtime, RuntimeState::Detached) {
                 (look.form("runtime", "row", html! {
-                    button name="do" value="reconnect" type="submit" title="Attach anew: all variables are forgotten (00)" { "Reconnect" }
+                    button name="do" value="reconnect" type="submit" title="Reconnect and clear all variables (00)" { "Reconnect" }
                     button name="do" value="detach" type="submit" { "Detach" }
                 }))
             }
@@ -83,27 +84,27 @@ fn runtime(look: &Look<'_>) -> Markup {
 
 fn attach(look: &Look<'_>, runtime: &RuntimeState) -> Markup {
     let names = look.site.sources().names();
-    let own = look.site.node().name();
-    let mut offered: Vec<String> = names.iter().map(ToString::to_string).collect();
-    if !offered.iter().any(|name| name == own.as_str()) {
-        offered.push(own.to_string());
+    let local = look.site.node().name();
+    let mut suggestions: Vec<String> = names.iter().map(ToString::to_string).collect();
+    if !suggestions.iter().any(|name| name == local.as_str()) {
+        suggestions.push(local.to_string());
     }
     html! {
         details.attach #attach open[matches!(runtime, RuntimeState::Detached)] {
-            summary { @if matches!(runtime, RuntimeState::Detached) { "Attach to a node" } @else { "Another node" } }
+            summary { @if matches!(runtime, RuntimeState::Detached) { "Attach to a node" } @else { "Change node" } }
             (look.form("runtime", "stack", html! {
                 label { "Node"
                     input #attach-node name="node" list="known-nodes" required autocomplete="off" autocapitalize="off" spellcheck="false"
-                        placeholder="app@127.0.0.1" value=[offered.first()];
+                        placeholder="app@127.0.0.1" value=[suggestions.first()];
                 }
-                datalist #known-nodes { @for name in &offered { option value=(name) {} } }
-                label { "Cookie, if it has another"
-                    input #attach-cookie name="cookie" type="password" autocomplete="off" placeholder="as this node's";
+                datalist #known-nodes { @for name in &suggestions { option value=(name) {} } }
+                label { "Cookie (leave empty to use the default)"
+                    input #attach-cookie name="cookie" type="password" autocomplete="off";
                 }
                 button.primary name="do" value="attach" type="submit" { "Attach" }
             }))
             @if !names.is_empty() {
-                ul.known aria-label="Nodes that are known" {
+                ul.known aria-label="Known nodes" {
                     @for name in &names { li { button type="button" data-node=(name) { (name) } } }
                 }
             }
@@ -111,8 +112,8 @@ fn attach(look: &Look<'_>, runtime: &RuntimeState) -> Markup {
     }
 }
 
-/// What is done with all cells.
-fn all(look: &Look<'_>) -> Markup {
+/// Renders the buttons that run or cancel all cells.
+fn run_controls(look: &Look<'_>) -> Markup {
     let stale = look.view.stale();
     look.form(
         "run",
@@ -122,15 +123,15 @@ fn all(look: &Look<'_>) -> Markup {
                 button name="do" value="cancel-all" type="submit" { "■ Cancel all" }
             } @else {
                 button.primary name="do" value="stale" type="submit" title="Ctrl+Shift+Enter" disabled[stale == 0] {
-                    "▶ Evaluate stale" @if stale > 0 { " (" (stale) ")" }
+                    "▶ Run outdated cells" @if stale > 0 { " (" (stale) ")" }
                 }
-                button name="do" value="all" type="submit" { "All" }
+                button name="do" value="all" type="submit" { "Run all" }
             }
         },
     )
 }
 
-/// What is to be known before one goes on.
+/// Renders save errors, conflicts and warnings above the notebook.
 pub(super) fn banners(look: &Look<'_>) -> Markup {
     let snapshot = &look.view.snapshot;
     let differences = look.site.path(&address("/notebooks/differences", &look.which.path));
@@ -139,56 +140,57 @@ pub(super) fn banners(look: &Look<'_>) -> Markup {
         @if let Some(outside) = &snapshot.outside {
             div.banner #outside role="alert" {
                 p {
-                    @if outside.text.is_some() { "Somebody else has changed the file. Nothing is saved until you choose." }
-                    @else { "The file is gone, or no notebook any more. Nothing is saved until you choose." }
+                    @if outside.text.is_some() { "The file was changed on disk. Saving is paused until you choose a version." }
+                    @else { "The file was deleted or can no longer be read. Saving is paused until you choose a version." }
                 }
                 (look.form("save", "row", html! {
                     @if outside.text.is_some() { button name="do" value="reload" type="submit" { "Reload the file" } }
                     button name="do" value="keep" type="submit" { "Keep mine" }
-                    a.button href=(differences) { "Show the differences" }
+                    a.button href=(differences) { "Show differences" }
                 }))
             }
         }
         @if snapshot.notebook.is_stamped() && snapshot.is_unsaved {
-            div.banner.mild { p { "Livebook has signed this file. The signature goes with your edits: Livebook will ask again for the secrets and files it uses." } }
+            div.banner.mild { p { "Saving your edits removes Livebook's signature from this file. Livebook will ask again for access \
+                 to the notebook's secrets and files." } }
         }
         @if !snapshot.notebook.warnings().is_empty() {
             details.banner.mild #warnings {
-                summary { "The file is odd in " (snapshot.notebook.warnings().len()) " places" }
+                summary { (plural(snapshot.notebook.warnings().len(), "warning", "warnings")) " about this file" }
                 ul { @for warning in snapshot.notebook.warnings().iter().take(100) { li { (warning) } } }
             }
         }
     }
 }
 
-/// What keys do.
+/// Renders the keyboard shortcut dialog.
 pub(super) fn help() -> Markup {
     const KEYS: [(&str, &str); 19] = [
-        ("Ctrl+Enter", "evaluate the cell"),
-        ("Shift+Enter", "evaluate it and go to the next"),
-        ("Ctrl+Shift+Enter", "evaluate all that is stale"),
-        ("Ctrl+S", "save"),
-        ("Ctrl+Space", "complete"),
-        ("Esc", "leave the text"),
-        ("Enter or i", "go into the text"),
-        ("j k", "next, previous cell"),
-        ("J K", "move the cell down, up"),
-        ("n N", "code cell below, above"),
-        ("m M", "text below, above"),
-        ("d d", "delete the cell"),
-        ("e e", "evaluate the cell"),
-        ("e a", "evaluate all that is stale"),
-        ("e s", "evaluate the section"),
-        ("e x", "cancel the cell"),
-        ("0 0", "reconnect the node"),
-        ("s", "new section below"),
-        ("?", "this list"),
+        ("Ctrl+Enter", "Run the cell"),
+        ("Shift+Enter", "Run the cell and select the next one"),
+        ("Ctrl+Shift+Enter", "Run outdated cells"),
+        ("Ctrl+S", "Save"),
+        ("Ctrl+Space", "Show completions"),
+        ("Esc", "Stop editing"),
+        ("Enter or i", "Edit the cell"),
+        ("j k", "Select the next or previous cell"),
+        ("J K", "Move the cell down or up"),
+        ("n N", "Insert a code cell below or above"),
+        ("m M", "Insert a text cell below or above"),
+        ("d d", "Delete the cell"),
+        ("e e", "Run the cell"),
+        ("e a", "Run outdated cells"),
+        ("e s", "Run the section"),
+        ("e x", "Cancel the cell"),
+        ("0 0", "Reconnect to the node"),
+        ("s", "Insert a section below"),
+        ("?", "Show this list"),
     ];
     html! {
         dialog #help aria-labelledby="help-heading" {
-            h2 #help-heading { "Keys" }
-            p.hint { "Those of one or two letters work while no text is being written." }
-            dl.keys { @for (keys, told) in KEYS { dt { @for key in keys.split(' ') { @if key == "or" { " or " } @else { kbd { (key) } " " } } } dd { (told) } } }
+            h2 #help-heading { "Keyboard shortcuts" }
+            p.hint { "Letter shortcuts only work when you are not editing a cell." }
+            dl.keys { @for (keys, description) in KEYS { dt { @for key in keys.split(' ') { @if key == "or" { " or " } @else { kbd { (key) } " " } } } dd { (description) } } }
             form method="dialog" { button { "Close" } }
         }
     }

@@ -1,5 +1,4 @@
-//! The text of a cell as a visitor has written it. Others may have written there meanwhile, which the visitor's page did not show
-//! yet: theirs is not written over.
+//! Applies a visitor's edit to a cell's source, without overwriting concurrent edits that their page has not shown yet.
 
 use beamline_livemd::Id;
 use data_encoding::HEXLOWER;
@@ -8,34 +7,34 @@ use sha2::{Digest, Sha256};
 
 use crate::notebook::session::{EditError, Session};
 
-/// The text that comes along with a cell's form.
+/// The source text submitted with a cell's form.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Written {
     source: Option<String>,
-    /// The [`sum`] of the text that it was written upon. Programs may leave it out: theirs counts in any case.
+    /// The [`sum`] of the text that the edit is based on. API clients can omit it to overwrite unconditionally.
     base: Option<String>,
-    /// What the page has sent before, and does not know whether it arrived.
+    /// The text of an earlier request from the same page that was never acknowledged.
     sent: Option<String>,
 }
 
-/// Tells one text of a cell from another. Space at the end does not count, since a file does not keep it.
+/// Hashes a cell's source. Ignores trailing whitespace, because the file format does not preserve it.
 pub(super) fn sum(text: &str) -> String {
     let text = text.replace('\r', "");
     HEXLOWER.encode(&Sha256::digest(text.trim_end())[..8])
 }
 
 impl Written {
-    /// Gives the text to its cell, if there is any, and says its [`sum`].
+    /// Applies the submitted source, if any, and returns its [`sum`].
     pub(super) fn put(&self, session: &Session, cell: Option<Id>) -> Result<Option<String>, EditError> {
         let (Some(cell), Some(source)) = (cell, &self.source) else { return Ok(None) };
         let new = sum(source);
-        // Who has written nothing keeps what others have.
+        // If the visitor changed nothing, keep any edits by other users.
         if self.base.as_ref() != Some(&new) {
             session.edit(|notebook| {
                 let cell = notebook.cell_mut(cell).ok_or(EditError::Gone)?;
-                let now = sum(cell.source());
-                let fits = self.base.as_ref().is_none_or(|base| *base == now);
-                if !fits && now != new && self.sent.as_deref().map(sum).as_ref() != Some(&now) {
+                let current = sum(cell.source());
+                let base_matches = self.base.as_ref().is_none_or(|base| *base == current);
+                if !base_matches && current != new && self.sent.as_deref().map(sum).as_ref() != Some(&current) {
                     return Err(EditError::Written);
                 }
                 cell.set_source(source);

@@ -1,5 +1,5 @@
-//! The engine: a plan, the node at which it is carried out, and what came of it. Everything here is told over a mutex that is
-//! never held while anything is waited for.
+//! The engine runs a notebook's plan on a node and stores the results. All state is behind one mutex, which is never
+//! held across an await.
 
 mod device;
 mod job;
@@ -21,21 +21,21 @@ use super::state::{CellState, RuntimeState, Update, kind_name};
 use crate::site::{Eval, Permit};
 use question::Asked;
 
-/// All outputs of a notebook may take so many bytes; what is printed beyond that is counted.
-const KEPT: usize = 64 << 20;
-/// What all cells see, if the notebook is given variables.
+/// The maximum size of all printed output in a notebook. Further output is counted but discarded.
+const MAX_OUTPUT_BYTES: usize = 64 << 20;
+/// The context that holds the notebook's initial variables, if it has any.
 const ROOT: Context = Context(u64::MAX);
 
-/// Runs the cells of one notebook at one node. A clone is the same one; when the last is dropped, what runs is ended.
+/// A handle that runs one notebook's cells on one node. Dropping the last clone cancels any running cells.
 #[derive(Clone)]
 pub(crate) struct Engine {
     shared: Arc<Shared>,
-    _end: Arc<End>,
+    _guard: Arc<DetachOnDrop>,
 }
 
-struct End(Arc<Shared>);
+struct DetachOnDrop(Arc<Shared>);
 
-impl Drop for End {
+impl Drop for DetachOnDrop {
     fn drop(&mut self) {
         self.0.detach(RuntimeState::Detached);
     }
@@ -43,10 +43,10 @@ impl Drop for End {
 
 struct Shared {
     node: Node,
-    /// Whether there may be somebody to answer what cells ask.
+    /// Whether a user can reply to input requests.
     is_watched: bool,
     state: Mutex<State>,
-    /// The number of the last change.
+    /// Publishes the latest revision to viewers.
     number: watch::Sender<u64>,
 }
 
@@ -54,15 +54,15 @@ struct State {
     plan: Plan,
     cells: HashMap<CellId, Held>,
     runtime: RuntimeState,
-    /// Tells a runtime from those before it.
+    /// Incremented on every attach and detach, so that results from an earlier runtime can be ignored.
     generation: u64,
     evaluator: Option<Evaluator>,
-    /// The cookie that somebody has given for a node.
+    /// The cookie that the user entered for the attached node.
     cookie: Option<(NodeName, Cookie)>,
-    /// Variables that the notebook is given.
+    /// The initial variables, visible to every cell.
     given: Vec<(String, String)>,
     cancelled: HashSet<Evaluation>,
-    /// The bytes of all outputs.
+    /// The total size of the retained output.
     kept: usize,
     changed: u64,
 }
@@ -71,22 +71,23 @@ struct State {
 struct Held {
     mark: Option<Mark>,
     output: Option<Arc<Output>>,
-    /// Where the cell prints, for as long as it is there: what it has started may print later.
+    /// The cell's I/O server. It lives as long as the cell, because spawned processes can print after the cell
+    /// finishes.
     outlet: Option<Arc<Outlet>>,
-    /// What its processes want to know.
+    /// Pending input requests from the cell's processes.
     asked: Vec<Asked>,
-    /// By whom it was last asked for.
+    /// The visitor who last queued the cell, for the audit log.
     by: Option<Permit<Eval>>,
     changed: u64,
 }
 
 impl Engine {
-    /// An engine whose calls `node` makes. It has no cells, and no node to run them at.
+    /// Creates an empty, detached engine that makes its calls from `node`.
     pub(crate) fn new(node: &Node) -> Engine {
         Engine::start(node, true)
     }
 
-    /// The same without anybody who could answer what cells ask.
+    /// Creates an engine whose cells cannot read input.
     pub(crate) fn unwatched(node: &Node) -> Engine {
         Engine::start(node, false)
     }
@@ -106,16 +107,16 @@ impl Engine {
         };
         let shared = Shared { node: node.clone(), is_watched, state: Mutex::new(state), number: watch::Sender::new(0) };
         let shared = Arc::new(shared);
-        Engine { _end: Arc::new(End(Arc::clone(&shared))), shared }
+        Engine { _guard: Arc::new(DetachOnDrop(Arc::clone(&shared))), shared }
     }
 
-    /// The notebook is now this. To be called after each change of a code cell or of the order; nothing runs by that.
+    /// Updates the notebook's structure. Call this whenever a code cell changes or moves. It does not queue any cells.
     pub(crate) fn set_outline(&self, outline: &Outline) {
         let mut state = self.shared.lock();
         let gone = state.plan.outline(outline);
         let ids: HashSet<CellId> = state.plan.cells().map(|cell| cell.id).collect();
-        let left: Vec<CellId> = state.cells.keys().filter(|id| !ids.contains(id)).copied().collect();
-        for id in left {
+        let deleted: Vec<CellId> = state.cells.keys().filter(|id| !ids.contains(id)).copied().collect();
+        for id in deleted {
             if let Some(output) = state.cells.remove(&id).and_then(|held| held.output) {
                 state.kept = state.kept.saturating_sub(output.printed.kept().len());
             }
@@ -128,12 +129,12 @@ impl Engine {
         self.shared.settle(state);
     }
 
-    /// Variables that all cells see, each with a text as its value. They hold from the next attaching on.
+    /// Sets string variables that every cell can use. They take effect on the next attach.
     pub(crate) fn give(&self, variables: Vec<(String, String)>) {
         self.shared.lock().given = variables;
     }
 
-    /// Queues cells. Without a node they wait for one that is being reached, and are refused otherwise: false.
+    /// Queues cells. Returns `false` unless the engine is attached or connecting.
     pub(crate) fn run(&self, ask: Ask, by: &Permit<Eval>) -> bool {
         let mut state = self.shared.lock();
         if !matches!(state.runtime, RuntimeState::Ready { .. } | RuntimeState::Connecting { .. }) {
@@ -150,7 +151,7 @@ impl Engine {
         true
     }
 
-    /// Takes a cell, and what waits for it, out of the queue, and ends it if it runs.
+    /// Removes a cell and its dependants from the queue, and interrupts the cell if it is running.
     pub(crate) fn cancel(&self, cell: CellId) {
         let mut state = self.shared.lock();
         if let Some(number) = state.plan.cancel(cell) {
@@ -160,13 +161,13 @@ impl Engine {
         self.shared.settle(state);
     }
 
-    /// Does that with all cells.
+    /// Cancels all queued and running cells.
     pub(crate) fn cancel_all(&self) {
         let cells: Vec<CellId> = self.shared.lock().plan.cells().map(|cell| cell.id).collect();
         cells.into_iter().for_each(|cell| self.cancel(cell));
     }
 
-    /// Shows that as what a cell gave before, as its file has it. Does nothing if it has been evaluated.
+    /// Restores a cell's saved output from the file. Does nothing if the cell already has output.
     pub(crate) fn restore(&self, cell: CellId, outcome: Outcome) {
         let mut state = self.shared.lock();
         if state.plan.cell(cell).is_none() {
@@ -182,7 +183,7 @@ impl Engine {
         self.shared.settle(state);
     }
 
-    /// What could stand at the end of a text in a cell.
+    /// Returns completions for the text before the cursor in a cell.
     pub(crate) async fn complete(&self, cell: CellId, before: &str) -> Vec<Completion> {
         let (evaluator, context) = {
             let state = self.shared.lock();
@@ -195,7 +196,7 @@ impl Engine {
         }
     }
 
-    /// What has changed since the change of that number; since 0 it is everything.
+    /// Returns the changes made after the given revision. Revision 0 returns everything.
     pub(crate) fn since(&self, number: u64) -> Update {
         let state = self.shared.lock();
         let cell = |(id, mark): (CellId, Mark)| {
@@ -210,23 +211,23 @@ impl Engine {
         }
     }
 
-    /// Waits until something has changed since the change of that number.
+    /// Waits for a change after the given revision.
     pub(crate) async fn changed(&self, number: u64) {
-        let mut numbers = self.shared.number.subscribe();
-        // It lives as long as we do.
-        let _ = numbers.wait_for(|now| *now > number).await;
+        let mut revisions = self.shared.number.subscribe();
+        // This cannot fail, because `self` keeps the sender alive.
+        let _ = revisions.wait_for(|now| *now > number).await;
     }
 
-    /// Whether nothing runs, and nothing waits to.
+    /// Returns whether no cell is running or queued.
     pub(crate) fn is_idle(&self) -> bool {
         self.shared.lock().plan.is_idle()
     }
 
-    /// Waits until nothing runs, and nothing waits to.
+    /// Waits until no cell is running or queued.
     pub(crate) async fn idle(&self) {
-        let mut numbers = self.shared.number.subscribe();
+        let mut revisions = self.shared.number.subscribe();
         while !self.is_idle() {
-            if numbers.changed().await.is_err() {
+            if revisions.changed().await.is_err() {
                 return;
             }
         }
@@ -247,12 +248,12 @@ impl State {
         Some(Arc::make_mut(self.cells.get_mut(&cell)?.output.as_mut()?))
     }
 
-    /// Adds to what a cell has printed, as far as there is room.
+    /// Appends to a cell's printed output, within the size limits.
     fn print(&mut self, cell: CellId, text: &str) {
-        let room = KEPT.saturating_sub(self.kept);
+        let remaining = MAX_OUTPUT_BYTES.saturating_sub(self.kept);
         let Some(output) = self.output(cell) else { return };
         let before = output.printed.kept().len();
-        output.printed.push(text, room);
+        output.printed.push(text, remaining);
         let after = output.printed.kept().len();
         self.kept = (self.kept + after).saturating_sub(before);
         self.touch(cell);
@@ -271,7 +272,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// After any change: starts what can start, notes whose marks have changed, and tells the viewers.
+    /// Starts cells that are ready, records status changes and notifies viewers. Must be called after every change.
     fn settle(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         if let Some(evaluator) = state.evaluator.clone() {
             for job in state.plan.start() {
@@ -294,7 +295,7 @@ impl Shared {
         self.number.send_if_modified(|now| std::mem::replace(now, number.max(*now)) < number);
     }
 
-    /// Ends evaluations at the node; they say themselves when they have ended.
+    /// Interrupts evaluations on the node. Each evaluation's task reports its own result.
     fn interrupt(&self, state: &mut State, running: &[(CellId, Evaluation)]) {
         let Some(evaluator) = state.evaluator.clone().filter(|_| !running.is_empty()) else { return };
         let lanes: Vec<_> = running.iter().filter_map(|(cell, number)| state.plan.lane_of(*cell, *number)).collect();
@@ -305,18 +306,18 @@ impl Shared {
         });
     }
 
-    /// Lets go of the node that there was. Gives the number of the runtime that begins.
+    /// Detaches from the current node and switches to `runtime`. Returns the new generation.
     fn detach(self: &Arc<Self>, runtime: RuntimeState) -> u64 {
         let mut state = self.lock();
         let running = state.plan.running();
         self.interrupt(&mut state, &running);
-        let why = match &runtime {
+        let reason = match &runtime {
             RuntimeState::Lost { told, .. } => told.clone(),
-            _ => "the runtime was let go".to_owned(),
+            _ => "the notebook was detached from the node".to_owned(),
         };
         for (cell, _) in running {
             if let Some(output) = state.output(cell) {
-                output.result = Some(Outcome::Aborted(why.clone()));
+                output.result = Some(Outcome::Aborted(reason.clone()));
             }
             state.touch(cell);
         }
@@ -336,7 +337,7 @@ impl Shared {
         self.lock().generation == generation
     }
 
-    /// The node is there; false if another is wanted by now.
+    /// Marks the runtime as ready. Returns `false` if `generation` has been superseded.
     fn ready(self: &Arc<Self>, generation: u64, target: &NodeName, evaluator: &Evaluator) -> bool {
         let mut state = self.lock();
         if state.generation != generation {
@@ -349,16 +350,14 @@ impl Shared {
         true
     }
 
-    /// The node has gone.
+    /// Handles the loss of the connection to the node.
     fn lost(self: &Arc<Self>, generation: u64) {
         let target = {
             let state = self.lock();
             state.runtime.node().cloned().filter(|_| state.generation == generation)
         };
         if let Some(node) = target {
-            let told = format!(
-                "the connection to {node} was lost, and with it what the cells have bound; reconnect, and run them again"
-            );
+            let told = format!("lost the connection to {node} and all variables; reconnect and run the cells again");
             self.detach(RuntimeState::Lost { node, told });
         }
     }

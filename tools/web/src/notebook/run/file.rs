@@ -1,21 +1,21 @@
-//! Between a notebook's file and the engine: what is to be run of it, and what came of that as a file keeps it.
+//! Conversions between the `.livemd` document model and the engine's types.
 
 use beamline_livemd::{Id, Kind, Notebook};
 
 use super::outline::{CellId, CodeCell, Language, Outline, Section, SectionId};
 use super::output::{Outcome, Output};
 
-/// The engine's name of a cell.
+/// Converts a document ID to a cell ID.
 pub(crate) fn cell_id(id: Id) -> CellId {
     CellId(u64::from(u32::from(id)))
 }
 
-/// The engine's name of a section.
+/// Converts a document ID to a section ID.
 pub(crate) fn section_id(id: Id) -> SectionId {
     SectionId(u64::from(u32::from(id)))
 }
 
-/// The code of a notebook.
+/// Extracts the code cells and section structure of a notebook.
 pub(crate) fn outline(notebook: &Notebook) -> Outline {
     let sections = notebook.sections().iter().map(|section| Section {
         id: section_id(section.id()),
@@ -25,7 +25,7 @@ pub(crate) fn outline(notebook: &Notebook) -> Outline {
     Outline { setup: notebook.setup().first().and_then(code_cell), sections: sections.collect() }
 }
 
-/// A cell as the engine knows it; none if it is no code that anybody runs.
+/// Converts a cell. Returns `None` for Markdown and `pyproject.toml` cells.
 pub(crate) fn code_cell(cell: &beamline_livemd::Cell) -> Option<CodeCell> {
     let language = match (cell.kind(), cell.language()?) {
         (Kind::Markdown, _) | (_, beamline_livemd::Language::Pyproject) => return None,
@@ -40,13 +40,13 @@ pub(crate) fn code_cell(cell: &beamline_livemd::Cell) -> Option<CodeCell> {
     })
 }
 
-/// What a cell gave, as a file keeps it; none while it runs.
+/// Converts a cell's output to the form saved in the file. Returns `None` while the cell is running.
 pub(crate) fn kept(output: &Output) -> Option<Vec<beamline_livemd::Output>> {
-    let told = match output.result.as_ref()? {
+    let result = match output.result.as_ref()? {
         Outcome::Value { text, .. } => Some(text.as_str()),
         Outcome::Failed(failure) => Some(failure.message.as_str()),
         _ => None,
     };
     let printed = Some(output.printed.kept()).filter(|text| !text.is_empty());
-    Some([printed, told].into_iter().flatten().map(beamline_livemd::Output::text).collect())
+    Some([printed, result].into_iter().flatten().map(beamline_livemd::Output::text).collect())
 }

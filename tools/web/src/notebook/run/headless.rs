@@ -1,4 +1,4 @@
-//! A notebook that is run once, from its first cell to its last, without anybody who looks on: for CI, and for scripts.
+//! Runs a notebook from start to finish without a browser, for CI and scripts.
 
 mod report;
 
@@ -20,7 +20,7 @@ use super::state::RuntimeState;
 use crate::site::Permit;
 pub use report::{Ran, Report, Status};
 
-/// A notebook that is to be run once: all its cells, in their order, branches beside each other.
+/// A builder for a single run of a notebook. Cells run in order, and branches run concurrently.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node, text: &str) -> Result<(), beamline_web::headless::RunError> {
@@ -31,7 +31,7 @@ pub use report::{Ran, Report, Status};
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "nothing runs before `run`"]
+#[must_use = "the notebook does not run until you call `run`"]
 pub struct Run {
     node: Node,
     notebook: Notebook,
@@ -40,58 +40,58 @@ pub struct Run {
     timeout: Option<Duration>,
 }
 
-/// Why a notebook was not run.
+/// An error that prevented a notebook from running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The name of a variable that is none.
-    #[error("{0:?} is no name of a variable: it begins with a small letter or _ and has letters, digits and _")]
+    /// The variable name is invalid.
+    #[error("invalid variable name {0:?}; use only letters, digits and _, starting with a lowercase letter or _")]
     Variable(String),
-    /// The node could not be reached, or did not take the variables.
+    /// The node is unreachable, or the variables could not be bound on it.
     #[error("{told}")]
     Node {
-        /// The node.
+        /// The target node.
         node: NodeName,
-        /// What it said, and what to try.
+        /// The error message, including any advice.
         told: String,
     },
 }
 
 impl Run {
-    /// A notebook whose cells run at this node itself.
+    /// Creates a run that evaluates the cells on `node` itself.
     pub fn new(node: &Node, notebook: Notebook) -> Run {
         Run { node: node.clone(), notebook, target: node.name().clone(), given: Vec::new(), timeout: None }
     }
 
-    /// Runs the cells at another node.
+    /// Runs the cells on another node instead.
     pub fn at(mut self, target: NodeName) -> Run {
         self.target = target;
         self
     }
 
-    /// Binds a variable, which all cells see, to a text.
+    /// Binds a string variable that every cell can use.
     ///
     /// # Errors
-    /// That is no name of a variable.
+    /// Fails if `name` is not a valid variable name.
     pub fn set(mut self, name: &str, value: &str) -> Result<Run, RunError> {
-        let begins = name.starts_with(|first: char| first == '_' || first.is_ascii_lowercase());
-        if !begins || !name.chars().all(|next| next == '_' || next.is_ascii_alphanumeric()) {
+        let valid_start = name.starts_with(|first: char| first == '_' || first.is_ascii_lowercase());
+        if !valid_start || !name.chars().all(|next| next == '_' || next.is_ascii_alphanumeric()) {
             return Err(RunError::Variable(name.to_owned()));
         }
         self.given.push((name.to_owned(), value.to_owned()));
         Ok(self)
     }
 
-    /// How long all cells together may take. Without it they take as long as they take.
+    /// Sets a time limit for the whole run. By default there is no limit.
     pub fn timeout(mut self, time: Duration) -> Run {
         self.timeout = Some(time);
         self
     }
 
-    /// Runs the cells. Each is told to `progress` when it is done, in the order of their ends.
+    /// Runs the cells, calling `progress` as each one finishes.
     ///
     /// # Errors
-    /// Nothing ran. A cell that fails is no error here: the report has it.
+    /// Fails only if the run could not start. Cell failures are recorded in the [`Report`].
     pub async fn run(self, mut progress: impl FnMut(&Ran)) -> Result<Report, RunError> {
         let Run { node, notebook, target, given, timeout } = self;
         let engine = Engine::unwatched(&node);
@@ -103,19 +103,19 @@ impl Run {
             RuntimeState::Failed { node, told } | RuntimeState::Lost { node, told } => {
                 return Err(RunError::Node { node, told });
             }
-            _ => return Err(RunError::Node { told: format!("{target} was let go"), node: target }),
+            _ => return Err(RunError::Node { told: format!("the notebook was detached from {target}"), node: target }),
         };
-        let began = Instant::now();
+        let started = Instant::now();
         let mut cells = all_cells(&notebook);
         engine.run(Ask::All, &Permit::operator());
         let mut number = 0;
-        let watched = async {
+        let completion = async {
             loop {
                 let update = engine.since(number);
                 number = update.number;
                 for cell in update.cells {
                     let Some(ran) = cells.get_mut(&cell.id) else { continue };
-                    if take(ran, cell.mark, cell.output) {
+                    if update_report(ran, cell.mark, cell.output) {
                         progress(ran);
                     }
                 }
@@ -126,21 +126,21 @@ impl Run {
             }
         };
         let is_late = match timeout {
-            Some(time) => tokio::time::timeout(time, watched).await.is_err(),
+            Some(time) => tokio::time::timeout(time, completion).await.is_err(),
             None => {
-                watched.await;
+                completion.await;
                 false
             }
         };
         if is_late {
             engine.cancel_all();
-            // A node that does not let go of a cell is let go itself.
+            // This cannot hang, because a node that does not confirm the cancellation is treated as lost.
             engine.idle().await;
         }
         let runtime = engine.since(u64::MAX).runtime;
         for cell in engine.since(0).cells {
             if let Some(ran) = cells.get_mut(&cell.id)
-                && take(ran, cell.mark, cell.output)
+                && update_report(ran, cell.mark, cell.output)
             {
                 progress(ran);
             }
@@ -151,11 +151,11 @@ impl Run {
             RuntimeState::Lost { told, .. } => Some(told),
             _ => None,
         };
-        Ok(Report { notebook, target, kind, cells, took: began.elapsed(), is_late, lost })
+        Ok(Report { notebook, target, kind, cells, took: started.elapsed(), is_late, lost })
     }
 }
 
-/// All cells that are code, none of which has run.
+/// Creates a report for each code cell, initially marked as skipped.
 fn all_cells(notebook: &Notebook) -> HashMap<CellId, Ran> {
     let setup = notebook.setup().iter().map(|cell| ("Setup", cell));
     let others =
@@ -178,8 +178,8 @@ fn all_cells(notebook: &Notebook) -> HashMap<CellId, Ran> {
     code.enumerate().map(ran).collect()
 }
 
-/// Takes what there is of a cell; true if it is the first time that it has come to its end.
-fn take(ran: &mut Ran, mark: Mark, output: Option<Arc<Output>>) -> bool {
+/// Updates a cell's report. Returns `true` the first time the cell is seen to have finished.
+fn update_report(ran: &mut Ran, mark: Mark, output: Option<Arc<Output>>) -> bool {
     let result = output.as_ref().and_then(|output| output.result.as_ref());
     ran.status = match (result, mark) {
         (Some(Outcome::Value { .. } | Outcome::Silent), _) => Status::Passed,
@@ -189,7 +189,7 @@ fn take(ran: &mut Ran, mark: Mark, output: Option<Arc<Output>>) -> bool {
     };
     let is_done = result.is_some() || mark == Mark::Aborted;
     ran.output = output;
-    let is_news = is_done && !ran.is_told;
+    let just_finished = is_done && !ran.is_told;
     ran.is_told |= is_done;
-    is_news
+    just_finished
 }

@@ -1,8 +1,8 @@
-//! The notebook's evaluation: its cells at a node of the cluster, with no page and no file in it.
+//! Evaluates a notebook's cells on a node. Independent of HTTP and file I/O.
 //!
-//! `outline` is what is to be run, `plan` the rules of what runs when and what still holds, `output` what came of it,
-//! `engine` brings them to a node, and `state` is what viewers see. `file` is the way from a notebook's file and back;
-//! `headless` runs one without viewers.
+//! `outline` describes the code cells, and `plan` decides when each one runs and whether its result is current.
+//! `engine` runs them, `output` stores the results, and `state` is the view that pages get. `convert` maps to and from
+//! the file format. `headless` runs a notebook without a browser.
 
 mod engine;
 mod file;

@@ -1,54 +1,50 @@
-//! What the engine knows of a notebook: its code cells, in their order, and who builds on whom. Everything else in the file
-//! is none of its business.
+//! The engine's view of a notebook: only the code cells, their order and their dependencies.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use serde::Serialize;
 
-/// A cell's name, which it keeps while its notebook is open, wherever it moves.
+/// A cell's ID. It is stable while the notebook is open, even if the cell moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub(crate) struct CellId(pub u64);
 
-/// A section's name, which it keeps likewise.
+/// A section's ID. It is stable while the notebook is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub(crate) struct SectionId(pub u64);
 
-/// In what a cell is written.
+/// The language of a code cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub(crate) enum Language {
-    /// Evaluated by an Elixir node itself; for others here, with calls to the node.
+    /// Evaluated remotely on an Elixir node. For other nodes it is evaluated locally, with remote calls.
     Elixir,
-    /// Evaluated by nodes that are a BEAM.
+    /// Supported on BEAM nodes only.
     Erlang,
-    /// Shown, and not run: no node of a cluster runs it.
+    /// Displayed but never run.
     Python,
 }
 
 /// A code cell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CodeCell {
-    /// Its name.
     pub(crate) id: CellId,
-    /// In what it is written.
     pub(crate) language: Language,
-    /// Its text.
     pub(crate) source: Arc<str>,
-    /// Whether it runs again by itself when a cell above it has run.
+    /// Whether the cell reruns after a cell above it has run.
     pub(crate) reevaluate_automatically: bool,
-    /// Whether what is queued below it runs though it fails.
+    /// Whether queued cells below still run if this cell fails.
     pub(crate) continue_on_error: bool,
 }
 
 impl CodeCell {
-    /// A cell as a notebook has it unless it says otherwise.
+    /// Creates a cell with default settings.
     pub(crate) fn new(id: CellId, language: Language, source: &str) -> CodeCell {
         CodeCell { id, language, source: source.into(), reevaluate_automatically: false, continue_on_error: false }
     }
 
-    /// Whether others can build on it: it is run, and has something in it.
+    /// Returns whether the cell is non-empty and in a supported language. Only such cells can be dependencies.
     fn counts(&self) -> bool {
         self.language != Language::Python && !self.source.trim().is_empty()
     }
@@ -57,32 +53,29 @@ impl CodeCell {
 /// A section with its code cells.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Section {
-    /// Its name.
     pub(crate) id: SectionId,
-    /// The earlier section that it branches off from: it sees that one's cells and what they see, runs beside the sections
-    /// that follow, and nobody builds on it. Of a section that is not there, or not earlier, this is ignored.
+    /// The section that this one branches from. A branch sees its parent's variables and runs concurrently with later
+    /// sections, which do not depend on it. Ignored unless it names an earlier section.
     pub(crate) parent: Option<SectionId>,
-    /// Its code cells.
     pub(crate) cells: Vec<CodeCell>,
 }
 
-/// The code of a notebook.
+/// The code cells of a notebook, by section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Outline {
-    /// The setup cell, if there is one: all build on it.
+    /// The setup cell, which every other cell depends on.
     pub(crate) setup: Option<CodeCell>,
-    /// The sections in their order.
     pub(crate) sections: Vec<Section>,
 }
 
-/// The cells in order, each with the one that it builds on.
+/// The cells in notebook order, each linked to the cell it depends on.
 #[derive(Debug, Default)]
 pub(super) struct Order {
     pub(super) places: Vec<Place>,
     index: HashMap<CellId, usize>,
 }
 
-/// Cells of one lane run one after the other: those of the main flow, and those of each branch.
+/// A group of cells that run sequentially: either a branch, or the main flow (`None`).
 pub(super) type Lane = Option<SectionId>;
 
 #[derive(Debug)]
@@ -90,9 +83,8 @@ pub(super) struct Place {
     pub(super) cell: CodeCell,
     pub(super) section: Option<SectionId>,
     pub(super) lane: Lane,
-    /// The nearest above that counts; always earlier in the order.
+    /// The index of the runnable cell that this one directly depends on. Always less than this cell's index.
     pub(super) above: Option<usize>,
-    /// Whether it is run, and others build on it.
     pub(super) counts: bool,
 }
 
@@ -100,7 +92,7 @@ impl Order {
     pub(super) fn of(outline: &Outline) -> Order {
         let mut order = Order::default();
         let root = outline.setup.as_ref().and_then(|cell| order.push(cell, None, None, None));
-        // Behind which cell each section that was met ends, and behind which the main flow.
+        // Track the last runnable cell of each section so far, and of the main flow.
         let mut ends: HashMap<SectionId, Option<usize>> = HashMap::new();
         let mut main = root;
         for section in &outline.sections {
@@ -118,7 +110,7 @@ impl Order {
         order
     }
 
-    /// Gives what the next one builds on. A cell that is there already is left out: its name has to be its own.
+    /// Appends a cell and returns the index that the next cell depends on. Skips cells with a duplicate ID.
     fn push(&mut self, cell: &CodeCell, section: Option<SectionId>, lane: Lane, above: Option<usize>) -> Option<usize> {
         let at = self.places.len();
         if *self.index.entry(cell.id).or_insert(at) != at {
@@ -137,12 +129,12 @@ impl Order {
         self.places.get(at)
     }
 
-    /// Those above a place, the nearest first.
+    /// Returns all cells that the given cell depends on, nearest first.
     pub(super) fn all_above(&self, at: usize) -> impl Iterator<Item = usize> {
         std::iter::successors(self.get(at).and_then(|place| place.above), |at| self.get(*at)?.above)
     }
 
-    /// Those below a place, in their order.
+    /// Returns all cells that depend on the given cell, in notebook order.
     pub(super) fn all_below(&self, at: usize) -> Vec<usize> {
         let mut is_below = vec![false; self.places.len()];
         let mut found = Vec::new();
@@ -167,12 +159,12 @@ mod tests {
     }
 
     fn above(order: &Order, cell: u64) -> Vec<u64> {
-        let at = order.at(CellId(cell)).expect("it is there");
+        let at = order.at(CellId(cell)).expect("the cell exists");
         order.all_above(at).filter_map(|at| Some(order.get(at)?.cell.id.0)).collect()
     }
 
     #[test]
-    fn branches_see_their_parent_and_nobody_sees_them() {
+    fn branches_depend_on_parent_but_main_flow_skips_them() {
         let order = Order::of(&Outline {
             setup: Some(CodeCell::new(CellId(0), Language::Elixir, "s")),
             sections: vec![
@@ -194,10 +186,10 @@ mod tests {
     }
 
     #[test]
-    fn empty_cells_and_those_of_other_languages_are_passed_through() {
+    fn skips_empty_and_unsupported_cells() {
         let mut outline = Outline { setup: None, sections: vec![section(1, None, &[(1, "a"), (2, " "), (3, "b")])] };
         outline.sections[0].cells.insert(1, CodeCell::new(CellId(9), Language::Python, "print(1)"));
-        // A name that is taken, and a parent that is none.
+        // Add a duplicate cell ID and a parent that does not exist.
         outline.sections.push(section(2, Some(7), &[(1, "again"), (4, "c")]));
         let order = Order::of(&outline);
         assert_eq!(above(&order, 3), [1]);

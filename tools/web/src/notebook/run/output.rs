@@ -1,4 +1,4 @@
-//! What a cell has given: what it printed, its value, its error. Everything is bounded; what is left out is counted.
+//! A cell's printed text and result. All output is bounded, and discarded output is counted.
 
 use std::time::Duration;
 
@@ -6,25 +6,23 @@ use serde::Serialize;
 
 use super::plan::Evaluation;
 
-/// So many lines of what a cell prints are shown.
+/// The maximum number of printed lines in a report.
 pub(crate) const SHOWN_LINES: usize = 10_000;
-/// And so many bytes of it.
+/// The maximum size of a displayed value or error, and of the printed text in a report.
 pub(crate) const SHOWN_BYTES: usize = 1 << 20;
-/// So many lines are kept for who wants to see the rest.
+/// The maximum number of printed lines retained per cell.
 pub(crate) const KEPT_LINES: usize = 50_000;
-/// And so many bytes.
+/// The maximum number of printed bytes retained per cell.
 pub(crate) const KEPT_BYTES: usize = 4 << 20;
 
-/// What an evaluation has given so far.
+/// The output of an evaluation so far.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Output {
-    /// Which evaluation.
     pub(crate) evaluation: Evaluation,
-    /// What it has printed.
     pub(crate) printed: Printed,
-    /// How it ended; none while it runs.
+    /// The result, or `None` while the cell is running.
     pub(crate) result: Option<Outcome>,
-    /// How long it ran, in milliseconds; none while it runs.
+    /// The run time, or `None` while the cell is running.
     #[serde(rename = "took_ms", serialize_with = "milliseconds")]
     pub(crate) took: Option<Duration>,
 }
@@ -34,96 +32,96 @@ fn milliseconds<S: serde::Serializer>(took: &Option<Duration>, serializer: S) ->
 }
 
 impl Output {
-    /// Of an evaluation that begins.
+    /// Creates the empty output of a new evaluation.
     pub(super) fn new(evaluation: Evaluation) -> Output {
         Output { evaluation, printed: Printed::default(), result: None, took: None }
     }
 }
 
-/// How an evaluation ended.
+/// The result of an evaluation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub(crate) enum Outcome {
-    /// With a value.
+    /// The cell returned a value.
     Value {
-        /// As `inspect` shows it, several lines if need be.
+        /// The value as formatted by `inspect`, possibly over several lines.
         text: String,
-        /// The same as a table, if it is a list of like maps or keyword lists.
+        /// The value as a table, if it is a list of maps or keyword lists with the same keys.
         table: Option<Table>,
     },
-    /// With a value that is not to be shown.
+    /// The cell returned a value that should not be displayed.
     Silent,
-    /// It failed.
+    /// The cell failed with an error.
     Failed(Failure),
-    /// It was ended before it was done: why.
+    /// The cell was interrupted for the given reason.
     Aborted(String),
 }
 
-/// Why a cell failed.
+/// The error from a failed cell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Failure {
-    /// As the language tells it, the stack included: `** (RuntimeError) no`.
+    /// The error and stack trace in the language's own format, such as `** (RuntimeError) no`.
     pub(crate) message: String,
-    /// The line of the cell, counted from 1, if it is known.
+    /// The 1-based line number within the cell, if known.
     pub(crate) line: Option<usize>,
 }
 
-/// A value as a table.
+/// A value formatted as a table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Table {
-    /// The names of the columns.
+    /// The column names.
     pub(crate) columns: Vec<String>,
-    /// The first rows, a text for each column.
+    /// The leading rows, with one string per column.
     pub(crate) rows: Vec<Vec<String>>,
-    /// How many rows the value has.
+    /// The number of rows before truncation.
     pub(crate) total_rows: u64,
 }
 
-/// What a cell prints, with its colours (ANSI). A line that is begun anew by a carriage return is kept in its last form.
+/// The text that a cell printed, including ANSI colours. Text after a carriage return replaces the current line.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Printed {
     text: String,
-    /// Where the last line begins.
+    /// The byte offset of the last line.
     #[serde(skip)]
-    line: usize,
+    line_start: usize,
     #[serde(skip)]
     kept_lines: usize,
     #[serde(skip)]
-    has_returned: bool,
-    /// How many lines were printed, those that are not kept included.
+    after_carriage_return: bool,
+    /// The total number of lines printed, including discarded ones.
     pub(crate) lines: u64,
-    /// How many bytes were printed.
+    /// The total number of bytes printed, including discarded ones.
     pub(crate) bytes: u64,
 }
 
 impl Printed {
-    /// Takes a text, if there is room in `room` bytes for what it adds.
-    pub(super) fn push(&mut self, text: &str, room: usize) {
+    /// Appends text, growing the buffer by at most `budget` bytes.
+    pub(super) fn push(&mut self, text: &str, budget: usize) {
         self.bytes += text.len() as u64;
-        let limit = KEPT_BYTES.min(self.text.len().saturating_add(room));
+        let limit = KEPT_BYTES.min(self.text.len().saturating_add(budget));
         for part in text.split_inclusive(['\n', '\r']) {
             let body = part.trim_end_matches(['\n', '\r']);
-            let ends = part.ends_with('\n');
-            if !body.is_empty() && std::mem::take(&mut self.has_returned) {
-                self.text.truncate(self.line);
+            let ends_line = part.ends_with('\n');
+            if !body.is_empty() && std::mem::take(&mut self.after_carriage_return) {
+                self.text.truncate(self.line_start);
             }
-            self.has_returned = part.ends_with('\r') || (self.has_returned && !ends);
-            self.lines += u64::from(ends);
-            let free = limit.saturating_sub(self.text.len() + usize::from(ends));
+            self.after_carriage_return = part.ends_with('\r') || (self.after_carriage_return && !ends_line);
+            self.lines += u64::from(ends_line);
+            let free = limit.saturating_sub(self.text.len() + usize::from(ends_line));
             if self.kept_lines >= KEPT_LINES || free == 0 {
                 continue;
             }
             self.text.push_str(whole(body, free));
-            if ends {
+            if ends_line {
                 self.text.push('\n');
-                self.line = self.text.len();
+                self.line_start = self.text.len();
                 self.kept_lines += 1;
             }
         }
     }
 
-    /// What is shown: the first [`SHOWN_LINES`] lines, the first [`SHOWN_BYTES`] bytes.
+    /// Returns the start of the text, up to [`SHOWN_LINES`] lines and [`SHOWN_BYTES`] bytes.
     pub(crate) fn shown(&self) -> &str {
         let text = whole(&self.text, SHOWN_BYTES);
         match text.match_indices('\n').nth(SHOWN_LINES - 1) {
@@ -132,18 +130,18 @@ impl Printed {
         }
     }
 
-    /// All that is kept.
+    /// Returns all retained text.
     pub(crate) fn kept(&self) -> &str {
         &self.text
     }
 
-    /// How many lines were printed that are not kept.
+    /// Returns the number of discarded lines.
     pub(crate) fn left_out(&self) -> u64 {
         self.lines.saturating_sub(self.kept_lines as u64)
     }
 }
 
-/// As much of a text as fits, not cutting a character.
+/// Truncates `text` to at most `bytes` bytes, at a character boundary.
 pub(super) fn whole(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());
     while !text.is_char_boundary(end) {
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_begun_anew_is_kept_in_its_last_form() {
+    fn carriage_return_overwrites_line() {
         assert_eq!(printed(&["10%\r20%\r", "30%", "\r\n", "done\n"]).kept(), "30%\ndone\n");
         assert_eq!(printed(&["a\r\nb\r", "\nc"]).kept(), "a\nb\nc");
         assert_eq!(printed(&["keeps\nold\r", "new"]).kept(), "keeps\nnew");
@@ -172,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_cut_and_counted() {
+    fn truncates_and_counts_excess_output() {
         let mut flood = Printed::default();
         for number in 0..KEPT_LINES + 1000 {
             flood.push(&format!("line {number}\n"), usize::MAX);
@@ -187,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_without_room() {
+    fn discards_output_when_budget_is_exhausted() {
         let mut printed = Printed::default();
         printed.push("four\n", 2);
         printed.push("more\n", 0);

@@ -1,8 +1,8 @@
-//! What runs when, and what of that still holds: the rules of a notebook, with no node, no task and no clock in them.
+//! Decides when cells run and whether their results are current. This is pure logic, with no I/O, tasks or clock.
 //!
-//! Whether a cell is fresh is not kept but found out: it has the text that was evaluated, on top of the evaluation of the
-//! cell above that is still that one's last, and that cell is fresh itself. So no order of edits, moves and runs can
-//! leave a cell fresh that would give something else from the start.
+//! Freshness is computed rather than stored. A cell is fresh if its source is unchanged since it ran, it ran after the
+//! latest evaluation of the cell above, and that cell is also fresh. No sequence of edits, moves and runs can therefore
+//! leave a cell fresh when a run from the start would give it different inputs.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -12,69 +12,69 @@ use serde::Serialize;
 
 use super::outline::{CellId, CodeCell, Lane, Language, Order, Outline, SectionId};
 
-/// One evaluation of a cell; later ones have higher numbers.
+/// The ID of one evaluation of a cell. Later evaluations have higher IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub(crate) struct Evaluation(pub u64);
 
-/// How it is with a cell.
+/// The evaluation status of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub(crate) enum Mark {
-    /// It has not been evaluated.
+    /// The cell has never run.
     New,
-    /// It waits for its turn.
+    /// The cell is waiting to run.
     Queued,
-    /// It runs.
+    /// The cell is running.
     Evaluating,
-    /// What it gave holds.
+    /// The cell succeeded and its result is current.
     Fresh,
-    /// It failed, and would again: nothing has changed.
+    /// The cell failed, and nothing has changed since.
     Failed,
-    /// It, or something above it, has changed since, or the node has gone.
+    /// The cell or one above it has changed since it ran, or the node was lost.
     Stale,
-    /// It was given up: somebody cancelled it, the node went, or a cell above it failed.
+    /// The cell was cancelled, the node was lost, or a cell above it failed.
     Aborted,
-    /// It is of a language that is shown and not run.
+    /// The cell's language is not supported.
     NotRun,
 }
 
-/// What is to be run.
+/// A selection of cells to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub(crate) enum Ask {
-    /// That cell, and before it those above it that have not been evaluated.
+    /// One cell, preceded by any cells above it that have not run.
     Cell(CellId),
-    /// All cells of a section.
+    /// Every cell in a section.
     Section(SectionId),
-    /// Everything that is not fresh, but for what failed and would again.
+    /// Every new, stale or aborted cell. Unchanged failed cells are skipped.
     Stale,
-    /// Everything.
+    /// Every cell.
     All,
 }
 
-/// How an evaluation ended.
+/// The way an evaluation finished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// Those below see what it bound.
+    /// The cell succeeded, so cells below see its variables.
     Value,
-    /// Those below see what those above it bound.
+    /// The cell failed, so cells below see only the variables bound above it.
     Failed,
-    /// It was ended.
+    /// The cell was interrupted.
     Aborted,
 }
 
-/// A cell that is to be evaluated now.
+/// A cell that is ready to run.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) cell: CodeCell,
     pub(super) number: Evaluation,
     pub(super) lane: Lane,
-    /// The nearest above whose variables it sees.
+    /// The nearest cell above that provides this cell's variables.
     pub(super) context: Option<CellId>,
 }
 
-/// The plan of one notebook at one node.
+/// The scheduling state of one notebook on one node.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     order: Order,
@@ -84,15 +84,15 @@ pub(super) struct Plan {
     last: u64,
 }
 
-/// The last evaluation of a cell that came to an end.
+/// The last completed evaluation of a cell.
 #[derive(Debug)]
 struct Record {
     number: Evaluation,
     source: Arc<str>,
-    /// The last evaluation of the cell above when this one began.
+    /// The latest evaluation of the cell above at the time this one started.
     above: Option<(CellId, Option<Evaluation>)>,
     is_value: bool,
-    /// The node has forgotten it.
+    /// Whether the variables were lost with the node.
     is_lost: bool,
 }
 
@@ -102,37 +102,37 @@ enum Pending {
     Evaluating { number: Evaluation, source: Arc<str>, above: Option<(CellId, Option<Evaluation>)>, lane: Lane },
 }
 
-/// What a change of the notebook leaves to be done at the node.
+/// The deleted cells that need cleaning up on the node.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Gone {
-    /// Cells that are no more: their variables are to be forgotten.
+    /// Cells whose variables should be discarded.
     pub(super) cells: Vec<CellId>,
-    /// Those of them that run, and are to be ended.
+    /// Evaluations that should be interrupted.
     pub(super) running: Vec<(CellId, Evaluation)>,
 }
 
 impl Plan {
-    /// The notebook is now this.
+    /// Replaces the outline and returns the cells that were deleted.
     pub(super) fn outline(&mut self, outline: &Outline) -> Gone {
         self.order = Order::of(outline);
         let order = &self.order;
-        let is_gone = |cell: &CellId| order.at(*cell).is_none();
+        let is_removed = |cell: &CellId| order.at(*cell).is_none();
         let mut gone = Gone::default();
         for (cell, pending) in &self.pending {
-            if let (true, Pending::Evaluating { number, .. }) = (is_gone(cell), pending) {
+            if let (true, Pending::Evaluating { number, .. }) = (is_removed(cell), pending) {
                 gone.running.push((*cell, *number));
             }
         }
-        gone.cells.extend(self.records.keys().filter(|cell| is_gone(cell)));
-        self.records.retain(|cell, _| !is_gone(cell));
-        self.pending.retain(|cell, pending| !is_gone(cell) || matches!(pending, Pending::Evaluating { .. }));
-        self.aborted.retain(|cell| !is_gone(cell));
+        gone.cells.extend(self.records.keys().filter(|cell| is_removed(cell)));
+        self.records.retain(|cell, _| !is_removed(cell));
+        self.pending.retain(|cell, pending| !is_removed(cell) || matches!(pending, Pending::Evaluating { .. }));
+        self.aborted.retain(|cell| !is_removed(cell));
         gone.cells.sort();
         gone.running.sort();
         gone
     }
 
-    /// The cells in their order.
+    /// Returns the cells in notebook order.
     pub(super) fn cells(&self) -> impl Iterator<Item = &CodeCell> {
         self.order.places.iter().map(|place| &place.cell)
     }
@@ -141,10 +141,10 @@ impl Plan {
         Some(&self.order.get(self.order.at(cell)?)?.cell)
     }
 
-    /// Queues what is asked for.
+    /// Queues the selected cells, and any of their dependencies that have not run.
     pub(super) fn queue(&mut self, ask: Ask) {
         let marks = self.all_marks();
-        let wanted: Vec<usize> = match ask {
+        let selected: Vec<usize> = match ask {
             Ask::Cell(cell) => self.order.at(cell).into_iter().collect(),
             _ => (0..self.order.places.len())
                 .filter(|at| match ask {
@@ -154,29 +154,29 @@ impl Plan {
                 })
                 .collect(),
         };
-        let unknown = |at: &usize| {
+        let needs_run = |at: &usize| {
             self.order.get(*at).is_some_and(|place| {
                 let record = self.records.get(&place.cell.id);
                 record.is_none_or(|record| record.is_lost) && !self.pending.contains_key(&place.cell.id)
             })
         };
-        let before: Vec<usize> =
-            wanted.iter().flat_map(|at| self.order.all_above(*at).filter(unknown).collect::<Vec<_>>()).collect();
-        for at in before.into_iter().chain(wanted) {
+        let dependencies: Vec<usize> =
+            selected.iter().flat_map(|at| self.order.all_above(*at).filter(needs_run).collect::<Vec<_>>()).collect();
+        for at in dependencies.into_iter().chain(selected) {
             self.enqueue(at);
         }
     }
 
     fn enqueue(&mut self, at: usize) {
         let Some(place) = self.order.get(at).filter(|place| place.counts) else { return };
-        // What runs is not run twice; it is asked for again when it is done.
+        // A running cell is not queued again. It can be requested once it has finished.
         if let Entry::Vacant(free) = self.pending.entry(place.cell.id) {
             free.insert(Pending::Queued);
             self.aborted.remove(&place.cell.id);
         }
     }
 
-    /// The cells that can run now: nothing that they build on waits or runs, nor does anything else in their lane.
+    /// Starts and returns every queued cell whose lane is free and whose dependencies are neither queued nor running.
     pub(super) fn start(&mut self) -> Vec<Job> {
         let mut busy: HashSet<Lane> = HashSet::new();
         for pending in self.pending.values() {
@@ -184,16 +184,16 @@ impl Plan {
                 busy.insert(*lane);
             }
         }
-        let mut waits = vec![false; self.order.places.len()];
+        let mut blocked = vec![false; self.order.places.len()];
         let mut jobs = Vec::new();
         for at in 0..self.order.places.len() {
             let Some(place) = self.order.get(at) else { continue };
             let id = place.cell.id;
-            let above_waits = place.above.is_some_and(|above| waits.get(above) == Some(&true));
-            if let Some(flag) = waits.get_mut(at) {
-                *flag = above_waits || self.pending.contains_key(&id);
+            let is_blocked = place.above.is_some_and(|above| blocked.get(above) == Some(&true));
+            if let Some(flag) = blocked.get_mut(at) {
+                *flag = is_blocked || self.pending.contains_key(&id);
             }
-            if above_waits || !matches!(self.pending.get(&id), Some(Pending::Queued)) || !busy.insert(place.lane) {
+            if is_blocked || !matches!(self.pending.get(&id), Some(Pending::Queued)) || !busy.insert(place.lane) {
                 continue;
             }
             self.last += 1;
@@ -207,14 +207,14 @@ impl Plan {
         jobs
     }
 
-    /// The nearest above a place whose variables are known to the node.
+    /// Returns the nearest cell above whose variables still exist on the node.
     fn context(&self, at: usize) -> Option<CellId> {
         let id = |at: usize| Some(self.order.get(at)?.cell.id);
         let known = |id: &CellId| self.records.get(id).is_some_and(|record| record.is_value && !record.is_lost);
         self.order.all_above(at).filter_map(id).find(known)
     }
 
-    /// Whose variables a text in that cell sees before the cell itself has run.
+    /// Returns the cell that provides the variables in scope at the start of `cell`.
     pub(super) fn context_of(&self, cell: CellId) -> Option<CellId> {
         self.context(self.order.at(cell)?)
     }
@@ -224,10 +224,12 @@ impl Plan {
         Some((above, self.records.get(&above).map(|record| record.number)))
     }
 
-    /// An evaluation has ended. False if nobody waits for it any more.
+    /// Records the end of an evaluation. Returns `false` if the result is no longer needed.
     pub(super) fn done(&mut self, cell: CellId, number: Evaluation, end: End) -> bool {
-        let runs = matches!(self.pending.get(&cell), Some(Pending::Evaluating { number: now, .. }) if *now == number);
-        let Some(Pending::Evaluating { source, above, .. }) = runs.then(|| self.pending.remove(&cell)).flatten() else {
+        let is_running =
+            matches!(self.pending.get(&cell), Some(Pending::Evaluating { number: now, .. }) if *now == number);
+        let Some(Pending::Evaluating { source, above, .. }) = is_running.then(|| self.pending.remove(&cell)).flatten()
+        else {
             return false;
         };
         let Some(at) = self.order.at(cell) else { return false };
@@ -238,27 +240,27 @@ impl Plan {
             let record = Record { number, source, above, is_value: end == End::Value, is_lost: false };
             self.records.insert(cell, record);
         }
-        let goes_on = self.order.get(at).is_some_and(|place| place.cell.continue_on_error);
+        let continues = self.order.get(at).is_some_and(|place| place.cell.continue_on_error);
         let below = self.order.all_below(at);
-        if end == End::Aborted || (end == End::Failed && !goes_on) {
-            self.give_up(&below);
+        if end == End::Aborted || (end == End::Failed && !continues) {
+            self.abort_queued(&below);
             return true;
         }
         for at in below {
-            let again = self
+            let should_rerun = self
                 .order
                 .get(at)
                 .is_some_and(|place| place.cell.reevaluate_automatically && self.records.contains_key(&place.cell.id));
-            if again {
+            if should_rerun {
                 self.enqueue(at);
             }
         }
         true
     }
 
-    /// Takes what waits of these places out of the queue.
-    fn give_up(&mut self, places: &[usize]) {
-        for at in places {
+    /// Removes the given cells from the queue and marks them as aborted.
+    fn abort_queued(&mut self, indexes: &[usize]) {
+        for at in indexes {
             let Some(place) = self.order.get(*at) else { continue };
             if matches!(self.pending.get(&place.cell.id), Some(Pending::Queued)) {
                 self.pending.remove(&place.cell.id);
@@ -267,21 +269,21 @@ impl Plan {
         }
     }
 
-    /// Takes a cell out of the queue with all that waits for it; gives the evaluation that is to be ended if it runs.
+    /// Removes a cell and its dependants from the queue. Returns the evaluation to interrupt if the cell is running.
     pub(super) fn cancel(&mut self, cell: CellId) -> Option<Evaluation> {
         let at = self.order.at(cell)?;
         let below = self.order.all_below(at);
-        self.give_up(&below);
+        self.abort_queued(&below);
         match self.pending.get(&cell)? {
             Pending::Evaluating { number, .. } => Some(*number),
             Pending::Queued => {
-                self.give_up(&[at]);
+                self.abort_queued(&[at]);
                 None
             }
         }
     }
 
-    /// In which lane an evaluation runs, if it does.
+    /// Returns the lane of an evaluation if it is still running.
     pub(super) fn lane_of(&self, cell: CellId, number: Evaluation) -> Option<Lane> {
         match self.pending.get(&cell)? {
             Pending::Evaluating { number: now, lane, .. } if *now == number => Some(*lane),
@@ -289,7 +291,7 @@ impl Plan {
         }
     }
 
-    /// The cells that run.
+    /// Returns the running evaluations.
     pub(super) fn running(&self) -> Vec<(CellId, Evaluation)> {
         let number = |(cell, pending): (&CellId, &Pending)| match pending {
             Pending::Evaluating { number, .. } => Some((*cell, *number)),
@@ -298,18 +300,18 @@ impl Plan {
         self.pending.iter().filter_map(number).collect()
     }
 
-    /// The node has gone, or another takes its place: nothing of what was evaluated is known any more.
+    /// Aborts pending cells and invalidates all results, because the node was lost or replaced.
     pub(super) fn lost(&mut self) {
         self.aborted.extend(self.pending.drain().map(|(cell, _)| cell).filter(|cell| self.order.at(*cell).is_some()));
         self.records.values_mut().for_each(|record| record.is_lost = true);
     }
 
-    /// Whether nothing waits and nothing runs.
+    /// Returns whether no cell is running or queued.
     pub(super) fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// How it is with each cell, in their order.
+    /// Returns the status of each cell, in notebook order.
     pub(super) fn marks(&self) -> Vec<(CellId, Mark)> {
         self.order.places.iter().map(|place| place.cell.id).zip(self.all_marks()).collect()
     }

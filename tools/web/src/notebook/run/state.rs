@@ -1,6 +1,5 @@
-//! What viewers of a notebook see of its evaluation: a snapshot, and what has changed since one. There is no queue of
-//! events: each cell has the number of its last change, so a viewer that was away for any time is told no more than what there
-//! is now, and costs nothing meanwhile.
+//! The evaluation state that viewers see. There is no event queue. Instead, each cell records the revision of its last
+//! change, so an idle viewer costs nothing and later receives only the current state.
 
 use std::sync::Arc;
 
@@ -12,41 +11,37 @@ use super::outline::CellId;
 use super::output::Output;
 use super::plan::Mark;
 
-/// How it is with the node at which the cells run.
+/// The state of the connection to the node that runs the cells.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 #[non_exhaustive]
 pub(crate) enum RuntimeState {
-    /// There is none.
+    /// No node is selected.
     Detached,
-    /// It is being reached.
+    /// The connection is being established.
     Connecting {
-        /// Which node.
         #[serde(serialize_with = "text")]
         node: NodeName,
     },
     /// Cells can run.
     Ready {
-        /// Which node.
         #[serde(serialize_with = "text")]
         node: NodeName,
-        /// What it is: `elixir`, `erlang` or `rust`.
+        /// The node type: `elixir`, `erlang` or `rust`.
         kind: &'static str,
     },
-    /// It could not be reached.
+    /// The connection attempt failed.
     Failed {
-        /// Which node.
         #[serde(serialize_with = "text")]
         node: NodeName,
-        /// Why, and what to try.
+        /// The error, including any advice.
         told: String,
     },
-    /// It has gone, and all variables with it.
+    /// The connection was lost, along with all variables.
     Lost {
-        /// Which node.
         #[serde(serialize_with = "text")]
         node: NodeName,
-        /// What that means.
+        /// The error, including any advice.
         told: String,
     },
 }
@@ -56,7 +51,7 @@ fn text<S: Serializer>(node: &NodeName, serializer: S) -> Result<S::Ok, S::Error
 }
 
 impl RuntimeState {
-    /// The node, if there is one.
+    /// Returns the selected node, if any.
     pub(crate) fn node(&self) -> Option<&NodeName> {
         match self {
             RuntimeState::Detached => None,
@@ -68,7 +63,7 @@ impl RuntimeState {
     }
 }
 
-/// What a node of that kind is called.
+/// Returns the name used for a node type in pages and JSON.
 pub(super) fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Elixir(_) => "elixir",
@@ -77,26 +72,23 @@ pub(super) fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-/// A cell as viewers see it.
+/// A cell's status, output and input requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct CellState {
-    /// Which.
     pub(crate) id: CellId,
-    /// How it is with it.
     pub(crate) mark: Mark,
-    /// What its last evaluation gave, or has given so far.
+    /// The output of the latest evaluation, which might still be running.
     #[serde(serialize_with = "inner")]
     pub(crate) output: Option<Arc<Output>>,
-    /// What its processes ask, and wait for: the oldest first.
+    /// Pending input requests, oldest first.
     pub(crate) asks: Vec<Question>,
 }
 
-/// A line that a process of a cell wants to read.
+/// A request from one of a cell's processes to read a line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Question {
-    /// Tells it from all others of the notebook.
+    /// An ID that is unique within the notebook.
     pub(crate) number: u64,
-    /// What it is asked with.
     pub(crate) prompt: String,
 }
 
@@ -104,13 +96,13 @@ fn inner<S: Serializer>(output: &Option<Arc<Output>>, serializer: S) -> Result<S
     output.as_deref().serialize(serializer)
 }
 
-/// What has changed since a number.
+/// The changes since a given revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Update {
-    /// To be asked from next time: the number of the last change.
+    /// The current revision. Pass it to the next call to get only newer changes.
     pub(crate) number: u64,
-    /// How it is with the node, whether or not that has changed.
+    /// The current runtime state, whether or not it changed.
     pub(crate) runtime: RuntimeState,
-    /// The cells that have changed, in their order. What is not in the outline any more is not in here.
+    /// The changed cells in notebook order. Deleted cells are not included.
     pub(crate) cells: Vec<CellState>,
 }

@@ -1,96 +1,89 @@
-//! A notebook's file: read whole, and replaced whole, so that whoever reads it sees the old text or the new one.
+//! Reads notebook files and replaces them atomically, so that readers never see a partial write.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The longest file that is opened, in bytes.
-pub(super) const LONGEST: u64 = 16 << 20;
+pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// Why a file cannot be opened, or written.
+/// An error from opening or writing a notebook file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum FileError {
-    /// The name could lead elsewhere, or is none for a notebook.
-    #[error("{name:?} is no name of a notebook: letters, digits, spaces and any of - _ . are, and it ends in .livemd")]
+    /// The name is not a plain file name.
+    #[error("invalid notebook name {name:?}: only letters, digits, spaces and - _ . are allowed")]
     Name { name: String },
-    /// There is no such file or folder, or it is outside.
-    #[error("there is no {path} in this folder")]
+    /// The path does not exist or is outside the notebook folder.
+    #[error("{path} was not found in the notebook folder")]
     Missing { path: String },
-    /// There is one already.
-    #[error("there is a {path} already")]
+    #[error("{path} already exists")]
     Taken { path: String },
-    /// It is longer than a notebook can be.
-    #[error("{path} has {bytes} bytes, and a notebook at most {LONGEST}")]
+    #[error("cannot open {path}: its size of {bytes} bytes exceeds the limit of {MAX_FILE_BYTES}")]
     Long { path: String, bytes: u64 },
-    /// It is not text.
-    #[error("{path} is not UTF-8: it is no notebook")]
+    #[error("cannot open {path}: the file is not valid UTF-8")]
     NotText { path: String },
-    /// Too many are open.
-    #[error("{count} notebooks are open, and no more can be: close one")]
+    #[error("cannot open the notebook: the limit of {count} open notebooks has been reached")]
     Many { count: usize },
-    /// The system says no.
-    #[error("{tried} {path}: {source}")]
+    #[error("cannot {tried} {path}")]
     System { tried: &'static str, path: String, source: io::Error },
 }
 
-/// A file as it was read.
+/// The contents of a notebook file.
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) text: String,
 }
 
-/// By what it is seen that a file has been written since.
+/// A file's modification time and size, used to detect changes.
 pub(super) type Stamp = (SystemTime, u64);
 
-/// The file's stamp, if the system has one.
+/// Returns the file's modification time and size, if available.
 pub(super) fn stamp(file: &Path) -> Option<Stamp> {
     let metadata = std::fs::metadata(file).ok()?;
     Some((metadata.modified().ok()?, metadata.len()))
 }
 
-/// Reads a notebook; `path` is its name for those who read the error.
+/// Reads a notebook. `path` is the name to use in errors.
 pub(super) fn read(file: &Path, path: &str) -> Result<Read, FileError> {
     let failed = |source: io::Error| match source.kind() {
         io::ErrorKind::NotFound => FileError::Missing { path: path.to_owned() },
-        _ => FileError::System { tried: "reading", path: path.to_owned(), source },
+        _ => FileError::System { tried: "read", path: path.to_owned(), source },
     };
     let bytes = std::fs::metadata(file).map_err(failed)?.len();
-    if bytes > LONGEST {
+    if bytes > MAX_FILE_BYTES {
         return Err(FileError::Long { path: path.to_owned(), bytes });
     }
     let text = String::from_utf8(std::fs::read(file).map_err(failed)?);
     Ok(Read { text: text.map_err(|_| FileError::NotText { path: path.to_owned() })? })
 }
 
-/// Puts a text in the place of a file's, in one step, with the file's permissions. If the file is to say what is `known`, and does
-/// not any more, it stays: false.
-pub(super) fn replace(file: &Path, path: &str, text: &str, known: Option<&str>) -> Result<bool, FileError> {
-    let failed = |source| FileError::System { tried: "writing", path: path.to_owned(), source };
+/// Atomically replaces a file's contents, keeping its permissions. If `expected` is given and the file no longer matches
+/// it, leaves the file unchanged and returns `false`.
+pub(super) fn replace(file: &Path, path: &str, text: &str, expected: Option<&str>) -> Result<bool, FileError> {
+    let failed = |source| FileError::System { tried: "write", path: path.to_owned(), source };
     let folder = file.parent().unwrap_or(Path::new("."));
-    let (temporary, mut new) = beside(folder, file).map_err(failed)?;
+    let (temporary, mut new) = create_temporary(folder, file).map_err(failed)?;
     let result = (|| {
         if let Ok(old) = std::fs::metadata(file) {
             new.set_permissions(old.permissions())?;
         }
         new.write_all(text.as_bytes())?;
         new.sync_all()?;
-        // All that took its time, in which others may have written.
-        if known.is_some_and(|known| !std::fs::read(file).is_ok_and(|now| now == known.as_bytes())) {
+        // Check last, because another program could have changed the file during the write and sync.
+        if expected.is_some_and(|expected| !std::fs::read(file).is_ok_and(|now| now == expected.as_bytes())) {
             return Ok(false);
         }
         std::fs::rename(&temporary, file).map(|()| true)
     })();
     if !matches!(result, Ok(true)) {
-        // What is left is of no use to anybody.
         let _ = std::fs::remove_file(&temporary);
     }
     result.map_err(failed)
 }
 
-/// A new file in the same folder, so that it can take the place of the old one in one step. Nobody else can read it: the notebook
-/// may be private.
-fn beside(folder: &Path, file: &Path) -> io::Result<(PathBuf, std::fs::File)> {
+/// Creates a temporary file in the same folder, so that the rename is atomic. Only the owner can read it, because the
+/// notebook might be private.
+fn create_temporary(folder: &Path, file: &Path) -> io::Result<(PathBuf, std::fs::File)> {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let temporary = folder.join(format!(".{name}.{:016x}.tmp", rand::random::<u64>()));
     let mut options = std::fs::OpenOptions::new();
@@ -107,30 +100,37 @@ mod tests {
 
     #[test]
     #[cfg(unix)]
-    fn a_file_is_replaced_with_its_permissions_and_nothing_is_left() {
+    fn replace_keeps_permissions_and_removes_temporary_file() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary folder");
         let file = folder.path().join("a.livemd");
-        std::fs::write(&file, "old").expect("it is written");
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o640)).expect("it is ours");
-        assert!(replace(&file, "a.livemd", "new", Some("old")).expect("it is replaced"));
-        assert_eq!(read(&file, "a.livemd").expect("it is read").text, "new");
-        assert_eq!(std::fs::metadata(&file).expect("it is there").permissions().mode() & 0o777, 0o640);
-        assert!(!replace(&file, "a.livemd", "newer", Some("old")).expect("it is read"), "others have written it");
-        assert_eq!(read(&file, "a.livemd").expect("it is read").text, "new");
-        assert_eq!(std::fs::read_dir(folder.path()).expect("it is a folder").count(), 1);
-        let (_, new) = beside(folder.path(), &file).expect("it is made");
-        assert_eq!(new.metadata().expect("it is there").permissions().mode() & 0o777, 0o600, "others could read it");
+        std::fs::write(&file, "old").expect("the file is written");
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o640)).expect("the permissions are set");
+        assert!(replace(&file, "a.livemd", "new", Some("old")).expect("the file is replaced"));
+        assert_eq!(read(&file, "a.livemd").expect("the file is readable").text, "new");
+        assert_eq!(std::fs::metadata(&file).expect("the file exists").permissions().mode() & 0o777, 0o640);
+        assert!(
+            !replace(&file, "a.livemd", "newer", Some("old")).expect("the file is readable"),
+            "the file no longer has the expected text"
+        );
+        assert_eq!(read(&file, "a.livemd").expect("the file is readable").text, "new");
+        assert_eq!(std::fs::read_dir(folder.path()).expect("the folder is readable").count(), 1);
+        let (_, new) = create_temporary(folder.path(), &file).expect("the file is created");
+        assert_eq!(
+            new.metadata().expect("the file exists").permissions().mode() & 0o777,
+            0o600,
+            "the temporary file must be private"
+        );
     }
 
     #[test]
-    fn what_is_no_text_and_what_is_too_long_is_refused() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn rejects_non_utf8_oversized_and_missing_files() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
         let file = folder.path().join("a.livemd");
-        std::fs::write(&file, [0xff, 0xfe]).expect("it is written");
+        std::fs::write(&file, [0xff, 0xfe]).expect("the file is written");
         assert!(matches!(read(&file, "a"), Err(FileError::NotText { .. })));
-        let long = std::fs::File::create(&file).expect("it is made");
-        long.set_len(LONGEST + 1).expect("it has no blocks");
+        let long = std::fs::File::create(&file).expect("the file is created");
+        long.set_len(MAX_FILE_BYTES + 1).expect("the sparse file is extended");
         assert!(matches!(read(&file, "a"), Err(FileError::Long { .. })));
         assert!(matches!(read(&folder.path().join("b"), "b"), Err(FileError::Missing { .. })));
     }

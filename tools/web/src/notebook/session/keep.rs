@@ -1,51 +1,51 @@
-//! Saving, by itself and when it is asked for, and what others do to the file meanwhile: their text is never written over
-//! unless somebody says so.
+//! Manual and automatic saving, and detection of changes on disk. External changes are only overwritten on request.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use beamline_node::ErrorChain;
 use tokio::time::Instant;
 
 use super::file::{self, FileError, Read};
 use super::{Notebook, Session};
 
-/// How often the file is looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the file is checked for changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Somebody else has changed the file.
+/// A change made to the file by another program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Outside {
-    /// What it says now; none if it is gone or no notebook.
+    /// The new contents, or `None` if the file was deleted or cannot be read.
     pub(crate) text: Option<String>,
 }
 
-/// Looks after a session's file until the session ends.
+/// Watches and autosaves a session's file until the session is dropped.
 pub(super) async fn keep(session: Weak<Session>) {
-    let mut pause = tokio::time::interval(LOOK);
-    pause.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        pause.tick().await;
+        ticks.tick().await;
         let Some(session) = session.upgrade() else { return };
-        session.see_outputs();
-        let _turn = session.saving.lock().await;
-        if session.look().await && session.is_due() {
-            // What went wrong is shown where the file's state is.
+        session.check_outputs();
+        let _guard = session.saving.lock().await;
+        if session.check_file().await && session.is_autosave_due() {
+            // The error is stored in the session and shown on the page.
             let _ = session.write(true).await;
         }
     }
 }
 
 impl Session {
-    /// Whether changes have waited long enough to be saved by themselves.
-    fn is_due(&self) -> bool {
+    /// Returns whether the autosave interval has passed since the first unsaved change.
+    fn is_autosave_due(&self) -> bool {
         let state = self.lock();
         let interval = state.notebook.autosave_interval().map(Duration::from_secs);
         let waited = state.since.map(|since| since.elapsed());
         interval.zip(waited).is_some_and(|(interval, waited)| waited >= interval)
     }
 
-    /// What cells have given is to be saved too, where the file keeps it.
-    fn see_outputs(&self) {
+    /// Schedules an autosave if the notebook persists outputs and they have changed.
+    fn check_outputs(&self) {
         let mut state = self.lock();
         if state.notebook.persists_outputs() && state.since.is_none() {
             let number = self.engine.since(u64::MAX).number;
@@ -55,14 +55,14 @@ impl Session {
         }
     }
 
-    /// Sees whether the file is still what we know; true if so.
-    async fn look(self: &Arc<Self>) -> bool {
+    /// Checks the file for external changes. Returns `true` if it is unchanged.
+    async fn check_file(self: &Arc<Self>) -> bool {
         let session = Arc::clone(self);
-        let known = self.lock().looked;
+        let expected = self.lock().looked;
         let now = tokio::task::spawn_blocking(move || {
-            // The stamp is taken first: what is written after it is seen the next time.
+            // Take the stamp before reading, so that a write in between is detected by the next check.
             let stamp = file::stamp(session.file());
-            (stamp.is_none() || stamp != known).then(|| (stamp, file::read(session.file(), session.path())))
+            (stamp.is_none() || stamp != expected).then(|| (stamp, file::read(session.file(), session.path())))
         });
         let Ok(now) = now.await else { return false };
         let Some((stamp, now)) = now else { return self.lock().outside.is_none() };
@@ -81,36 +81,36 @@ impl Session {
         is_same
     }
 
-    /// Writes the notebook to its file, unless somebody else has changed that.
+    /// Saves the notebook, unless the file was changed externally.
     pub(crate) async fn save(self: &Arc<Self>) -> Result<(), FileError> {
-        let _turn = self.saving.lock().await;
-        if self.look().await { self.write(true).await } else { Ok(()) }
+        let _guard = self.saving.lock().await;
+        if self.check_file().await { self.write(true).await } else { Ok(()) }
     }
 
-    /// Writes the file; with `is_careful` only if nobody else has written it since we last looked.
-    async fn write(self: &Arc<Self>, is_careful: bool) -> Result<(), FileError> {
-        let (text, known, number, is_same) = {
+    /// Writes the file. With `check_conflict`, skips the write if the file was changed externally.
+    async fn write(self: &Arc<Self>, check_conflict: bool) -> Result<(), FileError> {
+        let (text, expected, number, is_same) = {
             let mut state = self.lock();
             if state.notebook.persists_outputs() {
                 self.take_outputs(&mut state.notebook);
             }
             let text = state.notebook.write();
             let is_same = text == state.saved && state.outside.is_none();
-            (text, is_careful.then(|| state.saved.clone()), state.changed, is_same)
+            (text, check_conflict.then(|| state.saved.clone()), state.changed, is_same)
         };
         let written = if is_same {
             Ok(true)
         } else {
             let (session, text) = (Arc::clone(self), text.clone());
-            let replace = move || file::replace(session.file(), session.path(), &text, known.as_deref());
+            let replace = move || file::replace(session.file(), session.path(), &text, expected.as_deref());
             tokio::task::spawn_blocking(replace).await.unwrap_or(Ok(false))
         };
         if let Ok(false) = written {
-            self.look().await;
+            self.check_file().await;
             return Ok(());
         }
         let mut state = self.lock();
-        // What was edited while the file was written is still to be saved.
+        // Edits made during the write still need saving.
         let is_unsaved = state.changed != number;
         let result = match written {
             Ok(_) => {
@@ -120,7 +120,7 @@ impl Session {
                 Ok(())
             }
             Err(error) => {
-                (state.trouble, state.since) = (Some(error.to_string()), Some(Instant::now()));
+                (state.trouble, state.since) = (Some(ErrorChain(&error).to_string()), Some(Instant::now()));
                 Err(error)
             }
         };
@@ -128,15 +128,15 @@ impl Session {
         result
     }
 
-    /// Writes the notebook though somebody else has changed the file.
+    /// Saves the notebook, overwriting any external changes.
     pub(crate) async fn overwrite(self: &Arc<Self>) -> Result<(), FileError> {
-        let _turn = self.saving.lock().await;
+        let _guard = self.saving.lock().await;
         self.write(false).await
     }
 
-    /// Takes the file's text in place of what is in memory. Cells that are in both keep what they gave.
+    /// Reloads the notebook from disk, discarding unsaved edits. Cells that exist in both versions keep their output.
     pub(crate) async fn reload(self: &Arc<Self>) -> Result<(), FileError> {
-        let _turn = self.saving.lock().await;
+        let _guard = self.saving.lock().await;
         let session = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || file::read(session.file(), session.path())).await;
         let Ok(read) = read else { return Ok(()) };
@@ -154,7 +154,7 @@ impl Session {
         Ok(())
     }
 
-    /// What the file says, and what would be written.
+    /// Returns the text on disk and the text that saving would write.
     pub(crate) fn both_texts(&self) -> (String, String) {
         let state = self.lock();
         let outside = state.outside.as_ref().and_then(|outside| outside.text.clone());

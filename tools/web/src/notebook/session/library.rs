@@ -1,119 +1,119 @@
-//! The folder whose notebooks may be opened: nothing outside it, whatever a path says or a link points at.
+//! The notebook folder. Files outside it are never accessible, whether through a path or a symlink.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use beamline_node::Node;
+use beamline_node::{ErrorChain, Node};
 use beamline_proto::NodeName;
 
 use super::file::{self, FileError};
 use super::{Notebook, Session};
 
-/// Notebooks that are open at the same time, at most.
-const OPEN: usize = 64;
-/// Files and folders that a list shows, at most.
-const LISTED: usize = 1000;
+/// The maximum number of notebooks open at once.
+const MAX_OPEN: usize = 64;
+/// The maximum number of entries in a folder listing.
+const MAX_LISTED: usize = 1000;
 
-/// A folder of notebooks, and those of them that are open. A clone is the same one.
+/// A folder of notebooks and its open sessions. Clones share the same state.
 #[derive(Clone)]
-pub(crate) struct Library(Arc<Inner>);
+pub(crate) struct Library(Arc<LibraryState>);
 
-struct Inner {
+struct LibraryState {
     folder: PathBuf,
-    /// To which node a notebook is attached when it is opened.
+    /// The node that notebooks attach to when opened.
     runtime: Option<NodeName>,
     open: Mutex<BTreeMap<String, Arc<Session>>>,
 }
 
-/// What is in a folder.
+/// The contents of a folder.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Listing {
     /// The folder's path within the library; empty for the library itself.
     pub(crate) folder: String,
-    /// Its folders and notebooks, folders first.
+    /// Subfolders first, then notebooks.
     pub(crate) entries: Vec<Entry>,
-    /// How many there are beyond those.
+    /// The number of entries omitted because of the limit.
     pub(crate) left_out: usize,
 }
 
 /// A folder or a notebook.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 pub(crate) struct Entry {
-    /// A folder sorts before a notebook.
+    /// Declared first so that folders sort before notebooks.
     pub(crate) is_notebook: bool,
     pub(crate) name: String,
     pub(crate) path: String,
-    /// Somebody has it open.
+    /// Whether the notebook has an open session.
     pub(crate) is_open: bool,
 }
 
 impl Library {
-    /// The notebooks of a folder.
+    /// Creates a library for `folder`, which must be readable.
     pub(crate) fn new(folder: &Path) -> io::Result<Library> {
         let folder = folder.canonicalize()?;
         std::fs::read_dir(&folder)?;
-        Ok(Library(Arc::new(Inner { folder, runtime: None, open: Mutex::default() })))
+        Ok(Library(Arc::new(LibraryState { folder, runtime: None, open: Mutex::default() })))
     }
 
-    /// The same, whose notebooks are attached to a node when they are opened.
+    /// Sets the node that notebooks attach to when opened.
     pub(crate) fn attached_to(self, runtime: Option<NodeName>) -> Library {
-        Library(Arc::new(Inner { folder: self.0.folder.clone(), runtime, open: Mutex::default() }))
+        Library(Arc::new(LibraryState { folder: self.0.folder.clone(), runtime, open: Mutex::default() }))
     }
 
-    fn open_ones(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Session>>> {
+    fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Session>>> {
         self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The folder itself.
+    /// Returns the root folder.
     pub(crate) fn folder(&self) -> &Path {
         &self.0.folder
     }
 
-    /// What is in one of its folders.
+    /// Lists a folder within the library.
     pub(crate) fn list(&self, folder: &str) -> Result<Listing, FileError> {
-        let failed = |source| FileError::System { tried: "listing", path: folder.to_owned(), source };
-        let place = self.resolve(folder)?;
+        let failed = |source| FileError::System { tried: "list", path: folder.to_owned(), source };
+        let resolved = self.resolve(folder)?;
         let mut entries = Vec::new();
-        for entry in std::fs::read_dir(place).map_err(failed)? {
+        for entry in std::fs::read_dir(resolved).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let Ok(name) = entry.file_name().into_string() else { continue };
             let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
             let is_folder = std::fs::metadata(entry.path()).is_ok_and(|it| it.is_dir());
             let is_notebook = !is_folder && name.ends_with(".livemd");
-            // Links that lead outside are not shown, since they are not opened.
+            // Hide symlinks that point outside the library, because they cannot be opened.
             if !name.starts_with('.') && (is_folder || is_notebook) && self.resolve(&path).is_ok() {
-                let is_open = self.open_ones().contains_key(&path);
+                let is_open = self.sessions().contains_key(&path);
                 entries.push(Entry { is_notebook, name, path, is_open });
             }
         }
         entries.sort();
-        let left_out = entries.len().saturating_sub(LISTED);
-        entries.truncate(LISTED);
+        let left_out = entries.len().saturating_sub(MAX_LISTED);
+        entries.truncate(MAX_LISTED);
         Ok(Listing { folder: folder.to_owned(), entries, left_out })
     }
 
-    /// Where a path leads, if that is inside.
+    /// Resolves a relative path. Fails if it leads outside the library.
     fn resolve(&self, path: &str) -> Result<PathBuf, FileError> {
         let missing = || FileError::Missing { path: path.to_owned() };
-        let mut place = self.0.folder.clone();
+        let mut resolved = self.0.folder.clone();
         for part in path.split('/').filter(|_| !path.is_empty()) {
             if part.is_empty() || part.starts_with('.') || part.contains(['\\', '\0']) {
                 return Err(missing());
             }
-            place.push(part);
+            resolved.push(part);
         }
-        let place = place.canonicalize().map_err(|_| missing())?;
-        if place.starts_with(&self.0.folder) { Ok(place) } else { Err(missing()) }
+        let resolved = resolved.canonicalize().map_err(|_| missing())?;
+        if resolved.starts_with(&self.0.folder) { Ok(resolved) } else { Err(missing()) }
     }
 
-    /// The notebook that is open at a path.
+    /// Returns the session for `path` if the notebook is open.
     pub(crate) fn opened(&self, path: &str) -> Option<Arc<Session>> {
-        self.open_ones().get(path).cloned()
+        self.sessions().get(path).cloned()
     }
 
-    /// Opens a notebook, or joins those who have it open.
+    /// Opens a notebook, or returns its existing session.
     pub(crate) fn open(&self, node: &Node, path: &str) -> Result<Arc<Session>, FileError> {
         if let Some(session) = self.opened(path) {
             return Ok(session);
@@ -123,11 +123,11 @@ impl Library {
             return Err(FileError::Missing { path: path.to_owned() });
         }
         let read = file::read(&file, path)?;
-        let mut open = self.open_ones();
-        if open.len() >= OPEN {
+        let mut open = self.sessions();
+        if open.len() >= MAX_OPEN {
             return Err(FileError::Many { count: open.len() });
         }
-        // Two names of one file are one notebook: else they would write over each other.
+        // Two paths to the same file must share a session, or they would overwrite each other.
         if let Some(same) = open.values().find(|session| session.file() == file) {
             return Ok(Arc::clone(same));
         }
@@ -141,7 +141,7 @@ impl Library {
         Ok(Arc::clone(session))
     }
 
-    /// Makes a new notebook, and says its path.
+    /// Creates a notebook and returns its path.
     pub(crate) fn create(&self, folder: &str, name: &str) -> Result<String, FileError> {
         let name = name.trim();
         let name = if name.ends_with(".livemd") { name.to_owned() } else { format!("{name}.livemd") };
@@ -151,35 +151,36 @@ impl Library {
             return Err(FileError::Name { name });
         }
         let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
-        let place = self.resolve(folder)?.join(&name);
+        let resolved = self.resolve(folder)?.join(&name);
         let failed = |source: io::Error| match source.kind() {
             io::ErrorKind::AlreadyExists => FileError::Taken { path: path.clone() },
-            _ => FileError::System { tried: "creating", path: path.clone(), source },
+            _ => FileError::System { tried: "create", path: path.clone(), source },
         };
         let text = Notebook::new(&title.replace(['_', '-'], " ")).write();
-        let mut file = std::fs::File::create_new(place).map_err(failed)?;
+        let mut file = std::fs::File::create_new(resolved).map_err(failed)?;
         io::Write::write_all(&mut file, text.as_bytes()).map_err(failed)?;
         Ok(path)
     }
 
-    /// Closes a notebook: its cells are ended, and what they have bound is forgotten. False, and it stays open, if its file does not
-    /// have all that is in it, or was changed by somebody else.
+    /// Closes a notebook, cancelling its cells and discarding its variables. Returns `false` and leaves it open if it
+    /// has unsaved edits or the file was changed externally.
     pub(crate) fn close(&self, session: &Session) -> bool {
         let is_over = session.end();
-        // It may be open anew by now.
-        self.open_ones().retain(|_, open| !open.is_over());
+        // Do not remove by path, because the notebook might already have been reopened.
+        self.sessions().retain(|_, open| !open.is_over());
         is_over
     }
 
-    /// Saves all that are open, since the program ends. What is lost by that is told in the log.
+    /// Saves all open notebooks at shutdown, and logs any edits that are lost.
     pub(crate) async fn save_all(&self) {
-        let sessions: Vec<Arc<Session>> = self.open_ones().values().cloned().collect();
+        let sessions: Vec<Arc<Session>> = self.sessions().values().cloned().collect();
         for session in sessions {
             let saved = session.save().await;
             if !session.is_saved() {
-                let why =
-                    saved.err().map_or("somebody else has changed its file".to_owned(), |error| error.to_string());
-                tracing::error!("the last edits of {} are not saved, and lost: {why}", session.path());
+                let reason = saved
+                    .err()
+                    .map_or("the file was changed on disk".to_owned(), |error| ErrorChain(&error).to_string());
+                tracing::error!("cannot save {}, so its latest edits are lost: {reason}", session.path());
             }
         }
     }
@@ -190,33 +191,33 @@ mod tests {
     use super::*;
 
     fn library() -> (tempfile::TempDir, Library) {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::create_dir_all(folder.path().join("in/sub")).expect("it is made");
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        std::fs::create_dir_all(folder.path().join("in/sub")).expect("the folder is created");
         for file in ["in/a.livemd", "in/sub/b.livemd", "in/c.txt", "in/.hidden.livemd", "out.livemd"] {
-            std::fs::write(folder.path().join(file), "# A\n").expect("it is written");
+            std::fs::write(folder.path().join(file), "# A\n").expect("the file is written");
         }
-        let library = Library::new(&folder.path().join("in")).expect("it is a folder");
+        let library = Library::new(&folder.path().join("in")).expect("the folder is readable");
         (folder, library)
     }
 
     #[test]
-    fn a_list_has_folders_and_notebooks() {
+    fn lists_only_folders_and_notebooks() {
         let (_folder, library) = library();
         let names = |folder: &str| -> Vec<String> {
-            library.list(folder).expect("it is there").entries.into_iter().map(|entry| entry.path).collect()
+            library.list(folder).expect("the folder exists").entries.into_iter().map(|entry| entry.path).collect()
         };
         assert_eq!(names(""), ["sub", "a.livemd"]);
         assert_eq!(names("sub"), ["sub/b.livemd"]);
     }
 
     #[test]
-    fn nothing_outside_is_reached() {
+    fn rejects_paths_outside_library() {
         let (folder, library) = library();
         #[cfg(unix)]
         for (link, target) in [("in/link.livemd", "../out.livemd"), ("in/up", "..")] {
-            std::os::unix::fs::symlink(target, folder.path().join(link)).expect("a link is made");
+            std::os::unix::fs::symlink(target, folder.path().join(link)).expect("the symlink is created");
         }
-        assert_eq!(library.list("").expect("it is there").entries.len(), 2);
+        assert_eq!(library.list("").expect("the folder exists").entries.len(), 2);
         for path in [
             "../out.livemd",
             "sub/../../out.livemd",
@@ -239,9 +240,9 @@ mod tests {
     }
 
     #[test]
-    fn new_notebooks_have_plain_names() {
+    fn create_rejects_invalid_and_duplicate_names() {
         let (_folder, library) = library();
-        assert_eq!(library.create("sub", "My work-1").expect("it is made"), "sub/My work-1.livemd");
+        assert_eq!(library.create("sub", "My work-1").expect("the notebook is created"), "sub/My work-1.livemd");
         assert!(matches!(library.create("sub", "My work-1.livemd"), Err(FileError::Taken { .. })));
         for name in ["", ".livemd", "../x", "a/b", ".x", "a\0", "-x", "a\nb", &"x".repeat(300)] {
             assert!(matches!(library.create("", name), Err(FileError::Name { .. })), "{name:?}");

@@ -1,8 +1,8 @@
-//! An open notebook: one for each file, shared by all who have it open. It holds the file's text as a notebook, with edits that
-//! are not in the file yet, and the engine that runs its cells. It ends when it is closed, not when its viewers go.
+//! Open notebooks. Each file has one session, shared by all its viewers, which holds the document, unsaved edits and
+//! the engine. A session lasts until it is closed, even if it has no viewers.
 //!
-//! `library` is the folder whose files may be opened, `file` reads and writes them, `keep` saves by itself and sees what others
-//! do to the file. Nothing here knows of HTTP.
+//! `library` controls which files can be opened, `file` reads and writes them, and `keep` handles autosave and external
+//! changes. None of this depends on HTTP.
 
 mod file;
 mod keep;
@@ -23,55 +23,54 @@ pub(crate) use file::FileError;
 pub(crate) use keep::Outside;
 pub(crate) use library::{Library, Listing};
 
-/// A notebook that is open.
+/// An open notebook.
 pub(crate) struct Session {
-    /// The file's path within the folder, with `/` between its parts.
+    /// The `/`-separated path relative to the library.
     path: String,
     file: PathBuf,
     epoch: u32,
     state: Mutex<State>,
-    /// Held by whoever looks at the file or writes it: halfway our own text would look like somebody else's.
+    /// Held while checking or writing the file, so that a save in progress is not mistaken for an external change.
     saving: tokio::sync::Mutex<()>,
     engine: Engine,
-    /// The number of the last change of anything but what cells give.
+    /// Publishes the document's revision. Cell output has a separate revision in the engine.
     changes: watch::Sender<u64>,
 }
 
 struct State {
     notebook: Notebook,
-    /// The text that the file had when it was last read or written by us.
+    /// The file's contents at the last load or save.
     saved: String,
-    /// What is in memory is not in the file.
     is_unsaved: bool,
-    /// When the first change was made that is not in the file.
+    /// The time of the oldest unsaved change.
     since: Option<Instant>,
     outside: Option<Outside>,
-    /// Why the file could not be written.
+    /// The error from the last save, if it failed.
     trouble: Option<String>,
     changed: u64,
-    /// The number of the engine's last change when outputs were last taken into the notebook.
+    /// The engine revision for which outputs were last scheduled to be saved.
     taken: u64,
-    /// The file as it was when its text was last compared with ours.
+    /// The file's stamp at the last check for external changes.
     looked: Option<Stamp>,
-    /// It is closed: an edit would go nowhere.
+    /// Whether the session is closed and rejects edits.
     is_over: bool,
 }
 
-/// Why nothing was edited.
+/// The reason an edit was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EditError {
-    /// Of what is to be edited.
-    #[error("The cell or section is no longer there: somebody else has deleted it.")]
+    /// The target of the edit does not exist.
+    #[error("The cell or section no longer exists. Someone else deleted it.")]
     Gone,
-    /// The text is based on one that the cell no longer has.
-    #[error("Somebody else has written in this cell meanwhile, and theirs is kept.")]
+    /// The edit is based on an outdated version of the cell.
+    #[error("Someone else edited this cell. Their version was saved; yours was not.")]
     Written,
-    /// Cells are numbered anew when a file is opened, so the one that is meant could be another.
-    #[error("The notebook was closed since this page was loaded.")]
+    /// The session was closed. Cell IDs are reassigned on reopening, so the edit could hit the wrong cell.
+    #[error("The notebook was closed after this page was loaded.")]
     Over,
 }
 
-/// What is shown of a notebook at one moment.
+/// A copy of a session's state, for rendering.
 pub(crate) struct Snapshot {
     pub(crate) notebook: Notebook,
     pub(crate) epoch: u32,
@@ -109,12 +108,12 @@ impl Session {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The file's path within the folder.
+    /// Returns the file's path relative to the library.
     pub(crate) fn path(&self) -> &str {
         &self.path
     }
 
-    /// Tells it from every other session of the same file.
+    /// Returns a random ID that differs each time the file is opened.
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch
     }
@@ -123,12 +122,12 @@ impl Session {
         &self.file
     }
 
-    /// What runs its cells.
+    /// Returns the engine that runs the cells.
     pub(crate) fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// What there is to be shown.
+    /// Returns a copy of the current state.
     pub(crate) fn snapshot(&self) -> Snapshot {
         let state = self.lock();
         Snapshot {
@@ -141,23 +140,23 @@ impl Session {
         }
     }
 
-    /// The number of the last change of anything but what cells give.
+    /// Returns the document's revision, which does not cover cell output.
     pub(crate) fn number(&self) -> u64 {
         self.lock().changed
     }
 
-    /// Ends when the notebook or what its cells gave has changed since these numbers.
+    /// Waits until the document or the engine has changed since the given revisions.
     pub(crate) async fn changed(&self, number: u64, engine: u64) {
         let mut changes = self.changes.subscribe();
         tokio::select! {
-            // It lives as long as we do.
+            // This cannot fail, because `self` keeps the sender alive.
             _ = changes.wait_for(|now| *now > number) => {}
             () = self.engine.changed(engine) => {}
         }
     }
 
-    /// Changes the notebook; a change that fails has changed nothing. What is then to be run is known to the engine before anybody
-    /// sees the change.
+    /// Applies `change`, which must leave the notebook untouched if it fails. The engine is updated before viewers are
+    /// notified.
     pub(crate) fn edit<T>(&self, change: impl FnOnce(&mut Notebook) -> Result<T, EditError>) -> Result<T, EditError> {
         let mut state = self.lock();
         if state.is_over {
@@ -171,12 +170,12 @@ impl Session {
         Ok(result)
     }
 
-    /// Whether the file has all that was edited.
+    /// Returns whether all edits have been saved.
     fn is_saved(&self) -> bool {
         !self.lock().is_unsaved
     }
 
-    /// Ends it, unless something would be lost by that; those who look at it are told.
+    /// Closes the session and notifies viewers. Returns `false` instead if closing would lose data.
     fn end(&self) -> bool {
         let mut state = self.lock();
         if state.is_unsaved || state.outside.is_some() {
@@ -198,7 +197,7 @@ impl Session {
         self.changes.send_replace(number);
     }
 
-    /// Tells the engine what there is, and shows what the file says that came of it.
+    /// Passes the outline and the file's saved outputs to the engine.
     fn prepare(&self) {
         let state = self.lock();
         self.engine.set_outline(&outline(&state.notebook));
@@ -209,7 +208,7 @@ impl Session {
         }
     }
 
-    /// Takes what the cells have given into the notebook, as its file keeps it.
+    /// Copies the engine's outputs into the document so that they can be saved.
     fn take_outputs(&self, notebook: &mut Notebook) {
         for CellState { id, output, .. } in self.engine.since(0).cells {
             let Some(output) = output.filter(|output| output.evaluation != Evaluation(0)) else { continue };

@@ -1,26 +1,26 @@
-//! The session's cookie. Its name carries the port, since browsers give the cookies of a host to all its ports.
+//! The session cookie. Its name includes the port, because browsers share cookies between all ports of a host.
 
 use axum::http::HeaderValue;
 use axum::http::uri::Authority;
 
 use super::sessions::Lifetime;
 
-/// The cookie's name at the port by which the browser knows the site.
+/// Returns the cookie name for the port that the browser connected to.
 pub(super) fn name(authority: &Authority) -> String {
     format!("beamline_{}", authority.port_u16().unwrap_or(80))
 }
 
-/// What the cookies of this name hold, in the order in which the browser sent them.
+/// Returns the values of all cookies called `name`, in the order they were sent.
 pub(super) fn find<'a>(header: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
     header.split(';').filter_map(move |pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-/// `Set-Cookie` for a session that begins.
+/// Returns the `Set-Cookie` value that starts a session.
 pub(super) fn begin(name: &str, secret: &str, base: &str, is_secure: bool, lifetime: Lifetime) -> Option<HeaderValue> {
     set(name, secret, base, is_secure, lifetime.absolute.as_secs())
 }
 
-/// `Set-Cookie` for one that has ended.
+/// Returns the `Set-Cookie` value that clears the cookie.
 pub(super) fn end(name: &str, base: &str, is_secure: bool) -> Option<HeaderValue> {
     set(name, "", base, is_secure, 0)
 }
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_browser_is_told() {
+    fn formats_set_cookie_header() {
         let authority: Authority = "localhost:4040".parse().unwrap();
         let name = name(&authority);
         let lifetime = Lifetime { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn cookies_of_other_ports_are_others() {
+    fn ignores_cookies_for_other_ports() {
         let found: Vec<_> = find("beamline_40401=x; a=b; beamline_4040=y;beamline_4040=z", "beamline_4040").collect();
         assert_eq!(found, ["y", "z"]);
     }

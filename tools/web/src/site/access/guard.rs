@@ -1,5 +1,5 @@
-//! What every request passes before any page sees it, in this order: the names that it uses, its secret or session, and,
-//! if it is to change something, its size and its form's token.
+//! The middleware that every request passes through. It checks the host and origin, then the token or session. For
+//! requests that change state, it also checks the body size and the CSRF token.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,39 +21,39 @@ use crate::site::ask::{Form, form_of};
 use crate::site::server::Arrival;
 use crate::site::{BODY_LIMIT, Power, Problem, Site, Visitor};
 
-/// How long the body of a request may take.
-const BODY_TIME: Duration = Duration::from_secs(20);
-/// The longest form of somebody who has not entered.
-const STRANGER_LIMIT: usize = 8 * 1024;
-/// Where scripts put the form's token.
-const FORM_TOKEN: &str = "x-form-token";
+/// The time limit for receiving a request body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum body size for an unauthenticated client.
+const ANONYMOUS_BODY_LIMIT: usize = 8 * 1024;
+/// The header in which scripts send the CSRF token.
+const FORM_TOKEN_HEADER: &str = "x-form-token";
 
-/// The middleware. It seals every answer with the site's headers.
+/// Checks a request, and adds the security headers to its response.
 pub(crate) async fn guard(State(site): State<Site>, request: Request, next: Next) -> Response {
     let form = form_of(request.headers());
-    let answer = match admit(&site, request).await {
-        Ok(Admitted::Through(request)) => next.run(request).await,
-        Ok(Admitted::Answered(response)) => response,
+    let response = match admit(&site, request).await {
+        Ok(Decision::Forward(request)) => next.run(request).await,
+        Ok(Decision::Respond(response)) => response,
         Err(refusal) => refuse(&site, refusal, form),
     };
-    headers::seal(answer)
+    headers::seal(response)
 }
 
-enum Admitted {
-    Through(Request),
-    Answered(Response),
+enum Decision {
+    Forward(Request),
+    Respond(Response),
 }
 
-/// What the guard knows of a request before it knows who asks.
+/// The client information that is available before authentication.
 pub(super) struct Caller {
     pub(super) authority: Authority,
     pub(super) from: Option<IpAddr>,
     pub(super) is_secure: bool,
-    /// Whether the browser follows a link of another site's page: it then keeps the session's cookie to itself.
+    /// Whether the browser followed a link from another site, in which case it withholds the session cookie.
     pub(super) is_led: bool,
 }
 
-async fn admit(site: &Site, mut request: Request) -> Result<Admitted, Refusal> {
+async fn admit(site: &Site, mut request: Request) -> Result<Decision, Refusal> {
     let access = site.access();
     let arrival = request.extensions().get::<Arc<Arrival>>().cloned();
     let form = form_of(request.headers());
@@ -66,50 +66,53 @@ async fn admit(site: &Site, mut request: Request) -> Result<Admitted, Refusal> {
         form == Form::Events,
     )?;
     let caller = access.caller(authority, arrival.as_deref(), request.headers());
-    if is_open_to_all(request.uri().path()) {
-        return Ok(Admitted::Through(request));
+    if is_public(request.uri().path()) {
+        return Ok(Decision::Forward(request));
     }
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    // Whoever sends the login's form wants a new session, whatever there is.
-    let enters = request.uri().path() == login::PATH && request.method() == Method::POST;
-    let visitor = match access.visitor(&caller, request.headers())?.filter(|_| !enters) {
+    // Submitting the sign-in form always starts a new session, even if one exists.
+    let is_sign_in = request.uri().path() == login::PATH && request.method() == Method::POST;
+    let visitor = match access.visitor(&caller, request.headers())?.filter(|_| !is_sign_in) {
         Some(visitor) => visitor,
         None if request.uri().path() == login::PATH => {
-            return Ok(Admitted::Answered(login::stranger(site, &caller, request).await?));
+            return Ok(Decision::Respond(login::stranger(site, &caller, request).await?));
         }
-        None if is_read && form == Form::Html => return enter(site, &caller, request.uri()).map(Admitted::Answered),
+        None if is_read && form == Form::Html => {
+            return sign_in_from_url(site, &caller, request.uri()).map(Decision::Respond);
+        }
         None => return Err(Refusal::NoEntry),
     };
     if let Some(arrival) = arrival {
         arrival.is_known();
     }
-    // A session that opens an address with a token would otherwise keep it in the browser's history.
+    // Redirect even when already signed in, to keep the token out of the browser's history.
     if is_read && form == Form::Html && token_of(request.uri()).is_some() {
-        return enter(site, &caller, request.uri()).map(Admitted::Answered);
+        return sign_in_from_url(site, &caller, request.uri()).map(Decision::Respond);
     }
     if !is_read {
-        request = take_form(request, &visitor).await?;
+        request = verify_form(request, &visitor).await?;
     }
     if request.uri().path() == login::LEAVE && request.method() == Method::POST {
-        return Ok(Admitted::Answered(login::leave(site, &caller, &visitor)));
+        return Ok(Decision::Respond(login::leave(site, &caller, &visitor)));
     }
     if request.uri().path() == login::PATH {
-        return Ok(Admitted::Answered(login::lead(site, &caller, &login::next_of(request.uri()))));
+        return Ok(Decision::Respond(login::lead(site, &caller, &login::next_of(request.uri()))));
     }
     request.extensions_mut().insert(visitor);
-    Ok(Admitted::Through(request))
+    Ok(Decision::Forward(request))
 }
 
-/// The page of the login needs the assets; a load balancer asks for the health.
-fn is_open_to_all(path: &str) -> bool {
+/// Returns whether a path needs no authentication. The sign-in page needs the assets, and load balancers need the
+/// health check.
+fn is_public(path: &str) -> bool {
     path.starts_with("/assets/") || path == "/public/health"
 }
 
-/// An address with a token begins a session and leads to the address without it; any other leads to the login.
-fn enter(site: &Site, caller: &Caller, uri: &Uri) -> Result<Response, Refusal> {
+/// Starts a session and strips the token if the URL has one. Otherwise, redirects to the sign-in page.
+fn sign_in_from_url(site: &Site, caller: &Caller, uri: &Uri) -> Result<Response, Refusal> {
     let Some(token) = token_of(uri) else {
-        let wanted = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
-        let query = serde_urlencoded::to_string([("next", wanted)]).unwrap_or_default();
+        let target = uri.path_and_query().map_or("/", |target| target.as_str());
+        let query = serde_urlencoded::to_string([("next", target)]).unwrap_or_default();
         return Ok(login::lead(site, caller, &format!("{}?{query}", login::PATH)));
     };
     let power = site.access().open(caller, &token)?;
@@ -132,13 +135,13 @@ fn pairs(uri: &Uri) -> Vec<(String, String)> {
     serde_urlencoded::from_str(uri.query().unwrap_or_default()).unwrap_or_default()
 }
 
-/// Takes the whole of a request that is to change something, if it is this session's own.
-async fn take_form(request: Request, visitor: &Visitor) -> Result<Request, Refusal> {
+/// Buffers the body of a state-changing request and verifies its CSRF token.
+async fn verify_form(request: Request, visitor: &Visitor) -> Result<Request, Refusal> {
     let (parts, body) = request.into_parts();
-    let bytes = take_body(&parts.headers, body, BODY_LIMIT).await?;
-    // Only a cookie is sent by a browser of itself; who shows a token with each request means what it asks.
+    let bytes = read_body(&parts.headers, body, BODY_LIMIT).await?;
+    // Browsers attach cookies automatically but not bearer tokens, so only sessions need CSRF protection.
     if visitor.session.is_some() {
-        let sent = match parts.headers.get(FORM_TOKEN) {
+        let sent = match parts.headers.get(FORM_TOKEN_HEADER) {
             Some(token) => token.to_str().unwrap_or_default().to_owned(),
             None => token_in_form(&parts.headers, &bytes).unwrap_or_default(),
         };
@@ -160,17 +163,17 @@ fn token_in_form(headers: &HeaderMap, bytes: &[u8]) -> Option<String> {
 
 pub(super) async fn take_stranger(request: Request) -> Result<Bytes, Refusal> {
     let (parts, body) = request.into_parts();
-    take_body(&parts.headers, body, STRANGER_LIMIT).await
+    read_body(&parts.headers, body, ANONYMOUS_BODY_LIMIT).await
 }
 
-async fn take_body(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, Refusal> {
-    let said = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-    if said.is_some_and(|length| length > limit) {
+async fn read_body(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, Refusal> {
+    let declared = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
+    if declared.is_some_and(|length| length > limit) {
         return Err(Refusal::TooLarge { limit });
     }
-    let unfinished = Refusal::Unfinished { seconds: BODY_TIME.as_secs() };
-    match tokio::time::timeout(BODY_TIME, Limited::new(body, limit).collect()).await {
-        Ok(Ok(whole)) => Ok(whole.to_bytes()),
+    let unfinished = Refusal::Unfinished { seconds: BODY_TIMEOUT.as_secs() };
+    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
+        Ok(Ok(collected)) => Ok(collected.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Refusal::TooLarge { limit }),
         Ok(Err(_)) | Err(_) => Err(unfinished),
     }
@@ -186,11 +189,12 @@ fn refuse(site: &Site, refusal: Refusal, form: Form) -> Response {
 }
 
 impl Access {
-    /// Who asks: by token or by cookie. None is nobody; a wrong token is an error.
+    /// Identifies the visitor by bearer token or cookie. Returns `None` for an anonymous client, and fails on a wrong
+    /// token.
     fn visitor(&self, caller: &Caller, headers: &HeaderMap) -> Result<Option<Arc<Visitor>>, Refusal> {
         if self.is_open {
-            // Whoever gets here has been let in by the application around the site; forms still need a token, and so a
-            // session: see `Access::shared`.
+            // The embedding application has authenticated the request. Forms still need a CSRF token, so all visitors
+            // share one session.
             return Ok(Some(Arc::clone(&self.shared)));
         }
         if let Some(value) = headers.get(AUTHORIZATION) {
@@ -203,9 +207,9 @@ impl Access {
         Ok(cookies.flat_map(|text| cookie::find(text, &name)).find_map(|secret| self.sessions.find(secret)))
     }
 
-    /// What a secret opens.
+    /// Checks a token or password and returns the permissions it grants.
     pub(super) fn open(&self, caller: &Caller, secret: &str) -> Result<Power, Refusal> {
-        // Nobody guesses a token, so whoever has one does not wait for others who try secrets.
+        // Tokens cannot be guessed, so a valid one bypasses the throttle.
         if let Some(power) = self.keys.token(secret) {
             return Ok(power);
         }
@@ -219,7 +223,7 @@ impl Access {
             }
             None => {
                 self.throttle.wrong(caller.from);
-                tracing::warn!(target: "beamline::audit", from = ?caller.from, "a wrong token or password");
+                tracing::warn!(target: "beamline::audit", from = ?caller.from, "rejected an invalid token or password");
                 Err(Refusal::WrongSecret)
             }
         }

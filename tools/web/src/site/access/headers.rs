@@ -1,4 +1,4 @@
-//! The headers of every answer, whatever it is.
+//! The security headers added to every response.
 
 use axum::http::HeaderValue;
 use axum::http::header::{
@@ -9,35 +9,35 @@ use axum::response::Response;
 
 use super::Refusal;
 
-/// Scripts, styles and pictures are files of the site; nothing else is run, loaded, sent to, or put around it.
+/// The content security policy. Pages can only load from and send to this site, and cannot be framed.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const ALWAYS: [(HeaderName, &str); 6] = [
+const SECURITY_HEADERS: [(HeaderName, &str); 6] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    // Addresses may hold tokens. With less, browsers send our own forms as from nowhere.
+    // URLs can contain tokens. A stricter policy would make browsers submit our own forms with `Origin: null`.
     (REFERRER_POLICY, "same-origin"),
     (X_FRAME_OPTIONS, "DENY"),
     (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
 
-/// Puts them on; only assets may be kept by the browser.
+/// Adds the security headers, and disables caching for everything except assets.
 pub(super) fn seal(mut response: Response) -> Response {
     let headers = response.headers_mut();
-    for (name, value) in ALWAYS {
+    for (name, value) in SECURITY_HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    // Axum's event streams say no-cache, which is less.
-    let may_keep = headers.get(CACHE_CONTROL).is_some_and(|value| value.as_bytes().starts_with(b"public"));
-    if !may_keep {
+    // This also replaces the weaker `no-cache` that axum sets on event streams.
+    let is_cacheable = headers.get(CACHE_CONTROL).is_some_and(|value| value.as_bytes().starts_with(b"public"));
+    if !is_cacheable {
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
     response
 }
 
-/// What a program that was turned away is told beside the status.
+/// Adds `WWW-Authenticate` or `Retry-After` to a rejection, where applicable.
 pub(super) fn explain(response: &mut Response, refusal: &Refusal) {
     match refusal {
         Refusal::NoEntry | Refusal::WrongSecret => {

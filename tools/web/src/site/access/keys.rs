@@ -1,4 +1,4 @@
-//! What opens the site: a token for each power, a password, tokens that open once.
+//! The site's credentials: a view-only token, a full-access token or password, and single-use tokens.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -8,19 +8,18 @@ use tokio::time::Instant;
 use super::secret::{Password, SECRET_MAX, Sum, Token};
 use crate::site::Power;
 
-/// How long a token that opens once may wait.
-const ONCE: Duration = Duration::from_secs(60);
+const SINGLE_USE_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The secrets, as digests.
+/// The digests of all accepted secrets.
 pub(crate) struct Keys {
     view: Sum,
-    main: Main,
+    main: MainSecret,
     most: Power,
-    once: Mutex<Vec<(Sum, Instant)>>,
+    single_use: Mutex<Vec<(Sum, Instant)>>,
 }
 
-/// What opens all that the site can do. A password takes the place of the token, which then opens nothing.
-enum Main {
+/// The full-access secret. Setting a password disables the token.
+enum MainSecret {
     Token(Sum),
     Password(Sum),
 }
@@ -28,50 +27,49 @@ enum Main {
 impl Keys {
     pub(crate) fn new(view: &Token, main: &Token, password: Option<&Password>, most: Power) -> Self {
         let main = match password {
-            Some(password) => Main::Password(password.sum()),
-            None => Main::Token(Sum::of(main.reveal())),
+            Some(password) => MainSecret::Password(password.sum()),
+            None => MainSecret::Token(Sum::of(main.reveal())),
         };
-        Self { view: Sum::of(view.reveal()), main, most, once: Mutex::default() }
+        Self { view: Sum::of(view.reveal()), main, most, single_use: Mutex::default() }
     }
 
-    /// This token opens the site once, within a minute: other users of the machine may see it in the list
-    /// of processes.
+    /// Adds a token that works once, within a minute. It is meant for command lines, which other local users can see.
     pub(crate) fn opens_once(&self, token: &Token) {
-        let mut once = self.once.lock().unwrap_or_else(PoisonError::into_inner);
-        once.push((Sum::of(token.reveal()), Instant::now() + ONCE));
+        let mut single_use = self.single_use.lock().unwrap_or_else(PoisonError::into_inner);
+        single_use.push((Sum::of(token.reveal()), Instant::now() + SINGLE_USE_LIFETIME));
     }
 
-    /// What a secret opens as a token.
+    /// Returns the permissions that `secret` grants as a token.
     pub(crate) fn token(&self, secret: &str) -> Option<Power> {
         let sum = sum(secret)?;
-        let is_main = matches!(self.main, Main::Token(token) if token.is(sum));
-        if is_main | self.spend(sum) {
+        let is_main = matches!(self.main, MainSecret::Token(token) if token.is(sum));
+        if is_main | self.redeem(sum) {
             return Some(self.most);
         }
         self.view.is(sum).then_some(Power::VIEW)
     }
 
-    /// What a secret opens as the password.
+    /// Returns the permissions that `secret` grants as the password.
     pub(crate) fn password(&self, secret: &str) -> Option<Power> {
         let sum = sum(secret)?;
-        matches!(self.main, Main::Password(password) if password.is(sum)).then_some(self.most)
+        matches!(self.main, MainSecret::Password(password) if password.is(sum)).then_some(self.most)
     }
 
     pub(crate) fn has_password(&self) -> bool {
-        matches!(self.main, Main::Password(_))
+        matches!(self.main, MainSecret::Password(_))
     }
 
-    fn spend(&self, sum: Sum) -> bool {
-        let mut once = self.once.lock().unwrap_or_else(PoisonError::into_inner);
+    fn redeem(&self, sum: Sum) -> bool {
+        let mut single_use = self.single_use.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        let before = once.len();
+        let before = single_use.len();
         let mut found = false;
-        once.retain(|(token, until)| {
-            let is = token.is(sum);
-            found |= is && *until > now;
-            !is && *until > now
+        single_use.retain(|(token, expires_at)| {
+            let is_match = token.is(sum);
+            found |= is_match && *expires_at > now;
+            !is_match && *expires_at > now
         });
-        found && once.len() < before
+        found && single_use.len() < before
     }
 }
 
@@ -84,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_token_has_its_power() {
+    fn each_token_grants_its_permissions() {
         let (view, main) = (Token::random(), Token::random());
         let keys = Keys::new(&view, &main, None, Power::EVAL);
         assert_eq!(keys.token(view.reveal()), Some(Power::VIEW));
@@ -93,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_takes_the_place_of_the_token() {
+    fn password_replaces_main_token() {
         let (view, main) = (Token::random(), Token::random());
         let password = Password::new("correct horse").unwrap();
         for most in [Power::VIEW, Power::EVAL] {
@@ -106,14 +104,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_token_that_opens_once() {
+    async fn single_use_token_works_once_and_expires() {
         let keys = Keys::new(&Token::random(), &Token::random(), None, Power::ACT);
         let (token, late) = (Token::random(), Token::random());
         keys.opens_once(&token);
         keys.opens_once(&late);
         assert_eq!(keys.token(token.reveal()), Some(Power::ACT));
         assert_eq!(keys.token(token.reveal()), None);
-        tokio::time::advance(ONCE).await;
+        tokio::time::advance(SINGLE_USE_LIFETIME).await;
         assert_eq!(keys.token(late.reveal()), None);
     }
 }

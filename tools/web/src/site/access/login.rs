@@ -1,4 +1,4 @@
-//! The way in and out: the form for the token or password, the session that begins, and the one that is left.
+//! Signing in and out: the token or password form, and starting and ending sessions.
 
 use axum::extract::Request;
 use axum::http::header::{REFRESH, SET_COOKIE};
@@ -16,14 +16,14 @@ pub(super) const PATH: &str = "/login";
 pub(super) const LEAVE: &str = "/logout";
 
 #[derive(Deserialize)]
-struct Sent {
+struct LoginForm {
     #[serde(default)]
     secret: String,
     #[serde(default)]
     next: String,
 }
 
-/// The login as those see it who have not entered.
+/// Handles a request to the sign-in page from an unauthenticated client.
 pub(super) async fn stranger(site: &Site, caller: &Caller, request: Request) -> Result<Response, Refusal> {
     if let Some(secret) = super::guard::token_of(request.uri()) {
         return Ok(begin(site, caller, site.access().open(caller, &secret)?, "/"));
@@ -31,40 +31,42 @@ pub(super) async fn stranger(site: &Site, caller: &Caller, request: Request) -> 
     if request.method() != Method::POST {
         return Ok(form(site, &next_of(request.uri()), None));
     }
-    let wants = form_of(request.headers());
+    let format = form_of(request.headers());
     let bytes = take_stranger(request).await?;
-    let sent: Sent = match serde_urlencoded::from_bytes(&bytes) {
-        Ok(sent) => sent,
-        Err(error) => return Ok(Problem::bad_address(error.to_string()).respond(site, wants)),
+    let fields: LoginForm = match serde_urlencoded::from_bytes(&bytes) {
+        Ok(fields) => fields,
+        Err(error) => return Ok(Problem::bad_address(error.to_string()).respond(site, format)),
     };
-    match site.access().open(caller, sent.secret.trim()) {
-        Ok(power) => Ok(begin(site, caller, power, &sent.next)),
-        Err(refusal) if wants == Form::Html => Ok(form(site, &sent.next, Some(&refusal))),
+    match site.access().open(caller, fields.secret.trim()) {
+        Ok(power) => Ok(begin(site, caller, power, &fields.next)),
+        Err(refusal) if format == Form::Html => Ok(form(site, &fields.next, Some(&refusal))),
         Err(refusal) => Err(refusal),
     }
 }
 
-/// Begins a session, always a new one, and leads to a path of the site.
+/// Starts a new session and redirects to `next`.
 pub(super) fn begin(site: &Site, caller: &Caller, power: Power, next: &str) -> Response {
     let sessions = &site.access().sessions;
     let (visitor, secret) = sessions.begin(power);
     let name = cookie::name(&caller.authority);
     let cookie = cookie::begin(&name, &secret, site.base(), caller.is_secure, sessions.lifetime());
-    tracing::info!(target: "beamline::audit", visitor = %visitor.name, from = ?caller.from, %power, "a session begins");
-    let mut response = lead(site, caller, own(next));
+    tracing::info!(target: "beamline::audit", visitor = %visitor.name, from = ?caller.from, power = %power, "session started");
+    let mut response = lead(site, caller, local_path(next));
     response.headers_mut().extend(cookie.map(|cookie| (SET_COOKIE, cookie)));
     response
 }
 
-/// Leads to a path of the site. What a browser asks because a page of another site led to it goes without the session's
-/// cookie, and so does all to which that is redirected: there a page of ours leads on.
+/// Redirects to a path within the site.
+///
+/// After a cross-site navigation, the browser withholds the session cookie from the whole redirect chain. In that case
+/// this serves a page that refreshes to the target, which starts a same-site navigation.
 pub(super) fn lead(site: &Site, caller: &Caller, path: &str) -> Response {
     let to = site.path(path);
     if !caller.is_led {
         return Redirect::to(&to).into_response();
     }
-    let body = html! { p { a href=(to) { "Go on" } } };
-    ([(REFRESH, format!("0; url={to}"))], frame::outside(site, "Enter", &body)).into_response()
+    let body = html! { p { a href=(to) { "Continue" } } };
+    ([(REFRESH, format!("0; url={to}"))], frame::outside(site, "Sign in", &body)).into_response()
 }
 
 /// Ends the visitor's session.
@@ -78,47 +80,47 @@ pub(super) fn leave(site: &Site, caller: &Caller, visitor: &Visitor) -> Response
     response
 }
 
-/// The page with the form, and what was wrong with the last try.
+/// Renders the sign-in page, with the error from the previous attempt if there was one.
 pub(super) fn form(site: &Site, next: &str, refusal: Option<&Refusal>) -> Response {
-    let asks = if site.access().keys.has_password() { "Password" } else { "Token" };
+    let prompt = if site.access().keys.has_password() { "Password" } else { "Token" };
     let body = html! {
         section.login {
             h1 { "Beamline" }
             @if let Some(refusal) = refusal {
-                p.bad role="alert" { (refusal) ": " (refusal.advice()) "." }
+                p.bad role="alert" { "Cannot sign in: " (refusal) "; " (refusal.advice()) "." }
             }
             form method="post" action=(site.path(PATH)) {
-                input type="hidden" name="next" value=(own(next));
-                label for="secret" { (asks) }
+                input type="hidden" name="next" value=(local_path(next));
+                label for="secret" { (prompt) }
                 input #secret type="password" name="secret" autocomplete="current-password" required autofocus;
-                button type="submit" { "Enter" }
+                button type="submit" { "Sign in" }
             }
             @if !site.access().keys.has_password() {
-                p.hint { "The address with the token is printed where the site was started." }
+                p.hint { "The sign-in link was printed in the terminal where you started this site." }
             }
         }
     };
     let status = refusal.map_or(axum::http::StatusCode::OK, Refusal::status);
-    let mut response = (status, frame::outside(site, "Enter", &body)).into_response();
+    let mut response = (status, frame::outside(site, "Sign in", &body)).into_response();
     if let Some(refusal) = refusal {
         headers::explain(&mut response, refusal);
     }
     response
 }
 
-/// Where to go once one has entered.
+/// Returns the path to redirect to after signing in.
 pub(super) fn next_of(uri: &Uri) -> String {
     #[derive(Deserialize)]
-    struct Asked {
+    struct NextParam {
         #[serde(default)]
         next: String,
     }
-    let asked = serde_urlencoded::from_str::<Asked>(uri.query().unwrap_or_default());
-    own(&asked.map(|asked| asked.next).unwrap_or_default()).to_owned()
+    let params = serde_urlencoded::from_str::<NextParam>(uri.query().unwrap_or_default());
+    local_path(&params.map(|params| params.next).unwrap_or_default()).to_owned()
 }
 
-/// A path of this site, whatever is asked for: never an address of another.
-fn own(next: &str) -> &str {
+/// Returns `next` if it is a path within this site, and `/` otherwise. This prevents open redirects.
+fn local_path(next: &str) -> &str {
     let is_path = next.starts_with('/') && !next.starts_with("//") && next.bytes().all(|byte| byte.is_ascii_graphic());
     if is_path && !next.contains('\\') && !next.starts_with(PATH) { next } else { "/" }
 }
@@ -128,11 +130,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_is_led_elsewhere() {
-        assert_eq!(own("/n/a@b/processes?sort=memory"), "/n/a@b/processes?sort=memory");
+    fn rejects_open_redirects() {
+        assert_eq!(local_path("/n/a@b/processes?sort=memory"), "/n/a@b/processes?sort=memory");
         for foreign in ["https://evil.example", "//evil.example", "/\\evil.example", "/a\nb", "", "/login?next=/", "x"]
         {
-            assert_eq!(own(foreign), "/", "{foreign}");
+            assert_eq!(local_path(foreign), "/", "{foreign}");
         }
     }
 }

@@ -1,6 +1,7 @@
-//! Who may enter: the rules of consoles that run code, in one place that every request passes.
+//! Access control. The site can run code on nodes, so every request passes through the same checks.
 //!
-//! [`guard`](mod@guard) is the order of the checks; each of the other files is one of them. Nothing here knows a page.
+//! [`guard`](mod@guard) runs the checks in order, and the other modules implement them. None of this depends on any
+//! page.
 
 mod cookie;
 mod guard;
@@ -26,7 +27,7 @@ use throttle::Throttle;
 
 use super::{Power, Visitor};
 
-/// All that is asked about a request before a page sees it.
+/// The configuration and state for authenticating requests.
 pub(crate) struct Access {
     pub(crate) hosts: Hosts,
     pub(crate) keys: Keys,
@@ -44,25 +45,25 @@ impl Access {
         Self { hosts, keys, sessions: Sessions::new(lifetime), throttle, trusts_proxy: false, is_open: false, shared }
     }
 
-    /// Believes `X-Forwarded-For` and `X-Forwarded-Proto`, which a proxy in front must set.
+    /// Trusts `X-Forwarded-For` and `X-Forwarded-Proto`, which a reverse proxy must set.
     pub(crate) fn trust_proxy(mut self) -> Self {
         self.trusts_proxy = true;
         self
     }
 
-    /// Whoever gets here has been let in already, and has this power: all are one visitor, whose forms carry one token.
+    /// Treats every request as authenticated with these permissions. All clients share one visitor and one CSRF token.
     pub(crate) fn open_to(mut self, power: Power) -> Self {
         self.is_open = true;
         self.shared = Arc::new(Visitor::admitted(power, random_secret()));
         self
     }
 
-    /// Whether the session of a page that is open still lasts; it counts as used.
+    /// Returns whether the visitor's session is still valid, and resets its idle timer.
     pub(crate) fn lasts(&self, visitor: &Visitor) -> bool {
         self.is_open || visitor.session.is_none_or(|key| self.sessions.touch(key).is_some())
     }
 
-    /// Whether there is anything to leave.
+    /// Returns whether visitors sign in and out through this site.
     pub(crate) fn has_login(&self) -> bool {
         !self.is_open
     }

@@ -1,37 +1,31 @@
-//! Why a request is turned away before any page sees it.
+//! Errors for requests that are rejected before they reach a page.
 
 use axum::http::StatusCode;
 
-/// Why a request is turned away.
+/// The reason the guard rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum Refusal {
-    /// No session, token or password.
-    #[error("this needs a session, or a token as `Authorization: Bearer`")]
+    /// The request has no session, token or password.
+    #[error("authentication required: the request has no session or `Authorization: Bearer` token")]
     NoEntry,
-    /// A secret that opens nothing.
-    #[error("that token or password opens nothing here")]
+    #[error("invalid token or password")]
     WrongSecret,
-    /// Too many wrong secrets from the same address.
-    #[error("too many wrong tokens or passwords from this address")]
+    #[error("too many failed attempts from this address")]
     BackOff { seconds: u64 },
-    /// The request has no `Host`, or not one that can be read.
-    #[error("the request does not say to which host it goes")]
+    #[error("the Host header is missing or invalid")]
     NoHost,
-    /// A name that the site does not answer to.
-    #[error("this site does not answer to the name {host}")]
+    #[error("the host name {host} is not allowed")]
     ForeignHost { host: String },
-    /// Another site's page asks.
-    #[error("a page of another site asks for this")]
+    #[error("requests from other sites are not allowed")]
     ForeignOrigin,
-    /// A form without the session's token.
-    #[error("the form is not from this session")]
+    /// The CSRF token is missing or belongs to another session.
+    #[error("the form token is missing or invalid")]
     ForgedForm,
-    /// The body is longer than is taken.
-    #[error("the request has more than {limit} bytes")]
+    #[error("the request body exceeds the limit of {limit} bytes")]
     TooLarge { limit: usize },
-    /// The body did not come in time, or not whole.
-    #[error("the request did not arrive whole within {seconds} s")]
+    /// The body timed out or was cut short.
+    #[error("the request body was not fully received within {seconds} s")]
     Unfinished { seconds: u64 },
 }
 
@@ -51,15 +45,15 @@ impl Refusal {
     pub(crate) fn advice(&self) -> String {
         match self {
             Self::NoEntry | Self::WrongSecret => {
-                "the address with the token is printed where the site was started".into()
+                "use the sign-in link printed in the terminal where you started this site".into()
             }
             Self::BackOff { seconds } => format!("wait {seconds} s"),
             Self::NoHost => "send a Host header".into(),
-            Self::ForeignHost { host } => format!("if it should, start it with --allow-host {host}"),
-            Self::ForeignOrigin => "open the site itself, and do it there".into(),
-            Self::ForgedForm => "load the page again, and send the form once more".into(),
-            Self::TooLarge { .. } => "send less at a time".into(),
-            Self::Unfinished { .. } => "send it again".into(),
+            Self::ForeignHost { host } => format!("restart the site with --allow-host {host} if you trust this name"),
+            Self::ForeignOrigin => "open this site directly and repeat the action".into(),
+            Self::ForgedForm => "reload the page and submit the form again".into(),
+            Self::TooLarge { .. } => "send a smaller request".into(),
+            Self::Unfinished { .. } => "send the request again".into(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tokens and passwords: made from the system's randomness, compared in constant time, never printed by accident.
+//! Tokens and passwords. Tokens are random, comparisons take constant time, and `Debug` output hides the values.
 
 use std::fmt;
 
@@ -6,39 +6,40 @@ use data_encoding::BASE32_NOPAD;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// The fewest characters of a password, as Livebook asks for.
+/// The minimum password length in characters, the same as Livebook's.
 const PASSWORD_MIN: usize = 12;
 
-/// The fewest characters of a token that comes from a file: 128 bits in base32.
+/// The minimum length of a user-supplied token: 128 bits in base32.
 const TOKEN_MIN: usize = 26;
 
-/// The longest secret that is looked at.
+/// The maximum length of a token or password in bytes.
 pub(crate) const SECRET_MAX: usize = 1024;
 
-/// A secret that opens the site: 32 random bytes as 52 letters and digits, or one that a file holds. It shows itself only
-/// through [`reveal`](Token::reveal).
+/// An access token for the site.
+///
+/// The value is hidden from `Debug` output. Use [`reveal`](Token::reveal) to read it.
 #[derive(Clone)]
 pub struct Token(String);
 
 impl Token {
-    /// A new one.
+    /// Generates a token from 32 random bytes, encoded as 52 letters and digits.
     pub fn random() -> Self {
         Self(random_secret())
     }
 
-    /// One that was kept, as in a file.
+    /// Parses an existing token, such as one stored in a file.
     ///
     /// # Errors
-    /// It has fewer than 26 characters, or others than letters, digits, `-`, `_` and `.`.
+    /// Fails unless `text` consists of 26 to 1024 letters, digits, `-`, `_` or `.`.
     pub fn kept(text: &str) -> Result<Self, SecretError> {
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-        if text.len() < TOKEN_MIN || text.len() > SECRET_MAX || !text.bytes().all(fits) {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+        if text.len() < TOKEN_MIN || text.len() > SECRET_MAX || !text.bytes().all(is_allowed) {
             return Err(SecretError::Token);
         }
         Ok(Self(text.to_owned()))
     }
 
-    /// The secret itself, to hand to its owner.
+    /// Returns the secret value.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -50,15 +51,15 @@ impl fmt::Debug for Token {
     }
 }
 
-/// A password that opens the site in place of the token. Only its digest is kept.
+/// A password that replaces the site's full-access token. Only its digest is stored.
 #[derive(Clone)]
 pub struct Password(Sum);
 
 impl Password {
-    /// A password of at least 12 characters.
+    /// Creates a password.
     ///
     /// # Errors
-    /// It is shorter, or longer than 1024 bytes.
+    /// Fails if `text` is shorter than 12 characters or longer than 1024 bytes.
     pub fn new(text: &str) -> Result<Self, SecretError> {
         if text.chars().count() < PASSWORD_MIN || text.len() > SECRET_MAX {
             return Err(SecretError::Password);
@@ -77,24 +78,24 @@ impl fmt::Debug for Password {
     }
 }
 
-/// Why a secret is not taken. It is not in the error.
+/// An error for an invalid token or password. It never contains the secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecretError {
-    /// Too short, too long, or with other characters.
-    #[error("a token has {TOKEN_MIN} to {SECRET_MAX} letters, digits, or - _ .")]
+    /// The token is too short, is too long or contains invalid characters.
+    #[error("invalid token: expected {TOKEN_MIN} to {SECRET_MAX} letters, digits, '-', '_' or '.'")]
     Token,
-    /// Too short or too long.
-    #[error("a password has at least {PASSWORD_MIN} characters, and at most {SECRET_MAX} bytes")]
+    /// The password is too short or too long.
+    #[error("invalid password: expected at least {PASSWORD_MIN} characters and at most {SECRET_MAX} bytes")]
     Password,
 }
 
-/// 32 random bytes as 52 letters and digits.
+/// Returns 32 random bytes, encoded as 52 letters and digits.
 pub(super) fn random_secret() -> String {
     BASE32_NOPAD.encode(&rand::random::<[u8; 32]>()).to_lowercase()
 }
 
-/// The digest of a secret: what is kept of it and compared, so that neither its length nor its content shows in the time.
+/// The SHA-256 digest of a secret. Comparing digests keeps timing from leaking the secret's length or content.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Sum([u8; 32]);
 
@@ -103,7 +104,7 @@ impl Sum {
         Self(Sha256::digest(secret).into())
     }
 
-    /// In constant time.
+    /// Compares two digests in constant time.
     pub(super) fn is(self, other: Sum) -> bool {
         self.0.ct_eq(&other.0).into()
     }
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_long_and_differ() {
+    fn tokens_are_unique_redacted_and_validated() {
         let (one, other) = (Token::random(), Token::random());
         assert_eq!(one.reveal().len(), 52);
         assert_ne!(one.reveal(), other.reveal());
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_have_twelve_characters_at_least() {
+    fn passwords_need_twelve_characters() {
         assert_eq!(Password::new("elevenchars").unwrap_err(), SecretError::Password);
         let password = Password::new("twelve chars").unwrap();
         assert!(password.sum().is(Sum::of("twelve chars")));

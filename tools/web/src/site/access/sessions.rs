@@ -1,4 +1,4 @@
-//! Who has entered: sessions in memory, which end when they are idle, too old, or left.
+//! In-memory sign-in sessions. A session ends on sign-out, or when it reaches its idle or absolute timeout.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,19 +10,19 @@ use tokio::time::Instant;
 use super::secret::{Sum, random_secret};
 use crate::site::{Power, Visitor};
 
-/// How many sessions there are at most; a new one then ends the one that has been idle longest.
-const SESSIONS: usize = 256;
+/// The maximum number of sessions. At the limit, a new session evicts the least recently used one.
+const MAX_SESSIONS: usize = 256;
 
-/// How long a session lasts.
+/// The session timeouts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lifetime {
-    /// Without any request, and without an open page.
+    /// The maximum time without a request or an open page.
     pub(crate) idle: Duration,
-    /// Whatever happens.
+    /// The maximum age, regardless of activity.
     pub(crate) absolute: Duration,
 }
 
-/// The key of a session: the digest of what its cookie holds.
+/// A session's key: the digest of its cookie value.
 pub(crate) type Key = Sum;
 
 pub(crate) struct Sessions {
@@ -32,8 +32,8 @@ pub(crate) struct Sessions {
 
 struct Session {
     visitor: Arc<Visitor>,
-    begun: Instant,
-    used: Instant,
+    started_at: Instant,
+    last_used: Instant,
 }
 
 impl Sessions {
@@ -41,7 +41,7 @@ impl Sessions {
         Self { lifetime, table: Mutex::default() }
     }
 
-    /// Begins a session: its visitor, and what its cookie is to hold, which is kept nowhere.
+    /// Starts a session. Returns its visitor and the cookie value, which is not stored.
     pub(crate) fn begin(&self, power: Power) -> (Arc<Visitor>, String) {
         let secret = random_secret();
         let key = Sum::of(&secret);
@@ -49,31 +49,31 @@ impl Sessions {
         let visitor = Arc::new(Visitor { name, form_token: random_secret(), power, session: Some(key) });
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table.retain(|_, session| session.lives(self.lifetime, now));
-        if table.len() >= SESSIONS
-            && let Some(oldest) = table.iter().min_by_key(|(_, session)| session.used).map(|(key, _)| *key)
+        table.retain(|_, session| session.is_valid(self.lifetime, now));
+        if table.len() >= MAX_SESSIONS
+            && let Some(oldest) = table.iter().min_by_key(|(_, session)| session.last_used).map(|(key, _)| *key)
         {
             table.remove(&oldest);
         }
-        table.insert(key, Session { visitor: Arc::clone(&visitor), begun: now, used: now });
+        table.insert(key, Session { visitor: Arc::clone(&visitor), started_at: now, last_used: now });
         (visitor, secret)
     }
 
-    /// The visitor whose cookie this is; the session counts as used.
+    /// Looks up a session by cookie value, and resets its idle timer.
     pub(crate) fn find(&self, secret: &str) -> Option<Arc<Visitor>> {
         self.touch(Sum::of(secret))
     }
 
-    /// The same by the session's key, for a page that is open.
+    /// Looks up a session by key, and resets its idle timer.
     pub(crate) fn touch(&self, key: Key) -> Option<Arc<Visitor>> {
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         let session = table.get_mut(&key)?;
-        if !session.lives(self.lifetime, now) {
+        if !session.is_valid(self.lifetime, now) {
             table.remove(&key);
             return None;
         }
-        session.used = now;
+        session.last_used = now;
         Some(Arc::clone(&session.visitor))
     }
 
@@ -87,8 +87,8 @@ impl Sessions {
 }
 
 impl Session {
-    fn lives(&self, lifetime: Lifetime, now: Instant) -> bool {
-        now < self.used + lifetime.idle && now < self.begun + lifetime.absolute
+    fn is_valid(&self, lifetime: Lifetime, now: Instant) -> bool {
+        now < self.last_used + lifetime.idle && now < self.started_at + lifetime.absolute
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_session_ends_and_a_used_one_lasts_until_it_is_too_old() {
+    async fn sessions_expire_after_idle_and_absolute_timeouts() {
         let sessions = sessions();
         let (idle, used) = (sessions.begin(Power::VIEW).1, sessions.begin(Power::EVAL).1);
         for _ in 0..5 {
@@ -117,12 +117,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_number_of_sessions_is_bounded() {
+    async fn evicts_least_recently_used_session() {
         let sessions = sessions();
         let (_, first) = sessions.begin(Power::VIEW);
         tokio::time::advance(Duration::from_secs(1)).await;
         let (_, second) = sessions.begin(Power::VIEW);
-        for _ in 0..SESSIONS - 1 {
+        for _ in 0..MAX_SESSIONS - 1 {
             tokio::time::advance(Duration::from_millis(1)).await;
             sessions.begin(Power::VIEW);
         }
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_was_left_is_over() {
+    async fn ended_session_is_not_found() {
         let sessions = sessions();
         let (visitor, secret) = sessions.begin(Power::VIEW);
         assert!(sessions.find(&secret).is_some());

@@ -1,4 +1,4 @@
-//! Whoever tries secrets waits: after five wrong ones, twice as long each time.
+//! Throttles sign-in attempts. After five failures, the delay doubles with each further one.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -7,61 +7,60 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// So many may be wrong without a wait.
-const FREE: u32 = 5;
-/// The longest wait.
-const LONGEST: Duration = Duration::from_secs(60);
-/// After so long without another try, all is forgotten.
-const FORGOTTEN: Duration = Duration::from_secs(15 * 60);
-/// So many addresses are told apart; all others count as one.
-const ADDRESSES: usize = 1024;
+/// The number of failures allowed without a delay.
+const FREE_ATTEMPTS: u32 = 5;
+const MAX_DELAY: Duration = Duration::from_secs(60);
+/// How long failures are remembered after the last one.
+const RETENTION: Duration = Duration::from_secs(15 * 60);
+/// The maximum number of addresses tracked individually. Further addresses share one entry.
+const MAX_ADDRESSES: usize = 1024;
 
-/// Where a try comes from: an IPv4 address, an IPv6 network of 64 bits, or somewhere.
+/// The source of an attempt: an IPv4 address, an IPv6 /64 network, or `None` for unknown and untracked clients.
 type Origin = Option<IpAddr>;
 
 #[derive(Default)]
 pub(crate) struct Throttle {
-    table: Mutex<HashMap<Origin, Tries>>,
+    table: Mutex<HashMap<Origin, Attempts>>,
 }
 
 #[derive(Clone, Copy)]
-struct Tries {
-    wrong: u32,
+struct Attempts {
+    failures: u32,
     last: Instant,
 }
 
-impl Tries {
+impl Attempts {
     fn wait(self) -> Duration {
-        match self.wrong.checked_sub(FREE) {
+        match self.failures.checked_sub(FREE_ATTEMPTS) {
             None => Duration::ZERO,
-            Some(over) => Duration::from_secs(1 << over.min(6)).min(LONGEST),
+            Some(over) => Duration::from_secs(1 << over.min(6)).min(MAX_DELAY),
         }
     }
 }
 
 impl Throttle {
-    /// How long to wait before the next try; `None` if it may be made now.
+    /// Returns the time until the next attempt is allowed, or `None` if it is allowed now.
     pub(crate) fn wait(&self, from: Option<IpAddr>) -> Option<Duration> {
         let now = Instant::now();
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        let tries = table.get(&network(from)).or_else(|| table.get(&None))?;
-        (tries.last + tries.wait()).checked_duration_since(now).filter(|left| !left.is_zero())
+        let attempts = table.get(&network(from)).or_else(|| table.get(&None))?;
+        (attempts.last + attempts.wait()).checked_duration_since(now).filter(|left| !left.is_zero())
     }
 
-    /// A secret was wrong.
+    /// Records a failed attempt.
     pub(crate) fn wrong(&self, from: Option<IpAddr>) {
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table.retain(|_, tries| now < tries.last + FORGOTTEN);
+        table.retain(|_, attempts| now < attempts.last + RETENTION);
         let mut origin = network(from);
-        if table.len() >= ADDRESSES && !table.contains_key(&origin) {
+        if table.len() >= MAX_ADDRESSES && !table.contains_key(&origin) {
             origin = None;
         }
-        let tries = table.entry(origin).or_insert(Tries { wrong: 0, last: now });
-        *tries = Tries { wrong: tries.wrong.saturating_add(1), last: now };
+        let attempts = table.entry(origin).or_insert(Attempts { failures: 0, last: now });
+        *attempts = Attempts { failures: attempts.failures.saturating_add(1), last: now };
     }
 
-    /// A secret was right.
+    /// Clears the client's failures after a successful attempt.
     pub(crate) fn right(&self, from: Option<IpAddr>) {
         self.table.lock().unwrap_or_else(PoisonError::into_inner).remove(&network(from));
     }
@@ -70,7 +69,7 @@ impl Throttle {
 fn network(from: Option<IpAddr>) -> Origin {
     from.map(|address| match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64)),
-        four => four,
+        v4 => v4,
     })
 }
 
@@ -79,38 +78,38 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_sixth_try_waits_and_each_later_one_longer() {
+    async fn delay_doubles_after_five_failures() {
         let throttle = Throttle::default();
-        let here: Option<IpAddr> = Some("10.0.0.1".parse().unwrap());
-        for _ in 0..FREE {
-            assert_eq!(throttle.wait(here), None);
-            throttle.wrong(here);
+        let client: Option<IpAddr> = Some("10.0.0.1".parse().unwrap());
+        for _ in 0..FREE_ATTEMPTS {
+            assert_eq!(throttle.wait(client), None);
+            throttle.wrong(client);
         }
         let mut waits = Vec::new();
         for _ in 0..8 {
-            let wait = throttle.wait(here).unwrap();
+            let wait = throttle.wait(client).unwrap();
             waits.push(wait.as_secs());
             tokio::time::advance(wait).await;
-            assert_eq!(throttle.wait(here), None);
-            throttle.wrong(here);
+            assert_eq!(throttle.wait(client), None);
+            throttle.wrong(client);
         }
         assert_eq!(waits, [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(throttle.wait(Some("10.0.0.2".parse().unwrap())), None);
-        throttle.right(here);
-        assert_eq!(throttle.wait(here), None);
+        throttle.right(client);
+        assert_eq!(throttle.wait(client), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_network_of_ipv6_is_one_and_the_table_is_bounded() {
+    async fn groups_ipv6_by_network_and_bounds_table() {
         let throttle = Throttle::default();
-        for last in 0..FREE {
+        for last in 0..FREE_ATTEMPTS {
             throttle.wrong(Some(format!("2001:db8::{last}").parse().unwrap()));
         }
         assert!(throttle.wait(Some("2001:db8::ffff".parse().unwrap())).is_some());
-        for number in 0..2 * ADDRESSES as u32 {
+        for number in 0..2 * MAX_ADDRESSES as u32 {
             throttle.wrong(Some(IpAddr::V4(number.into())));
         }
-        assert!(throttle.table.lock().unwrap().len() <= ADDRESSES + 1);
+        assert!(throttle.table.lock().unwrap().len() <= MAX_ADDRESSES + 1);
         assert!(throttle.wait(Some("200.0.0.1".parse().unwrap())).is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! The connections of a listener: so many at most, and whoever has not entered makes place when there are more.
+//! Limits the number of HTTP connections. At the limit, unauthenticated connections are evicted first.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -11,48 +11,48 @@ use super::Arrival;
 
 pub(super) struct Crowd {
     limit: usize,
-    next: u64,
+    next_id: u64,
     tasks: JoinSet<u64>,
-    /// In the order of their coming.
-    members: BTreeMap<u64, (Arc<Arrival>, AbortHandle)>,
+    /// The open connections, oldest first.
+    connections: BTreeMap<u64, (Arc<Arrival>, AbortHandle)>,
 }
 
 impl Crowd {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, next: 0, tasks: JoinSet::new(), members: BTreeMap::new() }
+        Self { limit, next_id: 0, tasks: JoinSet::new(), connections: BTreeMap::new() }
     }
 
-    /// Takes a connection in. If there are too many, the oldest of a stranger ends; if there is no stranger, this one does.
+    /// Adds a connection. At the limit, closes the oldest unauthenticated one, or drops the new one if all are
+    /// authenticated.
     pub(super) fn admit(&mut self, arrival: Arc<Arrival>, connection: impl Future<Output = ()> + Send + 'static) {
-        if self.members.len() >= self.limit {
-            let stranger =
-                self.members.iter().find(|(_, (arrival, _))| arrival.is_stranger()).map(|(number, _)| *number);
-            let Some((_, task)) = stranger.and_then(|number| self.members.remove(&number)) else { return };
+        if self.connections.len() >= self.limit {
+            let anonymous = self.connections.iter().find(|(_, (arrival, _))| arrival.is_stranger()).map(|(id, _)| *id);
+            let Some((_, task)) = anonymous.and_then(|id| self.connections.remove(&id)) else { return };
             task.abort();
         }
-        let number = self.next;
-        self.next += 1;
+        let id = self.next_id;
+        self.next_id += 1;
         let task = self.tasks.spawn(async move {
             connection.await;
-            number
+            id
         });
-        self.members.insert(number, (arrival, task));
+        self.connections.insert(id, (arrival, task));
     }
 
-    /// Waits for one connection to end, and forgets it.
+    /// Waits for a connection to close, and removes it.
     pub(super) async fn reap(&mut self) {
         match self.tasks.join_next().await {
-            // One that was made to end has been forgotten already.
+            // Evicted connections have already been removed.
             Some(Err(_)) => {}
-            Some(Ok(number)) => {
-                self.members.remove(&number);
+            Some(Ok(id)) => {
+                self.connections.remove(&id);
             }
             None => std::future::pending().await,
         }
     }
 
-    /// Ends all: those that are not done within `grace` are cut off.
-    pub(super) async fn end(mut self, grace: Duration) {
+    /// Waits up to `grace` for the connections to finish, then aborts the rest.
+    pub(super) async fn shutdown(mut self, grace: Duration) {
         let all = async { while self.tasks.join_next().await.is_some() {} };
         let _ = tokio::time::timeout(grace, all).await;
         self.tasks.shutdown().await;
@@ -72,8 +72,8 @@ mod tests {
         Arc::new(Arrival { local: address, peer: address, known: AtomicBool::new(false) })
     }
 
-    /// A connection that lasts, and what tells that it has ended.
-    fn lasting() -> (impl Future<Output = ()> + Send + 'static, oneshot::Receiver<()>) {
+    /// Returns a connection that never finishes, and a receiver that fails when the connection is dropped.
+    fn pending_connection() -> (impl Future<Output = ()> + Send + 'static, oneshot::Receiver<()>) {
         let (held, ended) = oneshot::channel::<()>();
         let connection = async move {
             let _held = held;
@@ -83,42 +83,42 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strangers_make_place_and_those_who_have_entered_stay() {
-        let mut crowd = Crowd::new(2);
-        let (known, stranger) = (arrival(), arrival());
+    async fn evicts_unauthenticated_connections_first() {
+        let mut limiter = Crowd::new(2);
+        let (known, anonymous) = (arrival(), arrival());
         known.is_known();
-        let (first, mut first_ended) = lasting();
-        let (second, second_ended) = lasting();
-        let (third, mut third_ended) = lasting();
-        crowd.admit(known, first);
-        crowd.admit(Arc::clone(&stranger), second);
-        crowd.admit(arrival(), third);
+        let (first, mut first_ended) = pending_connection();
+        let (second, second_ended) = pending_connection();
+        let (third, mut third_ended) = pending_connection();
+        limiter.admit(known, first);
+        limiter.admit(Arc::clone(&anonymous), second);
+        limiter.admit(arrival(), third);
         second_ended.await.unwrap_err();
         assert!(first_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
         assert!(third_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
-        crowd.end(Duration::ZERO).await;
+        limiter.shutdown(Duration::ZERO).await;
         first_ended.await.unwrap_err();
         third_ended.await.unwrap_err();
     }
 
     #[tokio::test]
-    async fn where_all_have_entered_the_newest_is_turned_away() {
-        let mut crowd = Crowd::new(1);
+    async fn rejects_new_connection_when_all_are_authenticated() {
+        let mut limiter = Crowd::new(1);
         let known = arrival();
         known.is_known();
-        let (first, mut first_ended) = lasting();
-        let (second, second_ended) = lasting();
-        crowd.admit(known, first);
-        crowd.admit(arrival(), second);
+        let (first, mut first_ended) = pending_connection();
+        let (second, second_ended) = pending_connection();
+        limiter.admit(known, first);
+        limiter.admit(arrival(), second);
         second_ended.await.unwrap_err();
         assert!(first_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
     }
 
     #[tokio::test]
-    async fn one_that_ends_makes_place() {
-        let mut crowd = Crowd::new(1);
-        crowd.admit(arrival(), async {});
-        crowd.reap().await;
-        assert!(crowd.members.is_empty());
+    async fn closed_connection_frees_its_slot() {
+        let mut limiter = Crowd::new(1);
+        limiter.admit(arrival(), async {});
+        limiter.reap().await;
+        assert!(limiter.connections.is_empty());
     }
 }

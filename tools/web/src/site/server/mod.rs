@@ -1,5 +1,4 @@
-//! The listener of a site: HTTP/1 with limits on what a client may cost. A client that is slow or many holds little memory,
-//! and makes place for those who have entered.
+//! The HTTP/1 server. Its limits keep slow or numerous clients from using much memory or locking out signed-in users.
 
 mod crowd;
 mod patient;
@@ -14,6 +13,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use beamline_node::ErrorChain;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -24,31 +24,29 @@ use tower::ServiceExt;
 use crowd::Crowd;
 use patient::Patient;
 
-/// Connections at most.
-const CONNECTIONS: usize = 512;
-/// How long the head of a request may take, and how long a connection may wait for its next.
-const HEAD_TIME: Duration = Duration::from_secs(10);
-/// How long a client may take nothing of what is sent to it.
-const WRITE_TIME: Duration = Duration::from_secs(20);
-/// What is kept of a connection's bytes at most, in each direction.
-const BUFFER: usize = 16 * 1024;
-/// Header lines at most.
-const HEADERS: usize = 64;
-/// After the end, answers that are nearly done may still be.
-const GRACE: Duration = Duration::from_millis(200);
+const MAX_CONNECTIONS: usize = 512;
+/// The time limit for receiving request headers. It is also the idle timeout between requests.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a write can stall before the connection is closed.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum buffer size per connection, in each direction.
+const MAX_BUFFER_BYTES: usize = 16 * 1024;
+const MAX_HEADERS: usize = 64;
+/// How long in-flight responses get to finish at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(200);
 
-/// Where a request came in.
+/// The addresses and authentication state of an HTTP connection.
 #[derive(Debug)]
 pub(crate) struct Arrival {
-    /// The address of this machine to which the client connected.
+    /// The local address that the client connected to.
     pub(crate) local: SocketAddr,
-    /// The client, or the proxy before it.
+    /// The address of the client or its proxy.
     pub(crate) peer: SocketAddr,
     known: AtomicBool,
 }
 
 impl Arrival {
-    /// Somebody who has entered asks over this connection: strangers must make place for it.
+    /// Marks the connection as authenticated, which protects it from eviction.
     pub(crate) fn is_known(&self) {
         self.known.store(true, Ordering::Relaxed);
     }
@@ -58,43 +56,43 @@ impl Arrival {
     }
 }
 
-/// Serves until `end`; then open pages are cut off.
-pub(crate) async fn serve(listener: TcpListener, router: Router, end: impl Future<Output = ()>) {
-    let mut crowd = Crowd::new(CONNECTIONS);
-    let mut end = std::pin::pin!(end);
+/// Serves requests until `shutdown` completes, then closes all connections.
+pub(crate) async fn serve(listener: TcpListener, router: Router, shutdown: impl Future<Output = ()>) {
+    let mut limiter = Crowd::new(MAX_CONNECTIONS);
+    let mut shutdown = std::pin::pin!(shutdown);
     loop {
         let accepted = tokio::select! {
-            () = &mut end => break,
-            () = crowd.reap() => continue,
+            () = &mut shutdown => break,
+            () = limiter.reap() => continue,
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((stream, peer)) => {
                 if let Ok(local) = stream.local_addr() {
                     let arrival = Arc::new(Arrival { local, peer, known: AtomicBool::new(false) });
-                    crowd.admit(Arc::clone(&arrival), connection(stream, arrival, router.clone()));
+                    limiter.admit(Arc::clone(&arrival), connection(stream, arrival, router.clone()));
                 }
             }
             Err(error) => {
                 tracing::debug!("cannot accept a connection: {error}");
-                // Out of descriptors, as a rule: some will be given back.
-                if !is_of_one_client(&error) {
+                // This usually means that file descriptors ran out. Wait for some to be released.
+                if !is_connection_error(&error) {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }
         }
     }
     drop(listener);
-    crowd.end(GRACE).await;
+    limiter.shutdown(SHUTDOWN_GRACE).await;
 }
 
-fn is_of_one_client(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
 async fn connection(stream: TcpStream, arrival: Arc<Arrival>, router: Router) {
-    // Events are small and should arrive when they happen.
+    // Events are small and should be delivered immediately.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
@@ -103,12 +101,12 @@ async fn connection(stream: TcpStream, arrival: Arc<Arrival>, router: Router) {
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIME)
-        .max_buf_size(BUFFER)
-        .max_headers(HEADERS)
-        .serve_connection(TokioIo::new(Patient::new(stream, WRITE_TIME)), service)
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(MAX_BUFFER_BYTES)
+        .max_headers(MAX_HEADERS)
+        .serve_connection(TokioIo::new(Patient::new(stream, WRITE_TIMEOUT)), service)
         .await;
     if let Err(error) = served {
-        tracing::debug!("a client's connection ended: {error}");
+        tracing::debug!("HTTP connection closed with an error: {}", ErrorChain(&error));
     }
 }

@@ -1,4 +1,4 @@
-//! A stream whose writes have a deadline: a client that takes nothing for so long is gone.
+//! A stream wrapper that fails a write when the client stops reading for too long.
 
 use std::future::Future;
 use std::io;
@@ -11,23 +11,23 @@ use tokio::time::{Sleep, sleep};
 
 pub(super) struct Patient<S> {
     stream: S,
-    patience: Duration,
-    /// Runs while a write waits.
+    timeout: Duration,
+    /// Set while a write is blocked.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S> Patient<S> {
-    pub(super) fn new(stream: S, patience: Duration) -> Self {
-        Self { stream, patience, deadline: None }
+    pub(super) fn new(stream: S, timeout: Duration) -> Self {
+        Self { stream, timeout, deadline: None }
     }
 
-    fn judge<T>(&mut self, written: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+    fn check_deadline<T>(&mut self, written: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.deadline = None;
             return written;
         }
-        let patience = self.patience;
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(patience)));
+        let timeout = self.timeout;
+        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(timeout)));
         ready!(deadline.as_mut().poll(context));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
@@ -46,7 +46,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
 impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.judge(written, context)
+        self.check_deadline(written, context)
     }
 
     fn poll_write_vectored(
@@ -55,7 +55,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, bytes);
-        self.judge(written, context)
+        self.check_deadline(written, context)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -79,20 +79,20 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_that_takes_nothing_is_gone() {
-        let (here, mut there) = duplex(8);
-        let mut stream = Patient::new(here, Duration::from_secs(5));
-        let begun = Instant::now();
+    async fn times_out_stalled_reader_but_not_slow_reader() {
+        let (server, mut client) = duplex(8);
+        let mut stream = Patient::new(server, Duration::from_secs(5));
+        let started = Instant::now();
         let error = stream.write_all(&[0; 20]).await.unwrap_err();
-        assert_eq!((error.kind(), begun.elapsed()), (io::ErrorKind::TimedOut, Duration::from_secs(5)));
-        // One that takes a little at a time is only slow.
-        let mut taken = [0; 8];
-        there.read_exact(&mut taken).await.unwrap();
+        assert_eq!((error.kind(), started.elapsed()), (io::ErrorKind::TimedOut, Duration::from_secs(5)));
+        // A reader that keeps making progress does not time out.
+        let mut buffer = [0; 8];
+        client.read_exact(&mut buffer).await.unwrap();
         let mut stream = Patient::new(stream.stream, Duration::from_secs(5));
         let write = tokio::spawn(async move { stream.write_all(&[1; 20]).await });
         for _ in 0..20 {
             sleep(Duration::from_secs(4)).await;
-            assert_eq!(there.read_u8().await.unwrap(), 1);
+            assert_eq!(client.read_u8().await.unwrap(), 1);
         }
         write.await.unwrap().unwrap();
     }

@@ -1,4 +1,4 @@
-//! Who may enter, and how it ends.
+//! Tests for authentication and sessions.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::site::Power;
 use crate::site::access::Lifetime;
 
 #[tokio::test]
-async fn without_a_token_there_is_only_the_login_the_health_and_the_assets() {
+async fn only_login_health_and_assets_are_public() {
     let site = Started::new().await;
     let browser = site.browser();
     let answer = browser.get("/items/one?limit=5").await;
@@ -34,7 +34,7 @@ async fn without_a_token_there_is_only_the_login_the_health_and_the_assets() {
 }
 
 #[tokio::test]
-async fn a_token_in_the_address_begins_a_session_and_goes_from_it() {
+async fn url_token_starts_session_and_is_stripped() {
     let site = Started::new().await;
     let answer = site.browser().get(&format!("/items/one?limit=5&token={MAIN}&q=a+b")).await;
     assert_eq!((answer.status, answer.header("location")), (303, Some("/items/one?limit=5&q=a+b")));
@@ -46,7 +46,7 @@ async fn a_token_in_the_address_begins_a_session_and_goes_from_it() {
     assert!(!set.contains("Secure") && !set.contains(MAIN), "{set}");
     let browser = site.browser().with("Cookie", &answer.cookie());
     assert!(browser.get("/items/one?limit=5").await.body.contains("limit 5"));
-    // A token that opens more begins a new session; the old cookie is another.
+    // Signing in with another token starts a new session with a different cookie.
     let again = browser.get(&format!("/items/one?token={VIEW}")).await;
     assert_ne!(again.cookie(), answer.cookie());
     let wrong = site.browser().get("/items/one?token=wrong").await;
@@ -54,23 +54,24 @@ async fn a_token_in_the_address_begins_a_session_and_goes_from_it() {
     assert!(!wrong.body.contains("limit"), "{}", wrong.body);
 }
 
-/// A browser that follows a link keeps the session's cookie to itself, and so it does with all redirects behind it.
+/// After a cross-site link, browsers withhold the session cookie from the whole redirect chain.
 #[tokio::test]
-async fn a_link_on_another_sites_page_leads_in() {
+async fn cross_site_link_redirects_through_refresh_page() {
     let site = Started::new().await;
-    let led = site.browser().with("Sec-Fetch-Site", "cross-site").with("Sec-Fetch-Mode", "navigate");
-    let entry = led.get(&format!("/items/one?limit=5&token={MAIN}")).await;
+    let cross_site = site.browser().with("Sec-Fetch-Site", "cross-site").with("Sec-Fetch-Mode", "navigate");
+    let entry = cross_site.get(&format!("/items/one?limit=5&token={MAIN}")).await;
     assert_eq!((entry.status, entry.header("refresh")), (200, Some("0; url=/items/one?limit=5")));
-    let link = led.get("/items/one?limit=5").await;
+    let link = cross_site.get("/items/one?limit=5").await;
     let login = "/login?next=%2Fitems%2Fone%3Flimit%3D5";
     assert_eq!((link.status, link.header("refresh")), (200, Some(format!("0; url={login}").as_str())));
-    let known = site.browser().with("Cookie", &entry.cookie()).with("Sec-Fetch-Site", "same-origin").get(login).await;
-    assert_eq!((known.status, known.header("location")), (303, Some("/items/one?limit=5")));
+    let with_session =
+        site.browser().with("Cookie", &entry.cookie()).with("Sec-Fetch-Site", "same-origin").get(login).await;
+    assert_eq!((with_session.status, with_session.header("location")), (303, Some("/items/one?limit=5")));
     assert!(site.browser().get(login).await.body.contains("name=\"secret\""));
 }
 
 #[tokio::test]
-async fn the_form_of_the_login_begins_a_new_session_also_for_who_has_one() {
+async fn login_form_always_starts_new_session() {
     let site = Started::new().await;
     let browser = site.entered().await;
     let again = browser.post("/login", &[("secret", VIEW), ("next", "/items/one")]).await;
@@ -79,7 +80,7 @@ async fn the_form_of_the_login_begins_a_new_session_also_for_who_has_one() {
 }
 
 #[tokio::test]
-async fn bearer_tokens_have_their_power() {
+async fn bearer_tokens_grant_their_permissions() {
     let site = Started::new().await;
     let view = site.bearer(VIEW).with("Accept", "application/json");
     let answer = view.get("/items/one").await;
@@ -88,7 +89,7 @@ async fn bearer_tokens_have_their_power() {
     assert_eq!((&value["schema_version"], &value["name"], &value["limit"]), (&1.into(), &"one".into(), &50.into()));
     let forbidden = view.post_json("/items/one/end", "{}").await;
     assert_eq!(forbidden.status, 403);
-    assert!(forbidden.body.contains("power to act"), "{}", forbidden.body);
+    assert!(forbidden.body.contains("permission to kill processes"), "{}", forbidden.body);
     let main = site.bearer(MAIN).with("Accept", "application/json");
     let done = main.post_json("/items/one/end", "{\"reason\":\"old\"}").await;
     assert_eq!((done.status, done.body.as_str()), (200, "{\"name\":\"one\",\"reason\":\"old\"}"));
@@ -97,7 +98,7 @@ async fn bearer_tokens_have_their_power() {
 }
 
 #[tokio::test]
-async fn what_no_visitor_may_has_no_address() {
+async fn disabled_actions_have_no_route() {
     let site = Started::with(Setup { power: Power::VIEW, ..Setup::default() }).await;
     assert_eq!(site.bearer(MAIN).post_json("/items/one/end", "{}").await.status, 404);
     let site = Started::with(Setup { power: Power::ACT, ..Setup::default() }).await;
@@ -107,12 +108,16 @@ async fn what_no_visitor_may_has_no_address() {
 }
 
 #[tokio::test]
-async fn a_password_begins_a_session_and_the_token_does_not() {
+async fn password_signs_in_and_disables_main_token() {
     let site = Started::with(Setup { password: true, ..Setup::default() }).await;
     assert_eq!(site.bearer(MAIN).get("/items/one").await.status, 401);
     let wrong = site.browser().post("/login", &[("secret", "wrong"), ("next", "/items/one")]).await;
     assert_eq!((wrong.status, wrong.header("set-cookie")), (401, None));
-    assert!(wrong.body.contains("opens nothing") && wrong.body.contains("value=\"/items/one\""), "{}", wrong.body);
+    assert!(
+        wrong.body.contains("invalid token or password") && wrong.body.contains("value=\"/items/one\""),
+        "{}",
+        wrong.body
+    );
     let right = site.browser().post("/login", &[("secret", PASSWORD), ("next", "/items/one")]).await;
     assert_eq!((right.status, right.header("location")), (303, Some("/items/one")));
     let elsewhere = site.browser().post("/login", &[("secret", PASSWORD), ("next", "//evil.example")]).await;
@@ -122,28 +127,28 @@ async fn a_password_begins_a_session_and_the_token_does_not() {
 }
 
 #[tokio::test]
-async fn after_five_wrong_ones_not_even_the_right_one_is_looked_at() {
+async fn throttles_correct_password_after_five_failures() {
     let site = Started::with(Setup { password: true, ..Setup::default() }).await;
     let entered = site.browser().post("/login", &[("secret", PASSWORD)]).await;
     for _ in 0..5 {
         assert_eq!(site.browser().post("/login", &[("secret", "wrong")]).await.status, 401);
     }
-    let waits = site.browser().post("/login", &[("secret", PASSWORD)]).await;
-    assert_eq!((waits.status, waits.header("set-cookie")), (429, None));
-    assert!(waits.header("retry-after").unwrap().parse::<u64>().unwrap() >= 1);
-    // Who has a token has not guessed it, and who is in stays in.
+    let throttled = site.browser().post("/login", &[("secret", PASSWORD)]).await;
+    assert_eq!((throttled.status, throttled.header("set-cookie")), (429, None));
+    assert!(throttled.header("retry-after").unwrap().parse::<u64>().unwrap() >= 1);
+    // Valid tokens and existing sessions are not throttled.
     assert_eq!(site.bearer(VIEW).get("/items/one").await.status, 200);
     let browser = site.browser().with("Cookie", &entered.cookie());
     assert_eq!(browser.get("/items/one").await.status, 200);
     let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
     while site.browser().post("/login", &[("secret", PASSWORD)]).await.status == 429 {
-        assert!(tokio::time::Instant::now() < deadline, "the wait is over in a second or two");
+        assert!(tokio::time::Instant::now() < deadline, "the throttle should expire within seconds");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 #[tokio::test]
-async fn sessions_end_when_they_are_idle_and_when_they_are_left() {
+async fn session_ends_on_idle_timeout_and_sign_out() {
     let lifetime = Lifetime { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
     let site = Started::with(Setup { lifetime, ..Setup::default() }).await;
     let browser = site.entered().await;
@@ -156,14 +161,14 @@ async fn sessions_end_when_they_are_idle_and_when_they_are_left() {
     let token = browser.get("/items/one").await.form_token();
     assert_eq!(browser.post("/logout", &[("form_token", "wrong")]).await.status, 403);
     assert_eq!(browser.get("/items/one").await.status, 200);
-    let left = browser.post("/logout", &[("form_token", &token)]).await;
-    assert_eq!((left.status, left.header("location")), (303, Some("/login")));
-    assert!(left.header("set-cookie").unwrap().contains("Max-Age=0"));
+    let signed_out = browser.post("/logout", &[("form_token", &token)]).await;
+    assert_eq!((signed_out.status, signed_out.header("location")), (303, Some("/login")));
+    assert!(signed_out.header("set-cookie").unwrap().contains("Max-Age=0"));
     assert_eq!(browser.get("/items/one").await.status, 303);
 }
 
 #[tokio::test]
-async fn behind_a_proxy_that_is_trusted_cookies_are_for_tls_only() {
+async fn honours_forwarded_headers_only_from_trusted_proxy() {
     let site = Started::with(Setup { trusts_proxy: true, password: true, ..Setup::default() }).await;
     let browser = site.browser().with("X-Forwarded-Proto", "https").with("X-Forwarded-For", "203.0.113.9");
     let answer = browser.post("/login", &[("secret", PASSWORD)]).await;
@@ -174,14 +179,14 @@ async fn behind_a_proxy_that_is_trusted_cookies_are_for_tls_only() {
     assert_eq!(browser.post("/login", &[("secret", PASSWORD)]).await.status, 429);
     let other = site.browser().with("X-Forwarded-For", "203.0.113.10");
     assert_eq!(other.post("/login", &[("secret", PASSWORD)]).await.status, 303);
-    // Without that trust, a header is only what a client says of itself.
+    // Without `trust_proxy`, the headers are ignored.
     let site = Started::new().await;
     let answer = site.browser().with("X-Forwarded-Proto", "https").get(&format!("/items/one?token={MAIN}")).await;
     assert!(!answer.header("set-cookie").unwrap().contains("Secure"));
 }
 
 #[tokio::test]
-async fn a_site_below_a_path_stays_below_it() {
+async fn mounted_site_keeps_urls_under_base_path() {
     let site = Started::with(Setup { base: "/beamline", ..Setup::default() }).await;
     let answer = site.browser().get(&format!("/beamline/items/one?token={MAIN}")).await;
     assert_eq!(answer.header("location"), Some("/beamline/items/one"));
@@ -196,11 +201,11 @@ async fn a_site_below_a_path_stays_below_it() {
 }
 
 #[tokio::test]
-async fn an_application_that_has_asked_already_lets_everybody_in() {
+async fn already_authenticated_skips_login_but_not_other_checks() {
     let site = Started::with(Setup { is_admitted: true, ..Setup::default() }).await;
     let page = site.browser().get("/items/one").await;
     assert_eq!(page.status, 200);
-    assert!(!page.body.contains("/logout"), "there is nothing to leave");
+    assert!(!page.body.contains("/logout"), "the page should have no sign-out button");
     assert_eq!(site.browser().with("Host", "evil.example").get("/items/one").await.status, 421);
     assert_eq!(site.browser().post("/items/one/end", &[]).await.status, 403);
     let token = page.form_token();

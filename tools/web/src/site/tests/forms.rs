@@ -1,10 +1,12 @@
-//! Forms: only those of the session itself.
+//! Tests for CSRF protection and request validation.
+
+use serde_json::json;
 
 use super::Started;
 use super::site::MAIN;
 
 #[tokio::test]
-async fn a_forged_form_is_refused() {
+async fn rejects_forged_form() {
     let site = Started::new().await;
     let entered = site.entered().await;
     let token = entered.get("/items/one").await.form_token();
@@ -13,11 +15,11 @@ async fn a_forged_form_is_refused() {
     for forged in ["", "wrong", &other, MAIN] {
         let answer = entered.post("/items/one/end", &[("form_token", forged)]).await;
         assert_eq!(answer.status, 403, "{forged}");
-        assert!(answer.body.contains("not from this session"), "{}", answer.body);
+        assert!(answer.body.contains("form token is missing or invalid"), "{}", answer.body);
     }
     assert_eq!(entered.post("/items/one/end", &[]).await.status, 403);
-    // A form of another site may call itself JSON or plain text; then it needs the header, which no such form can send.
-    assert_eq!(entered.post_json("/items/one/end", &format!("{{\"form_token\":\"{token}\"}}")).await.status, 403);
+    // A cross-site form can imitate a JSON body but cannot set headers, so JSON requests must use the header.
+    assert_eq!(entered.post_json("/items/one/end", &json!({ "form_token": token }).to_string()).await.status, 403);
     let done = entered.post("/items/one/end", &[("form_token", &token)]).await;
     assert_eq!((done.status, done.header("location")), (303, Some("/items/after")));
     let scripts = site.entered().await;
@@ -28,14 +30,14 @@ async fn a_forged_form_is_refused() {
 }
 
 #[tokio::test]
-async fn what_is_not_understood_is_said() {
+async fn reports_invalid_requests() {
     let site = Started::new().await;
     let main = site.bearer(MAIN).with("Accept", "application/json");
     assert_eq!(main.post_json("/items/one/end", "{").await.status, 400);
     assert_eq!(main.get("/items/one?limit=many").await.status, 400);
     assert_eq!(main.get("/items/one?limit=1&limit=2").await.status, 400);
     let twice = main.get("/items/one?name=two").await;
-    assert_eq!(twice.status, 400, "the query does not stand in for the path: {twice:?}");
+    assert_eq!(twice.status, 400, "a query parameter must not override a path parameter: {twice:?}");
     let missing = main.get("/items/nothing").await;
     assert_eq!(missing.status, 404);
     assert_eq!(missing.header("content-type"), Some("application/json"));

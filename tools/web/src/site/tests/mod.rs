@@ -1,4 +1,4 @@
-//! The site as a client meets it: a real listener, requests written by hand.
+//! End-to-end tests that send raw HTTP requests to a real listener.
 
 mod browser;
 mod entry;

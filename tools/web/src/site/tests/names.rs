@@ -1,11 +1,11 @@
-//! Foreign names and foreign pages, and the headers of every answer.
+//! Tests for host and origin checks, security headers and path handling.
 
 use super::Started;
 use super::browser::raw;
 use super::site::MAIN;
 
 #[tokio::test]
-async fn a_foreign_name_gets_nothing() {
+async fn rejects_unknown_hosts() {
     let site = Started::new().await;
     let cookie = site.browser().get(&format!("/items/one?token={MAIN}")).await.cookie();
     let entered = || site.browser().with("Cookie", &cookie);
@@ -25,7 +25,7 @@ async fn a_foreign_name_gets_nothing() {
 }
 
 #[tokio::test]
-async fn a_foreign_page_changes_nothing_and_follows_nothing() {
+async fn rejects_cross_origin_posts_streams_and_embeds() {
     let site = Started::new().await;
     let cookie = site.browser().get(&format!("/items/one?token={MAIN}")).await.cookie();
     let entered = || site.browser().with("Cookie", &cookie);
@@ -43,7 +43,7 @@ async fn a_foreign_page_changes_nothing_and_follows_nothing() {
         assert_eq!(entered().with(name, value).post("/items/one/end", &form).await.status, 403, "{name}: {value}");
         let stream = entered().with("Accept", "text/event-stream").with(name, value).get("/items/one").await;
         assert_eq!(stream.status, 403, "{name}: {value}");
-        // The login is no exception: nobody is made to enter by another's page.
+        // The same applies to signing in, so another site cannot force a user into a session.
         let login = site.browser().with(name, value).post("/login", &[("secret", MAIN)]).await;
         assert_eq!((login.status, login.header("set-cookie")), (403, None), "{name}: {value}");
     }
@@ -56,7 +56,7 @@ async fn a_foreign_page_changes_nothing_and_follows_nothing() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_the_headers() {
+async fn every_response_has_security_headers() {
     let site = Started::new().await;
     let entered = site.entered().await;
     let page = entered.get("/items/one").await;
@@ -91,7 +91,7 @@ async fn every_answer_carries_the_headers() {
 }
 
 #[tokio::test]
-async fn paths_lead_nowhere_else() {
+async fn rejects_path_traversal_and_escapes_paths() {
     let site = Started::new().await;
     let entered = site.entered().await;
     for path in [
@@ -108,7 +108,7 @@ async fn paths_lead_nowhere_else() {
         assert_eq!(answer.status, 404, "{path}: {answer:?}");
         assert!(!answer.body.contains("root:"), "{path}");
     }
-    // What is shown of an address is text.
+    // Parts of the URL that appear in a page are escaped.
     let answer = entered.get("/%3Cscript%3Ealert(1)%3C/script%3E").await;
     assert!(!answer.body.contains("<script>alert"), "{}", answer.body);
     let named = entered.get("/items/%3Cimg%20src=x%3E").await;

@@ -1,4 +1,4 @@
-//! One address, three forms; and the page that is open.
+//! Tests for page rendering and live updates.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn version(page: &Answer) -> &str {
 }
 
 #[tokio::test]
-async fn a_page_is_whole_without_scripts() {
+async fn page_works_without_javascript() {
     let site = Started::new().await;
     let page = site.entered().await.get("/items/one?limit=7&refresh=15&q=%22%3E").await;
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
@@ -39,38 +39,38 @@ async fn a_page_is_whole_without_scripts() {
 }
 
 #[tokio::test]
-async fn an_open_page_hears_of_changes_at_once() {
+async fn live_page_receives_changes_immediately() {
     let site = Started::new().await;
     let browser = site.entered().await;
     let page = browser.get("/items/two").await;
-    // A browser that has this state is sent nothing until there is another.
+    // A client that has the current version receives nothing until the page changes.
     let mut stream = browser.events(&format!("/items/two?refresh=pause&version={}", version(&page))).await;
     let head = read_until(&mut stream, "\r\n\r\n").await;
     assert!(head.contains("200 OK") && head.contains("text/event-stream") && head.contains("no-store"), "{head}");
-    let begun = Instant::now();
-    // Other tests may change it too; so much the sooner.
+    let started = Instant::now();
+    // Concurrent tests can also trigger a change, which only makes the event arrive sooner.
     change();
     let event = read_until(&mut stream, "\n\n").await;
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     assert!(event.contains("event: page") && event.contains("id: ") && event.contains("shown "), "{event}");
-    // One that has seen nothing is sent the present state.
+    // A client without a version receives the current content.
     let mut fresh = browser.events("/items/two?refresh=pause").await;
     read_until(&mut fresh, "event: page").await;
 }
 
 #[tokio::test]
-async fn a_page_that_is_paused_is_as_of_its_loading() {
+async fn paused_page_does_not_update() {
     let site = Started::new().await;
     let browser = site.entered().await;
     let page = browser.get("/items/still?refresh=pause").await;
     assert!(!page.body.contains("data-version") && page.body.contains("Paused"), "{}", page.body);
-    let asked = site.bearer(MAIN).with("Accept", "text/event-stream").get("/items/still?refresh=pause").await;
-    assert_eq!(asked.status, 204, "{asked:?}");
+    let response = site.bearer(MAIN).with("Accept", "text/event-stream").get("/items/still?refresh=pause").await;
+    assert_eq!(response.status, 204, "{response:?}");
     assert!(browser.get("/items/still").await.body.contains("data-version"));
 }
 
 #[tokio::test]
-async fn what_changes_while_a_page_is_made_is_shown_next() {
+async fn change_during_load_triggers_another_update() {
     let site = Started::new().await;
     let mut stream = site.bearer(MAIN).events("/items/restless?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
@@ -78,7 +78,7 @@ async fn what_changes_while_a_page_is_made_is_shown_next() {
 }
 
 #[tokio::test]
-async fn an_open_page_of_a_session_that_is_over_says_so() {
+async fn live_page_is_notified_when_session_expires() {
     let lifetime = Lifetime { idle: Duration::from_secs(60), absolute: Duration::from_secs(2) };
     let site = Started::with(Setup { lifetime, ..Setup::default() }).await;
     let browser = site.entered().await;
@@ -88,7 +88,7 @@ async fn an_open_page_of_a_session_that_is_over_says_so() {
 }
 
 #[tokio::test]
-async fn too_many_open_pages_are_refused_and_one_that_closes_makes_place() {
+async fn limits_live_pages_and_frees_slot_on_close() {
     let site = Started::new().await;
     let browser = site.bearer(MAIN);
     let mut open = Vec::new();
@@ -108,20 +108,20 @@ async fn too_many_open_pages_are_refused_and_one_that_closes_makes_place() {
         if &head == b"HTTP/1.1 200 OK" {
             break;
         }
-        assert!(Instant::now() < deadline, "the place of a page that was closed is free");
+        assert!(Instant::now() < deadline, "closing a page should free its slot");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test]
-async fn the_end_does_not_wait_for_open_pages() {
+async fn shutdown_does_not_wait_for_live_pages() {
     let site = Started::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
-    let begun = Instant::now();
-    site.end().await;
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
-    // And a node that stops ends the pages about it, whoever serves them.
+    let started = Instant::now();
+    site.shutdown().await;
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    // Stopping the node also ends the streams, whichever server hosts the site.
     let site = Started::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;
     read_until(&mut stream, "event: page").await;

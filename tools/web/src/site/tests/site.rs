@@ -1,4 +1,4 @@
-//! A site with a page and three actions of its own, served on a port that is free.
+//! A test site with one page and its actions, served on a free port.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -27,13 +27,13 @@ pub(super) const VIEW: &str = "view-view-view-view-view-view";
 pub(super) const MAIN: &str = "main-main-main-main-main-main";
 pub(super) const PASSWORD: &str = "correct horse battery";
 
-/// What the page shows, and what makes it change before its time.
-static SHOWN: AtomicU64 = AtomicU64::new(0);
+/// A counter that the page displays. `CHANGED` triggers an immediate update.
+static COUNTER: AtomicU64 = AtomicU64::new(0);
 static CHANGED: Notify = Notify::const_new();
 static CHANGED_WHILE_LOADED: AtomicBool = AtomicBool::new(false);
 
 pub(super) fn change() {
-    SHOWN.fetch_add(1, Ordering::Relaxed);
+    COUNTER.fetch_add(1, Ordering::Relaxed);
     CHANGED.notify_waiters();
 }
 
@@ -62,7 +62,7 @@ impl Page for Item {
         if ask.name == "nothing" {
             return Err(Problem::not_found("There is no item <nothing>."));
         }
-        let shown = SHOWN.load(Ordering::Relaxed);
+        let shown = COUNTER.load(Ordering::Relaxed);
         if ask.name == "restless" && !CHANGED_WHILE_LOADED.swap(true, Ordering::Relaxed) {
             change();
         }
@@ -101,26 +101,26 @@ pub(super) struct Form {
     reason: String,
 }
 
-/// An action that needs a power.
-struct Needs<L>(std::marker::PhantomData<L>);
+/// An action that requires permission `L`.
+struct Guarded<L>(std::marker::PhantomData<L>);
 
-trait At {
-    const AT: &'static str;
+trait ActionPath {
+    const ACTION_PATH: &'static str;
 }
 
-impl At for Act {
-    const AT: &'static str = "/items/{name}/end";
+impl ActionPath for Act {
+    const ACTION_PATH: &'static str = "/items/{name}/end";
 }
 
-impl At for Eval {
-    const AT: &'static str = "/items/{name}/run";
+impl ActionPath for Eval {
+    const ACTION_PATH: &'static str = "/items/{name}/run";
 }
 
-impl<L: Level + At> Action for Needs<L> {
+impl<L: Level + ActionPath> Action for Guarded<L> {
     type Power = L;
     type Ask = Ask;
     type Form = Form;
-    const PATH: &'static str = L::AT;
+    const PATH: &'static str = L::ACTION_PATH;
 
     async fn act(_site: &Site, permit: Permit<L>, ask: Ask, form: Form) -> Result<Done, Problem> {
         permit.audit("test", "nowhere", &ask.name);
@@ -131,7 +131,7 @@ impl<L: Level + At> Action for Needs<L> {
     }
 }
 
-/// How a site under test differs from the usual.
+/// The options for a test site.
 pub(super) struct Setup {
     pub(super) power: Power,
     pub(super) password: bool,
@@ -155,11 +155,11 @@ impl Default for Setup {
     }
 }
 
-/// A site that is served until this is dropped.
+/// A running test site.
 pub(super) struct Started {
     pub(super) address: SocketAddr,
     pub(super) node: Node,
-    end: Arc<Notify>,
+    shutdown: Arc<Notify>,
     task: JoinHandle<()>,
 }
 
@@ -170,9 +170,9 @@ impl Started {
 
     pub(super) async fn with(setup: Setup) -> Self {
         let node = Node::builder("site@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
-        let node = node.start().await.expect("a node");
-        let token = |text: &str| Token::kept(text).expect("a token");
-        let password = setup.password.then(|| Password::new(PASSWORD).expect("a password"));
+        let node = node.start().await.expect("the node starts");
+        let token = |text: &str| Token::kept(text).expect("a valid token");
+        let password = setup.password.then(|| Password::new(PASSWORD).expect("a valid password"));
         let keys = Keys::new(&token(VIEW), &token(MAIN), password.as_ref(), setup.power);
         let mut access = Access::new(Hosts::default(), keys, setup.lifetime);
         if setup.trusts_proxy {
@@ -192,23 +192,23 @@ impl Started {
             notebooks: None,
         });
         let pages = route::<Item>(Router::new());
-        let pages = action::<Needs<Act>>(&site, pages);
-        let pages = action::<Needs<Eval>>(&site, pages);
+        let pages = action::<Guarded<Act>>(&site, pages);
+        let pages = action::<Guarded<Eval>>(&site, pages);
         let router = around(&site, pages);
         let router = if setup.base.is_empty() { router } else { Router::new().nest(setup.base, router) };
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("its address");
-        let end = Arc::new(Notify::new());
-        let ended = Arc::clone(&end);
-        let task = tokio::spawn(async move { server::serve(listener, router, ended.notified()).await });
-        Self { address, node, end, task }
+        let address = listener.local_addr().expect("the listener has an address");
+        let shutdown = Arc::new(Notify::new());
+        let signal = Arc::clone(&shutdown);
+        let task = tokio::spawn(async move { server::serve(listener, router, signal.notified()).await });
+        Self { address, node, shutdown, task }
     }
 
     pub(super) fn browser(&self) -> Browser {
         Browser::new(self.address)
     }
 
-    /// A browser with a session of all power.
+    /// Returns a client that is signed in with full access.
     pub(super) async fn entered(&self) -> Browser {
         let answer = self.browser().get(&format!("/items/one?token={MAIN}")).await;
         assert_eq!(answer.status, 303, "{answer:?}");
@@ -219,9 +219,9 @@ impl Started {
         self.browser().with("Authorization", &format!("Bearer {token}"))
     }
 
-    /// Ends the site, and waits until it has.
-    pub(super) async fn end(self) {
-        self.end.notify_one();
-        self.task.await.expect("it ends by itself");
+    /// Shuts down the server and waits for it to stop.
+    pub(super) async fn shutdown(self) {
+        self.shutdown.notify_one();
+        self.task.await.expect("the server stops cleanly");
     }
 }

@@ -1,4 +1,4 @@
-//! The folder, and what others do to a file that is open.
+//! Tests for folder access, saving and conflicts with changes on disk.
 
 use serde_json::json;
 
@@ -7,19 +7,19 @@ use super::desk::FILE;
 use crate::Token;
 
 #[tokio::test]
-async fn the_folder_is_listed_and_notebooks_are_made_in_it() {
+async fn lists_and_creates_notebooks() {
     let desk = Desk::new().await;
     let list = desk.get("/notebooks").await;
     assert!(list.status == 200 && list.body.contains("href=\"/notebook/try.livemd\""), "{list:?}");
-    let made = desk.form("new", &[("folder", ""), ("name", "My work")]).await;
-    assert_eq!((made.status, made.to.as_str()), (303, "/notebook/My%20work.livemd"));
-    let page = desk.get(&made.to).await;
+    let created = desk.form("new", &[("folder", ""), ("name", "My work")]).await;
+    assert_eq!((created.status, created.location.as_str()), (303, "/notebook/My%20work.livemd"));
+    let page = desk.get(&created.location).await;
     assert!(page.status == 200 && page.body.contains("<h1 id=\"name\">My work</h1>"), "{page:?}");
     assert_eq!(desk.form("new", &[("folder", ""), ("name", "../x")]).await.status, 409);
 }
 
 #[tokio::test]
-async fn nothing_outside_the_folder_is_opened() {
+async fn rejects_paths_outside_folder() {
     let desk = Desk::new().await;
     for path in
         ["..%2Fx.livemd", "%2Fetc%2Fpasswd", "..%2F..%2Fetc%2Fpasswd.livemd", ".livemd", "try.livemd%00", "none.livemd"]
@@ -31,7 +31,7 @@ async fn nothing_outside_the_folder_is_opened() {
 }
 
 #[tokio::test]
-async fn a_notebook_is_shown_without_a_script() {
+async fn renders_notebook_and_escapes_scripts() {
     let desk = Desk::new().await;
     desk.write(&FILE.replace("Some *text*.", "Some *text*. <script>alert(1)</script> [x](javascript:alert(1))"));
     let page = desk.get("/notebook/try.livemd").await.body;
@@ -44,7 +44,7 @@ async fn a_notebook_is_shown_without_a_script() {
 }
 
 #[tokio::test]
-async fn a_site_that_only_shows_has_no_forms_and_no_actions() {
+async fn readonly_site_has_no_forms_or_actions() {
     let desk = Desk::with(crate::Web::readonly).await;
     let page = desk.get("/notebook/try.livemd").await;
     assert!(page.status == 200 && !page.body.contains("/notebooks/run/"), "{page:?}");
@@ -52,13 +52,13 @@ async fn a_site_that_only_shows_has_no_forms_and_no_actions() {
 }
 
 #[tokio::test]
-async fn who_may_only_look_changes_nothing() {
+async fn view_token_cannot_modify_notebooks() {
     let mut view = None;
     let desk = Desk::with(|web| {
         view = Some(web.view_token().clone());
         web
     });
-    let desk = desk.await.by(view.as_ref().map(Token::reveal).expect("there is one"));
+    let desk = desk.await.with_token(view.as_ref().map(Token::reveal).expect("the view token was captured"));
     assert!(!desk.get("/notebook/try.livemd").await.body.contains("/notebooks/run/"));
     for (action, fields) in [
         ("edit/try.livemd", json!({ "do": "rename", "text": "x" })),
@@ -73,7 +73,7 @@ async fn who_may_only_look_changes_nothing() {
 }
 
 #[tokio::test]
-async fn edits_are_saved_by_themselves() {
+async fn autosaves_edits() {
     let desk = Desk::new().await;
     desk.write(&format!("<!-- livebook:{{\"autosave_interval_s\":1}} -->\n\n{FILE}"));
     desk.view().await;
@@ -84,7 +84,7 @@ async fn edits_are_saved_by_themselves() {
 }
 
 #[tokio::test]
-async fn what_others_write_is_not_written_over() {
+async fn save_does_not_overwrite_external_changes() {
     let desk = Desk::new().await;
     desk.view().await;
     desk.post("edit/try.livemd", json!({ "do": "source", "cell": 3, "source": "mine = 1" })).await;
@@ -94,7 +94,7 @@ async fn what_others_write_is_not_written_over() {
     assert!(saved.body.contains("\"changed_outside\":true"), "{saved:?}");
     assert_eq!(desk.file(), theirs);
     let page = desk.get("/notebook/try.livemd").await.body;
-    assert!(page.contains("Somebody else has changed the file"), "{page}");
+    assert!(page.contains("The file was changed on disk"), "{page}");
     let differences = desk.get("/notebooks/differences/try.livemd").await.body;
     assert!(differences.contains("- # Theirs") && differences.contains("+ mine = 1"), "{differences}");
 
@@ -104,7 +104,7 @@ async fn what_others_write_is_not_written_over() {
 }
 
 #[tokio::test]
-async fn the_file_of_others_is_taken_and_cells_that_are_in_both_stay() {
+async fn reload_keeps_ids_of_unchanged_cells() {
     let desk = Desk::new().await;
     let before = desk.view().await;
     desk.write(&FILE.replace("a = 20", "a = 1").replace("Try", "Theirs"));
@@ -118,18 +118,18 @@ async fn the_file_of_others_is_taken_and_cells_that_are_in_both_stay() {
 }
 
 #[tokio::test]
-async fn a_notebook_that_is_closed_is_saved_and_opened_anew() {
+async fn close_saves_and_ends_session() {
     let desk = Desk::new().await;
     desk.view().await;
     desk.post("edit/try.livemd", json!({ "do": "rename", "text": "Kept" })).await;
     let closed = desk.form("save/try.livemd", &[("do", "close")]).await;
-    assert_eq!((closed.status, closed.to.as_str()), (303, "/notebooks"));
+    assert_eq!((closed.status, closed.location.as_str()), (303, "/notebooks"));
     assert!(desk.file().starts_with("# Kept\n"));
     assert!(!desk.get("/notebooks").await.body.contains(">open<"));
 }
 
 #[tokio::test]
-async fn a_notebook_whose_file_others_have_changed_or_deleted_is_not_closed() {
+async fn close_fails_after_external_change_or_deletion() {
     let desk = Desk::new().await;
     desk.view().await;
     desk.post("edit/try.livemd", json!({ "do": "rename", "text": "Mine" })).await;
@@ -137,10 +137,10 @@ async fn a_notebook_whose_file_others_have_changed_or_deleted_is_not_closed() {
     for theirs in [Some("# Theirs\n"), None] {
         match theirs {
             Some(text) => desk.write(text),
-            None => std::fs::remove_file(&file).expect("it is there"),
+            None => std::fs::remove_file(&file).expect("the file exists"),
         }
         let answer = desk.post("save/try.livemd", json!({ "do": "close" })).await;
-        assert!(answer.status == 409 && answer.body.contains("choose what to keep"), "{answer:?}");
+        assert!(answer.status == 409 && answer.body.contains("choose which version to keep"), "{answer:?}");
         assert_eq!(desk.view().await["name"], "Mine");
     }
     desk.post("save/try.livemd", json!({ "do": "keep" })).await;
@@ -149,7 +149,7 @@ async fn a_notebook_whose_file_others_have_changed_or_deleted_is_not_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_saves_at_the_same_time_is_not_taken_for_somebody_else() {
+async fn concurrent_saves_are_not_reported_as_external_changes() {
     let desk = std::sync::Arc::new(Desk::new().await);
     desk.view().await;
     let client = |client: usize| {
@@ -164,6 +164,6 @@ async fn who_saves_at_the_same_time_is_not_taken_for_somebody_else() {
         })
     };
     for client in (0..4).map(client).collect::<Vec<_>>() {
-        client.await.expect("all are saved");
+        client.await.expect("every save succeeds");
     }
 }

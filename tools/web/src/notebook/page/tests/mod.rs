@@ -1,4 +1,4 @@
-//! The pages and actions over HTTP, with a node of our own that runs the cells.
+//! HTTP tests for the notebook pages and actions. Cells run on the local node.
 
 mod desk;
 mod edits;

@@ -1,4 +1,4 @@
-//! Running cells, at a node of our own.
+//! Tests for running cells on the local node.
 
 use serde_json::{Value, json};
 
@@ -16,19 +16,19 @@ fn cell(view: &Value, section: usize, at: usize) -> &Value {
 }
 
 #[tokio::test]
-async fn without_a_node_nothing_runs() {
+async fn run_fails_when_detached() {
     let desk = Desk::new().await;
     let answer = desk.post("run/try.livemd", json!({ "do": "all" })).await;
-    assert!(answer.status == 409 && answer.body.contains("attached to no node"), "{answer:?}");
+    assert!(answer.status == 409 && answer.body.contains("not attached to a node"), "{answer:?}");
 }
 
 #[tokio::test]
-async fn opening_runs_nothing_and_a_cell_runs_with_those_above() {
+async fn runs_cell_and_its_predecessors_only_on_request() {
     let desk = attached().await;
     assert_eq!(cell(&desk.view().await, 0, 1)["mark"], "new");
     let answer =
         desk.form("run/try.livemd", &[("do", "run"), ("cell", "4"), ("source", "IO.puts(\"hey\")\r\na + 2")]).await;
-    assert_eq!((answer.status, answer.to.as_str()), (303, "/notebook/try.livemd#cell-4"));
+    assert_eq!((answer.status, answer.location.as_str()), (303, "/notebook/try.livemd#cell-4"));
     let view = desk.until("the value", |view| cell(view, 0, 2)["mark"] == "fresh").await;
     assert_eq!(cell(&view, 0, 2)["output"]["result"]["value"]["text"], "22");
     assert_eq!(cell(&view, 1, 0)["mark"], "new");
@@ -39,7 +39,7 @@ async fn opening_runs_nothing_and_a_cell_runs_with_those_above() {
 }
 
 #[tokio::test]
-async fn a_cell_that_fails_shows_its_line() {
+async fn failed_cell_marks_error_line() {
     let desk = attached().await;
     desk.post("run/try.livemd", json!({ "do": "all" })).await;
     desk.until("the failure", |view| cell(view, 1, 0)["mark"] == "failed").await;
@@ -50,48 +50,50 @@ async fn a_cell_that_fails_shows_its_line() {
     );
 }
 
-/// The question of the cell that asks one.
-fn question(view: &Value) -> Option<u64> {
+/// Returns the number of the first code cell's pending input request.
+fn pending_input(view: &Value) -> Option<u64> {
     cell(view, 0, 1)["asks"][0]["number"].as_u64()
 }
 
-/// Runs the first cell with a text until it asks.
-async fn asks(desk: &Desk, source: &str) -> String {
+/// Runs `source` in the first code cell and waits for it to request input.
+async fn run_until_prompt(desk: &Desk, source: &str) -> String {
     desk.post("run/try.livemd", json!({ "do": "run", "cell": 3, "source": source })).await;
-    question(&desk.until("a question", |view| question(view).is_some()).await).expect("there is one").to_string()
+    pending_input(&desk.until("a prompt", |view| pending_input(view).is_some()).await)
+        .expect("a prompt is pending")
+        .to_string()
 }
 
 #[tokio::test]
-async fn what_a_cell_asks_is_answered_by_a_form() {
+async fn form_replies_to_input_prompt() {
     let desk = attached().await;
-    let first = asks(&desk, "a = IO.gets(\"who? \")\n{a, IO.gets(\"and? \")}").await;
+    let first = run_until_prompt(&desk, "a = IO.gets(\"who? \")\n{a, IO.gets(\"and? \")}").await;
     let page = desk.get("/notebook/try.livemd").await.body;
     assert!(page.contains(&format!("<label for=\"answer-3-{first}\">who? </label>")), "{page}");
-    assert!(page.contains("waits for an answer"), "{page}");
+    assert!(page.contains("waiting for input"), "{page}");
     let two_lines = desk.post("run/try.livemd", json!({ "do": "answer", "cell": 3, "question": 1, "text": "a\nb" }));
     assert_eq!(two_lines.await.status, 400);
-    let answer = [("do", "answer"), ("cell", "3"), ("question", first.as_str()), ("text", "Žofie & <b>")];
-    let sent = desk.form("run/try.livemd", &answer).await;
-    assert_eq!((sent.status, sent.to.as_str()), (303, "/notebook/try.livemd#cell-3"));
-    let other = |view: &Value| question(view).is_some_and(|number| number.to_string() != first);
-    let second = question(&desk.until("the next question", other).await).expect("a number");
-    assert_eq!(desk.form("run/try.livemd", &answer).await.status, 404, "it has been answered");
+    let fields = [("do", "answer"), ("cell", "3"), ("question", first.as_str()), ("text", "Žofie & <b>")];
+    let sent = desk.form("run/try.livemd", &fields).await;
+    assert_eq!((sent.status, sent.location.as_str()), (303, "/notebook/try.livemd#cell-3"));
+    let other = |view: &Value| pending_input(view).is_some_and(|number| number.to_string() != first);
+    let second = pending_input(&desk.until("the next prompt", other).await).expect("a number");
+    assert_eq!(desk.form("run/try.livemd", &fields).await.status, 404, "the prompt was already answered");
     desk.post("run/try.livemd", json!({ "do": "end", "cell": 3, "question": second })).await;
     let view = desk.until("the value", |view| cell(view, 0, 1)["mark"] == "fresh").await;
     let output = &cell(&view, 0, 1)["output"];
     assert_eq!(output["result"]["value"]["text"], r#"{"Žofie & <b>\n", :eof}"#);
     assert_eq!(output["printed"]["text"], "who? Žofie & <b>\nand? ^D\n");
-    assert_eq!(question(&view), None);
+    assert_eq!(pending_input(&view), None);
 }
 
 #[tokio::test]
-async fn who_wants_less_than_a_line_or_all_lines_gets_them() {
+async fn reads_partial_line_and_until_eof() {
     let desk = attached().await;
-    let mut number = asks(&desk, "{IO.getn(\"? \", 2), IO.gets(\"\"), IO.read(:eof)}").await;
+    let mut number = run_until_prompt(&desk, "{IO.getn(\"? \", 2), IO.gets(\"\"), IO.read(:eof)}").await;
     for text in ["yes", "one", "two"] {
         desk.post("run/try.livemd", json!({ "do": "answer", "cell": 3, "question": number, "text": text })).await;
-        let next = |view: &Value| question(view).is_some_and(|next| next.to_string() != number);
-        number = question(&desk.until("the next question", next).await).expect("a number").to_string();
+        let next = |view: &Value| pending_input(view).is_some_and(|next| next.to_string() != number);
+        number = pending_input(&desk.until("the next prompt", next).await).expect("a number").to_string();
     }
     desk.post("run/try.livemd", json!({ "do": "end", "cell": 3, "question": number })).await;
     let view = desk.until("the value", |view| cell(view, 0, 1)["mark"] == "fresh").await;
@@ -99,17 +101,17 @@ async fn who_wants_less_than_a_line_or_all_lines_gets_them() {
 }
 
 #[tokio::test]
-async fn to_cancel_a_cell_takes_its_question_back() {
+async fn cancel_removes_input_prompt() {
     let desk = attached().await;
-    let number = asks(&desk, "IO.gets(\"who? \")").await;
+    let number = run_until_prompt(&desk, "IO.gets(\"who? \")").await;
     desk.post("run/try.livemd", json!({ "do": "cancel", "cell": 3 })).await;
-    desk.until("the end", |view| cell(view, 0, 1)["mark"] == "aborted" && question(view).is_none()).await;
+    desk.until("the cancellation", |view| cell(view, 0, 1)["mark"] == "aborted" && pending_input(view).is_none()).await;
     let late = desk.post("run/try.livemd", json!({ "do": "answer", "cell": 3, "question": number, "text": "me" }));
     assert_eq!(late.await.status, 404);
 }
 
 #[tokio::test]
-async fn outputs_are_kept_where_the_file_says_so() {
+async fn saves_outputs_when_enabled() {
     let desk = attached().await;
     desk.post("edit/try.livemd", json!({ "do": "persist" })).await;
     desk.post("run/try.livemd", json!({ "do": "run", "cell": 4 })).await;
@@ -124,46 +126,46 @@ async fn outputs_are_kept_where_the_file_says_so() {
 }
 
 #[tokio::test]
-async fn much_output_is_shown_in_part_and_all_of_it_when_asked_for() {
+async fn truncates_large_output_and_serves_rest_on_request() {
     let desk = attached().await;
     let source = "Enum.each(1..1000, fn n -> IO.puts(\"line #{n}\") end)";
     desk.post("run/try.livemd", json!({ "do": "run", "cell": 3, "source": source })).await;
     desk.until("the value", |view| cell(view, 0, 1)["mark"] == "fresh").await;
     let page = desk.get("/notebook/try.livemd").await.body;
-    assert!(page.contains("line 200\n") && !page.contains("line 201\n") && page.contains("Show rest"), "{page}");
+    assert!(page.contains("line 200\n") && !page.contains("line 201\n") && page.contains("Show all"), "{page}");
     let rest = desk.get("/notebooks/output/try.livemd?cell=3").await.body;
     assert!(rest.contains("line 1\n") && rest.contains("line 1000\n"));
 }
 
 #[tokio::test]
-async fn a_large_table_is_shown_in_part_and_all_of_it_when_asked_for() {
+async fn truncates_large_table_and_serves_rest_on_request() {
     let desk = attached().await;
     let source = "Enum.map(1..1000, fn n -> %{n: n, text: \"row #{n}.\"} end)";
     desk.post("run/try.livemd", json!({ "do": "run", "cell": 3, "source": source })).await;
     desk.until("the value", |view| cell(view, 0, 1)["mark"] == "fresh").await;
     let page = desk.get("/notebook/try.livemd").await.body;
-    assert!(page.contains("row 100.") && !page.contains("row 101.") && page.contains("(900 rows)"), "{page}");
+    assert!(page.contains("row 100.") && !page.contains("row 101.") && page.contains("(900 rows hidden)"), "{page}");
     let rest = desk.get("/notebooks/output/try.livemd?cell=3").await.body;
     assert!(rest.contains("row 1.") && rest.contains("row 1000."));
 }
 
 #[tokio::test]
-async fn words_are_offered() {
+async fn returns_completions() {
     let desk = attached().await;
     let answer = desk.post("complete/try.livemd", json!({ "cell": 3, "before": "é = Enum.ma" })).await;
-    let offered: Value = serde_json::from_str(&answer.body).expect("it is JSON");
-    let map = offered["words"]
+    let completions: Value = serde_json::from_str(&answer.body).expect("valid JSON");
+    let map = completions["words"]
         .as_array()
         .expect("words")
         .iter()
         .find(|word| word["text"].as_str().is_some_and(|it| it.contains("map")));
-    assert!(map.is_some_and(|word| word["start"].as_u64().is_some_and(|start| start <= 11)), "{offered}");
+    assert!(map.is_some_and(|word| word["start"].as_u64().is_some_and(|start| start <= 11)), "{completions}");
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_there_is_told_and_its_cookie_is_not() {
+async fn reports_unreachable_node_without_leaking_cookie() {
     let desk = Desk::new().await;
-    let cookie = "a cookie of its own";
+    let cookie = "a per-node cookie";
     let fields = json!({ "do": "attach", "node": "nobody@127.0.0.1", "cookie": cookie });
     let answer = desk.post("runtime/try.livemd", fields).await;
     assert!(answer.status == 200 && !answer.body.contains(cookie), "{answer:?}");

@@ -1,4 +1,4 @@
-//! Where a cell prints, and reads.
+//! The I/O device that cells print to and read from.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -7,35 +7,39 @@ use beamline_console::{Device, Reading};
 use tokio::time::Instant;
 
 use super::Shared;
-use super::question::ask;
+use super::question::request_input;
 use crate::notebook::run::outline::CellId;
 
-/// What a cell may print at once, in bytes.
-const BURST: f64 = 1024.0 * 1024.0;
-/// And so many bytes a second from there on: a cell that floods waits, and leaves the connection to others.
-const RATE: f64 = 1024.0 * 1024.0;
-/// What each request costs beside its text.
-const REQUEST: f64 = 100.0;
+/// The number of bytes that a cell can print without being throttled.
+const BURST_BYTES: f64 = 1024.0 * 1024.0;
+/// The sustained print rate in bytes per second. Throttling stops one cell from monopolising the connection.
+const BYTES_PER_SECOND: f64 = 1024.0 * 1024.0;
+/// The fixed cost of a print request in bytes, in addition to its text.
+const REQUEST_COST: f64 = 100.0;
 
-/// The terminal of a cell.
+/// A cell's standard input and output.
 pub(super) struct CellDevice {
     shared: Weak<Shared>,
     cell: CellId,
-    flow: Mutex<Flow>,
+    bucket: Mutex<TokenBucket>,
 }
 
-/// How much may be printed before whoever prints has to wait.
-struct Flow {
-    left: f64,
-    at: Instant,
+/// A token bucket that limits the print rate.
+struct TokenBucket {
+    tokens: f64,
+    refilled_at: Instant,
 }
 
 impl CellDevice {
     pub(super) fn new(shared: Weak<Shared>, cell: CellId) -> CellDevice {
-        CellDevice { shared, cell, flow: Mutex::new(Flow { left: BURST, at: Instant::now() }) }
+        CellDevice {
+            shared,
+            cell,
+            bucket: Mutex::new(TokenBucket { tokens: BURST_BYTES, refilled_at: Instant::now() }),
+        }
     }
 
-    fn put(&self, text: &str) {
+    fn append(&self, text: &str) {
         let Some(shared) = self.shared.upgrade() else { return };
         let mut state = shared.lock();
         state.print(self.cell, text);
@@ -45,37 +49,41 @@ impl CellDevice {
 
 impl Device for CellDevice {
     fn print(&self, text: &str) {
-        let mut flow = self.flow.lock().unwrap_or_else(PoisonError::into_inner);
-        flow.left -= text.len() as f64 + REQUEST;
-        drop(flow);
-        self.put(text);
+        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+        bucket.tokens -= text.len() as f64 + REQUEST_COST;
+        drop(bucket);
+        self.append(text);
     }
 
     fn read_line(self: Arc<Self>, prompt: String) -> Reading {
-        Box::pin(ask(self.shared.clone(), self.cell, prompt))
+        Box::pin(request_input(self.shared.clone(), self.cell, prompt))
     }
 
     fn reads(&self) -> bool {
         let is_watched = self.shared.upgrade().is_some_and(|shared| shared.is_watched);
         if !is_watched {
-            self.put(
-                "this cell wants to read a line (IO.gets), and nobody is here to answer: put the text into the cell, \
-                 or give it by --set\n",
+            self.append(
+                "cannot read input (IO.gets): this run is not interactive; put the value in the cell or pass it with \
+                 --set\n",
             );
         }
         is_watched
     }
 
     fn pressure(&self) -> Duration {
-        let mut flow = self.flow.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        let gained = now.duration_since(flow.at).as_secs_f64() * RATE;
-        (flow.left, flow.at) = ((flow.left + gained).min(BURST), now);
-        if flow.left >= 0.0 { Duration::ZERO } else { Duration::from_secs_f64((-flow.left / RATE).min(1.0)) }
+        let gained = now.duration_since(bucket.refilled_at).as_secs_f64() * BYTES_PER_SECOND;
+        (bucket.tokens, bucket.refilled_at) = ((bucket.tokens + gained).min(BURST_BYTES), now);
+        if bucket.tokens >= 0.0 {
+            Duration::ZERO
+        } else {
+            Duration::from_secs_f64((-bucket.tokens / BYTES_PER_SECOND).min(1.0))
+        }
     }
 }
 
-/// Where what nobody has asked for is printed.
+/// A device that discards all output.
 pub(super) struct Quiet;
 
 impl Device for Quiet {

@@ -1,4 +1,4 @@
-//! One evaluation: from the plan to the node, and what came of it back.
+//! Runs one cell on the node and records its result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,21 +15,18 @@ use crate::notebook::run::outline::{self, Language};
 use crate::notebook::run::output::{Failure, Outcome, Output, SHOWN_BYTES, Table, whole};
 use crate::notebook::run::plan::{End, Job};
 
-/// How many columns a value may take.
+/// The line width for formatting values.
 pub(super) const WIDTH: usize = 98;
-/// How many rows of a table are shown.
-const ROWS: usize = 1000;
-/// How many columns of it.
-const COLUMNS: usize = 50;
-/// How many bytes of a text in it.
-const CELL: usize = 1000;
+const MAX_TABLE_ROWS: usize = 1000;
+const MAX_TABLE_COLUMNS: usize = 50;
+const MAX_TABLE_CELL_BYTES: usize = 1000;
 
 pub(super) fn lane(lane: outline::Lane) -> Lane {
     Lane(lane.map_or(0, |section| section.0.wrapping_add(1)))
 }
 
 impl Shared {
-    /// Begins an evaluation.
+    /// Starts evaluating a cell in a new task.
     pub(super) fn launch(self: &Arc<Self>, state: &mut State, evaluator: &Evaluator, job: Job) {
         let id = job.cell.id;
         let root = state.root();
@@ -47,9 +44,9 @@ impl Shared {
         }
         let (shared, evaluator, generation) = (Arc::clone(self), evaluator.clone(), state.generation);
         tokio::spawn(async move {
-            let began = Instant::now();
+            let started = Instant::now();
             let evaluated = evaluate(&evaluator, &job, root, &outlet).await;
-            shared.finish(generation, &job, evaluated, began.elapsed());
+            shared.finish(generation, &job, evaluated, started.elapsed());
         });
     }
 
@@ -73,12 +70,13 @@ impl Shared {
 }
 
 async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outlet: &Outlet) -> Evaluated {
-    if let Some(line) = installs(job) {
-        let told = format!(
-            "Mix.install is not run here: the cells run at {}, which has its own packages. Delete it to go on",
+    if let Some(line) = mix_install_line(job) {
+        let message = format!(
+            "Cells run on {} and use the packages installed there, so Mix.install is not supported. Delete this cell \
+             to continue.",
             evaluator.target()
         );
-        return Evaluated::Failed { told, line: Some(line) };
+        return Evaluated::Failed { told: message, line: Some(line) };
     }
     let language = match job.cell.language {
         Language::Erlang => beamline_console::Language::Erlang,
@@ -90,7 +88,7 @@ async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outle
         file: &format!("notebook#{}", job.cell.id.0),
         line: 1,
         width: WIDTH,
-        rows: ROWS,
+        rows: MAX_TABLE_ROWS,
         lane: lane(job.lane),
         context: Context(job.cell.id.0),
         above: job.context.map(|cell| Context(cell.0)).or(root),
@@ -98,47 +96,49 @@ async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outle
     evaluator.evaluate(&text, outlet).await
 }
 
-/// The line on which a cell installs packages, if it does.
-fn installs(job: &Job) -> Option<usize> {
+/// Returns the line of the first `Mix.install` outside strings and comments.
+fn mix_install_line(job: &Job) -> Option<usize> {
     let source = job.cell.source.as_ref();
     if job.cell.language != Language::Elixir {
         return None;
     }
-    let told = source.match_indices("Mix.install").map(|(at, _)| at);
+    let offsets = source.match_indices("Mix.install").map(|(at, _)| at);
     let parts = highlight(source);
     let is_text = |at: usize| {
-        let quiet = |kind: &Highlight| matches!(kind, Highlight::String | Highlight::Comment);
-        parts.iter().any(|(span, kind)| span.start <= at && at < span.end && quiet(kind))
+        let is_literal = |kind: &Highlight| matches!(kind, Highlight::String | Highlight::Comment);
+        parts.iter().any(|(span, kind)| span.start <= at && at < span.end && is_literal(kind))
     };
-    let at = told.into_iter().find(|at| !is_text(*at))?;
+    let at = offsets.into_iter().find(|at| !is_text(*at))?;
     Some(source.get(..at)?.matches('\n').count() + 1)
 }
 
-/// What the node tells, as far as it is shown: its own limits are none that can be relied on.
-fn bounded(mut text: String, bytes: usize) -> String {
+/// Truncates text from the node, which cannot be trusted to respect the limits.
+fn truncated(mut text: String, bytes: usize) -> String {
     text.truncate(whole(&text, bytes).len());
     text
 }
 
-fn few(table: beamline_console::Table) -> Table {
-    let cut = |texts: Vec<String>| texts.into_iter().take(COLUMNS).map(|text| bounded(text, CELL)).collect();
-    let rows = table.rows.into_iter().take(ROWS).map(cut).collect();
+fn truncate_table(table: beamline_console::Table) -> Table {
+    let cut = |texts: Vec<String>| {
+        texts.into_iter().take(MAX_TABLE_COLUMNS).map(|text| truncated(text, MAX_TABLE_CELL_BYTES)).collect()
+    };
+    let rows = table.rows.into_iter().take(MAX_TABLE_ROWS).map(cut).collect();
     Table { columns: cut(table.columns), rows, total_rows: table.total }
 }
 
 fn outcome(evaluated: Evaluated, is_cancelled: bool, lines: usize) -> (End, Outcome) {
     match evaluated {
         Evaluated::Value { text, table } => {
-            (End::Value, Outcome::Value { text: bounded(text, SHOWN_BYTES), table: table.map(few) })
+            (End::Value, Outcome::Value { text: truncated(text, SHOWN_BYTES), table: table.map(truncate_table) })
         }
-        Evaluated::Failed { told, line } => {
-            // What has no end fails behind its last line.
+        Evaluated::Failed { told: message, line } => {
+            // An unterminated expression is reported past the last line.
             let line = line.map(|line| line.min(lines));
-            (End::Failed, Outcome::Failed(Failure { message: bounded(told, SHOWN_BYTES), line }))
+            (End::Failed, Outcome::Failed(Failure { message: truncated(message, SHOWN_BYTES), line }))
         }
-        Evaluated::Ended(_) if is_cancelled => (End::Aborted, Outcome::Aborted("it was cancelled".into())),
+        Evaluated::Ended(_) if is_cancelled => (End::Aborted, Outcome::Aborted("the cell was cancelled".into())),
         Evaluated::Ended(reason) => {
-            let message = format!("** (EXIT) the process that evaluated the cell has ended: {reason}");
+            let message = format!("** (EXIT) the process evaluating the cell exited: {reason}");
             (End::Failed, Outcome::Failed(Failure { message, line: None }))
         }
         _ => (End::Value, Outcome::Silent),

@@ -1,10 +1,10 @@
-//! From a node's name to a node at which cells can run, and the way to let go of it.
+//! Attaching the engine to a node, and detaching it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use beamline_console::{Evaluated, Evaluator, Lane, Language, Outlet, Style, Text};
-use beamline_node::{CallError, Cookie, Node};
+use beamline_node::{CallError, Cookie, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
 
@@ -13,23 +13,22 @@ use super::job::WIDTH;
 use super::{Engine, ROOT, Shared, State};
 use crate::notebook::run::state::RuntimeState;
 
-/// How long a node may take to be reached.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Engine {
-    /// Runs the cells at that node from now on: its name may be that of our own. What an earlier node knew is forgotten. With a
-    /// cookie, it is used for that node alone, as long as the cells are to run there.
+    /// Attaches to `target`, which can be the local node, and discards all variables. If given, `cookie` is used only
+    /// for that node and only while attached.
     pub(crate) fn attach(&self, target: &NodeName, cookie: Option<Cookie>) {
-        let given = cookie.filter(|_| target != self.shared.node.name()).map(|cookie| (target.clone(), cookie));
+        let cookie = cookie.filter(|_| target != self.shared.node.name()).map(|cookie| (target.clone(), cookie));
         {
             let mut state = self.shared.lock();
             self.shared.lend_cookie(&state, &RuntimeState::Detached);
-            state.cookie = given;
+            state.cookie = cookie;
         }
         self.connect(target);
     }
 
-    /// Attaches to the same node anew: all variables are forgotten.
+    /// Reattaches to the same node, discarding all variables.
     pub(crate) fn reconnect(&self) {
         let target = self.shared.lock().runtime.node().cloned();
         if let Some(target) = target {
@@ -41,20 +40,20 @@ impl Engine {
         let generation = self.shared.detach(RuntimeState::Connecting { node: target.clone() });
         let (shared, target) = (Arc::downgrade(&self.shared), target.clone());
         let node = self.shared.node.clone();
-        tokio::spawn(async move { reach(&node, &target, &shared, generation).await });
+        tokio::spawn(async move { connect_and_monitor(&node, &target, &shared, generation).await });
     }
 
-    /// Lets go of the node.
+    /// Detaches from the node.
     pub(crate) fn detach(&self) {
         self.shared.detach(RuntimeState::Detached);
     }
 
-    /// Waits until the node is ready or cannot be reached.
+    /// Waits until attaching has succeeded or failed.
     pub(crate) async fn attached(&self) -> RuntimeState {
-        let mut numbers = self.shared.number.subscribe();
+        let mut revisions = self.shared.number.subscribe();
         loop {
             let runtime = self.shared.lock().runtime.clone();
-            if !matches!(runtime, RuntimeState::Connecting { .. }) || numbers.changed().await.is_err() {
+            if !matches!(runtime, RuntimeState::Connecting { .. }) || revisions.changed().await.is_err() {
                 return runtime;
             }
         }
@@ -62,8 +61,8 @@ impl Engine {
 }
 
 impl Shared {
-    /// Our node uses the cookie that was given for a peer while that is wanted, and no longer: a mistyped one would keep
-    /// everybody from the peer until the program ends.
+    /// Sets the user's cookie for the peer while attached, and clears it afterwards. Otherwise a mistyped cookie would
+    /// block all connections to that peer until the program restarts.
     pub(super) fn lend_cookie(&self, state: &State, runtime: &RuntimeState) {
         let Some((peer, cookie)) = &state.cookie else { return };
         let uses = |runtime: &RuntimeState| match runtime {
@@ -78,18 +77,18 @@ impl Shared {
     }
 }
 
-/// Reaches a node, and watches it then.
-async fn reach(node: &Node, target: &NodeName, shared: &Weak<Shared>, generation: u64) {
+/// Connects to the node, then waits for the connection to close.
+async fn connect_and_monitor(node: &Node, target: &NodeName, shared: &Weak<Shared>, generation: u64) {
     let outlet = Outlet::new(node, Arc::new(Quiet));
     let given = shared.upgrade().map(|shared| shared.lock().given.clone()).unwrap_or_default();
-    let reached = async {
-        let evaluator = Evaluator::start(node, target, Style::default(), &outlet, CONNECT).await;
-        let evaluator = evaluator.map_err(|error| told(&error))?;
-        give(&evaluator, &outlet, &given).await.map(|()| evaluator)
+    let connected = async {
+        let evaluator = Evaluator::start(node, target, Style::default(), &outlet, CONNECT_TIMEOUT).await;
+        let evaluator = evaluator.map_err(|error| describe_error(&error))?;
+        bind_variables(&evaluator, &outlet, &given).await.map(|()| evaluator)
     };
-    let reached = tokio::time::timeout(CONNECT, reached).await;
-    let late = |_| Err(told(&CallError::Timeout { node: target.clone(), after: CONNECT }));
-    match reached.unwrap_or_else(late) {
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, connected).await;
+    let timed_out = |_| Err(describe_error(&CallError::Timeout { node: target.clone(), after: CONNECT_TIMEOUT }));
+    match connected.unwrap_or_else(timed_out) {
         Ok(evaluator) => {
             let is_ready = shared.upgrade().is_some_and(|shared| shared.ready(generation, target, &evaluator));
             if is_ready {
@@ -106,18 +105,19 @@ async fn reach(node: &Node, target: &NodeName, shared: &Weak<Shared>, generation
     }
 }
 
-/// Why a node was not reached, and what to try.
-fn told(error: &CallError) -> String {
+/// Formats a connection error, and suggests the doctor if the node is down or not responding.
+fn describe_error(error: &CallError) -> String {
+    let message = ErrorChain(error).to_string();
     match error {
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
-            format!("{error}; run: beamline doctor {node}")
+            format!("{message}; run: beamline doctor {node}")
         }
-        _ => error.to_string(),
+        _ => message,
     }
 }
 
-/// Binds the variables that all cells see.
-async fn give(evaluator: &Evaluator, outlet: &Outlet, given: &[(String, String)]) -> Result<(), String> {
+/// Binds the initial variables in the root context.
+async fn bind_variables(evaluator: &Evaluator, outlet: &Outlet, given: &[(String, String)]) -> Result<(), String> {
     if given.is_empty() {
         return Ok(());
     }
@@ -137,8 +137,8 @@ async fn give(evaluator: &Evaluator, outlet: &Outlet, given: &[(String, String)]
         above: None,
     };
     match evaluator.evaluate(&text, outlet).await {
-        Evaluated::Failed { told, .. } => Err(format!("the variables could not be bound: {told}")),
-        Evaluated::Lost | Evaluated::Ended(_) => Err(format!("the connection to {} was lost", evaluator.target())),
+        Evaluated::Failed { told: message, .. } => Err(format!("cannot bind the variables: {message}")),
+        Evaluated::Lost | Evaluated::Ended(_) => Err(format!("lost the connection to {}", evaluator.target())),
         _ => Ok(()),
     }
 }

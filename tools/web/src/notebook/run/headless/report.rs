@@ -1,4 +1,4 @@
-//! What came of a notebook that was run: for people, as a notebook, as JSON, as JUnit's XML.
+//! The results of a headless run, formatted as text, a notebook, JSON or JUnit XML.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::notebook::run::file::kept;
 use crate::notebook::run::outline::Language;
 use crate::notebook::run::output::{Failure, Outcome, Output};
 
-/// What came of a notebook that was run.
+/// The results of running a notebook.
 #[derive(Debug)]
 pub struct Report {
     pub(super) notebook: Notebook,
@@ -25,22 +25,22 @@ pub struct Report {
     pub(super) lost: Option<String>,
 }
 
-/// How it went with a cell.
+/// The outcome of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Status {
-    /// It gave a value.
+    /// The cell returned a value.
     Passed,
-    /// It failed.
+    /// The cell failed with an error.
     Failed,
-    /// It was ended: the time was over, or the node went.
+    /// The cell was interrupted because the run timed out or the connection was lost.
     Aborted,
-    /// It did not run: a cell above it failed, it is empty, or of a language that is not run.
+    /// The cell did not run because an earlier cell failed, it is empty, or its language is not supported.
     Skipped,
 }
 
-/// A code cell of a notebook that was run.
+/// The result of one code cell.
 #[derive(Debug)]
 pub struct Ran {
     pub(super) id: Id,
@@ -54,7 +54,7 @@ pub struct Ran {
 }
 
 impl Ran {
-    /// How it went.
+    /// Returns the cell's outcome.
     pub fn status(&self) -> Status {
         self.status
     }
@@ -66,10 +66,10 @@ impl Ran {
         }
     }
 
-    /// Why it was ended, if it was.
+    /// Returns the reason the cell was aborted, if it was.
     fn aborted(&self) -> Option<&str> {
         match self.output.as_ref()?.result.as_ref()? {
-            Outcome::Aborted(why) => Some(why),
+            Outcome::Aborted(reason) => Some(reason),
             _ => None,
         }
     }
@@ -78,14 +78,14 @@ impl Ran {
         self.output.as_ref().and_then(|output| output.took).unwrap_or_default()
     }
 
-    /// What it is called: its section and its place among the code cells.
+    /// Returns the display name: the cell's number and first line.
     fn name(&self) -> String {
         format!("cell {}: {}", self.number, self.title)
     }
 }
 
 impl fmt::Display for Ran {
-    /// A line for people, and those of the failure: `failed  Numbers / cell 3: hd([])  2 ms`.
+    /// Writes a status line such as `failed  Numbers / cell 3: hd([])  2 ms`, followed by the error, if any.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = match self.status {
             Status::Passed => "ok",
@@ -104,7 +104,7 @@ impl fmt::Display for Ran {
             message.lines().try_for_each(|line| write!(f, "\n        {line}"))?;
         }
         match self.aborted() {
-            Some(why) => write!(f, "\n        {why}"),
+            Some(reason) => write!(f, "\n        {reason}"),
             None => Ok(()),
         }
     }
@@ -142,22 +142,22 @@ impl JsonCell<'_> {
 }
 
 impl Report {
-    /// The cells that are code, in their order.
+    /// Returns the results of the code cells, in notebook order.
     pub fn cells(&self) -> &[Ran] {
         &self.cells
     }
 
-    /// Whether no cell failed or was ended.
+    /// Returns `true` if no cell failed or was aborted, and the connection was not lost.
     pub fn is_success(&self) -> bool {
         self.lost.is_none() && !self.cells.iter().any(|ran| matches!(ran.status, Status::Failed | Status::Aborted))
     }
 
-    /// Whether the time was over before all was run.
+    /// Returns `true` if the run timed out.
     pub fn is_late(&self) -> bool {
         self.is_late
     }
 
-    /// That the node has gone meanwhile.
+    /// Returns the error message if the connection to the node was lost during the run.
     pub fn lost(&self) -> Option<&str> {
         self.lost.as_deref()
     }
@@ -166,18 +166,18 @@ impl Report {
         self.cells.iter().filter(|ran| ran.status == status).count()
     }
 
-    /// One line: how many passed, failed, were ended, were skipped.
+    /// Returns a one-line summary with the number of passed, failed, aborted and skipped cells.
     pub fn summary(&self) -> String {
         let counts = [Status::Passed, Status::Failed, Status::Aborted, Status::Skipped].map(|it| self.count(it));
         let [passed, failed, aborted, skipped] = counts;
         let millis = self.took.as_millis();
         format!(
-            "{passed} passed, {failed} failed, {aborted} aborted, {skipped} skipped at {} in {millis} ms",
+            "{passed} passed, {failed} failed, {aborted} aborted, {skipped} skipped on {} in {millis} ms",
             self.target
         )
     }
 
-    /// The notebook with what its cells gave, which it says that it keeps.
+    /// Returns the notebook as `.livemd` text, with outputs included and `persist_outputs` set.
     pub fn livemd(mut self) -> String {
         self.notebook.set_persists_outputs(true);
         for ran in &self.cells {
@@ -189,7 +189,7 @@ impl Report {
         self.notebook.write()
     }
 
-    /// One JSON document; `docs/notebook.md` has its shape.
+    /// Returns the report as JSON. `docs/notebook.md` describes the fields.
     pub fn json(&self) -> String {
         let json = Json {
             schema_version: 1,
@@ -202,30 +202,30 @@ impl Report {
             took_ms: u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX),
             cells: self.cells.iter().map(JsonCell::of).collect(),
         };
-        // Texts, numbers and names only: there is nothing in it that cannot be written.
+        // Serialising plain strings, numbers and enums cannot fail.
         serde_json::to_string_pretty(&json).unwrap_or_default()
     }
 
-    /// JUnit's XML, as CI services read it: a suite for the notebook, a case for each code cell.
+    /// Returns the report as JUnit XML, with one suite for the notebook and one test case per code cell.
     pub fn junit(&self) -> String {
         let seconds = |time: Duration| format!("{:.3}", time.as_secs_f64());
-        let name = legible(self.notebook.name());
+        let name = xml_safe(self.notebook.name());
         let suite = html! {
             testsuites {
                 testsuite name=(name) tests=(self.cells.len()) failures=(self.count(Status::Failed))
                     errors=(self.count(Status::Aborted)) skipped=(self.count(Status::Skipped)) time=(seconds(self.took)) {
                     @for ran in &self.cells {
-                        testcase classname=(legible(&ran.section)) name=(legible(&ran.name())) time=(seconds(ran.took())) {
+                        testcase classname=(xml_safe(&ran.section)) name=(xml_safe(&ran.name())) time=(seconds(ran.took())) {
                             @if let Some(Failure { message, line }) = ran.failure() {
-                                failure message=(legible(message.lines().next().unwrap_or_default())) {
+                                failure message=(xml_safe(message.lines().next().unwrap_or_default())) {
                                     @if let Some(line) = line { "line " (line) " of the cell\n" }
-                                    (legible(message))
+                                    (xml_safe(message))
                                 }
                             }
-                            @if let Some(why) = ran.aborted() { error message=(legible(why)) {} }
+                            @if let Some(reason) = ran.aborted() { error message=(xml_safe(reason)) {} }
                             @if ran.status == Status::Skipped { skipped {} }
                             @if let Some(output) = ran.output.as_ref().filter(|output| output.printed.bytes > 0) {
-                                system-out { (legible(output.printed.shown())) }
+                                system-out { (xml_safe(output.printed.shown())) }
                             }
                         }
                     }
@@ -236,13 +236,13 @@ impl Report {
     }
 }
 
-/// A text without what XML cannot hold: colours and other control characters.
-fn legible(text: &str) -> String {
+/// Removes ANSI escape sequences and control characters, which are not valid in XML.
+fn xml_safe(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text.chars();
     while let Some(next) = rest.next() {
         match next {
-            // A sequence for terminals ends with a letter.
+            // An ANSI control sequence ends with a letter.
             '\u{1b}' => {
                 if rest.next() == Some('[') {
                     rest.by_ref().find(char::is_ascii_alphabetic);

@@ -1,4 +1,4 @@
-//! The rules of the plan, one by one, and for any order of edits, runs and ends.
+//! Tests for each scheduling rule, and a property test over arbitrary sequences of edits and runs.
 
 use proptest::prelude::*;
 
@@ -19,16 +19,16 @@ fn plan(outline: &Outline) -> Plan {
     plan
 }
 
-/// Runs all that is queued; cells whose text says so fail.
+/// Runs all queued cells. Cells that contain `raise` fail.
 fn run(plan: &mut Plan) -> Vec<u64> {
-    let mut ran = Vec::new();
+    let mut order_run = Vec::new();
     loop {
         let jobs = plan.start();
         if jobs.is_empty() {
-            return ran;
+            return order_run;
         }
         for job in jobs {
-            ran.push(job.cell.id.0);
+            order_run.push(job.cell.id.0);
             let end = if job.cell.source.contains("raise") { End::Failed } else { End::Value };
             assert!(plan.done(job.cell.id, job.number, end));
         }
@@ -40,7 +40,7 @@ fn marks(plan: &Plan) -> Vec<Mark> {
 }
 
 #[test]
-fn a_cell_runs_with_those_above_that_have_not_run() {
+fn runs_unevaluated_dependencies_first() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]));
     plan.queue(Ask::Cell(CellId(2)));
     assert_eq!(marks(&plan), [Mark::Queued, Mark::Queued, Mark::New]);
@@ -52,7 +52,7 @@ fn a_cell_runs_with_those_above_that_have_not_run() {
 }
 
 #[test]
-fn an_edit_or_a_run_makes_what_is_below_stale() {
+fn edit_or_rerun_makes_cells_below_stale() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]);
     let mut plan = plan(&outline);
     plan.queue(Ask::All);
@@ -76,7 +76,7 @@ fn an_edit_or_a_run_makes_what_is_below_stale() {
 }
 
 #[test]
-fn branches_run_beside_the_main_flow() {
+fn branches_run_concurrently_with_main_flow() {
     let branch = |id, cells| Section { id: SectionId(id), parent: Some(SectionId(1)), cells };
     let mut outline = one_section(vec![cell(1, "a")]);
     outline.sections.push(branch(2, vec![cell(2, "b"), cell(3, "c")]));
@@ -87,20 +87,20 @@ fn branches_run_beside_the_main_flow() {
     assert_eq!(jobs.iter().map(|job| job.cell.id.0).collect::<Vec<_>>(), [1]);
     plan.done(CellId(1), jobs[0].number, End::Value);
     let jobs = plan.start();
-    let began: Vec<_> = jobs.iter().map(|job| (job.cell.id.0, job.context, job.lane)).collect();
-    assert_eq!(began, [(2, Some(CellId(1)), Some(SectionId(2))), (4, Some(CellId(1)), None)]);
-    // The first cell may run again meanwhile only when the main flow has nothing that runs.
+    let started: Vec<_> = jobs.iter().map(|job| (job.cell.id.0, job.context, job.lane)).collect();
+    assert_eq!(started, [(2, Some(CellId(1)), Some(SectionId(2))), (4, Some(CellId(1)), None)]);
+    // The first cell cannot rerun until the main lane is free.
     plan.queue(Ask::Cell(CellId(1)));
     assert!(plan.start().is_empty());
     plan.done(CellId(4), jobs[1].number, End::Value);
     assert_eq!(plan.start().len(), 1);
-    // And what builds on it waits for it.
+    // Its dependants then wait for it.
     plan.done(CellId(2), jobs[0].number, End::Value);
     assert!(plan.start().is_empty());
 }
 
 #[test]
-fn a_failure_ends_what_is_below_unless_it_may_go_on() {
+fn failure_aborts_cells_below_unless_continue_on_error() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "raise"), cell(3, "c")]);
     let mut plan = plan(&outline);
     plan.queue(Ask::All);
@@ -118,7 +118,7 @@ fn a_failure_ends_what_is_below_unless_it_may_go_on() {
 }
 
 #[test]
-fn cancelling_ends_what_runs_and_what_waits_for_it() {
+fn cancel_aborts_running_cell_and_dependants() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]));
     plan.queue(Ask::All);
     let first = plan.start().remove(0);
@@ -129,13 +129,13 @@ fn cancelling_ends_what_runs_and_what_waits_for_it() {
     assert!(!plan.done(CellId(2), second.number, End::Value));
     assert_eq!(marks(&plan), [Mark::Fresh, Mark::Aborted, Mark::Aborted]);
     assert!(plan.is_idle());
-    // What the first has bound is still there.
+    // The first cell's variables are still available.
     plan.queue(Ask::Cell(CellId(2)));
     assert_eq!(plan.start().remove(0).context, Some(CellId(1)));
 }
 
 #[test]
-fn a_lost_node_has_forgotten_everything() {
+fn losing_node_invalidates_all_results() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b")]));
     plan.queue(Ask::All);
     run(&mut plan);
@@ -149,12 +149,12 @@ fn a_lost_node_has_forgotten_everything() {
 }
 
 #[test]
-fn some_cells_run_by_themselves() {
+fn automatic_cell_reruns_after_dependency() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]);
     outline.sections[0].cells[2].reevaluate_automatically = true;
     let mut plan = plan(&outline);
     plan.queue(Ask::Cell(CellId(1)));
-    assert_eq!(run(&mut plan), [1], "not before it was run by hand");
+    assert_eq!(run(&mut plan), [1], "an automatic cell must first be run manually");
     plan.queue(Ask::All);
     run(&mut plan);
     plan.queue(Ask::Cell(CellId(1)));
@@ -192,21 +192,21 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a cell comes to: its own text, on top of what those above it came to.
-type Meaning = Vec<String>;
+/// A model of a cell's result: the sources of its dependencies, followed by its own.
+type Trace = Vec<String>;
 
-/// What the node would know if all were run from the start, the failing ones failing.
-fn from_the_start(plan: &Plan, at: usize) -> Meaning {
-    let place = plan.order.get(at).expect("a place");
-    let mut meaning = place.above.map_or_else(Vec::new, |above| from_the_start(plan, above));
-    meaning.push(place.cell.source.to_string());
-    meaning
+/// Returns the result that a cell would have if the notebook ran from the start.
+fn from_the_start(plan: &Plan, at: usize) -> Trace {
+    let place = plan.order.get(at).expect("a valid index");
+    let mut trace = place.above.map_or_else(Vec::new, |above| from_the_start(plan, above));
+    trace.push(place.cell.source.to_string());
+    trace
 }
 
 proptest! {
-    /// No cell is fresh, or has failed for good, whose text or whose upstream is other than when it ran.
+    /// A cell is never fresh or failed if its source or dependencies changed after it ran.
     #[test]
-    fn what_is_fresh_is_what_a_run_from_the_start_gives(steps in prop::collection::vec(step(), 1..80)) {
+    fn fresh_cells_match_run_from_start(steps in prop::collection::vec(step(), 1..80)) {
         let sections = (0..3).map(|section| Section {
             id: SectionId(section),
             parent: (section == 1).then_some(SectionId(0)),
@@ -214,9 +214,9 @@ proptest! {
         });
         let mut outline = Outline { setup: Some(cell(99, "s")), sections: sections.collect() };
         let mut plan = plan(&outline);
-        let mut running: Vec<(Job, Meaning)> = Vec::new();
-        let mut known: HashMap<CellId, Meaning> = HashMap::new();
-        let mut named = 100;
+        let mut running: Vec<(Job, Trace)> = Vec::new();
+        let mut known: HashMap<CellId, Trace> = HashMap::new();
+        let mut last_id = 100;
         for step in steps {
             let places: Vec<(usize, usize)> = outline.sections.iter().enumerate()
                 .flat_map(|(section, of)| (0..of.cells.len()).map(move |at| (section, at))).collect();
@@ -239,8 +239,8 @@ proptest! {
                     _ => continue,
                 },
                 Step::Insert(section, text) => {
-                    named += 1;
-                    outline.sections[section % 3].cells.insert(0, cell(named, &text.to_string()));
+                    last_id += 1;
+                    outline.sections[section % 3].cells.insert(0, cell(last_id, &text.to_string()));
                 }
                 Step::Remove(at) => match place(at) {
                     Some((section, at)) => drop(outline.sections[section].cells.remove(at)),
@@ -253,27 +253,27 @@ proptest! {
                 Step::Stale => plan.queue(Ask::Stale),
                 Step::Start => {
                     for job in plan.start() {
-                        // What is above has run, and nothing of it runs or waits.
-                        let at = plan.order.at(job.cell.id).expect("it is there");
+                        // No dependency is still queued or running.
+                        let at = plan.order.at(job.cell.id).expect("the cell exists");
                         for above in plan.order.all_above(at) {
-                            let above = plan.order.get(above).expect("a place").cell.id;
+                            let above = plan.order.get(above).expect("a valid index").cell.id;
                             prop_assert!(!plan.pending.contains_key(&above));
                         }
                         let above = plan.order.get(at).and_then(|place| place.above);
                         let above = above.and_then(|above| known.get(&plan.order.get(above)?.cell.id));
-                        let mut meaning = above.cloned().unwrap_or_default();
-                        meaning.push(job.cell.source.to_string());
+                        let mut trace = above.cloned().unwrap_or_default();
+                        trace.push(job.cell.source.to_string());
                         prop_assert!(running.iter().all(|(other, _)| other.lane != job.lane
                             || plan.order.at(other.cell.id).is_none()));
-                        running.push((job, meaning));
+                        running.push((job, trace));
                     }
                 }
                 Step::Done(..) if running.is_empty() => continue,
                 Step::Done(at, is_value) => {
-                    let (job, meaning) = running.remove(at % running.len());
+                    let (job, trace) = running.remove(at % running.len());
                     let end = if is_value { End::Value } else { End::Failed };
                     if plan.done(job.cell.id, job.number, end) {
-                        known.insert(job.cell.id, meaning);
+                        known.insert(job.cell.id, trace);
                     }
                 }
                 Step::Cancel(at) => {
@@ -295,7 +295,7 @@ proptest! {
             running.retain(|(job, _)| !gone.running.iter().any(|(_, number)| *number == job.number));
             for (cell, mark) in plan.marks() {
                 if matches!(mark, Mark::Fresh | Mark::Failed) {
-                    let at = plan.order.at(cell).expect("it is there");
+                    let at = plan.order.at(cell).expect("the cell exists");
                     prop_assert_eq!(known.get(&cell), Some(&from_the_start(&plan, at)));
                 }
             }
