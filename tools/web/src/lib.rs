@@ -11,7 +11,7 @@
 //!
 //! let listener = tokio::net::TcpListener::bind("127.0.0.1:4040").await?;
 //! let web = Web::new(&node);
-//! println!("{}", web.entry("http://127.0.0.1:4040"));
+//! println!("{}", web.sign_in_url("http://127.0.0.1:4040"));
 //! web.serve(listener).await?;
 //! # Ok(())
 //! # }
@@ -28,13 +28,22 @@
 //! ```
 
 mod dashboard;
+mod deprecated;
 mod metrics;
 mod notebook;
 mod site;
 mod web;
 
 pub use beamline_livemd as livemd;
-pub use metrics::{Recording, RecordingError};
+pub use metrics::{MetricsRecorder, RecorderError};
 pub use notebook::run::headless;
 pub use site::access::{Password, SecretError, Token};
 pub use web::{HostError, ServeError, Web};
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `RecorderError`")]
+pub use RecorderError as RecordingError;
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `MetricsRecorder`")]
+pub type Recording = MetricsRecorder;

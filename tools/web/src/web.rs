@@ -17,8 +17,8 @@ use tokio::net::TcpListener;
 use crate::dashboard;
 use crate::metrics;
 use crate::notebook::{self, Library};
-use crate::site::access::{Access, Hosts, Keys, Lifetime, Password, Token};
-use crate::site::{Figures, Power, Setup, Site, around, server};
+use crate::site::access::{Access, AllowedHosts, Credentials, Password, SessionTimeouts, Token};
+use crate::site::{MetricsRenderer, Permissions, Site, SiteConfig, build_router, server};
 
 /// A builder for the dashboard and notebook site.
 ///
@@ -36,17 +36,17 @@ pub struct Web {
     node: Node,
     base: String,
     targets: Vec<NodeName>,
-    power: Power,
+    permissions: Permissions,
     token: Token,
     view_token: Token,
     single_use_tokens: Vec<Token>,
     password: Option<Password>,
-    hosts: Hosts,
-    lifetime: Lifetime,
+    hosts: AllowedHosts,
+    timeouts: SessionTimeouts,
     trusts_proxy: bool,
-    is_admitted: bool,
+    is_preauthenticated: bool,
     insecure_listen: bool,
-    metrics: Option<Figures>,
+    metrics: Option<MetricsRenderer>,
     doctor: Option<Options>,
     notebooks: Option<Library>,
     start: String,
@@ -82,15 +82,15 @@ impl Web {
             node: node.clone(),
             base: String::new(),
             targets: Vec::new(),
-            power: Power::VIEW,
+            permissions: Permissions::VIEW,
             token: Token::random(),
             view_token: Token::random(),
             single_use_tokens: Vec::new(),
             password: None,
-            hosts: Hosts::default(),
-            lifetime: Lifetime { idle: hours(8), absolute: hours(7 * 24) },
+            hosts: AllowedHosts::default(),
+            timeouts: SessionTimeouts { idle: hours(8), absolute: hours(7 * 24) },
             trusts_proxy: false,
-            is_admitted: false,
+            is_preauthenticated: false,
             insecure_listen: false,
             metrics: None,
             doctor: None,
@@ -118,13 +118,13 @@ impl Web {
 
     /// Allows visitors to view the messages, dictionaries and state of processes, which might contain secrets.
     pub fn reveal(mut self) -> Self {
-        self.power = self.power.and(Power::REVEAL);
+        self.permissions = self.permissions.union(Permissions::REVEAL);
         self
     }
 
     /// Allows visitors to kill processes. This does not imply [`reveal`](Web::reveal).
     pub fn allow_destructive(mut self) -> Self {
-        self.power = self.power.and(Power::ACT);
+        self.permissions = self.permissions.union(Permissions::ACT);
         self
     }
 
@@ -138,7 +138,7 @@ impl Web {
     pub fn notebooks(mut self, folder: &Path, path: &str) -> io::Result<Self> {
         self.notebooks = Some(Library::new(folder)?);
         self.start = notebook::url_path(path);
-        self.power = Power::EVAL;
+        self.permissions = Permissions::EVAL;
         Ok(self)
     }
 
@@ -151,7 +151,7 @@ impl Web {
     /// Removes every permission except viewing, along with the routes that need one. Call this last, because other
     /// methods can add permissions again.
     pub fn readonly(mut self) -> Self {
-        self.power = Power::VIEW;
+        self.permissions = Permissions::VIEW;
         self
     }
 
@@ -178,7 +178,7 @@ impl Web {
     /// Sets the session timeouts. A session expires after `idle` without a request or an open page, and after
     /// `absolute` at the latest.
     pub fn sessions(mut self, idle: Duration, absolute: Duration) -> Self {
-        self.lifetime = Lifetime { idle, absolute };
+        self.timeouts = SessionTimeouts { idle, absolute };
         self
     }
 
@@ -190,7 +190,7 @@ impl Web {
 
     /// Disables sign-in, for applications that authenticate users themselves. Host, origin and CSRF checks still apply.
     pub fn already_authenticated(mut self) -> Self {
-        self.is_admitted = true;
+        self.is_preauthenticated = true;
         self
     }
 
@@ -229,15 +229,15 @@ impl Web {
     /// Returns the sign-in link for an `origin` such as `http://127.0.0.1:4040`.
     ///
     /// The link includes the token, unless a password is set or sign-in is disabled.
-    pub fn entry(&self, origin: &str) -> String {
+    pub fn sign_in_url(&self, origin: &str) -> String {
         let site = self.start_url(origin);
-        if self.password.is_some() || self.is_admitted { site } else { with_token(&site, &self.token) }
+        if self.password.is_some() || self.is_preauthenticated { site } else { with_token(&site, &self.token) }
     }
 
     /// Returns a sign-in link that works only once, within a minute of the site starting.
     ///
     /// Use it where other users could see the link, such as on a browser's command line.
-    pub fn entry_once(&mut self, origin: &str) -> String {
+    pub fn single_use_url(&mut self, origin: &str) -> String {
         let token = Token::random();
         let address = with_token(&self.start_url(origin), &token);
         self.single_use_tokens.push(token);
@@ -262,23 +262,23 @@ impl Web {
     }
 
     fn build(self) -> (Router, Option<Library>) {
-        let keys = Keys::new(&self.view_token, &self.token, self.password.as_ref(), self.power);
+        let credentials = Credentials::new(&self.view_token, &self.token, self.password.as_ref(), self.permissions);
         for token in &self.single_use_tokens {
-            keys.opens_once(token);
+            credentials.add_single_use(token);
         }
-        let mut access = Access::new(self.hosts, keys, self.lifetime);
+        let mut access = Access::new(self.hosts, credentials, self.timeouts);
         if self.trusts_proxy {
             access = access.trust_proxy();
         }
-        if self.is_admitted {
-            access = access.open_to(self.power);
+        if self.is_preauthenticated {
+            access = access.preauthenticated(self.permissions);
         }
-        let Self { node, base, targets, doctor, power, metrics: figures, .. } = self;
+        let Self { node, base, targets, doctor, permissions, metrics, .. } = self;
         let notebooks = self.notebooks.map(|notebooks| notebooks.attached_to(self.runtime));
-        let site = Site::new(Setup { node, base, targets, doctor, power, access, figures, notebooks });
+        let site = Site::new(SiteConfig { node, base, targets, doctor, permissions, access, metrics, notebooks });
         let pages = metrics::routes(dashboard::routes(&site, Router::new()));
         let pages = notebook::routes(&site, pages);
-        (around(&site, pages), site.notebooks().cloned())
+        (build_router(&site, pages), site.notebooks().cloned())
     }
 
     /// Serves the site until its node stops.
@@ -321,7 +321,7 @@ impl Web {
 
     fn check_listen(&self, address: SocketAddr) -> Result<(), ServeError> {
         let is_loopback = address.ip().to_canonical().is_loopback();
-        if is_loopback || self.insecure_listen || (self.password.is_some() && !self.is_admitted) {
+        if is_loopback || self.insecure_listen || (self.password.is_some() && !self.is_preauthenticated) {
             return Ok(());
         }
         Err(ServeError::Exposed(address))
@@ -341,7 +341,7 @@ impl fmt::Debug for Web {
             .field("node", &self.node)
             .field("base", &self.base)
             .field("targets", &self.targets)
-            .field("power", &self.power)
+            .field("permissions", &self.permissions)
             .finish_non_exhaustive()
     }
 }

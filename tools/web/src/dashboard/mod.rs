@@ -5,4 +5,4 @@
 mod page;
 mod view;
 
-pub(crate) use page::{NODE_PLACES, PLACES, routes};
+pub(crate) use page::{NAV_ITEMS, NODE_NAV_ITEMS, routes};

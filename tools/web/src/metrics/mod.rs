@@ -14,7 +14,7 @@
 //!
 //! All of these are gauges. A node that is down has only `beamline_seen_up`.
 
-mod recording;
+mod recorder;
 
 use std::time::Duration;
 
@@ -25,12 +25,12 @@ use axum::routing::get;
 use metrics::{gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
 
-pub use recording::{Recording, RecordingError};
+pub use recorder::{MetricsRecorder, RecorderError};
 
 use crate::site::Site;
 use beamline_observe::Cluster;
 use beamline_observe::mesh::links;
-use beamline_observe::state::{Member, Reach};
+use beamline_observe::state::{Member, Reachability};
 
 /// How long a node is still reported as down after it leaves.
 const DEPARTED_RETENTION: Duration = Duration::from_secs(15 * 60);
@@ -41,7 +41,7 @@ pub(crate) fn routes(router: Router<Site>) -> Router<Site> {
 }
 
 async fn serve(site: Site) -> Response {
-    let cluster = site.sources().known().await;
+    let cluster = site.sampler().peek_cluster().await;
     let mut text = site.render_metrics();
     text.push_str(&render_cluster(&cluster));
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
@@ -68,19 +68,19 @@ fn render_cluster(cluster: &Cluster) -> String {
 fn record_member(member: &Member) {
     let node = member.name.to_string();
     let set = |name: &'static str, value: f64| gauge!(name, "node" => node.clone()).set(value);
-    let is_up = member.reach == Reach::Up;
+    let is_up = member.reach == Reachability::Up;
     set("beamline_seen_up", if is_up { 1.0 } else { 0.0 });
     let Some((sample, _)) = member.sample.as_ref().filter(|_| is_up) else { return };
     set("beamline_seen_peers", count(sample.visible.len()));
     set("beamline_seen_sample_seconds", member.cost.as_secs_f64());
-    let figures = &sample.figures;
-    let gauges = [("beamline_seen_processes", figures.processes), ("beamline_seen_run_queue", figures.run_queue)];
+    let metrics = &sample.figures;
+    let gauges = [("beamline_seen_processes", metrics.processes), ("beamline_seen_run_queue", metrics.run_queue)];
     for (name, value) in gauges {
         if let Some(value) = value {
             set(name, number(value));
         }
     }
-    if let Some(memory) = &figures.memory {
+    if let Some(memory) = &metrics.memory {
         set("beamline_seen_memory_bytes", number(memory.total));
         let kinds = [
             ("processes", memory.processes),

@@ -25,7 +25,7 @@ pub(crate) struct Asset {
 /// The stylesheet for every page.
 pub(crate) static STYLE: Asset = Asset { name: "site.css", text: include_str!("../../assets/site.css") };
 /// The script that keeps an open page up to date.
-pub(crate) static LIVE: Asset = Asset { name: "live.js", text: include_str!("../../assets/live.js") };
+pub(crate) static LIVE_SCRIPT: Asset = Asset { name: "live.js", text: include_str!("../../assets/live.js") };
 /// The favicon.
 pub(crate) static ICON: Asset = Asset { name: "icon.svg", text: include_str!("../../assets/icon.svg") };
 
@@ -33,9 +33,10 @@ pub(crate) static ICON: Asset = Asset { name: "icon.svg", text: include_str!("..
 pub(crate) static NOTEBOOK_STYLE: Asset =
     Asset { name: "notebook.css", text: include_str!("../../assets/notebook.css") };
 /// The script for notebook editing and shortcuts.
-pub(crate) static NOTEBOOK: Asset = Asset { name: "notebook.js", text: include_str!("../../assets/notebook.js") };
+pub(crate) static NOTEBOOK_SCRIPT: Asset =
+    Asset { name: "notebook.js", text: include_str!("../../assets/notebook.js") };
 
-static ALL: [&Asset; 5] = [&STYLE, &LIVE, &ICON, &NOTEBOOK_STYLE, &NOTEBOOK];
+static ALL: [&Asset; 5] = [&STYLE, &LIVE_SCRIPT, &ICON, &NOTEBOOK_STYLE, &NOTEBOOK_SCRIPT];
 
 static DIGESTS: LazyLock<Vec<String>> =
     LazyLock::new(|| ALL.iter().map(|asset| HEXLOWER.encode(&Sha256::digest(asset.text)[..8])).collect());

@@ -12,8 +12,8 @@ use futures_util::stream;
 use sha2::{Digest, Sha256};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::ask::{Form, Refresh};
-use super::state::OPEN_PAGES;
+use super::request::{Format, Refresh};
+use super::state::MAX_LIVE_PAGES;
 use super::{Page, Problem, Site};
 
 /// The minimum time between updates. Faster changes are merged.
@@ -21,13 +21,13 @@ const MIN_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns the event stream for an open page. It starts with the current content, unless `Last-Event-ID` or `?version=`
 /// shows that the browser already has it.
-pub(super) fn stream<P: Page>(site: Site, ask: P::Ask, refresh: Refresh, parts: &Parts) -> Response {
-    let Some(permit) = site.open_page() else {
-        return Problem::TooMany { what: "open pages", limit: OPEN_PAGES }.respond(&site, Form::Events);
+pub(super) fn stream<P: Page>(site: Site, params: P::Params, refresh: Refresh, parts: &Parts) -> Response {
+    let Some(permit) = site.reserve_live_page() else {
+        return Problem::TooMany { resource: "open pages", limit: MAX_LIVE_PAGES }.respond(&site, Format::Events);
     };
     let page = LivePage::<P> {
         site,
-        ask,
+        params,
         refresh,
         client_version: client_version(parts),
         changed: None,
@@ -51,7 +51,7 @@ pub(super) fn stream<P: Page>(site: Site, ask: P::Ask, refresh: Refresh, parts: 
 
 struct LivePage<P: Page> {
     site: Site,
-    ask: P::Ask,
+    params: P::Params,
     refresh: Refresh,
     client_version: String,
     /// Completes when the last rendered content is outdated. `None` before the first render.
@@ -75,13 +75,13 @@ impl<P: Page> LivePage<P> {
                     () = async { tokio::join!(changed, tokio::time::sleep(MIN_INTERVAL)); } => {}
                 }
             }
-            if !self.site.lasts() {
+            if !self.site.touch_session() {
                 self.is_finished = true;
                 return Event::default().event("over").data("session expired");
             }
-            self.changed = Some(Box::pin(P::changed(&self.site, &self.ask)));
-            let (title, main) = match P::load(&self.site, &self.ask).await {
-                Ok(view) => (P::title(&self.ask, &view), P::body(&self.site, &self.ask, &view)),
+            self.changed = Some(Box::pin(P::changed(&self.site, &self.params)));
+            let (title, main) = match P::load(&self.site, &self.params).await {
+                Ok(view) => (P::title(&self.params, &view), P::body(&self.site, &self.params, &view)),
                 Err(problem) => (problem.to_string(), problem.markup()),
             };
             let version = version(&main.0);

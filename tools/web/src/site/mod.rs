@@ -2,31 +2,31 @@
 
 pub(crate) mod access;
 mod action;
-mod address;
-mod ask;
 mod assets;
-mod frame;
+mod layout;
 mod live;
 mod page;
+mod permissions;
 mod plural;
-mod power;
 mod problem;
-mod public;
+mod request;
+mod router;
 pub(crate) mod server;
 mod state;
 #[cfg(test)]
 mod tests;
+mod url;
 mod visitor;
 
-pub(crate) use action::{Action, BODY_LIMIT, Done, action};
-pub(crate) use address::segment;
-pub(crate) use ask::Refresh;
-pub(crate) use assets::{Asset, NOTEBOOK, NOTEBOOK_STYLE};
-pub(crate) use frame::Place;
-pub(crate) use page::{Nothing, Page, Versioned, route};
+pub(crate) use action::{Action, ActionResponse, BODY_LIMIT, action};
+pub(crate) use assets::{Asset, NOTEBOOK_SCRIPT, NOTEBOOK_STYLE};
+pub(crate) use layout::NavItem;
+pub(crate) use page::{NoParams, Page, Versioned, route};
+pub(crate) use permissions::{Act, Eval, Permission, Permissions, Permit, Reveal};
 pub(crate) use plural::plural;
-pub(crate) use power::{Act, Eval, Level, Permit, Power, Reveal};
 pub(crate) use problem::Problem;
-pub(crate) use public::around;
-pub(crate) use state::{Figures, Setup, Site};
+pub(crate) use request::Refresh;
+pub(crate) use router::build_router;
+pub(crate) use state::{MetricsRenderer, Site, SiteConfig};
+pub(crate) use url::encode_segment;
 pub(crate) use visitor::Visitor;

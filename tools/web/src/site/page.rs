@@ -16,16 +16,16 @@ use maud::Markup;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::ask::{Form, Refresh, asked, form_of};
-use super::frame::{self, Inside};
+use super::layout::{self, PageContent};
 use super::live;
+use super::request::{Format, Refresh, parse_params, response_format};
 use super::{Asset, Problem, Site};
 
 /// A page of the site. Implementations are stateless marker types.
 pub(crate) trait Page: 'static {
     /// The combined path and query parameters. Optional fields need `Option` or `#[serde(default)]`. Unknown parameters
     /// are ignored.
-    type Ask: DeserializeOwned + Clone + Send + Sync;
+    type Params: DeserializeOwned + Clone + Send + Sync;
     /// The page's data. It must serialise to a JSON object, to which the site adds `"schema_version"`.
     type View: Serialize + Send + Sync;
 
@@ -33,25 +33,25 @@ pub(crate) trait Page: 'static {
     const PATH: &'static str;
 
     /// Loads the page's data.
-    fn load(site: &Site, ask: &Self::Ask) -> impl Future<Output = Result<Self::View, Problem>> + Send;
+    fn load(site: &Site, params: &Self::Params) -> impl Future<Output = Result<Self::View, Problem>> + Send;
 
     /// Returns the page title, without the site's name.
-    fn title(ask: &Self::Ask, view: &Self::View) -> String;
+    fn title(params: &Self::Params, view: &Self::View) -> String;
 
     /// Renders the content of `<main>`. Give an `id` to elements that persist across updates, so that they keep their
     /// focus, selection, scroll position and open `<details>`.
-    fn body(site: &Site, ask: &Self::Ask, view: &Self::View) -> Markup;
+    fn body(site: &Site, params: &Self::Params, view: &Self::View) -> Markup;
 
     /// Additional stylesheets and scripts for this page.
     const ASSETS: &'static [&'static Asset] = &[];
 
     /// Returns the node that the page is about, if any. The layout then shows that node's tabs.
-    fn node(_ask: &Self::Ask) -> Option<String> {
+    fn node(_params: &Self::Params) -> Option<String> {
         None
     }
 
     /// Returns whether the page updates automatically with this refresh setting.
-    fn is_live(_ask: &Self::Ask, refresh: Refresh) -> bool {
+    fn is_live(_params: &Self::Params, refresh: Refresh) -> bool {
         refresh != Refresh::Pause
     }
 
@@ -60,14 +60,14 @@ pub(crate) trait Page: 'static {
     ///
     /// This is called before [`load`](Page::load), and must catch changes that happen before the first poll. Subscribe
     /// first, then return the future.
-    fn changed(_site: &Site, _ask: &Self::Ask) -> impl Future<Output = ()> + Send + use<Self> {
+    fn changed(_site: &Site, _params: &Self::Params) -> impl Future<Output = ()> + Send + use<Self> {
         std::future::pending()
     }
 }
 
-/// The [`Ask`](Page::Ask) of a page that takes no parameters.
+/// The [`Params`](Page::Params) of a page that takes no parameters.
 #[derive(Debug, Clone, Deserialize)]
-pub(crate) struct Nothing {}
+pub(crate) struct NoParams {}
 
 /// Adds a page to the site.
 pub(crate) fn route<P: Page>(router: Router<Site>) -> Router<Site> {
@@ -76,39 +76,39 @@ pub(crate) fn route<P: Page>(router: Router<Site>) -> Router<Site> {
 
 async fn serve<P: Page>(site: Site, request: Request) -> Response {
     let (mut parts, _) = request.into_parts();
-    let format = form_of(&parts.headers);
-    let ask = match asked::<P::Ask>(&mut parts).await {
-        Ok(ask) => ask,
+    let format = response_format(&parts.headers);
+    let params = match parse_params::<P::Params>(&mut parts).await {
+        Ok(params) => params,
         Err(problem) => return problem.respond(&site, format),
     };
     let refresh = Refresh::of(&parts.uri);
-    if format == Form::Events {
+    if format == Format::Events {
         // Status 204 stops the browser from reconnecting.
-        return match P::is_live(&ask, refresh) {
-            true => live::stream::<P>(site, ask, refresh, &parts),
+        return match P::is_live(&params, refresh) {
+            true => live::stream::<P>(site, params, refresh, &parts),
             false => StatusCode::NO_CONTENT.into_response(),
         };
     }
-    let view = match P::load(&site, &ask).await {
+    let view = match P::load(&site, &params).await {
         Ok(view) => view,
         Err(problem) => return problem.respond(&site, format),
     };
     match format {
-        Form::Json => Json(Versioned::of(&view)).into_response(),
+        Format::Json => Json(Versioned::of(&view)).into_response(),
         _ => {
-            let title = P::title(&ask, &view);
-            let body = P::body(&site, &ask, &view);
-            let node = P::node(&ask);
-            let inside = Inside {
+            let title = P::title(&params, &view);
+            let body = P::body(&site, &params, &view);
+            let node = P::node(&params);
+            let content = PageContent {
                 uri: &parts.uri,
                 node: node.as_deref(),
                 refresh,
-                is_live: P::is_live(&ask, refresh),
+                is_live: P::is_live(&params, refresh),
                 assets: P::ASSETS,
                 title: &title,
                 body: &body,
             };
-            frame::page(&site, &inside).into_response()
+            layout::page(&site, &content).into_response()
         }
     }
 }
@@ -132,6 +132,6 @@ impl FromRequestParts<Site> for Site {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, site: &Site) -> Result<Site, Problem> {
-        Ok(site.seen_by(parts.extensions.get().cloned()))
+        Ok(site.with_visitor(parts.extensions.get().cloned()))
     }
 }

@@ -6,70 +6,70 @@ use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::access::Refusal;
-use super::ask::Form;
-use super::frame;
-use super::{Power, Site};
-use beamline_observe::trouble::Trouble;
+use super::access::AccessError;
+use super::layout;
+use super::request::Format;
+use super::{Permissions, Site};
+use beamline_observe::error::QueryError;
 
 /// An error from loading a page or performing an action.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum Problem {
     /// The URL or the request body is invalid.
-    #[error("invalid request: {what}")]
-    BadAddress { what: String },
-    /// The resource does not exist. `what` is a full sentence.
-    #[error("{what}")]
-    NotFound { what: String },
+    #[error("invalid request: {message}")]
+    BadRequest { message: String },
+    /// The resource does not exist. `message` is a full sentence.
+    #[error("{message}")]
+    NotFound { message: String },
     /// The visitor lacks a permission.
     #[error("You do not have permission to {}.", .needs.description())]
-    Forbidden { needs: Power },
-    /// The request cannot be carried out in the current state. `what` is a full sentence.
-    #[error("{what}")]
-    Refused { what: String, advice: String },
+    Forbidden { needs: Permissions },
+    /// The request cannot be carried out in the current state. `message` is a full sentence.
+    #[error("{message}")]
+    Conflict { message: String, advice: String },
     /// A concurrency limit was reached.
-    #[error("too many {what}: the limit is {limit}")]
-    TooMany { what: &'static str, limit: usize },
+    #[error("too many {resource}: the limit is {limit}")]
+    TooMany { resource: &'static str, limit: usize },
     /// A query to a node failed.
     #[error(transparent)]
-    Source(#[from] Trouble),
+    Query(#[from] QueryError),
     /// The guard rejected the request.
     #[error(transparent)]
-    Refusal(#[from] Refusal),
+    Access(#[from] AccessError),
 }
 
 impl Problem {
     /// Creates an error for an invalid URL or request body.
-    pub(crate) fn bad_address(what: impl Into<String>) -> Self {
-        Self::BadAddress { what: what.into() }
+    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
+        Self::BadRequest { message: message.into() }
     }
 
     /// Creates a 404 error from a full sentence, such as `The cell has no output.`
-    pub(crate) fn not_found(what: impl Into<String>) -> Self {
-        Self::NotFound { what: what.into() }
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::NotFound { message: message.into() }
     }
 
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            Self::BadAddress { .. } => StatusCode::BAD_REQUEST,
+            Self::BadRequest { .. } => StatusCode::BAD_REQUEST,
             Self::NotFound { .. } => StatusCode::NOT_FOUND,
             Self::Forbidden { .. } => StatusCode::FORBIDDEN,
-            Self::Source(Trouble::Absent { .. }) => StatusCode::NOT_FOUND,
-            Self::Source(Trouble::Late { .. }) => StatusCode::GATEWAY_TIMEOUT,
-            Self::Source(_) => StatusCode::BAD_GATEWAY,
-            Self::Refused { .. } => StatusCode::CONFLICT,
+            Self::Query(QueryError::Absent { .. }) => StatusCode::NOT_FOUND,
+            Self::Query(QueryError::Late { .. }) => StatusCode::GATEWAY_TIMEOUT,
+            Self::Query(_) => StatusCode::BAD_GATEWAY,
+            Self::Conflict { .. } => StatusCode::CONFLICT,
             Self::TooMany { .. } => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Refusal(refusal) => refusal.status(),
+            Self::Access(error) => error.status(),
         }
     }
 
     /// Returns a suggestion for what to do next.
     pub(crate) fn advice(&self) -> Option<String> {
         match self {
-            Self::Source(trouble) => trouble.advice(),
-            Self::Refused { advice, .. } => Some(advice.clone()),
-            Self::Refusal(refusal) => Some(refusal.advice()),
+            Self::Query(error) => error.advice(),
+            Self::Conflict { advice, .. } => Some(advice.clone()),
+            Self::Access(error) => Some(error.advice()),
             Self::Forbidden { .. } => Some("sign in with the full-access token".to_owned()),
             _ => None,
         }
@@ -86,13 +86,13 @@ impl Problem {
         }
     }
 
-    pub(super) fn respond(&self, site: &Site, format: Form) -> Response {
+    pub(super) fn respond(&self, site: &Site, format: Format) -> Response {
         let status = self.status();
         match format {
-            Form::Html => {
+            Format::Html => {
                 let title = status.canonical_reason().unwrap_or("Problem");
                 // Rejected clients must not see the navigation.
-                let render = if matches!(self, Self::Refusal(_)) { frame::outside } else { frame::bare };
+                let render = if matches!(self, Self::Access(_)) { layout::unauthenticated } else { layout::minimal };
                 (status, render(site, title, &self.markup())).into_response()
             }
             _ => (status, self.json()).into_response(),

@@ -9,12 +9,12 @@ use maud::{Markup, html};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::access::Access;
-use super::{Level, Permit, Power, Visitor};
+use super::{Permission, Permissions, Permit, Visitor};
 use crate::notebook::Library;
-use beamline_observe::Sources;
+use beamline_observe::Sampler;
 
 /// The maximum number of pages that receive live updates at once.
-pub(super) const OPEN_PAGES: usize = 128;
+pub(super) const MAX_LIVE_PAGES: usize = 128;
 
 /// A handle to the site, scoped to one visitor. Cheap to clone.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub(crate) struct Site {
 }
 
 /// The configuration of a site.
-pub(crate) struct Setup {
+pub(crate) struct SiteConfig {
     pub(crate) node: Node,
     /// The mount path, such as `/beamline`, or empty for the root.
     pub(crate) base: String,
@@ -33,35 +33,35 @@ pub(crate) struct Setup {
     /// The options for the doctor page. `None` disables its checks.
     pub(crate) doctor: Option<Options>,
     /// The permissions of a visitor with full access.
-    pub(crate) power: Power,
+    pub(crate) permissions: Permissions,
     pub(crate) access: Access,
-    pub(crate) figures: Option<Figures>,
+    pub(crate) metrics: Option<MetricsRenderer>,
     /// The notebook folder, if notebooks are enabled.
     pub(crate) notebooks: Option<Library>,
 }
 
 /// A callback that renders the application's metrics in the Prometheus text format.
-pub(crate) type Figures = Arc<dyn Fn() -> String + Send + Sync>;
+pub(crate) type MetricsRenderer = Arc<dyn Fn() -> String + Send + Sync>;
 
 struct SiteState {
     node: Node,
     base: String,
-    sources: Sources,
-    power: Power,
+    sampler: Sampler,
+    permissions: Permissions,
     access: Access,
-    open_pages: Arc<Semaphore>,
-    figures: Option<Figures>,
+    live_pages: Arc<Semaphore>,
+    metrics: Option<MetricsRenderer>,
     notebooks: Option<Library>,
 }
 
 impl Site {
-    pub(crate) fn new(setup: Setup) -> Self {
-        let Setup { node, base, targets, doctor, power, access, figures, notebooks } = setup;
-        let sources = Sources::new(&node, targets, doctor);
-        let open_pages = Arc::new(Semaphore::new(OPEN_PAGES));
+    pub(crate) fn new(config: SiteConfig) -> Self {
+        let SiteConfig { node, base, targets, doctor, permissions, access, metrics, notebooks } = config;
+        let sampler = Sampler::new(&node, targets, doctor);
+        let live_pages = Arc::new(Semaphore::new(MAX_LIVE_PAGES));
         Self {
-            inner: Arc::new(SiteState { node, base, sources, power, access, open_pages, figures, notebooks }),
-            visitor: Arc::new(Visitor::nobody()),
+            inner: Arc::new(SiteState { node, base, sampler, permissions, access, live_pages, metrics, notebooks }),
+            visitor: Arc::new(Visitor::anonymous()),
         }
     }
 
@@ -70,7 +70,7 @@ impl Site {
         self.inner.notebooks.as_ref()
     }
 
-    pub(super) fn seen_by(&self, visitor: Option<Arc<Visitor>>) -> Self {
+    pub(super) fn with_visitor(&self, visitor: Option<Arc<Visitor>>) -> Self {
         Self { inner: Arc::clone(&self.inner), visitor: visitor.unwrap_or_else(|| Arc::clone(&self.visitor)) }
     }
 
@@ -84,8 +84,8 @@ impl Site {
         &self.inner.base
     }
 
-    /// Prefixes `path` with the mount path, for use in links. Encode untrusted parts with [`segment`](super::segment)
-    /// first: `site.path(&format!("/n/{}", segment(name)))`.
+    /// Prefixes `path` with the mount path, for use in links. Encode untrusted parts with [`encode_segment`](super::encode_segment)
+    /// first: `site.path(&format!("/n/{}", encode_segment(name)))`.
     pub(crate) fn path(&self, path: &str) -> String {
         match path {
             // A nested router serves its root without a trailing slash.
@@ -95,23 +95,23 @@ impl Site {
     }
 
     /// Returns the source of the dashboard's cluster data.
-    pub(crate) fn sources(&self) -> &Sources {
-        &self.inner.sources
+    pub(crate) fn sampler(&self) -> &Sampler {
+        &self.inner.sampler
     }
 
     /// Renders the application's own metrics, or an empty string if none are configured.
     pub(crate) fn render_metrics(&self) -> String {
-        self.inner.figures.as_ref().map(|render| render()).unwrap_or_default()
+        self.inner.metrics.as_ref().map(|render| render()).unwrap_or_default()
     }
 
     /// Returns a permit if the visitor has permission `L`.
-    pub(crate) fn permit<L: Level>(&self) -> Option<Permit<L>> {
-        self.visitor.power.has(L::POWER).then(|| Permit::new(self.visitor.name.clone()))
+    pub(crate) fn permit<L: Permission>(&self) -> Option<Permit<L>> {
+        self.visitor.permissions.contains(L::REQUIRED).then(|| Permit::new(self.visitor.name.clone()))
     }
 
     /// Returns the permissions of a visitor with full access.
-    pub(crate) fn most(&self) -> Power {
-        self.inner.power
+    pub(crate) fn max_permissions(&self) -> Permissions {
+        self.inner.permissions
     }
 
     /// Renders the hidden CSRF field that every POST form must include. Scripts read the token from
@@ -125,13 +125,13 @@ impl Site {
     }
 
     /// Returns whether the visitor's session is still valid, and resets its idle timer.
-    pub(super) fn lasts(&self) -> bool {
-        self.access().lasts(&self.visitor)
+    pub(super) fn touch_session(&self) -> bool {
+        self.access().touch_session(&self.visitor)
     }
 
     /// Reserves a slot for a live page. Returns `None` at the limit.
-    pub(super) fn open_page(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.inner.open_pages).try_acquire_owned().ok()
+    pub(super) fn reserve_live_page(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.inner.live_pages).try_acquire_owned().ok()
     }
 
     pub(super) fn visitor(&self) -> &Visitor {

@@ -3,19 +3,19 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
-use super::super::view::table::{Column, Direction, Sorting, filters, has};
-use super::subject::{Named, note, subject};
+use super::super::view::link::{self, PageUrl};
+use super::super::view::table::{Column, Direction, Sorting, filters, matches_search};
+use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::application::{Application, Branch, applications, tree};
-use beamline_observe::trouble::Trouble;
+use beamline_observe::error::QueryError;
 
 /// `/n/{node}/applications`
 pub(super) struct Applications;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     /// The application whose process tree to show.
     app: Option<String>,
     sort: Option<String>,
@@ -31,9 +31,9 @@ const COLUMNS: &[Column<Application>] = &[
     Column::text("", "Description", "Its own."),
 ];
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Application> {
-        Sorting::of(COLUMNS, 0, self.sort.as_deref(), self.dir)
+        Sorting::new(COLUMNS, 0, self.sort.as_deref(), self.dir)
     }
 }
 
@@ -53,70 +53,79 @@ pub(crate) struct View {
 }
 
 impl Page for Applications {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/applications";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let question = subject.ask();
-        let listed = subject.once("applications", || applications(&question)).await;
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let client = observed.client();
+        let listed = observed.query("applications", || applications(&client)).await;
         let (mut applications, mut note) = match listed {
-            Ok(looked) => (looked.value.to_vec(), None),
-            Err(Trouble::Missing { .. }) => {
+            Ok(cached) => (cached.value.to_vec(), None),
+            Err(QueryError::Missing { .. }) => {
                 (Vec::new(), Some("This node does not report its applications.".to_owned()))
             }
-            Err(trouble) => return Err(trouble.into()),
+            Err(error) => return Err(error.into()),
         };
         let mut app_tree = None;
-        if let Some(app) = &ask.app {
+        if let Some(app) = &params.app {
             // Reject unknown names here, because the node would create an atom for each one.
             if !applications.iter().any(|known| known.name == *app) {
                 return Err(Problem::not_found(format!(
                     "No application with that name is running on {}.",
-                    subject.name()
+                    observed.name()
                 )));
             }
             let key = format!("tree {app}");
-            match subject.once_in_turn(&key, || tree(&question, app)).await {
-                Ok(looked) => app_tree = looked.value.as_ref().clone(),
-                Err(trouble) if trouble.is_missing() => {
-                    note = subject.identity().without_observer().map(str::to_owned).or(Some(trouble.to_string()));
+            match observed.scan(&key, || tree(&client, app)).await {
+                Ok(cached) => app_tree = cached.value.as_ref().clone(),
+                Err(error) if error.is_missing() => {
+                    note = observed.identity().backend_advice().map(str::to_owned).or(Some(error.to_string()));
                 }
-                Err(trouble) => return Err(trouble.into()),
+                Err(error) => return Err(error.into()),
             }
         }
         let total = applications.len();
-        applications.retain(|it| has(&it.name, &ask.q) || has(&it.description, &ask.q));
-        ask.sorting().order(&mut applications);
-        Ok(View { node: subject.name().to_string(), total, applications, app: ask.app.clone(), tree: app_tree, note })
+        applications.retain(|it| matches_search(&it.name, &params.q) || matches_search(&it.description, &params.q));
+        params.sorting().order(&mut applications);
+        Ok(View {
+            node: observed.name().to_string(),
+            total,
+            applications,
+            app: params.app.clone(),
+            tree: app_tree,
+            note,
+        })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         match &view.app {
             Some(app) => format!("{app} on {}", view.node),
             None => format!("Applications on {}", view.node),
         }
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of_node(site, &view.node, "/applications");
-        let here = here.set("app", view.app.clone().unwrap_or_default()).set("q", &ask.q);
-        let here = here.keep("sort", ask.sort.as_ref()).keep("dir", ask.dir.map(Direction::name).as_ref());
-        let here = here.keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::for_node(site, &view.node, "/applications");
+        let url = url.set("app", view.app.clone().unwrap_or_default()).set("q", &params.q);
+        let url = url
+            .set_optional("sort", params.sort.as_ref())
+            .set_optional("dir", params.dir.map(Direction::name).as_ref());
+        let url = url.set_optional("refresh", params.refresh.as_ref());
         html! {
             h1 { "Applications on " (view.node) }
             (note(view.note.as_deref()))
             @if let Some(app) = &view.app { (tree_panel(site, view, app)) }
-            (filters(&here, &ask.q, "Name or description", None))
+            (filters(&url, &params.q, "Name or description", None))
             div.scroll {
                 table #applications {
                     caption { (view.applications.len()) " of " (plural(view.total, "running application", "running applications")) }
-                    (ask.sorting().head(&here))
+                    (params.sorting().head(&url))
                     tbody {
                         @for it in &view.applications {
                             tr id={ "app-" (it.name) } {
-                                th scope="row" { a href=(here.clone().set("app", &it.name).href()) aria-current=[(view.app.as_ref() == Some(&it.name)).then_some("true")] { (it.name) } }
+                                th scope="row" { a href=(url.clone().set("app", &it.name).href()) aria-current=[(view.app.as_ref() == Some(&it.name)).then_some("true")] { (it.name) } }
                                 td { (it.version) }
                                 td { (it.description) }
                             }
@@ -127,8 +136,8 @@ impl Page for Applications {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }
 
@@ -138,7 +147,7 @@ fn tree_panel(site: &Site, view: &View, app: &str) -> Markup {
             h2 { (app) }
             @match &view.tree {
                 Some(tree) => {
-                    @let left_out = tree.left_out();
+                    @let left_out = tree.omitted();
                     p.hint {
                         (plural(tree.count(), "process or port", "processes and ports"))
                         @if left_out > 0 { " (" (plural(left_out, "more subtree", "more subtrees")) " not shown)" } "."

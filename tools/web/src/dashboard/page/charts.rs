@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::super::view::chart::{Line, Unit, chart};
 use super::super::view::unit;
-use super::subject::{Named, member};
+use super::lookup::{NodeParam, find_member};
 use crate::site::{Page, Problem, Site};
 use beamline_observe::history::{History, Point, SPAN, Series};
 
@@ -14,8 +14,8 @@ use beamline_observe::history::{History, Point, SPAN, Series};
 pub(super) struct Charts;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
 }
 
 /// The page's data, also served as JSON. Unknown values are `null`.
@@ -68,23 +68,25 @@ impl View {
 }
 
 impl Page for Charts {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/charts";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        match site.sources().history(&ask.node.0) {
-            Some(history) => Ok(View::of(ask.node.0.to_string(), &history)),
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        match site.sampler().history(&params.node.0) {
+            Some(history) => Ok(View::of(params.node.0.to_string(), &history)),
             // There is no history. If the node is unknown, the lookup returns the reason.
-            None => member(site, &ask.node).await.map(|found| View::of(found.name.to_string(), &History::default())),
+            None => {
+                find_member(site, &params.node).await.map(|found| View::of(found.name.to_string(), &History::default()))
+            }
         }
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Charts for {}", view.node)
     }
 
-    fn body(_site: &Site, _ask: &Asked, view: &View) -> Markup {
+    fn body(_site: &Site, _params: &Params, view: &View) -> Markup {
         let span = SPAN.as_secs_f32();
         let draw = |id: &str, title: &str, unit: Unit, lines: &[(&'static str, Series)]| {
             let lines: Vec<Line> = lines.iter().map(|(name, series)| view.line(name, *series)).collect();
@@ -113,7 +115,7 @@ impl Page for Charts {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }

@@ -6,22 +6,22 @@ use std::time::Duration;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
-use super::super::view::table::{Column, Direction, Sorting, filters, has};
+use super::super::view::link::{self, PageUrl};
+use super::super::view::table::{Column, Direction, Sorting, filters, matches_search};
 use super::super::view::unit;
 use super::{mesh, snapshot};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::identity::Kind;
 use beamline_observe::mesh::{Link, LinkState, links};
-use beamline_observe::state::{MEMBERS, Member, Reach};
-use beamline_observe::{self as source, Sources};
+use beamline_observe::state::{MAX_MEMBERS, Member, Reachability};
+use beamline_observe::{self as source, Sampler};
 
 /// `/`
 pub(super) struct Cluster;
 
 /// The sort order and search text of the node table.
 #[derive(Debug, Clone, Default, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Params {
     sort: Option<String>,
     dir: Option<Direction>,
     #[serde(default)]
@@ -46,9 +46,9 @@ const COLUMNS: &[Column<Row>] = &[
     Column::text("", "Finds peers by", "Topologies of a Rust node, and whether their strategies can find out."),
 ];
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Row> {
-        Sorting::of(COLUMNS, 0, self.sort.as_deref(), self.dir)
+        Sorting::new(COLUMNS, 0, self.sort.as_deref(), self.dir)
     }
 }
 
@@ -60,9 +60,9 @@ pub(crate) struct View {
     pub(crate) links: Vec<Link>,
     pub(crate) missing: Vec<MissingLink>,
     /// Target nodes that are not currently cluster members.
-    pub(crate) absent: Vec<Absent>,
+    pub(crate) absent: Vec<AbsentNode>,
     /// Hidden nodes, such as tools, with the number of members connected to each.
-    pub(crate) hidden: Vec<Hidden>,
+    pub(crate) hidden: Vec<HiddenNode>,
     /// The number of nodes that are not sampled because the cluster exceeds the limit.
     pub(crate) unread: usize,
     /// The indexes into `nodes` that match the search, in the requested order.
@@ -128,29 +128,29 @@ impl MissingLink {
 
 /// A target node that does not respond and that no member is connected to.
 #[derive(Debug, Serialize)]
-pub(crate) struct Absent {
+pub(crate) struct AbsentNode {
     pub(crate) node: String,
     pub(crate) reason: Option<String>,
 }
 
 /// A hidden node.
 #[derive(Debug, Serialize)]
-pub(crate) struct Hidden {
+pub(crate) struct HiddenNode {
     pub(crate) node: String,
     pub(crate) seen_by: usize,
 }
 
 impl View {
     /// Loads all nodes, sorted by name.
-    pub(super) async fn load(sources: &Sources) -> View {
-        View::of(&sources.cluster().await)
+    pub(super) async fn load(sampler: &Sampler) -> View {
+        View::of(&sampler.cluster().await)
     }
 
     /// Applies the requested search and sort order.
-    pub(super) fn filter_and_sort(mut self, ask: &Asked) -> View {
-        let is_match = |(_, row): &(usize, &Row)| has(&row.node, &ask.q);
+    pub(super) fn filter_and_sort(mut self, params: &Params) -> View {
+        let is_match = |(_, row): &(usize, &Row)| matches_search(&row.node, &params.q);
         let mut rows: Vec<(usize, &Row)> = self.nodes.iter().enumerate().filter(is_match).collect();
-        ask.sorting().order_by(&mut rows, |(_, row)| row);
+        params.sorting().order_by(&mut rows, |(_, row)| row);
         self.shown = rows.into_iter().map(|(index, _)| index).collect();
         self
     }
@@ -163,7 +163,7 @@ impl View {
     fn of(cluster: &source::Cluster) -> View {
         let links = links(&cluster.members, cluster.at);
         let reason = |member: &Member| match &member.reach {
-            Reach::Down { why, .. } => Some(why.to_string()),
+            Reachability::Down { why, .. } => Some(why.to_string()),
             _ => None,
         };
         View {
@@ -173,12 +173,12 @@ impl View {
             absent: cluster
                 .absent
                 .iter()
-                .map(|member| Absent { node: member.name.to_string(), reason: reason(member) })
+                .map(|member| AbsentNode { node: member.name.to_string(), reason: reason(member) })
                 .collect(),
             hidden: cluster
                 .hidden
                 .iter()
-                .map(|(name, seen_by)| Hidden { node: name.to_string(), seen_by: *seen_by })
+                .map(|(name, seen_by)| HiddenNode { node: name.to_string(), seen_by: *seen_by })
                 .collect(),
             unread: cluster.unread,
             shown: (0..cluster.members.len()).collect(),
@@ -189,22 +189,22 @@ impl View {
 impl Row {
     fn of(member: &Member, reason: Option<String>, cluster: &source::Cluster) -> Row {
         let identity = member.identity.as_deref();
-        let figures = member.sample.as_ref().map(|(sample, _)| &sample.figures);
+        let metrics = member.sample.as_ref().map(|(sample, _)| &sample.figures);
         Row {
             node: member.name.to_string(),
             state: match member.reach {
-                Reach::New => "new",
-                Reach::Up => "up",
-                Reach::Down { .. } => "down",
+                Reachability::New => "new",
+                Reachability::Up => "up",
+                Reachability::Down { .. } => "down",
             },
             reason,
             kind: identity.map(|identity| identity.kind),
             version: identity.map(|identity| identity.version.clone()),
             otp: identity.and_then(|identity| identity.otp.clone()),
             uptime_ms: member.uptime().map(unit::milliseconds),
-            processes: figures.and_then(|figures| figures.processes),
-            memory_bytes: figures.and_then(|figures| figures.memory).map(|memory| memory.total),
-            run_queue: figures.and_then(|figures| figures.run_queue),
+            processes: metrics.and_then(|metrics| metrics.processes),
+            memory_bytes: metrics.and_then(|metrics| metrics.memory).map(|memory| memory.total),
+            run_queue: metrics.and_then(|metrics| metrics.run_queue),
             load: member.utilisation,
             peers: member.visible().map(<[_]>::len),
             is_hidden: member.is_hidden,
@@ -229,15 +229,15 @@ impl Row {
 }
 
 impl Page for Cluster {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        Ok(View::load(site.sources()).await.filter_and_sort(ask))
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        Ok(View::load(site.sampler()).await.filter_and_sort(params))
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         let nodes = plural(view.nodes.len(), "node", "nodes");
         match view.missing.len() {
             0 => nodes,
@@ -245,21 +245,21 @@ impl Page for Cluster {
         }
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
         html! {
             h1 { "Cluster" }
             (summary(view))
             (absent(site, view))
             (mesh::missing_banner(site, &view.missing))
-            (table(site, ask, view))
+            (table(site, params, view))
             (mesh::section(site, view))
             (hidden(view))
             p.hint { a href=(site.path(snapshot::FILE)) download { "Download a JSON snapshot" } }
         }
     }
 
-    fn changed(site: &Site, _ask: &Asked) -> impl Future<Output = ()> + Send + use<> {
-        site.sources().changed()
+    fn changed(site: &Site, _params: &Params) -> impl Future<Output = ()> + Send + use<> {
+        site.sampler().changed()
     }
 }
 
@@ -282,7 +282,7 @@ fn summary(view: &View) -> Markup {
             (unit::card("Memory", "Total across the nodes that report it.", unit::bytes(sum(|node| node.memory_bytes)), ""))
         }
         @if view.unread > 0 {
-            p.hint { (plural(view.unread, "more node is", "more nodes are")) " not shown. The dashboard monitors at most " (MEMBERS) "." }
+            p.hint { (plural(view.unread, "more node is", "more nodes are")) " not shown. The dashboard monitors at most " (MAX_MEMBERS) "." }
         }
     }
 }
@@ -293,23 +293,24 @@ fn absent(site: &Site, view: &View) -> Markup {
             section.problem role="alert" id={ "absent-" (target.node) } {
                 p {
                     strong { (target.node) } " is down: " (target.reason.as_deref().unwrap_or("no reply yet")) ". "
-                    a href=(Address::of(site, "/doctor").set("node", &target.node).href()) { "Diagnose" }
+                    a href=(PageUrl::new(site, "/doctor").set("node", &target.node).href()) { "Diagnose" }
                 }
             }
         }
     }
 }
 
-fn table(site: &Site, ask: &Asked, view: &View) -> Markup {
-    let here =
-        Address::of(site, "/").keep("sort", ask.sort.as_ref()).keep("dir", ask.dir.map(Direction::name).as_ref());
-    let here = here.set("q", &ask.q).keep("refresh", ask.refresh.as_ref());
+fn table(site: &Site, params: &Params, view: &View) -> Markup {
+    let url = PageUrl::new(site, "/")
+        .set_optional("sort", params.sort.as_ref())
+        .set_optional("dir", params.dir.map(Direction::name).as_ref());
+    let url = url.set("q", &params.q).set_optional("refresh", params.refresh.as_ref());
     html! {
-        (filters(&here, &ask.q, "Node name", None))
+        (filters(&url, &params.q, "Node name", None))
         div.scroll {
             table #nodes-table {
                 caption.hidden { "Cluster nodes" }
-                (ask.sorting().head(&here))
+                (params.sorting().head(&url))
                 tbody { @for row in view.shown.iter().filter_map(|index| view.nodes.get(*index)) { (table_row(site, row)) } }
             }
         }

@@ -3,10 +3,10 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
+use super::super::view::link::{self, PageUrl};
 use super::super::view::table::{Column, Direction, Sorting};
 use super::super::view::unit;
-use super::subject::{Named, note, subject};
+use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
 use beamline_observe::distribution::{self as source, Connection, distribution};
 
@@ -14,8 +14,8 @@ use beamline_observe::distribution::{self as source, Connection, distribution};
 pub(super) struct Distribution;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     sort: Option<String>,
     dir: Option<Direction>,
     refresh: Option<String>,
@@ -38,9 +38,9 @@ const COLUMNS: &[Column<Connection>] = &[
     Column::text("", "Address", "The peer's end."),
 ];
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Connection> {
-        Sorting::of(COLUMNS, 0, self.sort.as_deref(), self.dir)
+        Sorting::new(COLUMNS, 0, self.sort.as_deref(), self.dir)
     }
 }
 
@@ -53,25 +53,25 @@ pub(crate) struct View {
 }
 
 impl Page for Distribution {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/distribution";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let (question, identity) = (subject.ask(), subject.identity());
-        let looked = subject.once("distribution", || async { distribution(&question, identity).await });
-        let mut distribution = source::Distribution::clone(&looked.await?.value);
-        ask.sorting().order(&mut distribution.connections);
-        Ok(View { node: subject.name().to_string(), distribution })
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let (client, identity) = (observed.client(), observed.identity());
+        let cached = observed.query("distribution", || async { distribution(&client, identity).await });
+        let mut distribution = source::Distribution::clone(&cached.await?.value);
+        params.sorting().order(&mut distribution.connections);
+        Ok(View { node: observed.name().to_string(), distribution })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Distribution on {}", view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of_node(site, &view.node, "/distribution").keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::for_node(site, &view.node, "/distribution").set_optional("refresh", params.refresh.as_ref());
         let View { distribution, .. } = view;
         html! {
             h1 { "Distribution on " (view.node) }
@@ -84,15 +84,15 @@ impl Page for Distribution {
             div.scroll {
                 table #connections {
                     caption.hidden { "Peer connections" }
-                    (ask.sorting().head(&here))
+                    (params.sorting().head(&url))
                     tbody { @for row in &distribution.connections { (table_row(site, row, distribution.limit)) } }
                 }
             }
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }
 

@@ -12,26 +12,26 @@ use serde::{Deserialize, Serialize};
 use super::super::view::link;
 use super::super::view::unit;
 use super::cluster::MissingLink;
+use super::lookup::{NodeParam, optional_node};
 use super::mesh;
-use super::subject::{Named, maybe};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::clinic::{Clinic, Examined, Found, Step, WORTH};
-use beamline_observe::memo::Terms;
-use beamline_observe::state::{Member, Reach};
+use beamline_observe::diagnosis::{CACHE_TTL, CheckResult, Diagnosis, DoctorRunner, FindingSummary};
+use beamline_observe::query_cache::CachePolicy;
+use beamline_observe::state::{Member, Reachability};
 use beamline_observe::topology::Peer;
-use beamline_observe::{Cluster, Sources};
+use beamline_observe::{Cluster, Sampler};
 
 /// `/doctor`
 pub(super) struct Doctor;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Params {
     /// The node to check. Without one, the page only shows the form.
-    #[serde(default, deserialize_with = "maybe")]
-    node: Option<Named>,
+    #[serde(default, deserialize_with = "optional_node")]
+    node: Option<NodeParam>,
     /// The other end of a missing connection.
-    #[serde(default, deserialize_with = "maybe")]
-    peer: Option<Named>,
+    #[serde(default, deserialize_with = "optional_node")]
+    peer: Option<NodeParam>,
 }
 
 /// The page's data, also served as JSON.
@@ -45,7 +45,7 @@ pub(crate) struct View {
     sees: Vec<ConnectionReport>,
     #[serde(rename = "told")]
     discovery_reports: Vec<DiscoveryReport>,
-    examinations: Vec<Examined>,
+    examinations: Vec<Diagnosis>,
     /// The age of the oldest result in `examinations`.
     age_ms: u64,
     note: Option<String>,
@@ -69,22 +69,22 @@ struct DiscoveryReport {
 }
 
 impl Page for Doctor {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/doctor";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let sources = site.sources();
-        let cluster = sources.cluster().await;
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let sampler = site.sampler();
+        let cluster = sampler.cluster().await;
         let known_nodes = known_nodes(&cluster);
-        let selected: Vec<&NodeName> = ask.node.iter().chain(&ask.peer).map(|named| &named.0).collect();
+        let selected: Vec<&NodeName> = params.node.iter().chain(&params.peer).map(|param| &param.0).collect();
         if let Some(unknown) = selected.iter().find(|name| !known_nodes.contains(name.as_str())) {
-            let what = format!("Cannot check {unknown}: this page only checks nodes in this cluster.");
-            return Err(Problem::Refused { what, advice: format!("beamline doctor {unknown}") });
+            let message = format!("Cannot check {unknown}: this page only checks nodes in this cluster.");
+            return Err(Problem::Conflict { message, advice: format!("beamline doctor {unknown}") });
         }
-        let (examinations, age, note) = match sources.clinic() {
-            Some(clinic) => {
-                let (results, age) = examine(sources, clinic, &selected).await?;
+        let (examinations, age, note) = match sampler.doctor() {
+            Some(doctor) => {
+                let (results, age) = examine(sampler, doctor, &selected).await?;
                 (results, age, None)
             }
             None => (Vec::new(), Duration::ZERO, Some(CHECKS_DISABLED.to_owned())),
@@ -98,8 +98,8 @@ impl Page for Doctor {
             sees: pairs.iter().map(|(from, to)| ConnectionReport::of(member(from), from, to)).collect(),
             discovery_reports: discovery_reports(&cluster, &selected),
             missing: MissingLink::all(&cluster),
-            node: ask.node.as_ref().map(|named| named.0.to_string()),
-            peer: ask.peer.as_ref().map(|named| named.0.to_string()),
+            node: params.node.as_ref().map(|param| param.0.to_string()),
+            peer: params.peer.as_ref().map(|param| param.0.to_string()),
             nodes: known_nodes.into_iter().collect(),
             examinations,
             age_ms: unit::milliseconds(age),
@@ -107,7 +107,7 @@ impl Page for Doctor {
         })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         match (&view.node, &view.peer) {
             (Some(node), Some(peer)) => format!("Doctor: {node} and {peer}"),
             (Some(node), None) => format!("Doctor: {node}"),
@@ -115,7 +115,7 @@ impl Page for Doctor {
         }
     }
 
-    fn body(site: &Site, _ask: &Asked, view: &View) -> Markup {
+    fn body(site: &Site, _params: &Params, view: &View) -> Markup {
         html! {
             h1 { "Doctor" }
             (node_form(site, view))
@@ -125,7 +125,7 @@ impl Page for Doctor {
             @if !view.examinations.is_empty() {
                 p.hint {
                     "Checked from the dashboard's machine " (unit::duration(Duration::from_millis(view.age_ms)))
-                    " ago; results are reused for " (WORTH.as_secs()) " s. To check from a node's own machine, run "
+                    " ago; results are reused for " (CACHE_TTL.as_secs()) " s. To check from a node's own machine, run "
                     code { "beamline doctor" } " there."
                 }
             }
@@ -147,26 +147,28 @@ fn known_nodes(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 async fn examine(
-    sources: &Sources,
-    clinic: &Clinic,
+    sampler: &Sampler,
+    doctor: &DoctorRunner,
     selected: &[&NodeName],
-) -> Result<(Vec<Examined>, Duration), Problem> {
+) -> Result<(Vec<Diagnosis>, Duration), Problem> {
     let checks = selected.iter().map(|name| {
-        sources.once(Terms::For(WORTH), format!("doctor {name}"), move || async move { Ok(clinic.examine(name).await) })
+        sampler.query(CachePolicy::For(CACHE_TTL), format!("doctor {name}"), move || async move {
+            Ok(doctor.examine(name).await)
+        })
     });
     let mut results = Vec::new();
     let mut oldest = Duration::ZERO;
-    for looked in join_all(checks).await {
-        let looked = looked?;
-        oldest = oldest.max(looked.age);
-        results.push(Examined::clone(&looked.value));
+    for cached in join_all(checks).await {
+        let cached = cached?;
+        oldest = oldest.max(cached.age);
+        results.push(Diagnosis::clone(&cached.value));
     }
     Ok((results, oldest))
 }
 
 impl ConnectionReport {
     fn of(member: Option<&Member>, from: &NodeName, to: &NodeName) -> ConnectionReport {
-        let seen = member.filter(|member| member.reach == Reach::Up).and_then(Member::visible);
+        let seen = member.filter(|member| member.reach == Reachability::Up).and_then(Member::visible);
         ConnectionReport {
             from: from.to_string(),
             to: to.to_string(),
@@ -242,28 +244,28 @@ fn node_reports(site: &Site, view: &View) -> Markup {
     }
 }
 
-fn results_panel(site: &Site, results: &Examined) -> Markup {
-    let is_healthy = results.rungs.iter().all(|step| step.findings.is_empty());
+fn results_panel(site: &Site, results: &Diagnosis) -> Markup {
+    let is_healthy = results.rungs.iter().all(|check| check.findings.is_empty());
     html! {
         section.panel id={ "examined-" (results.node) } {
             h2 { (link::node(site, &results.node)) " (checked from the dashboard)" @if is_healthy { " " span.chip data-state="ok" { "healthy" } } }
-            ol.rungs { @for step in &results.rungs { (check_item(step)) } }
+            ol.rungs { @for check in &results.rungs { (check_item(check)) } }
         }
     }
 }
 
-fn check_item(step: &Step) -> Markup {
+fn check_item(check: &CheckResult) -> Markup {
     html! {
         li {
-            span.chip data-state=(step.mark()) { (step.rung) ": " (step.state) } " "
-            span.quiet { @if step.took_ms > 0 { (step.took_ms) " ms" } }
-            @for fact in &step.facts { " " span.quiet { (fact) } }
-            @for found in &step.findings { (finding(found)) }
+            span.chip data-state=(check.mark()) { (check.rung) ": " (check.state) } " "
+            span.quiet { @if check.took_ms > 0 { (check.took_ms) " ms" } }
+            @for fact in &check.facts { " " span.quiet { (fact) } }
+            @for found in &check.findings { (finding(found)) }
         }
     }
 }
 
-fn finding(found: &Found) -> Markup {
+fn finding(found: &FindingSummary) -> Markup {
     html! {
         div.problem {
             p { strong { (found.code) } " " (found.weight) ": " (found.what) }

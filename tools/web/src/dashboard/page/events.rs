@@ -5,18 +5,18 @@ use std::time::UNIX_EPOCH;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
+use super::super::view::link::{self, PageUrl};
 use super::super::view::mesh;
-use super::super::view::table::{filters, has, limit};
+use super::super::view::table::{filters, limit, matches_search};
 use super::super::view::unit;
 use crate::site::{Page, Problem, Site, plural};
-use beamline_observe::event::{Event, What};
+use beamline_observe::event::{Event, EventKind};
 
 /// `/events`
 pub(super) struct Events;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Params {
     #[serde(default)]
     q: String,
     limit: Option<usize>,
@@ -49,7 +49,7 @@ pub(crate) struct Row {
 impl Row {
     fn of(event: &Event) -> Row {
         let peer = match &event.what {
-            What::LinkMissing(peer) | What::LinkBack(peer) => Some(peer.to_string()),
+            EventKind::LinkMissing(peer) | EventKind::LinkBack(peer) => Some(peer.to_string()),
             _ => None,
         };
         Row {
@@ -67,33 +67,36 @@ impl Row {
 
 impl View {
     pub(super) fn load(site: &Site, q: &str, max_rows: usize) -> View {
-        site.sources().look();
-        let (events, count) = site.sources().events(usize::MAX);
-        let rows = events.iter().map(Row::of).filter(|row| has(&row.node, q) || has(&row.text, q) || has(row.event, q));
+        site.sampler().mark_viewed();
+        let (events, count) = site.sampler().events(usize::MAX);
+        let rows = events
+            .iter()
+            .map(Row::of)
+            .filter(|row| matches_search(&row.node, q) || matches_search(&row.text, q) || matches_search(row.event, q));
         View { count, events: rows.take(max_rows).collect() }
     }
 }
 
 impl Page for Events {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/events";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        Ok(View::load(site, &ask.q, limit(ask.limit)))
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        Ok(View::load(site, &params.q, limit(params.limit)))
     }
 
-    fn title(_ask: &Asked, _view: &View) -> String {
+    fn title(_params: &Params, _view: &View) -> String {
         "Events".to_owned()
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of(site, "/events").set("q", &ask.q).keep("refresh", ask.refresh.as_ref());
-        let here = here.keep("limit", ask.limit.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::new(site, "/events").set("q", &params.q).set_optional("refresh", params.refresh.as_ref());
+        let url = url.set_optional("limit", params.limit.as_ref());
         html! {
             h1 { "Events" }
             p.hint { (plural(view.count, "event", "events")) " since the dashboard started. The last 1000 are kept." }
-            (filters(&here, &ask.q, "Node or event", Some(limit(ask.limit))))
+            (filters(&url, &params.q, "Node or event", Some(limit(params.limit))))
             @if view.events.is_empty() { p.quiet { "No events to show." } }
             div.scroll {
                 table #events {
@@ -107,7 +110,7 @@ impl Page for Events {
                                     span.chip data-state=(if row.is_bad { "warn" } else { "ok" }) { (row.event.replace('_', " ")) } " "
                                     (row.text)
                                     @if row.event == "link_missing" {
-                                        @if let Some(peer) = &row.peer { " " a href=(mesh::pair(site, &row.node, peer).href()) { "Diagnose" } }
+                                        @if let Some(peer) = &row.peer { " " a href=(mesh::doctor_url(site, &row.node, peer).href()) { "Diagnose" } }
                                     }
                                 }
                             }
@@ -118,7 +121,7 @@ impl Page for Events {
         }
     }
 
-    fn changed(site: &Site, _ask: &Asked) -> impl Future<Output = ()> + Send + use<> {
-        site.sources().changed()
+    fn changed(site: &Site, _params: &Params) -> impl Future<Output = ()> + Send + use<> {
+        site.sampler().changed()
     }
 }

@@ -4,13 +4,13 @@ use futures_util::future::join_all;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::Address;
-use super::super::view::table::{filters, has, limit};
-use super::subject::{Named, subject};
+use super::super::view::link::PageUrl;
+use super::super::view::table::{filters, limit, matches_search};
+use super::lookup::{NodeParam, find_node};
 use crate::site::{Page, Problem, Site, plural};
+use beamline_observe::error::QueryError;
 use beamline_observe::identity::Kind;
 use beamline_observe::module::{Function, Module, functions, modules};
-use beamline_observe::trouble::Trouble;
 
 /// `/n/{node}/functions`
 pub(super) struct Functions;
@@ -19,8 +19,8 @@ pub(super) struct Functions;
 const MAX_EXPANDED: usize = 200;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     /// The module to expand, by its atom name, such as `Elixir.Enum`.
     module: Option<String>,
     #[serde(default)]
@@ -46,54 +46,57 @@ struct ModuleRow {
 }
 
 impl Page for Functions {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/functions";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let question = subject.ask();
-        let expand_all = subject.identity().kind == Kind::Rust;
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let client = observed.client();
+        let expand_all = observed.identity().kind == Kind::Rust;
         let key = format!("modules {expand_all}");
-        let looked = subject.once(&key, || async {
-            let all = modules(&question).await?;
+        let cached = observed.query(&key, || async {
+            let all = modules(&client).await?;
             let exports =
-                all.iter().take(if expand_all { MAX_EXPANDED } else { 0 }).map(|row| functions(&question, &row.atom));
-            let exports: Vec<Vec<Function>> = join_all(exports).await.into_iter().collect::<Result<_, Trouble>>()?;
+                all.iter().take(if expand_all { MAX_EXPANDED } else { 0 }).map(|row| functions(&client, &row.atom));
+            let exports: Vec<Vec<Function>> = join_all(exports).await.into_iter().collect::<Result<_, QueryError>>()?;
             let mut exports = exports.into_iter();
             Ok(all.into_iter().map(|module| ModuleRow { module, functions: exports.next() }).collect::<Vec<_>>())
         });
-        let looked = looked.await?;
+        let cached = cached.await?;
         let is_match = |row: &&ModuleRow| {
-            let has_function = row.functions.iter().flatten().any(|function| has(&function.name, &ask.q));
-            has(&row.module.name, &ask.q) || has_function || ask.module.as_ref() == Some(&row.module.atom)
+            let has_function = row.functions.iter().flatten().any(|function| matches_search(&function.name, &params.q));
+            matches_search(&row.module.name, &params.q)
+                || has_function
+                || params.module.as_ref() == Some(&row.module.atom)
         };
-        let mut shown: Vec<ModuleRow> = looked.value.iter().filter(is_match).cloned().collect();
-        if let Some(selected) = &ask.module {
+        let mut shown: Vec<ModuleRow> = cached.value.iter().filter(is_match).cloned().collect();
+        if let Some(selected) = &params.module {
             // Reject unknown names here, because the node would create an atom for each one.
             let found = shown.iter().position(|row| row.module.atom == *selected);
-            let index = found
-                .ok_or_else(|| Problem::not_found(format!("Module {selected} is not loaded on {}.", subject.name())))?;
+            let index = found.ok_or_else(|| {
+                Problem::not_found(format!("Module {selected} is not loaded on {}.", observed.name()))
+            })?;
             let mut expanded = shown.remove(index);
-            expanded.functions = Some(functions(&question, selected).await?);
+            expanded.functions = Some(functions(&client, selected).await?);
             shown.insert(0, expanded);
         }
-        shown.truncate(limit(ask.limit));
-        Ok(View { node: subject.name().to_string(), total: looked.value.len(), modules: shown })
+        shown.truncate(limit(params.limit));
+        Ok(View { node: observed.name().to_string(), total: cached.value.len(), modules: shown })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Functions on {}", view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of_node(site, &view.node, "/functions").set("q", &ask.q);
-        let here = here.keep("limit", ask.limit.as_ref());
-        let here = here.keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::for_node(site, &view.node, "/functions").set("q", &params.q);
+        let url = url.set_optional("limit", params.limit.as_ref());
+        let url = url.set_optional("refresh", params.refresh.as_ref());
         html! {
             h1 { "Functions on " (view.node) }
             p.hint { "Exported functions. Other nodes can call them if access rules allow it." }
-            (filters(&here, &ask.q, "Module name", Some(limit(ask.limit))))
+            (filters(&url, &params.q, "Module name", Some(limit(params.limit))))
             div.scroll {
                 table #modules {
                     caption { (view.modules.len()) " of " (plural(view.total, "module", "modules")) }
@@ -101,11 +104,11 @@ impl Page for Functions {
                     tbody {
                         @for row in &view.modules {
                             tr id={ "m-" (row.module.atom) } {
-                                th scope="row" { a.mono href=(here.clone().set("module", &row.module.atom).href()) { (row.module.name) } }
+                                th scope="row" { a.mono href=(url.clone().set("module", &row.module.atom).href()) { (row.module.name) } }
                                 td.mono {
                                     @match &row.functions {
                                         Some(all) => @for function in all { (function.name) "/" (function.arity) " " },
-                                        None => a.quiet href=(here.clone().set("module", &row.module.atom).href()) { "Show functions" },
+                                        None => a.quiet href=(url.clone().set("module", &row.module.atom).href()) { "Show functions" },
                                     }
                                 }
                             }
@@ -116,7 +119,7 @@ impl Page for Functions {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
+use super::super::view::link::{self, PageUrl};
 use super::super::view::unit;
-use super::subject::{Named, member, note, subject};
+use super::lookup::{NodeParam, find_member, find_node, note};
 use crate::site::{Page, Problem, Site, plural};
-use beamline_observe::figures::Memory;
 use beamline_observe::identity::Identity;
-use beamline_observe::seen::Glimpse;
-use beamline_observe::state::{Member, Reach};
+use beamline_observe::metrics::Memory;
+use beamline_observe::snapshot::ProcessSummary;
+use beamline_observe::state::{Member, Reachability};
 use beamline_observe::system::{System, system};
 use beamline_observe::topology::Topology;
 
@@ -21,8 +21,8 @@ use beamline_observe::topology::Topology;
 pub(super) struct Home;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
 }
 
 /// The page's data, also served as JSON.
@@ -47,12 +47,12 @@ pub(crate) struct View {
     topologies: Vec<Topology>,
     note: Option<&'static str>,
     /// For an unreachable node, the previously viewed processes whose last snapshot is still available.
-    looked_at: Vec<Glimpse>,
+    looked_at: Vec<ProcessSummary>,
 }
 
 impl View {
     fn of(member: &Member, state: &'static str, reason: Option<String>) -> View {
-        let figures = member.sample.as_ref().map(|(sample, _)| &sample.figures);
+        let metrics = member.sample.as_ref().map(|(sample, _)| &sample.figures);
         let names =
             |names: &mut dyn Iterator<Item = &beamline_node::NodeName>| names.map(ToString::to_string).collect();
         let identity = member.identity.as_deref();
@@ -62,16 +62,16 @@ impl View {
             reason,
             age_ms: member.sample.as_ref().map(|(_, at)| unit::milliseconds(at.elapsed())),
             uptime_ms: member.uptime().map(unit::milliseconds),
-            processes: figures.and_then(|figures| figures.processes),
-            memory: figures.and_then(|figures| figures.memory),
-            run_queue: figures.and_then(|figures| figures.run_queue),
+            processes: metrics.and_then(|metrics| metrics.processes),
+            memory: metrics.and_then(|metrics| metrics.memory),
+            run_queue: metrics.and_then(|metrics| metrics.run_queue),
             load: member.utilisation,
             system: None,
             peers: names(&mut member.visible().unwrap_or_default().iter()),
             does_not_see: names(&mut member.missing.keys()),
             hidden_peers: member.sample.as_ref().map_or(0, |(sample, _)| sample.hidden.len()),
             topologies: member.topologies().to_vec(),
-            note: identity.and_then(Identity::without_observer),
+            note: identity.and_then(Identity::backend_advice),
             identity: identity.cloned(),
             looked_at: Vec::new(),
         }
@@ -79,49 +79,51 @@ impl View {
 }
 
 impl Page for Home {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let found = match member(site, &ask.node).await {
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let found = match find_member(site, &params.node).await {
             Ok(found) => found,
             Err(problem) => {
-                let departed = site.sources().departed(&ask.node.0).ok_or(problem)?;
+                let departed = site.sampler().departed(&params.node.0).ok_or(problem)?;
                 // Keep the age out of this alert, or screen readers would announce it again every second.
                 let reason = "This node left the cluster. Showing the last known values.".to_owned();
                 let mut view = View::of(&departed.member, "left", Some(reason));
-                view.looked_at = site.sources().seen().of(&ask.node.0);
+                view.looked_at = site.sampler().snapshots().for_node(&params.node.0);
                 return Ok(view);
             }
         };
         let mut view = match &found.reach {
-            Reach::Down { why, .. } => View::of(&found, "down", Some(format!("{why}. Showing the last known values."))),
+            Reachability::Down { why, .. } => {
+                View::of(&found, "down", Some(format!("{why}. Showing the last known values.")))
+            }
             _ => View::of(&found, "up", None),
         };
         if view.state == "down" {
-            view.looked_at = site.sources().seen().of(&ask.node.0);
+            view.looked_at = site.sampler().snapshots().for_node(&params.node.0);
         } else {
-            let subject = subject(site, &ask.node).await?;
-            let query = subject.once("system", || async { system(&subject.ask()).await });
+            let observed = find_node(site, &params.node).await?;
+            let query = observed.query("system", || async { system(&observed.client()).await });
             // If only this query fails, show the rest of the page.
-            view.system = query.await.ok().map(|looked| System::clone(&looked.value));
+            view.system = query.await.ok().map(|cached| System::clone(&cached.value));
         }
         Ok(view)
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         view.node.clone()
     }
 
-    fn body(site: &Site, _ask: &Asked, view: &View) -> Markup {
+    fn body(site: &Site, _params: &Params, view: &View) -> Markup {
         html! {
             h1 { (view.node) " " (state(view)) }
             @if let Some(reason) = &view.reason {
                 section.problem role="alert" {
                     p {
                         (reason) " "
-                        a href=(Address::of(site, "/doctor").set("node", &view.node).href()) { "Diagnose" }
+                        a href=(PageUrl::new(site, "/doctor").set("node", &view.node).href()) { "Diagnose" }
                     }
                 }
             }
@@ -139,12 +141,12 @@ impl Page for Home {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 
-    fn changed(site: &Site, _ask: &Asked) -> impl Future<Output = ()> + Send + use<> {
-        site.sources().changed()
+    fn changed(site: &Site, _params: &Params) -> impl Future<Output = ()> + Send + use<> {
+        site.sampler().changed()
     }
 }
 
@@ -205,7 +207,7 @@ fn limits(view: &View) -> Markup {
     let limits = view.system.as_ref().map(|system| system.limits.as_slice()).unwrap_or_default();
     html! {
         dl.facts {
-            @for limited in limits { dt { (limited.what) } dd { (unit::meter(limited.what, limited.used, limited.limit)) } }
+            @for usage in limits { dt { (usage.what) } dd { (unit::meter(usage.what, usage.used, usage.limit)) } }
         }
         @if limits.is_empty() {
             p.quiet { @if view.state == "up" { "Not reported by this node." } @else { "Not recorded before the node went down." } }
@@ -220,7 +222,7 @@ fn peers(site: &Site, view: &View) -> Markup {
         @for lost in &view.does_not_see {
             p.bad {
                 "✕ Not connected to " (lost) ". "
-                a href=(super::super::view::mesh::pair(site, &view.node, lost).href()) { "Diagnose" }
+                a href=(super::super::view::mesh::doctor_url(site, &view.node, lost).href()) { "Diagnose" }
             }
         }
     }
@@ -229,9 +231,9 @@ fn peers(site: &Site, view: &View) -> Markup {
 fn viewed_processes(site: &Site, view: &View) -> Markup {
     html! {
         ul {
-            @for Glimpse { pid, name, creation } in &view.looked_at {
+            @for ProcessSummary { pid, name, creation } in &view.looked_at {
                 li {
-                    a.mono href=(link::process_address(site, &view.node, pid, Some(*creation)).href()) { (pid) }
+                    a.mono href=(link::process_page_url(site, &view.node, pid, Some(*creation)).href()) { (pid) }
                     @if let Some(name) = name { " " (name) }
                 }
             }

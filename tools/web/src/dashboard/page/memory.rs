@@ -4,45 +4,45 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::unit;
-use super::subject::{Named, note, subject};
+use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::figures;
+use beamline_observe::metrics;
 use beamline_observe::system::{Allocator, System, system};
 
 /// `/n/{node}/memory`
 pub(super) struct Memory;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
 }
 
 /// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
     node: String,
-    memory: Option<figures::Memory>,
+    memory: Option<metrics::Memory>,
     allocators: Vec<Allocator>,
     note: Option<&'static str>,
 }
 
 impl Page for Memory {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/memory";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let looked = subject.once("system", || async { system(&subject.ask()).await }).await?;
-        let System { memory, allocators, .. } = System::clone(&looked.value);
-        Ok(View { node: subject.name().to_string(), memory, allocators, note: subject.identity().without_observer() })
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let cached = observed.query("system", || async { system(&observed.client()).await }).await?;
+        let System { memory, allocators, .. } = System::clone(&cached.value);
+        Ok(View { node: observed.name().to_string(), memory, allocators, note: observed.identity().backend_advice() })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Memory on {}", view.node)
     }
 
-    fn body(_site: &Site, _ask: &Asked, view: &View) -> Markup {
+    fn body(_site: &Site, _params: &Params, view: &View) -> Markup {
         html! {
             h1 { "Memory on " (view.node) }
             (note(view.note))
@@ -51,12 +51,12 @@ impl Page for Memory {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }
 
-fn classes(memory: &figures::Memory) -> Markup {
+fn classes(memory: &metrics::Memory) -> Markup {
     let classes = [
         ("Processes", "Process heaps, stacks and messages.", memory.processes),
         ("Binaries", "Large binaries, shared between processes.", memory.binary),

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::super::view::mesh::{Spot, describe, pair, picture};
+use super::super::view::mesh::{DiagramNode, describe, diagram, doctor_url};
 use super::cluster::{MissingLink, View};
 use crate::site::{Site, plural};
 use beamline_observe::mesh::LinkState;
@@ -13,7 +13,7 @@ pub(super) fn section(site: &Site, view: &View) -> Markup {
         section aria-label="Connections" {
             h2 { "Connections" }
             div.columns {
-                div.panel { (picture(site, &spots(view), &view.links)) (diagram_caption(view)) }
+                div.panel { (diagram(site, &diagram_nodes(view), &view.links)) (diagram_caption(view)) }
                 (matrix(view))
             }
         }
@@ -31,7 +31,7 @@ pub(super) fn missing_banner(site: &Site, missing: &[MissingLink]) -> Markup {
                     @for link in missing.iter().take(MAX_LISTED) {
                         li {
                             (describe(&link.from, &link.to, link.state)) ". "
-                            a href=(pair(site, &link.from, &link.to).href()) { "Diagnose" }
+                            a href=(doctor_url(site, &link.from, &link.to).href()) { "Diagnose" }
                         }
                     }
                     @if missing.len() > MAX_LISTED { li { "and " (missing.len() - MAX_LISTED) " more" } }
@@ -41,9 +41,9 @@ pub(super) fn missing_banner(site: &Site, missing: &[MissingLink]) -> Markup {
     }
 }
 
-fn spots(view: &View) -> Vec<Spot<'_>> {
+fn diagram_nodes(view: &View) -> Vec<DiagramNode<'_>> {
     let visible = view.nodes.iter().enumerate().filter(|(_, row)| !row.is_hidden);
-    visible.map(|(index, row)| Spot { name: &row.node, index, is_up: row.state == "up" }).collect()
+    visible.map(|(index, row)| DiagramNode { name: &row.node, index, is_up: row.state == "up" }).collect()
 }
 
 fn diagram_caption(view: &View) -> Markup {

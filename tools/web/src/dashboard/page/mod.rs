@@ -8,6 +8,7 @@ mod doctor;
 mod events;
 mod functions;
 mod home;
+mod lookup;
 mod memory;
 mod mesh;
 mod names;
@@ -15,7 +16,6 @@ mod ports;
 mod process;
 mod processes;
 mod snapshot;
-mod subject;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -23,27 +23,27 @@ mod tests;
 use axum::Router;
 use axum::routing::get;
 
-use crate::site::{Place, Site, route};
+use crate::site::{NavItem, Site, route};
 
 /// Navigation entries for the cluster-wide pages.
-pub(crate) const PLACES: &[Place] = &[
-    Place { label: "Cluster", path: "/" },
-    Place { label: "Names", path: "/names" },
-    Place { label: "Events", path: "/events" },
-    Place { label: "Doctor", path: "/doctor" },
+pub(crate) const NAV_ITEMS: &[NavItem] = &[
+    NavItem { label: "Cluster", path: "/" },
+    NavItem { label: "Names", path: "/names" },
+    NavItem { label: "Events", path: "/events" },
+    NavItem { label: "Doctor", path: "/doctor" },
 ];
 
 /// Navigation entries for a node's pages. Paths are relative to the node's home page.
-pub(crate) const NODE_PLACES: &[Place] = &[
-    Place { label: "Home", path: "" },
-    Place { label: "Charts", path: "/charts" },
-    Place { label: "Processes", path: "/processes" },
-    Place { label: "Applications", path: "/applications" },
-    Place { label: "Ports", path: "/ports" },
-    Place { label: "ETS", path: "/ets" },
-    Place { label: "Memory", path: "/memory" },
-    Place { label: "Distribution", path: "/distribution" },
-    Place { label: "Functions", path: "/functions" },
+pub(crate) const NODE_NAV_ITEMS: &[NavItem] = &[
+    NavItem { label: "Home", path: "" },
+    NavItem { label: "Charts", path: "/charts" },
+    NavItem { label: "Processes", path: "/processes" },
+    NavItem { label: "Applications", path: "/applications" },
+    NavItem { label: "Ports", path: "/ports" },
+    NavItem { label: "ETS", path: "/ets" },
+    NavItem { label: "Memory", path: "/memory" },
+    NavItem { label: "Distribution", path: "/distribution" },
+    NavItem { label: "Functions", path: "/functions" },
 ];
 
 /// Adds the dashboard's routes.

@@ -3,21 +3,21 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
-use super::super::view::table::{filters, has, limit};
+use super::super::view::link::{self, PageUrl};
+use super::super::view::table::{filters, limit, matches_search};
 use super::super::view::unit;
-use super::subject::{Named, subject};
+use super::lookup::{NodeParam, find_node};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::name::{self as source, MOST, Name, Service, names};
-use beamline_observe::state::Reach;
+use beamline_observe::name::{self as source, MAX_NAMES, Name, Service, names};
+use beamline_observe::state::Reachability;
 
 /// `/names`
 pub(super) struct Names;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Params {
     /// The node to query. Defaults to the first responding node.
-    from: Option<Named>,
+    from: Option<NodeParam>,
     #[serde(default)]
     q: String,
     limit: Option<usize>,
@@ -41,33 +41,36 @@ pub(crate) struct View {
 }
 
 impl Page for Names {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/names";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let cluster = site.sources().cluster().await;
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let cluster = site.sampler().cluster().await;
         let responding: Vec<String> = cluster
             .members
             .iter()
-            .filter(|member| member.reach == Reach::Up && !member.is_hidden)
+            .filter(|member| member.reach == Reachability::Up && !member.is_hidden)
             .map(|member| member.name.to_string())
             .collect();
-        let from = match &ask.from {
+        let from = match &params.from {
             Some(from) => from.clone(),
             None => {
-                let first = cluster.members.into_iter().find(|member| member.reach == Reach::Up);
-                Named(first.ok_or_else(|| Problem::not_found("No node in the cluster is responding."))?.name)
+                let first = cluster.members.into_iter().find(|member| member.reach == Reachability::Up);
+                NodeParam(first.ok_or_else(|| Problem::not_found("No node in the cluster is responding."))?.name)
             }
         };
-        let subject = subject(site, &from).await?;
-        let question = subject.ask();
-        let looked = subject.once("names", || names(&question)).await?;
-        let source::Names { global, registry, is_cut } = looked.value.as_ref();
-        let name_matches =
-            |name: &&Name| has(&name.name, &ask.q) || name.node.as_ref().is_some_and(|node| has(node, &ask.q));
-        let service_matches = |service: &&Service| has(&service.name, &ask.q) || has(&service.node, &ask.q);
-        let max_rows = limit(ask.limit);
+        let observed = find_node(site, &from).await?;
+        let client = observed.client();
+        let cached = observed.query("names", || names(&client)).await?;
+        let source::Names { global, registry, is_cut } = cached.value.as_ref();
+        let name_matches = |name: &&Name| {
+            matches_search(&name.name, &params.q)
+                || name.node.as_ref().is_some_and(|node| matches_search(node, &params.q))
+        };
+        let service_matches =
+            |service: &&Service| matches_search(&service.name, &params.q) || matches_search(&service.node, &params.q);
+        let max_rows = limit(params.limit);
         Ok(View {
             from: from.0.to_string(),
             nodes: responding,
@@ -79,30 +82,30 @@ impl Page for Names {
         })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Names as seen by {}", view.from)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of(site, "/names").set("from", &view.from).set("q", &ask.q);
-        let here = here.keep("limit", ask.limit.as_ref());
-        let here = here.keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::new(site, "/names").set("from", &view.from).set("q", &params.q);
+        let url = url.set_optional("limit", params.limit.as_ref());
+        let url = url.set_optional("refresh", params.refresh.as_ref());
         html! {
             h1 { "Registered names" }
             p.hint {
                 "As seen by " (link::node(site, &view.from)) ". All nodes in a cluster should agree."
                 @for (index, node) in view.nodes.iter().filter(|node| **node != view.from).enumerate() {
                     @if index == 0 { " Compare with: " } @else { ", " }
-                    a href=(here.clone().set("from", node).href()) { (node) }
+                    a href=(url.clone().set("from", node).href()) { (node) }
                 }
             }
-            (filters(&here, &ask.q, "Name or node", Some(limit(ask.limit))))
+            (filters(&url, &params.q, "Name or node", Some(limit(params.limit))))
             div.columns {
                 section {
                     h2 { "Global names" }
                     div.scroll {
                         table #global {
-                            caption { (view.global.len()) " of " (unit::count(view.total as u64)) @if view.is_cut { " (only the first " (MOST) " are fetched)" } }
+                            caption { (view.global.len()) " of " (unit::count(view.total as u64)) @if view.is_cut { " (only the first " (MAX_NAMES) " are fetched)" } }
                             thead { tr { th scope="col" { "Name" } th scope="col" { "Process" } th scope="col" { "Node" } } }
                             tbody {
                                 @for name in &view.global {
@@ -128,7 +131,7 @@ impl Page for Names {
                         Some(services) => {
                             div.scroll {
                                 table #registry {
-                                    caption { (services.len()) " of " (unit::count(view.registry_total as u64)) @if view.is_cut { " (only the first " (MOST) " are fetched)" } }
+                                    caption { (services.len()) " of " (unit::count(view.registry_total as u64)) @if view.is_cut { " (only the first " (MAX_NAMES) " are fetched)" } }
                                     thead { tr { th scope="col" { "Service" } th scope="col" { "Node" } } }
                                     tbody {
                                         @for service in services {

@@ -3,20 +3,20 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
-use super::super::view::table::{Column, Direction, Sorting, by_text, filters, has, limit};
+use super::super::view::link::{self, PageUrl};
+use super::super::view::table::{Column, Direction, Sorting, by_text, filters, limit, matches_search};
 use super::super::view::unit;
-use super::subject::{Named, note, subject};
+use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::pick::Wanted;
 use beamline_observe::port::{Port, Ports as PortList, Socket, ports};
+use beamline_observe::selection::Selector;
 
 /// `/n/{node}/ports`
 pub(super) struct Ports;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     sort: Option<String>,
     dir: Option<Direction>,
     #[serde(default)]
@@ -39,9 +39,9 @@ const COLUMNS: &[Column<Port>] = &[
     Column::number("", "OS pid", "Of the program behind it."),
 ];
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Port> {
-        Sorting::of(COLUMNS, 3, self.sort.as_deref(), self.dir)
+        Sorting::new(COLUMNS, 3, self.sort.as_deref(), self.dir)
     }
 }
 
@@ -59,25 +59,27 @@ pub(crate) struct View {
 }
 
 impl Page for Ports {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/ports";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let (question, q, sorting) = (subject.ask(), ask.q.clone(), ask.sorting());
-        let selection = Wanted {
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let (client, q, sorting) = (observed.client(), params.q.clone(), params.sorting());
+        let selector = Selector {
             fits: move |port: &Port| {
                 let fields = [port.local.as_deref(), port.remote.as_deref(), port.owner.as_deref()];
-                has(&port.name, &q) || has(&port.id, &q) || fields.into_iter().flatten().any(|field| has(field, &q))
+                matches_search(&port.name, &q)
+                    || matches_search(&port.id, &q)
+                    || fields.into_iter().flatten().any(|field| matches_search(field, &q))
             },
             order: move |rows: &mut Vec<Port>| sorting.order(rows),
-            most: limit(ask.limit),
+            most: limit(params.limit),
         };
-        let key = format!("ports {} {} {:?}", ask.sorting().name(), selection.most, ask.q);
-        let (PortList { ports, sockets }, note) = subject.once_if_told(&key, || ports(&question, selection)).await?;
+        let key = format!("ports {} {} {:?}", params.sorting().name(), selector.most, params.q);
+        let (PortList { ports, sockets }, note) = observed.scan_or_default(&key, || ports(&client, selector)).await?;
         Ok(View {
-            node: subject.name().to_string(),
+            node: observed.name().to_string(),
             total: ports.total,
             matched: ports.matched,
             ports: ports.rows,
@@ -87,14 +89,14 @@ impl Page for Ports {
         })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("Ports on {}", view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let sorting = ask.sorting();
-        let here = sorting.kept(Address::of_node(site, &view.node, "/ports")).set("q", &ask.q);
-        let here = here.keep("limit", ask.limit.as_ref()).keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let sorting = params.sorting();
+        let url = sorting.add_to(PageUrl::for_node(site, &view.node, "/ports")).set("q", &params.q);
+        let url = url.set_optional("limit", params.limit.as_ref()).set_optional("refresh", params.refresh.as_ref());
         let owner = |pid: &Option<String>| match pid {
             Some(pid) => link::process(site, &view.node, pid, pid),
             None => unit::or_dash(None),
@@ -102,11 +104,11 @@ impl Page for Ports {
         html! {
             h1 { "Ports on " (view.node) }
             (note(view.note))
-            (filters(&here, &ask.q, "Name, address or owner", Some(limit(ask.limit))))
+            (filters(&url, &params.q, "Name, address or owner", Some(limit(params.limit))))
             div.scroll {
                 table #ports {
                     caption { (view.ports.len()) " of " (view.matched) " matching, " (view.total) " in total" }
-                    (sorting.head(&here))
+                    (sorting.head(&url))
                     tbody {
                         @for port in &view.ports {
                             tr id=(port.id) {
@@ -154,7 +156,7 @@ impl Page for Ports {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }

@@ -8,26 +8,29 @@ use beamline_node::NodeName;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
+use super::super::view::link::{self, PageUrl};
 use super::super::view::unit;
-use super::subject::{Named, note, subject};
-use crate::site::{Act, Action, Done, Page, Permit, Power, Problem, Refresh, Reveal, Site, action, plural, segment};
-use beamline_observe::ask::Ask;
+use super::lookup::{NodeParam, find_node, note};
+use crate::site::{
+    Act, Action, ActionResponse, Page, Permissions, Permit, Problem, Refresh, Reveal, Site, action, encode_segment,
+    plural,
+};
+use beamline_observe::client::NodeClient;
 use beamline_observe::identity::Kind;
-use beamline_observe::process::{self as source, Related, Reveals};
-use beamline_observe::seen::Sight;
+use beamline_observe::process::{self as source, Related, SensitiveData};
+use beamline_observe::snapshot::ProcessSnapshot;
 
 /// `/n/{node}/processes/{pid}`
 pub(super) struct Detail;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     pid: String,
     /// The node incarnation, which matters because pids are reused after a restart. Defaults to the current one.
     creation: Option<u32>,
     /// The sensitive data to show, if any.
-    reveal: Option<Reveals>,
+    reveal: Option<SensitiveData>,
     refresh: Option<String>,
 }
 
@@ -55,48 +58,56 @@ pub(crate) struct View {
 }
 
 impl Page for Detail {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/processes/{pid}";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = match subject(site, &ask.node).await {
-            Ok(subject) => subject,
-            Err(problem) => return last_snapshot(site, ask, ask.creation, Some(problem.to_string())).ok_or(problem),
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = match find_node(site, &params.node).await {
+            Ok(observed) => observed,
+            Err(problem) => {
+                return last_snapshot(site, params, params.creation, Some(problem.to_string())).ok_or(problem);
+            }
         };
-        let (name, creation) = (subject.name(), subject.identity().creation);
-        if ask.creation.is_some_and(|requested| requested != creation) {
+        let (name, creation) = (observed.name(), observed.identity().creation);
+        if params.creation.is_some_and(|requested| requested != creation) {
             let seen = last_snapshot(
                 site,
-                ask,
-                ask.creation,
+                params,
+                params.creation,
                 Some(format!("{name} has restarted since this snapshot was taken.")),
             );
             return seen.ok_or_else(|| node_restarted(name));
         }
-        let pid = source::parse(&ask.pid, name, subject.identity())?;
-        let question = subject.ask();
+        let pid = source::parse(&params.pid, name, observed.identity())?;
+        let client = observed.client();
         let key = format!("process {}.{}", pid.id(), pid.serial());
-        let looked = match subject.once(&key, || source::detail(&question, &pid)).await {
-            Ok(looked) => looked,
-            Err(trouble) => {
-                return last_snapshot(site, ask, Some(creation), Some(trouble.to_string()))
-                    .ok_or_else(|| trouble.into());
+        let cached = match observed.query(&key, || source::detail(&client, &pid)).await {
+            Ok(cached) => cached,
+            Err(error) => {
+                return last_snapshot(site, params, Some(creation), Some(error.to_string()))
+                    .ok_or_else(|| error.into());
             }
         };
-        let Some(process) = looked.value.as_ref() else {
+        let Some(process) = cached.value.as_ref() else {
             let not_found = || {
                 Problem::not_found(format!(
                     "Process {} does not exist on {name}, and there is no snapshot of it.",
-                    ask.pid
+                    params.pid
                 ))
             };
-            return last_snapshot(site, ask, Some(creation), None).ok_or_else(not_found);
+            return last_snapshot(site, params, Some(creation), None).ok_or_else(not_found);
         };
-        let (detail, kind) = (process.clone(), subject.identity().kind);
-        site.sources().seen().note(Sight { node: name.clone(), creation, kind, detail, at: SystemTime::now() });
-        let (revealed, not_revealed) = match ask.reveal {
-            Some(what) => match reveal(site, &question, &pid, what).await? {
+        let (detail, kind) = (process.clone(), observed.identity().kind);
+        site.sampler().snapshots().record(ProcessSnapshot {
+            node: name.clone(),
+            creation,
+            kind,
+            detail,
+            at: SystemTime::now(),
+        });
+        let (revealed, not_revealed) = match params.reveal {
+            Some(data) => match reveal(site, &client, &pid, data).await? {
                 Ok(text) => (Some(text), None),
                 Err(reason) => (None, Some(reason)),
             },
@@ -107,7 +118,7 @@ impl Page for Detail {
             creation,
             is_alive: true,
             note: None,
-            age_ms: unit::milliseconds(looked.age),
+            age_ms: unit::milliseconds(cached.age),
             kind,
             process: process.clone(),
             revealed,
@@ -117,15 +128,15 @@ impl Page for Detail {
 
     /// Revealed data is fetched only once. Each fetch wakes the process and is audited, and the text should not change
     /// while the user reads it.
-    fn is_live(ask: &Asked, refresh: Refresh) -> bool {
-        ask.reveal.is_none() && refresh != Refresh::Pause
+    fn is_live(params: &Params, refresh: Refresh) -> bool {
+        params.reveal.is_none() && refresh != Refresh::Pause
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("{} on {}", view.process.name.as_ref().unwrap_or(&view.process.pid), view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
         let process = &view.process;
         html! {
             h1 {
@@ -153,19 +164,20 @@ impl Page for Detail {
                     }
                 }
             }
-            @if view.is_alive { (secrets(site, ask, view)) (kill(site, view)) }
+            @if view.is_alive { (secrets(site, params, view)) (kill(site, view)) }
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }
 
 /// Returns the last snapshot of a process that can no longer be queried.
-fn last_snapshot(site: &Site, ask: &Asked, creation: Option<u32>, note: Option<String>) -> Option<View> {
-    let pid = format!("<{}>", ask.pid.trim_start_matches('<').trim_end_matches('>'));
-    let Sight { node, creation, kind, detail, at } = site.sources().seen().last(&ask.node.0, &pid, creation)?;
+fn last_snapshot(site: &Site, params: &Params, creation: Option<u32>, note: Option<String>) -> Option<View> {
+    let pid = format!("<{}>", params.pid.trim_start_matches('<').trim_end_matches('>'));
+    let ProcessSnapshot { node, creation, kind, detail, at } =
+        site.sampler().snapshots().last(&params.node.0, &pid, creation)?;
     Some(View {
         node: node.to_string(),
         creation,
@@ -180,20 +192,20 @@ fn last_snapshot(site: &Site, ask: &Asked, creation: Option<u32>, note: Option<S
 }
 
 fn node_restarted(node: &NodeName) -> Problem {
-    let what = format!("{node} has restarted, so this pid may now belong to a different process.");
-    Problem::Refused { what, advice: "find the process in the node's process list".to_owned() }
+    let message = format!("{node} has restarted, so this pid may now belong to a different process.");
+    Problem::Conflict { message, advice: "find the process in the node's process list".to_owned() }
 }
 
 /// Fetches a process's messages, dictionary or state. The inner error is displayed in place of the data.
 async fn reveal(
     site: &Site,
-    client: &Ask<'_>,
+    client: &NodeClient<'_>,
     pid: &beamline_term::Pid,
-    what: Reveals,
+    data: SensitiveData,
 ) -> Result<Result<String, String>, Problem> {
-    let permit = site.permit::<Reveal>().ok_or(Problem::Forbidden { needs: Power::REVEAL })?;
-    permit.audit("reveal", client.peer().as_str(), &format!("{} of {pid:?}", what.name()));
-    Ok(source::reveal(client, pid, what).await.map_err(|trouble| trouble.to_string()))
+    let permit = site.permit::<Reveal>().ok_or(Problem::Forbidden { needs: Permissions::REVEAL })?;
+    permit.audit("reveal", client.peer().as_str(), &format!("{} of {pid:?}", data.name()));
+    Ok(source::reveal(client, pid, data).await.map_err(|error| error.to_string()))
 }
 
 fn cards(view: &View) -> Markup {
@@ -262,29 +274,29 @@ fn related(site: &Site, other: &Related) -> Markup {
     }
 }
 
-fn process_url(site: &Site, view: &View) -> Address {
-    link::process_address(site, &view.node, &view.process.pid, Some(view.creation))
+fn process_url(site: &Site, view: &View) -> PageUrl {
+    link::process_page_url(site, &view.node, &view.process.pid, Some(view.creation))
 }
 
 /// Renders the messages, dictionary and state panel if the visitor is allowed to see it. Rust nodes do not expose
 /// these.
-fn secrets(site: &Site, ask: &Asked, view: &View) -> Markup {
+fn secrets(site: &Site, params: &Params, view: &View) -> Markup {
     if site.permit::<Reveal>().is_none() || view.kind == Kind::Rust {
         return html! {};
     }
-    let here = process_url(site, view).keep("refresh", ask.refresh.as_ref());
+    let url = process_url(site, view).set_optional("refresh", params.refresh.as_ref());
     html! {
         section.panel #secrets {
             h2 { "Process contents" }
             nav.tabs aria-label="Process contents" {
-                @for what in [Reveals::Messages, Reveals::Dictionary, Reveals::State] {
-                    a href=(here.clone().set("reveal", what.name()).href())
-                        aria-current=[(ask.reveal == Some(what)).then_some("true")] { (what.name()) }
+                @for data in [SensitiveData::Messages, SensitiveData::Dictionary, SensitiveData::State] {
+                    a href=(url.clone().set("reveal", data.name()).href())
+                        aria-current=[(params.reveal == Some(data)).then_some("true")] { (data.name()) }
                 }
             }
             @match (&view.revealed, &view.not_revealed) {
                 (Some(text), _) => {
-                    p.hint { "Snapshot taken when the page loaded. " a href=(here.href()) { "Hide" } }
+                    p.hint { "Snapshot taken when the page loaded. " a href=(url.href()) { "Hide" } }
                     pre { (text) }
                 }
                 (_, Some(reason)) => p.warn role="note" { (reason) },
@@ -316,7 +328,7 @@ struct Kill;
 
 #[derive(Debug, Clone, Deserialize)]
 struct KillParams {
-    node: Named,
+    node: NodeParam,
     pid: String,
 }
 
@@ -328,30 +340,38 @@ struct KillForm {
 }
 
 impl Action for Kill {
-    type Power = Act;
-    type Ask = KillParams;
+    type Requires = Act;
+    type Params = KillParams;
     type Form = KillForm;
     const PATH: &'static str = "/n/{node}/processes/{pid}/kill";
 
-    async fn act(site: &Site, permit: Permit<Act>, ask: KillParams, form: KillForm) -> Result<Done, Problem> {
+    async fn act(
+        site: &Site,
+        permit: Permit<Act>,
+        params: KillParams,
+        form: KillForm,
+    ) -> Result<ActionResponse, Problem> {
         if form.sure.as_deref() != Some("yes") {
-            return Err(Problem::bad_address("the form must include `sure=yes` to confirm"));
+            return Err(Problem::bad_request("the form must include `sure=yes` to confirm"));
         }
-        let subject = subject(site, &ask.node).await?;
-        if subject.identity().kind == Kind::Rust {
-            let what = format!(
+        let observed = find_node(site, &params.node).await?;
+        if observed.identity().kind == Kind::Rust {
+            let message = format!(
                 "Cannot kill the process: {} is a Rust node, and the dashboard can only kill BEAM processes.",
-                subject.name()
+                observed.name()
             );
-            return Err(Problem::Refused { what, advice: "stop the process from within the application".to_owned() });
+            return Err(Problem::Conflict {
+                message,
+                advice: "stop the process from within the application".to_owned(),
+            });
         }
-        if form.creation != subject.identity().creation {
-            return Err(node_restarted(subject.name()));
+        if form.creation != observed.identity().creation {
+            return Err(node_restarted(observed.name()));
         }
-        let pid = source::parse(&ask.pid, subject.name(), subject.identity())?;
-        permit.audit("kill", subject.name().as_str(), &format!("{pid:?}"));
-        subject.ask().call("erlang", "exit", (&pid, beamline_term::atom("kill"))).await?;
-        Ok(Done::See(format!("/n/{}/processes", segment(subject.name().as_str()))))
+        let pid = source::parse(&params.pid, observed.name(), observed.identity())?;
+        permit.audit("kill", observed.name().as_str(), &format!("{pid:?}"));
+        observed.client().call("erlang", "exit", (&pid, beamline_term::atom("kill"))).await?;
+        Ok(ActionResponse::Redirect(format!("/n/{}/processes", encode_segment(observed.name().as_str()))))
     }
 }
 

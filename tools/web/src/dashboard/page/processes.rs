@@ -3,10 +3,10 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
+use super::super::view::link::{self, PageUrl};
 use super::super::view::table::{Column, Direction, Sorting, filters, limit};
 use super::super::view::unit;
-use super::subject::{Named, note, query_time, subject};
+use super::lookup::{NodeParam, find_node, note, query_time};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::process::{Listing, Query, Row, Sort, list};
 
@@ -14,8 +14,8 @@ use beamline_observe::process::{Listing, Query, Row, Sort, list};
 pub(super) struct Processes;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     #[serde(default)]
     sort: Sort,
     dir: Option<Direction>,
@@ -56,9 +56,9 @@ pub(crate) struct View {
     listing: Listing,
 }
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Row> {
-        Sorting::of(COLUMNS, 2, Some(self.sort.key()), self.dir)
+        Sorting::new(COLUMNS, 2, Some(self.sort.key()), self.dir)
     }
 
     fn query(&self) -> Query {
@@ -69,38 +69,38 @@ impl Asked {
 }
 
 impl Page for Processes {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/processes";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let query = ask.query();
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let query = params.query();
         let key = format!("processes {query:?}");
-        let (question, identity) = (subject.ask(), subject.identity());
-        let looked = subject
-            .once_in_turn(&key, || async { list(&question, identity, &query, site.sources().work()).await })
+        let (client, identity) = (observed.client(), observed.identity());
+        let cached = observed
+            .scan(&key, || async { list(&client, identity, &query, site.sampler().reduction_history()).await })
             .await?;
         Ok(View {
-            node: ask.node.0.to_string(),
-            sort: ask.sort.key(),
-            dir: ask.sorting().direction(),
+            node: params.node.0.to_string(),
+            sort: params.sort.key(),
+            dir: params.sorting().direction(),
             limit: query.limit,
-            took_ms: unit::milliseconds(looked.took),
-            listing: Listing::clone(&looked.value),
+            took_ms: unit::milliseconds(cached.took),
+            listing: Listing::clone(&cached.value),
         })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("{} on {}", plural(view.listing.total, "process", "processes"), view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let here = Address::of_node(site, &view.node, "/processes");
-        let here = here.set("sort", if view.sort == "memory" { "" } else { view.sort });
-        let here = here.keep("dir", ask.dir.map(Direction::name).as_ref()).set("q", &ask.q);
-        let here = here.keep("limit", ask.limit.as_ref());
-        let here = here.keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let url = PageUrl::for_node(site, &view.node, "/processes");
+        let url = url.set("sort", if view.sort == "memory" { "" } else { view.sort });
+        let url = url.set_optional("dir", params.dir.map(Direction::name).as_ref()).set("q", &params.q);
+        let url = url.set_optional("limit", params.limit.as_ref());
+        let url = url.set_optional("refresh", params.refresh.as_ref());
         let listing = &view.listing;
         let (shown, total) = (unit::count(listing.rows.len() as u64), unit::count(listing.total as u64));
         html! {
@@ -113,7 +113,7 @@ impl Page for Processes {
                     (unit::count(listing.unasked as u64)) " might rank higher than those shown."
                 }
             }
-            (filters(&here, &ask.q, "Pid, name or function", Some(view.limit)))
+            (filters(&url, &params.q, "Pid, name or function", Some(view.limit)))
             div.scroll {
                 table #processes {
                     caption {
@@ -121,7 +121,7 @@ impl Page for Processes {
                         @if listing.matched < listing.total { (unit::count(listing.matched as u64)) " matching, out of " }
                         (total)
                     }
-                    (ask.sorting().head(&here))
+                    (params.sorting().head(&url))
                     tbody {
                         @for row in &listing.rows {
                             tr id={ "p" (row.pid) } {
@@ -144,7 +144,7 @@ impl Page for Processes {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }

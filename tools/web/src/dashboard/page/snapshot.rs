@@ -12,8 +12,8 @@ use serde::Serialize;
 use super::super::view::unit;
 use super::cluster;
 use super::events;
-use super::subject::{Named, subject};
-use crate::site::{Nothing, Page, Problem, Refresh, Site, Versioned};
+use super::lookup::{NodeParam, find_node};
+use crate::site::{NoParams, Page, Problem, Refresh, Site, Versioned};
 use beamline_observe::process::{Listing, Query, Row, Sort, list};
 use beamline_observe::system::{System, system};
 
@@ -25,7 +25,7 @@ pub(super) const FILE: &str = "/snapshot.json";
 
 /// Serves the snapshot as a JSON download.
 pub(super) async fn file(site: Site) -> Result<Response, Problem> {
-    let view = Snapshot::load(&site, &Nothing {}).await?;
+    let view = Snapshot::load(&site, &NoParams {}).await?;
     let name = "attachment; filename=\"beamline-cluster.json\"";
     Ok(([(CONTENT_DISPOSITION, name)], Json(Versioned::of(&view))).into_response())
 }
@@ -61,14 +61,14 @@ struct NodeDetails {
 }
 
 impl Page for Snapshot {
-    type Ask = Nothing;
+    type Params = NoParams;
     type View = View;
     const PATH: &'static str = "/snapshot";
 
-    async fn load(site: &Site, _ask: &Nothing) -> Result<View, Problem> {
-        let cluster = cluster::View::load(site.sources()).await;
+    async fn load(site: &Site, _params: &NoParams) -> Result<View, Problem> {
+        let cluster = cluster::View::load(site.sampler()).await;
         let names = cluster.nodes.iter().filter(|node| node.state == "up").take(MAX_NODES);
-        let names: Vec<Named> = names.filter_map(|node| node.node.parse().ok().map(Named)).collect();
+        let names: Vec<NodeParam> = names.filter_map(|node| node.node.parse().ok().map(NodeParam)).collect();
         let found = join_all(names.iter().map(|name| node_details(site, name))).await;
         let nodes: Vec<NodeDetails> = found.into_iter().filter_map(Result::ok).collect();
         let lacks_details = |row: &&cluster::Row| !nodes.iter().any(|node| node.node == row.node);
@@ -78,16 +78,16 @@ impl Page for Snapshot {
     }
 
     /// A snapshot never updates: it records one moment, and is expensive for every node.
-    fn is_live(_ask: &Nothing, _refresh: Refresh) -> bool {
+    fn is_live(_params: &NoParams, _refresh: Refresh) -> bool {
         false
     }
 
-    fn title(_ask: &Nothing, _view: &View) -> String {
+    fn title(_params: &NoParams, _view: &View) -> String {
         "Snapshot".to_owned()
     }
 
     /// Shows the same JSON that API clients receive.
-    fn body(site: &Site, _ask: &Nothing, view: &View) -> Markup {
+    fn body(site: &Site, _params: &NoParams, view: &View) -> Markup {
         let text = serde_json::to_string_pretty(&Versioned::of(view)).unwrap_or_default();
         html! {
             h1 { "Snapshot" }
@@ -97,19 +97,19 @@ impl Page for Snapshot {
     }
 }
 
-async fn node_details(site: &Site, name: &Named) -> Result<NodeDetails, Problem> {
-    let subject = subject(site, name).await?;
-    let (question, identity) = (subject.ask(), subject.identity());
+async fn node_details(site: &Site, name: &NodeParam) -> Result<NodeDetails, Problem> {
+    let observed = find_node(site, name).await?;
+    let (client, identity) = (observed.client(), observed.identity());
     let query = Query { sort: Sort::Memory, descending: true, search: String::new(), limit: MAX_PROCESSES };
     let key = format!("processes {query:?}");
     let (system, processes) = tokio::join!(
-        subject.once("system", || async { system(&question).await }),
-        subject.once_in_turn(&key, || async { list(&question, identity, &query, site.sources().work()).await }),
+        observed.query("system", || async { system(&client).await }),
+        observed.scan(&key, || async { list(&client, identity, &query, site.sampler().reduction_history()).await }),
     );
-    let listing = processes.map(|looked| Listing::clone(&looked.value)).unwrap_or_default();
+    let listing = processes.map(|cached| Listing::clone(&cached.value)).unwrap_or_default();
     Ok(NodeDetails {
-        node: subject.name().to_string(),
-        system: system.ok().map(|looked| System::clone(&looked.value)),
+        node: observed.name().to_string(),
+        system: system.ok().map(|cached| System::clone(&cached.value)),
         processes: listing.rows,
         processes_total: listing.total,
         processes_unasked: listing.unasked,

@@ -3,20 +3,20 @@
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::link::{self, Address};
-use super::super::view::table::{Column, Direction, Sorting, by_text, filters, has, limit};
+use super::super::view::link::{self, PageUrl};
+use super::super::view::table::{Column, Direction, Sorting, by_text, filters, limit, matches_search};
 use super::super::view::unit;
-use super::subject::{Named, note, subject};
+use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::pick::Wanted;
+use beamline_observe::selection::Selector;
 use beamline_observe::table::{Table, Tables as TableList, tables};
 
 /// `/n/{node}/ets`
 pub(super) struct Tables;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    node: Named,
+pub(super) struct Params {
+    node: NodeParam,
     sort: Option<String>,
     dir: Option<Direction>,
     #[serde(default)]
@@ -41,9 +41,9 @@ const COLUMNS: &[Column<Table>] = &[
     Column::text("", "Owner", "The table ends with it."),
 ];
 
-impl Asked {
+impl Params {
     fn sorting(&self) -> Sorting<Table> {
-        Sorting::of(COLUMNS, 4, self.sort.as_deref(), self.dir)
+        Sorting::new(COLUMNS, 4, self.sort.as_deref(), self.dir)
     }
 }
 
@@ -59,25 +59,26 @@ pub(crate) struct View {
 }
 
 impl Page for Tables {
-    type Ask = Asked;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/n/{node}/ets";
 
-    async fn load(site: &Site, ask: &Asked) -> Result<View, Problem> {
-        let subject = subject(site, &ask.node).await?;
-        let (question, q, sorting) = (subject.ask(), ask.q.clone(), ask.sorting());
-        let selection = Wanted {
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let observed = find_node(site, &params.node).await?;
+        let (client, q, sorting) = (observed.client(), params.q.clone(), params.sorting());
+        let selector = Selector {
             fits: move |table: &Table| {
-                has(&table.name, &q) || table.owner_name.as_ref().is_some_and(|name| has(name, &q))
+                matches_search(&table.name, &q)
+                    || table.owner_name.as_ref().is_some_and(|name| matches_search(name, &q))
             },
             order: move |rows: &mut Vec<Table>| sorting.order(rows),
-            most: limit(ask.limit),
+            most: limit(params.limit),
         };
-        let key = format!("tables {} {} {} {:?}", ask.all, ask.sorting().name(), selection.most, ask.q);
+        let key = format!("tables {} {} {} {:?}", params.all, params.sorting().name(), selector.most, params.q);
         let (TableList { tables, memory }, note) =
-            subject.once_if_told(&key, || tables(&question, ask.all, selection)).await?;
+            observed.scan_or_default(&key, || tables(&client, params.all, selector)).await?;
         Ok(View {
-            node: subject.name().to_string(),
+            node: observed.name().to_string(),
             total: tables.total,
             matched: tables.matched,
             memory_bytes: memory,
@@ -86,30 +87,30 @@ impl Page for Tables {
         })
     }
 
-    fn title(_ask: &Asked, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         format!("ETS tables on {}", view.node)
     }
 
-    fn body(site: &Site, ask: &Asked, view: &View) -> Markup {
-        let sorting = ask.sorting();
-        let here = sorting.kept(Address::of_node(site, &view.node, "/ets")).set("q", &ask.q);
-        let here = here.set("all", if ask.all { "true" } else { "" });
-        let here = here.keep("limit", ask.limit.as_ref()).keep("refresh", ask.refresh.as_ref());
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
+        let sorting = params.sorting();
+        let url = sorting.add_to(PageUrl::for_node(site, &view.node, "/ets")).set("q", &params.q);
+        let url = url.set("all", if params.all { "true" } else { "" });
+        let url = url.set_optional("limit", params.limit.as_ref()).set_optional("refresh", params.refresh.as_ref());
         html! {
             h1 { "ETS tables on " (view.node) }
             (note(view.note))
-            (filters(&here, &ask.q, "Table or owner name", Some(limit(ask.limit))))
+            (filters(&url, &params.q, "Table or owner name", Some(limit(params.limit))))
             p.hint {
-                @if ask.all {
-                    a href=(here.clone().set("all", "").href()) { "Hide system and private tables" }
+                @if params.all {
+                    a href=(url.clone().set("all", "").href()) { "Hide system and private tables" }
                 } @else {
-                    a href=(here.clone().set("all", "true").href()) { "Include system and private tables" }
+                    a href=(url.clone().set("all", "true").href()) { "Include system and private tables" }
                 }
             }
             div.scroll {
                 table #tables {
                     caption { (view.tables.len()) " of " (view.matched) ", " (unit::bytes(view.memory_bytes)) " in total" }
-                    (sorting.head(&here))
+                    (sorting.head(&url))
                     tbody {
                         @for table in &view.tables {
                             tr id={ "t-" (table.id.as_ref().unwrap_or(&table.name)) } {
@@ -131,7 +132,7 @@ impl Page for Tables {
         }
     }
 
-    fn node(ask: &Asked) -> Option<String> {
-        Some(ask.node.as_str().to_owned())
+    fn node(params: &Params) -> Option<String> {
+        Some(params.node.as_str().to_owned())
     }
 }

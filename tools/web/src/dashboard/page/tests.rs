@@ -5,30 +5,30 @@ use std::time::SystemTime;
 use beamline_node::{Epmd, Listen, Node, NodeName};
 use serde_json::json;
 
-use super::cluster::{Absent, Cluster, Hidden, MissingLink, Row, View};
+use super::cluster::{AbsentNode, Cluster, HiddenNode, MissingLink, Row, View};
 use super::process;
-use crate::site::access::{Access, Hosts, Keys, Lifetime, Token};
-use crate::site::{Page, Power, Refresh, Setup, Site};
+use crate::site::access::{Access, AllowedHosts, Credentials, SessionTimeouts, Token};
+use crate::site::{Page, Permissions, Refresh, Site, SiteConfig};
 use beamline_observe::identity::Kind;
 use beamline_observe::mesh::{Link, LinkState};
 use beamline_observe::process::Detail;
-use beamline_observe::seen::Sight;
+use beamline_observe::snapshot::ProcessSnapshot;
 
 async fn site() -> Site {
     let node = Node::builder("pages@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
     let node = node.start().await.expect("the node starts");
     let hour = std::time::Duration::from_secs(3600);
-    let keys = Keys::new(&Token::random(), &Token::random(), None, Power::VIEW);
-    let access = Access::new(Hosts::default(), keys, Lifetime { idle: hour, absolute: hour });
-    let (targets, power) = (Vec::new(), Power::VIEW);
-    Site::new(Setup {
+    let credentials = Credentials::new(&Token::random(), &Token::random(), None, Permissions::VIEW);
+    let access = Access::new(AllowedHosts::default(), credentials, SessionTimeouts { idle: hour, absolute: hour });
+    let (targets, permissions) = (Vec::new(), Permissions::VIEW);
+    Site::new(SiteConfig {
         node,
         base: "/here".to_owned(),
         targets,
         doctor: None,
-        power,
+        permissions,
         access,
-        figures: None,
+        metrics: None,
         notebooks: None,
     })
 }
@@ -59,8 +59,8 @@ fn view(one: &str, other: &str) -> View {
         nodes: vec![row(one, "up"), row(other, "down")],
         links: vec![Link { from: 0, to: 1, state: LinkState::OnlyFrom }],
         missing: vec![MissingLink { from: one.to_owned(), to: other.to_owned(), state: LinkState::OnlyFrom }],
-        absent: vec![Absent { node: one.to_owned(), reason: Some("<u>".to_owned()) }],
-        hidden: vec![Hidden { node: other.to_owned(), seen_by: 2 }],
+        absent: vec![AbsentNode { node: one.to_owned(), reason: Some("<u>".to_owned()) }],
+        hidden: vec![HiddenNode { node: other.to_owned(), seen_by: 2 }],
         unread: 0,
         shown: vec![0, 1],
     }
@@ -105,8 +105,8 @@ async fn describes_states_in_text() {
 #[tokio::test]
 async fn query_string_sorts_and_filters_nodes() {
     let site = site().await;
-    let ask = serde_json::from_value(json!({"sort": "node", "dir": "desc", "q": "@H"})).expect("valid parameters");
-    let page = Cluster::body(&site, &ask, &view("a@h", "b@h").filter_and_sort(&ask)).into_string();
+    let params = serde_json::from_value(json!({"sort": "node", "dir": "desc", "q": "@H"})).expect("valid parameters");
+    let page = Cluster::body(&site, &params, &view("a@h", "b@h").filter_and_sort(&params)).into_string();
     let position = |name: &str| page.find(&format!("id=\"node-{name}\"")).expect("the node is listed");
     assert!(position("b@h") < position("a@h"));
     let none = serde_json::from_value(json!({"q": "zzz"})).expect("valid parameters");
@@ -126,12 +126,12 @@ async fn unknown_connection_is_not_shown_as_connected() {
     }
 }
 
-fn snapshot(node: &NodeName, creation: u32) -> Sight {
+fn snapshot(node: &NodeName, creation: u32) -> ProcessSnapshot {
     let detail = Detail { pid: "<0.9.0>".to_owned(), name: Some("keeper".to_owned()), ..Detail::default() };
-    Sight { node: node.clone(), creation, kind: Kind::Elixir, detail, at: SystemTime::now() }
+    ProcessSnapshot { node: node.clone(), creation, kind: Kind::Elixir, detail, at: SystemTime::now() }
 }
 
-fn parse_params<P: Page>(pairs: &serde_json::Value) -> P::Ask {
+fn parse_params<P: Page>(pairs: &serde_json::Value) -> P::Params {
     let text = serde_urlencoded::to_string(pairs.as_object().expect("pairs")).expect("valid parameters");
     serde_urlencoded::from_str(&text).expect("valid parameters")
 }
@@ -140,27 +140,27 @@ fn parse_params<P: Page>(pairs: &serde_json::Value) -> P::Ask {
 async fn shows_last_process_snapshot_after_node_restarts_or_leaves() {
     let site = site().await;
     let (local, gone) = (site.node().name().clone(), "gone@h".parse().expect("a valid name"));
-    site.sources().seen().note(snapshot(&local, 7));
-    site.sources().seen().note(snapshot(&gone, 8));
+    site.sampler().snapshots().record(snapshot(&local, 7));
+    site.sampler().snapshots().record(snapshot(&gone, 8));
     for (node, creation) in [(&local, 7), (&gone, 8)] {
-        let ask =
+        let params =
             parse_params::<process::Detail>(&json!({"node": node.as_str(), "pid": "0.9.0", "creation": creation}));
-        let view = process::Detail::load(&site, &ask).await.expect("a snapshot exists");
+        let view = process::Detail::load(&site, &params).await.expect("a snapshot exists");
         let view = serde_json::to_value(&view).expect("JSON");
         assert_eq!((&view["is_alive"], &view["process"]["name"]), (&false.into(), &"keeper".into()), "{view}");
         assert!(view["note"].is_string(), "{view}");
     }
     // Without a snapshot the request fails, because the pid might have been reused.
-    let ask = parse_params::<process::Detail>(&json!({"node": local.as_str(), "pid": "0.1.0", "creation": 7}));
-    let problem = process::Detail::load(&site, &ask).await.expect_err("no snapshot exists");
+    let params = parse_params::<process::Detail>(&json!({"node": local.as_str(), "pid": "0.1.0", "creation": 7}));
+    let problem = process::Detail::load(&site, &params).await.expect_err("no snapshot exists");
     assert!(problem.status() == 409 && problem.to_string().contains("has restarted"), "{problem}");
 }
 
 #[test]
 fn revealed_and_paused_pages_do_not_update() {
-    let ask = |pairs| parse_params::<process::Detail>(&pairs);
-    let plain = ask(json!({"node": "a@h", "pid": "0.9.0"}));
-    let reveals = ask(json!({"node": "a@h", "pid": "0.9.0", "reveal": "state"}));
-    assert!(process::Detail::is_live(&plain, Refresh::USUAL) && !process::Detail::is_live(&plain, Refresh::Pause));
-    assert!(!process::Detail::is_live(&reveals, Refresh::USUAL));
+    let params = |pairs| parse_params::<process::Detail>(&pairs);
+    let plain = params(json!({"node": "a@h", "pid": "0.9.0"}));
+    let reveals = params(json!({"node": "a@h", "pid": "0.9.0", "reveal": "state"}));
+    assert!(process::Detail::is_live(&plain, Refresh::DEFAULT) && !process::Detail::is_live(&plain, Refresh::Pause));
+    assert!(!process::Detail::is_live(&reveals, Refresh::DEFAULT));
 }

@@ -41,18 +41,18 @@ impl Unit {
         match self {
             Unit::Ratio => 1.0,
             Unit::Bytes | Unit::BytesPerSecond => {
-                let mut step = 1024.0_f32;
-                while step < max_value {
-                    step *= 2.0;
+                let mut check = 1024.0_f32;
+                while check < max_value {
+                    check *= 2.0;
                 }
-                step
+                check
             }
             Unit::Count => {
-                let mut step = 1.0_f32;
+                let mut check = 1.0_f32;
                 loop {
-                    match [1.0, 2.0, 5.0].map(|times| step * times).into_iter().find(|top| *top >= max_value) {
+                    match [1.0, 2.0, 5.0].map(|times| check * times).into_iter().find(|top| *top >= max_value) {
                         Some(top) => return top.max(4.0),
-                        None => step *= 10.0,
+                        None => check *= 10.0,
                     }
                 }
             }

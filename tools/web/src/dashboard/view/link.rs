@@ -2,28 +2,28 @@
 
 use maud::{Markup, html};
 
-use crate::site::{Site, segment};
+use crate::site::{Site, encode_segment};
 
 /// A builder for a page's path and query string.
 #[derive(Debug, Clone)]
-pub(crate) struct Address {
+pub(crate) struct PageUrl {
     path: String,
     pairs: Vec<(&'static str, String)>,
 }
 
-impl Address {
+impl PageUrl {
     /// Creates the URL for a path within the site.
-    pub(crate) fn of(site: &Site, path: &str) -> Address {
-        Address { path: site.path(path), pairs: Vec::new() }
+    pub(crate) fn new(site: &Site, path: &str) -> PageUrl {
+        PageUrl { path: site.path(path), pairs: Vec::new() }
     }
 
     /// Creates the URL for one of a node's pages, such as `""` or `/processes`.
-    pub(crate) fn of_node(site: &Site, node: &str, path: &str) -> Address {
-        Address::of(site, &format!("/n/{}{path}", segment(node)))
+    pub(crate) fn for_node(site: &Site, node: &str, path: &str) -> PageUrl {
+        PageUrl::new(site, &format!("/n/{}{path}", encode_segment(node)))
     }
 
     /// Sets a query parameter, replacing any previous value. An empty value removes the parameter.
-    pub(crate) fn set(mut self, name: &'static str, value: impl Into<String>) -> Address {
+    pub(crate) fn set(mut self, name: &'static str, value: impl Into<String>) -> PageUrl {
         let value = value.into();
         self.pairs.retain(|(before, _)| *before != name);
         if !value.is_empty() {
@@ -33,7 +33,7 @@ impl Address {
     }
 
     /// Sets a query parameter if `value` is present.
-    pub(crate) fn keep(self, name: &'static str, value: Option<&impl ToString>) -> Address {
+    pub(crate) fn set_optional(self, name: &'static str, value: Option<&impl ToString>) -> PageUrl {
         match value {
             Some(value) => self.set(name, value.to_string()),
             None => self,
@@ -64,18 +64,18 @@ impl Address {
 
 /// Renders a link to a node's page.
 pub(crate) fn node(site: &Site, name: &str) -> Markup {
-    html! { a href=(Address::of_node(site, name, "").href()) { (name) } }
+    html! { a href=(PageUrl::for_node(site, name, "").href()) { (name) } }
 }
 
 /// Renders a link to a process's page. `pid` must be formatted the way the process's own node prints it.
 pub(crate) fn process(site: &Site, node: &str, pid: &str, text: &str) -> Markup {
-    let creation = node.parse().ok().and_then(|node| site.sources().creation(&node));
-    html! { a.mono href=(process_address(site, node, pid, creation).href()) { (text) } }
+    let creation = node.parse().ok().and_then(|node| site.sampler().creation(&node));
+    html! { a.mono href=(process_page_url(site, node, pid, creation).href()) { (text) } }
 }
 
 /// Returns the URL of a process's page. It includes the node's creation, because pids are reused after a restart.
-pub(crate) fn process_address(site: &Site, node: &str, pid: &str, creation: Option<u32>) -> Address {
+pub(crate) fn process_page_url(site: &Site, node: &str, pid: &str, creation: Option<u32>) -> PageUrl {
     let inner = pid.trim_start_matches('<').trim_end_matches('>');
-    let page = Address::of_node(site, node, &format!("/processes/{}", segment(inner)));
-    page.keep("creation", creation.as_ref())
+    let page = PageUrl::for_node(site, node, &format!("/processes/{}", encode_segment(inner)));
+    page.set_optional("creation", creation.as_ref())
 }

@@ -5,7 +5,7 @@ use std::f32::consts::TAU;
 
 use maud::{Markup, html};
 
-use super::link::Address;
+use super::link::PageUrl;
 use crate::site::Site;
 use beamline_observe::mesh::{Link, LinkState};
 
@@ -20,7 +20,7 @@ const HEIGHT: f32 = 420.0;
 
 /// A node in the diagram.
 #[derive(Debug, Clone)]
-pub(crate) struct Spot<'a> {
+pub(crate) struct DiagramNode<'a> {
     pub(crate) name: &'a str,
     /// The index that links use to refer to this node.
     pub(crate) index: usize,
@@ -28,26 +28,26 @@ pub(crate) struct Spot<'a> {
 }
 
 /// Returns the URL of the doctor page for a pair of nodes.
-pub(crate) fn pair(site: &Site, from: &str, to: &str) -> Address {
-    Address::of(site, "/doctor").set("node", from).set("peer", to)
+pub(crate) fn doctor_url(site: &Site, from: &str, to: &str) -> PageUrl {
+    PageUrl::new(site, "/doctor").set("node", from).set("peer", to)
 }
 
 /// Renders the diagram, or nothing if there are too many nodes or fewer than two.
-pub(crate) fn picture(site: &Site, spots: &[Spot<'_>], links: &[Link]) -> Markup {
-    if spots.len() < 2 || spots.len() > MAX_NODES {
+pub(crate) fn diagram(site: &Site, nodes: &[DiagramNode<'_>], links: &[Link]) -> Markup {
+    if nodes.len() < 2 || nodes.len() > MAX_NODES {
         return html! {};
     }
-    let at = |index: usize| spots.iter().position(|spot| spot.index == index).map(|number| point(number, spots.len()));
-    let name = |index: usize| spots.iter().find(|spot| spot.index == index).map_or("", |spot| spot.name);
+    let at = |index: usize| nodes.iter().position(|node| node.index == index).map(|number| point(number, nodes.len()));
+    let name = |index: usize| nodes.iter().find(|node| node.index == index).map_or("", |node| node.name);
     let missing = links.iter().filter(|link| link.state.is_missing()).count();
-    let label = format!("Diagram of {} nodes. Missing connections: {missing} of {}.", spots.len(), links.len());
-    let drawn = links.iter().filter(|link| link.state.is_missing() || spots.len() <= MAX_DETAILED_NODES);
+    let label = format!("Diagram of {} nodes. Missing connections: {missing} of {}.", nodes.len(), links.len());
+    let drawn = links.iter().filter(|link| link.state.is_missing() || nodes.len() <= MAX_DETAILED_NODES);
     html! {
         svg.mesh #mesh viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="group" aria-label=(label) {
             @for link in drawn {
                 @if let (Some(from), Some(to)) = (at(link.from), at(link.to)) {
                     @if link.state.is_missing() {
-                        a href=(pair(site, name(link.from), name(link.to)).href()) id={ "link-" (link.from) "-" (link.to) } {
+                        a href=(doctor_url(site, name(link.from), name(link.to)).href()) id={ "link-" (link.from) "-" (link.to) } {
                             (line(from, to, "missing", &describe(name(link.from), name(link.to), link.state)))
                             // The cross is easier to click than a thin line, and does not rely on colour.
                             text x=((from.0 + to.0) / 2.0) y=((from.1 + to.1) / 2.0 + 4.0) text-anchor="middle" { "✕" }
@@ -57,8 +57,8 @@ pub(crate) fn picture(site: &Site, spots: &[Spot<'_>], links: &[Link]) -> Markup
                     }
                 }
             }
-            @for (number, spot) in spots.iter().enumerate() {
-                (dot(site, spot, point(number, spots.len()), spots.len()))
+            @for (number, node) in nodes.iter().enumerate() {
+                (dot(site, node, point(number, nodes.len()), nodes.len()))
             }
         }
     }
@@ -70,7 +70,7 @@ fn line(from: (f32, f32), to: (f32, f32), state: &str, description: &str) -> Mar
     }
 }
 
-fn dot(site: &Site, spot: &Spot<'_>, (x, y): (f32, f32), count: usize) -> Markup {
+fn dot(site: &Site, node: &DiagramNode<'_>, (x, y): (f32, f32), count: usize) -> Markup {
     let right = x > WIDTH / 2.0 + 1.0;
     let left = x < WIDTH / 2.0 - 1.0;
     let anchor = if right {
@@ -95,11 +95,11 @@ fn dot(site: &Site, spot: &Spot<'_>, (x, y): (f32, f32), count: usize) -> Markup
         24.0
     };
     // Shorten the label to fit. The tooltip has the full name.
-    let short_name = short_name(spot.name);
+    let short_name = short_name(node.name);
     html! {
-        a href=(Address::of_node(site, spot.name, "").href()) {
-            circle.node cx=(x) cy=(y) r=(if count > MAX_DETAILED_NODES { 4.0 } else { 8.0 }) data-state=(if spot.is_up { "up" } else { "down" }) {
-                title { (spot.name) @if !spot.is_up { ": not responding" } }
+        a href=(PageUrl::for_node(site, node.name, "").href()) {
+            circle.node cx=(x) cy=(y) r=(if count > MAX_DETAILED_NODES { 4.0 } else { 8.0 }) data-state=(if node.is_up { "up" } else { "down" }) {
+                title { (node.name) @if !node.is_up { ": not responding" } }
             }
             @if count <= MAX_DETAILED_NODES { text.name x=(x + dx) y=(y + dy) text-anchor=(anchor) { (short_name) } }
         }

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::link::Address;
+use super::link::PageUrl;
 
 /// A sort direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ pub(crate) struct Sorting<T: 'static> {
 
 impl<T> Sorting<T> {
     /// Resolves the requested sort order. Falls back to the column at `default_index` if `sort` is missing or unknown.
-    pub(crate) fn of(
+    pub(crate) fn new(
         columns: &'static [Column<T>],
         default_index: usize,
         sort: Option<&str>,
@@ -117,12 +117,12 @@ impl<T> Sorting<T> {
     }
 
     /// Adds this sort order to a URL.
-    pub(crate) fn kept(&self, here: Address) -> Address {
-        here.set("sort", self.column.key).set("dir", self.direction.name())
+    pub(crate) fn add_to(&self, url: PageUrl) -> PageUrl {
+        url.set("sort", self.column.key).set("dir", self.direction.name())
     }
 
     /// Renders the table header. Clicking a column sorts by it, and clicking it again reverses the order.
-    pub(crate) fn head(&self, here: &Address) -> Markup {
+    pub(crate) fn head(&self, url: &PageUrl) -> Markup {
         let Sorting { columns, column: by, direction } = self;
         let is_active = |column: &Column<T>| !column.key.is_empty() && column.key == by.key;
         let next_direction =
@@ -141,7 +141,7 @@ impl<T> Sorting<T> {
                             (column.label)
                         } @else {
                             a id={ "sort-" (column.key) }
-                                href=(here.clone().set("sort", column.key).set("dir", next_direction(column).name()).href()) {
+                                href=(url.clone().set("sort", column.key).set("dir", next_direction(column).name()).href()) {
                                 (column.label)
                             }
                         }
@@ -159,10 +159,10 @@ pub(crate) fn by_text(a: &str, b: &str) -> Ordering {
 }
 
 /// Renders the form for the search text and row limit. It works without JavaScript.
-pub(crate) fn filters(here: &Address, q: &str, hint: &str, rows: Option<usize>) -> Markup {
+pub(crate) fn filters(url: &PageUrl, q: &str, hint: &str, rows: Option<usize>) -> Markup {
     html! {
-        form.filters method="get" action=(here.path()) role="search" {
-            (here.fields(&["q", "limit"]))
+        form.filters method="get" action=(url.path()) role="search" {
+            (url.fields(&["q", "limit"]))
             input #q type="search" name="q" value=(q) placeholder=(hint) aria-label=(hint) maxlength="200";
             @if let Some(rows) = rows {
                 label {
@@ -173,13 +173,13 @@ pub(crate) fn filters(here: &Address, q: &str, hint: &str, rows: Option<usize>) 
                 }
             }
             button type="submit" { "Apply" }
-            @if !q.is_empty() { a.button href=(here.clone().set("q", "").href()) { "Clear" } }
+            @if !q.is_empty() { a.button href=(url.clone().set("q", "").href()) { "Clear" } }
         }
     }
 }
 
 /// Returns whether `text` contains `search`, ignoring case.
-pub(crate) fn has(text: &str, search: &str) -> bool {
+pub(crate) fn matches_search(text: &str, search: &str) -> bool {
     search.is_empty() || text.to_lowercase().contains(&search.to_lowercase())
 }
 
@@ -195,7 +195,7 @@ mod tests {
 
     fn sorted(sort: Option<&str>, direction: Option<Direction>) -> Vec<&'static str> {
         let mut rows = [("b", 1), ("A", 3), ("c", 2)];
-        Sorting::of(COLUMNS, 2, sort, direction).order(&mut rows);
+        Sorting::new(COLUMNS, 2, sort, direction).order(&mut rows);
         rows.map(|row| row.0).into()
     }
 

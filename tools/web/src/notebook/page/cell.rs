@@ -3,71 +3,71 @@
 use beamline_livemd::{Cell, Kind, Language};
 use maud::{Markup, html};
 
+use super::editor::View;
 use super::output;
-use super::show::View;
-use super::written::sum;
-use super::{Which, address, markdown};
-use crate::notebook::run::{Mark, Outcome};
+use super::source_edit::source_hash;
+use super::{NotebookParams, markdown, notebook_url};
+use crate::notebook::run::{CellStatus, Outcome};
 use crate::site::Site;
 
 /// The context shared by the functions that render a notebook page.
 #[derive(Clone, Copy)]
-pub(super) struct Look<'a> {
+pub(super) struct RenderContext<'a> {
     pub(super) site: &'a Site,
-    pub(super) which: &'a Which,
+    pub(super) params: &'a NotebookParams,
     pub(super) view: &'a View,
     /// Whether the visitor is allowed to edit and run cells.
-    pub(super) may: bool,
+    pub(super) can_edit: bool,
 }
 
-impl Look<'_> {
+impl RenderContext<'_> {
     /// Returns the URL of one of the notebook's actions.
     pub(super) fn action(&self, action: &str) -> String {
-        let path = address(&format!("/notebooks/{action}"), &self.which.path);
+        let path = notebook_url(&format!("/notebooks/{action}"), &self.params.path);
         self.site.path(&format!("{path}?epoch={}", self.view.snapshot.epoch))
     }
 
     /// Returns the URL of an action for use by scripts, or `None` for a read-only visitor.
-    pub(super) fn sends(&self, action: &str) -> Option<String> {
-        self.may.then(|| self.action(action))
+    pub(super) fn script_action(&self, action: &str) -> Option<String> {
+        self.can_edit.then(|| self.action(action))
     }
 
     /// Renders a form, or nothing for a read-only visitor.
     pub(super) fn form(&self, action: &str, class: &str, content: Markup) -> Markup {
         html! {
-            @if self.may { form class=(class) method="post" action=(self.action(action)) { (self.site.form_token()) (content) } }
+            @if self.can_edit { form class=(class) method="post" action=(self.action(action)) { (self.site.form_token()) (content) } }
         }
     }
 }
 
 /// Renders a cell. `label` names a special cell, such as the setup cell.
-pub(super) fn cell(look: &Look<'_>, cell: &Cell, label: Option<&str>) -> Markup {
+pub(super) fn cell(context: &RenderContext<'_>, cell: &Cell, label: Option<&str>) -> Markup {
     let kind = match cell.kind() {
         Kind::Markdown => "text",
         Kind::Code(_) | Kind::Smart => "code",
     };
-    let mark = look.view.state(cell.id()).map(|state| state.mark);
-    let (state, status_text) = mark.map_or(("new", ""), status_labels);
+    let status = context.view.state(cell.id()).map(|state| state.status);
+    let (state, status_text) = status.map_or(("new", ""), status_labels);
     let language = cell.language().map_or("Text", language_name);
     html! {
-        div.cell #{ "cell-" (cell.id()) } data-cell=(cell.id()) data-kind=(kind) data-state=(state) data-base=(sum(cell.source())) tabindex="-1" role="group"
+        div.cell #{ "cell-" (cell.id()) } data-cell=(cell.id()) data-kind=(kind) data-state=(state) data-base=(source_hash(cell.source())) tabindex="-1" role="group"
             aria-label={ (label.unwrap_or(language)) " cell" @if !status_text.is_empty() { ", " (status_text) } } {
-            @if cell.kind() == Kind::Markdown { (text(look, cell)) } @else { (code(look, cell, label, state, status_text)) }
+            @if cell.kind() == Kind::Markdown { (text(context, cell)) } @else { (code(context, cell, label, state, status_text)) }
         }
     }
 }
 
 /// Returns the `data-state` value and the display text for a status.
-fn status_labels(mark: Mark) -> (&'static str, &'static str) {
-    match mark {
-        Mark::Queued => ("queued", "Queued"),
-        Mark::Evaluating => ("evaluating", "Running"),
-        Mark::Fresh => ("fresh", "Finished"),
-        Mark::Failed => ("failed", "Failed"),
-        Mark::Stale => ("stale", "Outdated"),
-        Mark::Aborted => ("aborted", "Aborted"),
-        Mark::NotRun => ("not-run", "Not supported"),
-        Mark::New => ("new", ""),
+fn status_labels(status: CellStatus) -> (&'static str, &'static str) {
+    match status {
+        CellStatus::Queued => ("queued", "Queued"),
+        CellStatus::Evaluating => ("evaluating", "Running"),
+        CellStatus::Fresh => ("fresh", "Finished"),
+        CellStatus::Failed => ("failed", "Failed"),
+        CellStatus::Stale => ("stale", "Outdated"),
+        CellStatus::Aborted => ("aborted", "Aborted"),
+        CellStatus::NotRun => ("not-run", "Not supported"),
+        CellStatus::New => ("new", ""),
     }
 }
 
@@ -80,16 +80,16 @@ fn language_name(language: Language) -> &'static str {
     }
 }
 
-fn text(look: &Look<'_>, cell: &Cell) -> Markup {
+fn text(context: &RenderContext<'_>, cell: &Cell) -> Markup {
     let id = cell.id();
     html! {
         div.prose #{ "text-" (id) } {
             @if cell.source().is_empty() { p.quiet { "Empty text cell" } } @else { (markdown::html(cell.source())) }
         }
-        @if look.may {
+        @if context.can_edit {
             details.writing #{ "writing-" (id) } {
                 summary { span.hidden { "Edit the text" } "Edit" }
-                (look.form("edit", "", html! {
+                (context.form("edit", "", html! {
                     input type="hidden" name="cell" value=(id);
                     div.editor data-language="markdown" {
                         pre.under aria-hidden="true" #{ "under-" (id) } { (cell.source()) "\n" }
@@ -107,7 +107,7 @@ fn text(look: &Look<'_>, cell: &Cell) -> Markup {
 
 fn text_area(cell: &Cell, label: &str) -> Markup {
     html! {
-        input type="hidden" name="base" value=(sum(cell.source()));
+        input type="hidden" name="base" value=(source_hash(cell.source()));
         textarea #{ "source-" (cell.id()) } name="source" aria-label=(label) spellcheck=(if cell.kind() == Kind::Markdown { "true" } else { "false" })
             autocomplete="off" autocapitalize="off" wrap=(if cell.kind() == Kind::Markdown { "soft" } else { "off" }) rows="1" {
             // Browsers drop the first newline in a textarea.
@@ -131,10 +131,10 @@ fn tools(cell: &Cell) -> Markup {
     }
 }
 
-fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, status_text: &str) -> Markup {
+fn code(context: &RenderContext<'_>, cell: &Cell, label: Option<&str>, state: &str, status_text: &str) -> Markup {
     let id = cell.id();
     let language = cell.language().unwrap_or(Language::Elixir);
-    let cell_state = look.view.state(id);
+    let cell_state = context.view.state(id);
     let output = cell_state.and_then(|state| state.output.as_deref());
     let error_line = output.and_then(|output| match &output.result {
         Some(Outcome::Failed(failure)) if state == "failed" => failure.line,
@@ -144,12 +144,12 @@ fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, status_t
     let took = output.and_then(|output| output.took).filter(|_| state == "fresh" || state == "failed");
     html! {
         div.bar {
-            (look.form("run", "", html! {
+            (context.form("run", "", html! {
                 input type="hidden" name="cell" value=(id);
                 @if is_busy {
                     button.run name="do" value="cancel" type="submit" title="Cancel (ex)" { "■ Cancel" }
                 } @else if language != Language::Pyproject && language != Language::Python {
-                    button.run name="do" value="run" type="submit" form={ "code-" (id) } formaction=(look.action("run"))
+                    button.run name="do" value="run" type="submit" form={ "code-" (id) } formaction=(context.action("run"))
                         title="Run (Ctrl+Enter)" {
                         "▶ " @if state == "new" { "Run" } @else { "Rerun" }
                     }
@@ -161,20 +161,20 @@ fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, status_t
                 (language_name(language))
             }
         }
-        form.code #{ "code-" (id) } method="post" action=(look.action("edit")) {
-            (look.site.form_token())
+        form.code #{ "code-" (id) } method="post" action=(context.action("edit")) {
+            (context.site.form_token())
             input type="hidden" name="cell" value=(id);
             div.editor data-language=(language.info()) {
-                pre.under aria-hidden="true" #{ "under-" (id) } { (output::coloured(cell.source(), language, error_line)) "\n" }
-                @if look.may { (text_area(cell, &format!("{} code", language_name(language)))) }
+                pre.under aria-hidden="true" #{ "under-" (id) } { (output::highlighted(cell.source(), language, error_line)) "\n" }
+                @if context.can_edit { (text_area(cell, &format!("{} code", language_name(language)))) }
             }
             div.below {
                 span.state data-state=(state) #{ "state-" (id) } {
                     @if !status_text.is_empty() { (status_text) }
                     @if let Some(took) = took { " · " (output::duration(took)) }
-                    @if cell_state.is_some_and(|state| !state.asks.is_empty()) { " · waiting for input" }
+                    @if cell_state.is_some_and(|state| !state.input_requests.is_empty()) { " · waiting for input" }
                 }
-                @if look.may {
+                @if context.can_edit {
                     noscript { button name="do" value="source" type="submit" { "Apply" } }
                     @if label.is_none() { (tools(cell)) }
                 }
@@ -184,6 +184,6 @@ fn code(look: &Look<'_>, cell: &Cell, label: Option<&str>, state: &str, status_t
             p.hint { "Generated by a Livebook smart cell. Editing it here turns it into an ordinary code cell." }
         }
         @if state == "not-run" { p.hint { "Python cells cannot run on cluster nodes." } }
-        (output::output(look, id, cell_state))
+        (output::output(context, id, cell_state))
     }
 }

@@ -4,9 +4,9 @@ use beamline_livemd::Id;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Which;
+use super::NotebookParams;
 use crate::notebook::run::cell_id;
-use crate::site::{Action, Done, Eval, Permit, Problem, Site};
+use crate::site::{Action, ActionResponse, Eval, Permit, Problem, Site};
 
 const MAX_COMPLETIONS: usize = 100;
 
@@ -15,22 +15,22 @@ pub(super) struct Complete;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Form {
-    #[serde(default, deserialize_with = "super::edit::number")]
+    #[serde(default, deserialize_with = "super::edit::optional_number")]
     cell: Option<Id>,
     /// The text of the cell before the cursor.
     before: String,
 }
 
 impl Action for Complete {
-    type Power = Eval;
-    type Ask = Which;
+    type Requires = Eval;
+    type Params = NotebookParams;
     type Form = Form;
 
     const PATH: &'static str = "/notebooks/complete/{*path}";
 
-    async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
-        let session = which.session(site).await?;
-        let cell = form.cell.ok_or_else(|| Problem::bad_address("the `cell` field is missing"))?;
+    async fn act(site: &Site, _: Permit<Eval>, params: NotebookParams, form: Form) -> Result<ActionResponse, Problem> {
+        let session = params.session(site).await?;
+        let cell = form.cell.ok_or_else(|| Problem::bad_request("the `cell` field is missing"))?;
         let found = session.engine().complete(cell_id(cell), &form.before).await;
         let words: Vec<Value> = found
             .into_iter()
@@ -41,6 +41,6 @@ impl Action for Complete {
                 Some(json!({ "start": start, "text": word.text, "shown": word.shown }))
             })
             .collect();
-        Ok(Done::Json(json!({ "words": words })))
+        Ok(ActionResponse::Json(json!({ "words": words })))
     }
 }

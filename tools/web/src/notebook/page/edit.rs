@@ -7,10 +7,10 @@ use beamline_livemd::{Direction, Id, Kind, Notebook};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Which;
-use super::written::Written;
+use super::NotebookParams;
+use super::source_edit::SourceEdit;
 use crate::notebook::session::EditError;
-use crate::site::{Action, Done, Eval, Permit, Problem, Site};
+use crate::site::{Action, ActionResponse, Eval, Permit, Problem, Site};
 
 /// The action that edits a notebook.
 pub(super) struct Edit;
@@ -20,18 +20,18 @@ pub(super) struct Edit;
 pub(super) struct Form {
     #[serde(rename = "do")]
     command: String,
-    #[serde(default, deserialize_with = "number")]
+    #[serde(default, deserialize_with = "optional_number")]
     cell: Option<Id>,
-    #[serde(default, deserialize_with = "number")]
+    #[serde(default, deserialize_with = "optional_number")]
     section: Option<Id>,
     index: Option<String>,
     text: Option<String>,
     #[serde(flatten)]
-    written: Written,
+    source_edit: SourceEdit,
 }
 
 /// Deserialises a number from a JSON number or a form string. An empty string is `None`.
-pub(super) fn number<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+pub(super) fn optional_number<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: serde::Deserializer<'de>,
     T: FromStr<Err: fmt::Display>,
@@ -51,31 +51,31 @@ where
 }
 
 impl Action for Edit {
-    type Power = Eval;
-    type Ask = Which;
+    type Requires = Eval;
+    type Params = NotebookParams;
     type Form = Form;
 
     const PATH: &'static str = "/notebooks/edit/{*path}";
 
-    async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
-        let session = which.session(site).await?;
+    async fn act(site: &Site, _: Permit<Eval>, params: NotebookParams, form: Form) -> Result<ActionResponse, Problem> {
+        let session = params.session(site).await?;
         // A cell's form always includes its source, whichever button submitted it.
-        let base = form.written.put(&session, form.cell)?;
+        let base = form.source_edit.apply(&session, form.cell)?;
         let focus = match form.command.as_str() {
-            "source" => Focus::Cell(form.cell.ok_or(EditError::Gone)?),
-            _ => session.edit(|notebook| apply_edit(notebook, &form).ok_or(EditError::Gone))?,
+            "source" => Focus::Cell(form.cell.ok_or(EditError::NotFound)?),
+            _ => session.edit(|notebook| apply_edit(notebook, &form).ok_or(EditError::NotFound))?,
         };
-        let number = session.number();
+        let number = session.revision();
         Ok(match focus {
-            Focus::Cell(id) => Done::Told {
-                path: format!("{}#cell-{id}", which.page()),
+            Focus::Cell(id) => ActionResponse::RedirectOrJson {
+                path: format!("{}#cell-{id}", params.page()),
                 json: json!({ "cell": u32::from(id), "number": number, "base": base }),
             },
-            Focus::Section(id) => Done::Told {
-                path: format!("{}#section-{id}", which.page()),
+            Focus::Section(id) => ActionResponse::RedirectOrJson {
+                path: format!("{}#section-{id}", params.page()),
                 json: json!({ "section": u32::from(id), "number": number }),
             },
-            Focus::Page => Done::Told { path: which.page(), json: json!({ "number": number }) },
+            Focus::Page => ActionResponse::RedirectOrJson { path: params.page(), json: json!({ "number": number }) },
         })
     }
 }

@@ -3,15 +3,15 @@
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::{address, problem};
+use super::{file_problem, notebook_url};
 use crate::notebook::session::{Library, Listing};
-use crate::site::{Action, Asset, Done, Eval, Page, Permit, Problem, Site};
+use crate::site::{Action, ActionResponse, Asset, Eval, Page, Permit, Problem, Site};
 
 /// The URL path of the list page.
 pub(crate) const PATH: &str = "/notebooks";
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Ask {
+pub(super) struct Params {
     #[serde(default)]
     folder: String,
 }
@@ -24,23 +24,23 @@ fn library(site: &Site) -> Result<Library, Problem> {
 }
 
 impl Page for List {
-    type Ask = Ask;
+    type Params = Params;
     type View = Listing;
 
     const PATH: &'static str = PATH;
-    const ASSETS: &'static [&'static Asset] = super::show::ASSETS;
+    const ASSETS: &'static [&'static Asset] = super::editor::ASSETS;
 
-    async fn load(site: &Site, ask: &Ask) -> Result<Listing, Problem> {
-        let (library, folder) = (library(site)?, ask.folder.clone());
+    async fn load(site: &Site, params: &Params) -> Result<Listing, Problem> {
+        let (library, folder) = (library(site)?, params.folder.clone());
         let listed = tokio::task::spawn_blocking(move || library.list(&folder)).await;
-        listed.map_err(|_| Problem::not_found("The folder could not be read."))?.map_err(problem)
+        listed.map_err(|_| Problem::not_found("The folder could not be read."))?.map_err(file_problem)
     }
 
-    fn title(_: &Ask, listing: &Listing) -> String {
+    fn title(_: &Params, listing: &Listing) -> String {
         if listing.folder.is_empty() { "Notebooks".to_owned() } else { format!("{} · Notebooks", listing.folder) }
     }
 
-    fn body(site: &Site, _: &Ask, listing: &Listing) -> Markup {
+    fn body(site: &Site, _: &Params, listing: &Listing) -> Markup {
         let up = |folder: &str| folder.rsplit_once('/').map_or(String::new(), |(up, _)| up.to_owned());
         html! {
             div.shelf {
@@ -65,7 +65,7 @@ impl Page for List {
                     @for entry in &listing.entries {
                         li {
                             @if entry.is_notebook {
-                                a href=(site.path(&address("/notebook", &entry.path))) {
+                                a href=(site.path(&notebook_url("/notebook", &entry.path))) {
                                     span.icon aria-hidden="true" { "◧" }
                                     (entry.name.strip_suffix(".livemd").unwrap_or(&entry.name))
                                     @if entry.is_open { span.chip data-state="ok" { "open" } }
@@ -104,16 +104,17 @@ pub(super) struct CreateForm {
 }
 
 impl Action for Create {
-    type Power = Eval;
-    type Ask = crate::site::Nothing;
+    type Requires = Eval;
+    type Params = crate::site::NoParams;
     type Form = CreateForm;
 
     const PATH: &'static str = "/notebooks/new";
 
-    async fn act(site: &Site, _: Permit<Eval>, _: Self::Ask, form: CreateForm) -> Result<Done, Problem> {
+    async fn act(site: &Site, _: Permit<Eval>, _: Self::Params, form: CreateForm) -> Result<ActionResponse, Problem> {
         let library = library(site)?;
         let created = tokio::task::spawn_blocking(move || library.create(&form.folder, &form.name)).await;
-        let path = created.map_err(|_| Problem::not_found("The notebook could not be created."))?.map_err(problem)?;
-        Ok(Done::See(address("/notebook", &path)))
+        let path =
+            created.map_err(|_| Problem::not_found("The notebook could not be created."))?.map_err(file_problem)?;
+        Ok(ActionResponse::Redirect(notebook_url("/notebook", &path)))
     }
 }

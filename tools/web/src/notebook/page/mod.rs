@@ -8,15 +8,15 @@ mod ansi;
 mod cell;
 mod complete;
 mod edit;
+mod editor;
 mod list;
 mod markdown;
 mod output;
 mod run;
 mod runtime;
 mod save;
-mod show;
-mod side;
-mod written;
+mod sidebar;
+mod source_edit;
 
 #[cfg(test)]
 mod tests;
@@ -28,7 +28,7 @@ use beamline_node::ErrorChain;
 use serde::Deserialize;
 
 use super::session::{EditError, FileError, Session};
-use crate::site::{Problem, Site, action, route, segment};
+use crate::site::{Problem, Site, action, encode_segment, route};
 
 pub(crate) use list::PATH as LIST;
 
@@ -38,9 +38,9 @@ pub(super) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
         return router;
     }
     let router = route::<list::List>(router);
-    let router = route::<show::Show>(router);
+    let router = route::<editor::Editor>(router);
     let router = route::<save::Differences>(router);
-    let router = route::<output::Rest>(router);
+    let router = route::<output::FullOutput>(router);
     let router = action::<list::Create>(site, router);
     let router = action::<edit::Edit>(site, router);
     let router = action::<run::Run>(site, router);
@@ -51,68 +51,68 @@ pub(super) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
 
 /// The URL parameters that identify a notebook.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Which {
+pub(super) struct NotebookParams {
     path: String,
     /// The [`Session::epoch`] of the page that sent the request. API clients can omit it.
     epoch: Option<u32>,
 }
 
-impl Which {
+impl NotebookParams {
     /// Returns the notebook's session, opening the file if necessary.
     async fn session(&self, site: &Site) -> Result<Arc<Session>, Problem> {
         let library =
             site.notebooks().ok_or_else(|| Problem::not_found("Notebooks are not enabled on this site."))?.clone();
-        let session = match library.opened(&self.path) {
+        let session = match library.session(&self.path) {
             Some(session) => session,
             None => {
                 let (node, path) = (site.node().clone(), self.path.clone());
                 // `spawn_blocking` keeps the runtime context, which the session needs to spawn its task.
-                let opened = tokio::task::spawn_blocking(move || library.open(&node, &path)).await;
-                opened.map_err(|_| Problem::not_found("The notebook could not be read."))?.map_err(problem)?
+                let session = tokio::task::spawn_blocking(move || library.open(&node, &path)).await;
+                session.map_err(|_| Problem::not_found("The notebook could not be read."))?.map_err(file_problem)?
             }
         };
         if self.epoch.is_some_and(|epoch| epoch != session.epoch()) {
-            return Err(EditError::Over.into());
+            return Err(EditError::Closed.into());
         }
         Ok(session)
     }
 
     /// Returns the URL path of the notebook's page.
     fn page(&self) -> String {
-        address("/notebook", &self.path)
+        notebook_url("/notebook", &self.path)
     }
 }
 
 /// Appends a percent-encoded notebook path to `base`, as in `/notebook/sub/a.livemd`.
-pub(crate) fn address(base: &str, path: &str) -> String {
-    let parts: Vec<String> = path.split('/').map(segment).collect();
+pub(crate) fn notebook_url(base: &str, path: &str) -> String {
+    let parts: Vec<String> = path.split('/').map(encode_segment).collect();
     format!("{base}/{}", parts.join("/"))
 }
 
 /// Returns the URL path of a notebook or folder.
 pub(super) fn url_path(path: &str) -> String {
-    if path.ends_with(".livemd") { address("/notebook", path) } else { list::folder(path) }
+    if path.ends_with(".livemd") { notebook_url("/notebook", path) } else { list::folder(path) }
 }
 
 impl From<EditError> for Problem {
     fn from(error: EditError) -> Problem {
         let advice = match error {
-            EditError::Gone => return Problem::not_found(error.to_string()),
-            EditError::Written => "go back, copy your text and reload the page",
-            EditError::Over => "reload the page",
+            EditError::NotFound => return Problem::not_found(error.to_string()),
+            EditError::Conflict => "go back, copy your text and reload the page",
+            EditError::Closed => "reload the page",
         };
-        Problem::Refused { what: error.to_string(), advice: advice.to_owned() }
+        Problem::Conflict { message: error.to_string(), advice: advice.to_owned() }
     }
 }
 
-fn problem(error: FileError) -> Problem {
-    let what = ErrorChain(&error).to_string();
+fn file_problem(error: FileError) -> Problem {
+    let message = ErrorChain(&error).to_string();
     let advice = match error {
-        FileError::Missing { .. } => return Problem::not_found(format!("{what}.")),
-        FileError::Name { .. } | FileError::Taken { .. } => "choose another name",
-        FileError::Long { .. } | FileError::NotText { .. } => "open the file in another program",
-        FileError::Many { .. } => "close another notebook first",
+        FileError::NotFound { .. } => return Problem::not_found(format!("{message}.")),
+        FileError::InvalidName { .. } | FileError::AlreadyExists { .. } => "choose another name",
+        FileError::TooLarge { .. } | FileError::NotUtf8 { .. } => "open the file in another program",
+        FileError::TooManyOpen { .. } => "close another notebook first",
         _ => "check the permissions of the file and its folder",
     };
-    Problem::Refused { what, advice: advice.to_owned() }
+    Problem::Conflict { message, advice: advice.to_owned() }
 }

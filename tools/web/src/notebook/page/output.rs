@@ -7,9 +7,9 @@ use beamline_livemd::{Id, Language};
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::cell::Look;
-use super::{Which, address, ansi};
-use crate::notebook::run::{CellState, Evaluation, Failure, Outcome, Output, Question, Table, cell_id};
+use super::cell::RenderContext;
+use super::{NotebookParams, ansi, notebook_url};
+use crate::notebook::run::{CellState, EvaluationId, Failure, InputRequest, Outcome, Output, Table, cell_id};
 use crate::site::{Asset, Page, Problem, Site, plural};
 
 /// The maximum number of printed lines in the page. The rest is loaded on demand, because the whole page is resent on
@@ -21,36 +21,36 @@ const INLINE_ROWS: usize = 100;
 const INLINE_BYTES: usize = 64 << 10;
 
 /// Renders a cell's output and pending input prompts.
-pub(super) fn output(look: &Look<'_>, id: Id, state: Option<&CellState>) -> Markup {
+pub(super) fn output(context: &RenderContext<'_>, id: Id, state: Option<&CellState>) -> Markup {
     let output = state.and_then(|state| state.output.as_deref());
     html! {
         div.outputs #{ "outputs-" (id) } aria-live="polite" {
             @if let Some(output) = output {
-                @if output.printed.lines > 0 || output.printed.bytes > 0 { (printed(look, id, output)) }
+                @if output.printed.lines > 0 || output.printed.bytes > 0 { (printed(context, id, output)) }
                 @match &output.result {
-                    Some(Outcome::Value { table: Some(table), .. }) => (self::table(look, id, output.evaluation, table)),
+                    Some(Outcome::Value { table: Some(table), .. }) => (self::table(context, id, output.evaluation, table)),
                     Some(Outcome::Value { text, table: None }) => pre.value { (value(text)) },
                     Some(Outcome::Failed(failure)) => (failed(failure)),
                     Some(Outcome::Aborted(why)) => p.aborted { "Aborted: " (why) },
                     _ => {}
                 }
             }
-            @for request in state.map(|state| state.asks.as_slice()).unwrap_or_default() { (input_prompt(look, id, request)) }
+            @for request in state.map(|state| state.input_requests.as_slice()).unwrap_or_default() { (input_prompt(context, id, request)) }
         }
     }
 }
 
 /// Renders an input prompt, with a form if the visitor is allowed to run cells.
-fn input_prompt(look: &Look<'_>, id: Id, request: &Question) -> Markup {
+fn input_prompt(context: &RenderContext<'_>, id: Id, request: &InputRequest) -> Markup {
     let field = format!("answer-{id}-{}", request.number);
     let prompt = html! {
         @if request.prompt.trim().is_empty() { "Input" } @else { (ansi::html(&request.prompt)) }
     };
     html! {
-        @if look.may {
+        @if context.can_edit {
             // `data-keep` preserves partly typed input across page updates.
-            form.asks #{ "asks-" (field) } data-keep method="post" action=(look.action("run")) {
-                (look.site.form_token())
+            form.asks #{ "asks-" (field) } data-keep method="post" action=(context.action("run")) {
+                (context.site.form_token())
                 input type="hidden" name="cell" value=(id);
                 input type="hidden" name="question" value=(request.number);
                 label for=(field) { (prompt) }
@@ -64,9 +64,9 @@ fn input_prompt(look: &Look<'_>, id: Id, request: &Question) -> Markup {
     }
 }
 
-fn printed(look: &Look<'_>, id: Id, output: &Output) -> Markup {
+fn printed(context: &RenderContext<'_>, id: Id, output: &Output) -> Markup {
     let printed = &output.printed;
-    let all = printed.kept();
+    let all = printed.retained();
     let is_done = output.result.is_some();
     // Follow the end of the output while the cell runs, and show the beginning afterwards.
     let part = if is_done { head(all) } else { tail(all) };
@@ -78,18 +78,19 @@ fn printed(look: &Look<'_>, id: Id, output: &Output) -> Markup {
             // The script loads the full output into this element, and `data-keep` preserves it until the next run.
             div #{ "printed-" (id) "-" (output.evaluation.0) } data-keep {
                 pre.printed #{ "lines-" (id) } { (ansi::html(part)) }
-                (show_all_link(look, id, "line", "lines", hidden))
+                (show_all_link(context, id, "line", "lines", hidden))
             }
         } @else {
             pre.printed #{ "printed-" (id) } { (ansi::html(part)) }
         }
-        @if printed.left_out() > 0 { p.more { (plural(printed.left_out(), "more line was", "more lines were")) " discarded." } }
+        @if printed.discarded_lines() > 0 { p.more { (plural(printed.discarded_lines(), "more line was", "more lines were")) " discarded." } }
     }
 }
 
 /// Renders a link to the full output. With JavaScript, the link loads it into `lines-ID` or `rows-ID` instead.
-fn show_all_link(look: &Look<'_>, id: Id, unit: &str, units: &str, hidden: usize) -> Markup {
-    let all = look.site.path(&format!("{}?cell={id}#{units}", address("/notebooks/output", &look.which.path)));
+fn show_all_link(context: &RenderContext<'_>, id: Id, unit: &str, units: &str, hidden: usize) -> Markup {
+    let all =
+        context.site.path(&format!("{}?cell={id}#{units}", notebook_url("/notebooks/output", &context.params.path)));
     html! {
         p.more {
             a href=(all) data-rest={ (units) "-" (id) } { "Show all" }
@@ -111,7 +112,7 @@ fn tail(text: &str) -> &str {
 
 /// Renders a value with its own ANSI colours if it has any, and with Elixir highlighting otherwise.
 fn value(text: &str) -> Markup {
-    if text.contains('\u{1b}') { ansi::html(text) } else { coloured(text, Language::Elixir, None) }
+    if text.contains('\u{1b}') { ansi::html(text) } else { highlighted(text, Language::Elixir, None) }
 }
 
 fn failed(failure: &Failure) -> Markup {
@@ -123,13 +124,13 @@ fn failed(failure: &Failure) -> Markup {
     }
 }
 
-fn table(look: &Look<'_>, id: Id, evaluation: Evaluation, table: &Table) -> Markup {
+fn table(context: &RenderContext<'_>, id: Id, evaluation: EvaluationId, table: &Table) -> Markup {
     let shown = inline_rows(&table.rows);
     html! {
         // The script sorts and extends this table, so `data-keep` preserves it until the next run.
         div #{ "table-" (id) "-" (evaluation.0) } data-keep {
             (grid(table, shown, &format!("rows-{id}")))
-            @if shown.len() < table.rows.len() { (show_all_link(look, id, "row", "rows", table.rows.len() - shown.len())) }
+            @if shown.len() < table.rows.len() { (show_all_link(context, id, "row", "rows", table.rows.len() - shown.len())) }
         }
         (count(table))
     }
@@ -168,7 +169,7 @@ fn count(table: &Table) -> Markup {
 }
 
 /// Renders source code with syntax highlighting, and marks the line that caused an error.
-pub(super) fn coloured(source: &str, language: Language, error_at: Option<usize>) -> Markup {
+pub(super) fn highlighted(source: &str, language: Language, error_at: Option<usize>) -> Markup {
     let parts = if language == Language::Elixir { highlight(source) } else { Vec::new() };
     let error_at = error_at.and_then(|line| {
         let starts = std::iter::once(0).chain(source.match_indices('\n').map(|(at, _)| at + 1));
@@ -224,10 +225,10 @@ pub(super) fn duration(took: Duration) -> String {
 }
 
 /// The page that shows all the retained output of one cell.
-pub(super) struct Rest;
+pub(super) struct FullOutput;
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Ask {
+pub(super) struct Params {
     path: String,
     cell: String,
 }
@@ -240,35 +241,35 @@ pub(super) struct View {
     table: Option<Table>,
 }
 
-impl Page for Rest {
-    type Ask = Ask;
+impl Page for FullOutput {
+    type Params = Params;
     type View = View;
 
     const PATH: &'static str = "/notebooks/output/{*path}";
-    const ASSETS: &'static [&'static Asset] = super::show::ASSETS;
+    const ASSETS: &'static [&'static Asset] = super::editor::ASSETS;
 
-    async fn load(site: &Site, ask: &Ask) -> Result<View, Problem> {
-        let session = Which { path: ask.path.clone(), epoch: None }.session(site).await?;
-        let id: Id = ask.cell.parse().map_err(|_| Problem::bad_address("invalid cell ID"))?;
-        let cells = session.engine().since(0).cells;
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
+        let session = NotebookParams { path: params.path.clone(), epoch: None }.session(site).await?;
+        let id: Id = params.cell.parse().map_err(|_| Problem::bad_request("invalid cell ID"))?;
+        let cells = session.engine().changes_since(0).cells;
         let output = cells.into_iter().find(|cell| cell.id == cell_id(id)).and_then(|cell| cell.output);
         let output = output.ok_or_else(|| Problem::not_found("The cell has no output."))?;
-        let printed = output.printed.kept().to_owned();
+        let printed = output.printed.retained().to_owned();
         let table = match &output.result {
             Some(Outcome::Value { table, .. }) => table.clone(),
             _ => None,
         };
-        Ok(View { cell: ask.cell.clone(), printed, left_out: output.printed.left_out(), table })
+        Ok(View { cell: params.cell.clone(), printed, left_out: output.printed.discarded_lines(), table })
     }
 
-    fn title(ask: &Ask, _: &View) -> String {
-        format!("Output · {}", ask.path)
+    fn title(params: &Params, _: &View) -> String {
+        format!("Output · {}", params.path)
     }
 
-    fn body(site: &Site, ask: &Ask, view: &View) -> Markup {
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
         html! {
             div.outputs {
-                p { a href={ (site.path(&address("/notebook", &ask.path))) "#cell-" (view.cell) } { "Back to the notebook" } }
+                p { a href={ (site.path(&notebook_url("/notebook", &params.path))) "#cell-" (view.cell) } { "Back to the notebook" } }
                 @if !view.printed.is_empty() { pre.printed #lines { (ansi::html(&view.printed)) } }
                 @if view.left_out > 0 { p.more { (plural(view.left_out, "more line was", "more lines were")) " discarded." } }
                 @if let Some(table) = &view.table { (grid(table, &table.rows, "rows")) (count(table)) }

@@ -5,8 +5,8 @@ use std::fmt;
 use beamline_proto::{Cookie, NodeName};
 use serde::Deserialize;
 
-use super::Which;
-use crate::site::{Action, Done, Eval, Permit, Problem, Site};
+use super::NotebookParams;
+use crate::site::{Action, ActionResponse, Eval, Permit, Problem, Site};
 
 /// The action that attaches, reconnects or detaches a notebook.
 pub(super) struct Attach;
@@ -30,14 +30,19 @@ impl fmt::Debug for Form {
 }
 
 impl Action for Attach {
-    type Power = Eval;
-    type Ask = Which;
+    type Requires = Eval;
+    type Params = NotebookParams;
     type Form = Form;
 
     const PATH: &'static str = "/notebooks/runtime/{*path}";
 
-    async fn act(site: &Site, permit: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
-        let session = which.session(site).await?;
+    async fn act(
+        site: &Site,
+        permit: Permit<Eval>,
+        params: NotebookParams,
+        form: Form,
+    ) -> Result<ActionResponse, Problem> {
+        let session = params.session(site).await?;
         let engine = session.engine();
         match form.command.as_str() {
             "attach" => {
@@ -47,17 +52,17 @@ impl Action for Attach {
             }
             "reconnect" => engine.reconnect(),
             "detach" => engine.detach(),
-            other => return Err(Problem::bad_address(format!("unknown runtime command {other:?}"))),
+            other => return Err(Problem::bad_request(format!("unknown runtime command {other:?}"))),
         }
-        Ok(Done::See(which.page()))
+        Ok(ActionResponse::Redirect(params.page()))
     }
 }
 
 /// Parses a node name. A name without a host gets the local node's host.
 fn parse_node_name(site: &Site, text: &str) -> Result<NodeName, Problem> {
     let full_name = if text.contains('@') { text.to_owned() } else { format!("{text}@{}", site.node().name().host()) };
-    full_name.parse().map_err(|error| Problem::Refused {
-        what: format!("cannot attach to {text:?}: {error}"),
+    full_name.parse().map_err(|error| Problem::Conflict {
+        message: format!("cannot attach to {text:?}: {error}"),
         advice: "use a name such as app@127.0.0.1".to_owned(),
     })
 }

@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Which, address, problem};
-use crate::site::{Action, Asset, Done, Eval, Page, Permit, Problem, Site};
+use super::{NotebookParams, file_problem, notebook_url};
+use crate::site::{Action, ActionResponse, Asset, Eval, Page, Permit, Problem, Site};
 
 /// The action that saves, reloads or closes a notebook.
 pub(super) struct Save;
@@ -17,38 +17,38 @@ pub(super) struct Form {
 }
 
 impl Action for Save {
-    type Power = Eval;
-    type Ask = Which;
+    type Requires = Eval;
+    type Params = NotebookParams;
     type Form = Form;
 
     const PATH: &'static str = "/notebooks/save/{*path}";
 
-    async fn act(site: &Site, _: Permit<Eval>, which: Which, form: Form) -> Result<Done, Problem> {
-        let session = which.session(site).await?;
+    async fn act(site: &Site, _: Permit<Eval>, params: NotebookParams, form: Form) -> Result<ActionResponse, Problem> {
+        let session = params.session(site).await?;
         match form.command.as_str() {
-            "save" => session.save().await.map_err(problem)?,
-            "reload" => session.reload().await.map_err(problem)?,
-            "keep" => session.overwrite().await.map_err(problem)?,
+            "save" => session.save().await.map_err(file_problem)?,
+            "reload" => session.reload().await.map_err(file_problem)?,
+            "keep" => session.overwrite().await.map_err(file_problem)?,
             "close" => {
-                session.save().await.map_err(problem)?;
+                session.save().await.map_err(file_problem)?;
                 if site.notebooks().is_some_and(|library| library.close(&session)) {
-                    return Ok(Done::See(super::LIST.to_owned()));
+                    return Ok(ActionResponse::Redirect(super::LIST.to_owned()));
                 }
-                let (reason, advice) = match session.snapshot().outside {
+                let (reason, advice) = match session.snapshot().external_change {
                     Some(_) => (
                         "the file was changed or deleted on disk",
                         "choose which version to keep on the notebook's page",
                     ),
                     None => ("it was edited while saving", "close it again"),
                 };
-                let what = format!("Cannot close the notebook: {reason}.");
-                return Err(Problem::Refused { what, advice: advice.to_owned() });
+                let message = format!("Cannot close the notebook: {reason}.");
+                return Err(Problem::Conflict { message, advice: advice.to_owned() });
             }
-            other => return Err(Problem::bad_address(format!("unknown file command {other:?}"))),
+            other => return Err(Problem::bad_request(format!("unknown file command {other:?}"))),
         }
         let snapshot = session.snapshot();
-        let json = json!({ "unsaved": snapshot.is_unsaved, "changed_outside": snapshot.outside.is_some() });
-        Ok(Done::Told { path: which.page(), json })
+        let json = json!({ "unsaved": snapshot.is_unsaved, "changed_outside": snapshot.external_change.is_some() });
+        Ok(ActionResponse::RedirectOrJson { path: params.page(), json })
     }
 }
 
@@ -68,27 +68,27 @@ pub(super) struct View {
 }
 
 impl Page for Differences {
-    type Ask = Which;
+    type Params = NotebookParams;
     type View = View;
 
     const PATH: &'static str = "/notebooks/differences/{*path}";
-    const ASSETS: &'static [&'static Asset] = super::show::ASSETS;
+    const ASSETS: &'static [&'static Asset] = super::editor::ASSETS;
 
-    async fn load(site: &Site, ask: &Which) -> Result<View, Problem> {
-        let (file, page) = ask.session(site).await?.both_texts();
+    async fn load(site: &Site, params: &NotebookParams) -> Result<View, Problem> {
+        let (file, page) = params.session(site).await?.disk_and_memory_text();
         let lines = tokio::task::spawn_blocking(move || differences(&file, &page)).await;
         Ok(View { lines: lines.unwrap_or_default() })
     }
 
-    fn title(ask: &Which, _: &View) -> String {
-        format!("Differences · {}", ask.path)
+    fn title(params: &NotebookParams, _: &View) -> String {
+        format!("Differences · {}", params.path)
     }
 
-    fn body(site: &Site, ask: &Which, view: &View) -> Markup {
+    fn body(site: &Site, params: &NotebookParams, view: &View) -> Markup {
         html! {
             h1 { "Differences" }
             p.quiet { "Lines marked − are only in the file on disk. Lines marked + are only in the open notebook." }
-            p { a href=(site.path(&address("/notebook", &ask.path))) { "Back to the notebook" } }
+            p { a href=(site.path(&notebook_url("/notebook", &params.path))) { "Back to the notebook" } }
             pre.diff {
                 @for line in &view.lines {
                     span class=(match line.sign { '+' => "added", '-' => "gone", _ => "same" }) { (line.sign) " " (line.text) "\n" }

@@ -1,10 +1,10 @@
 //! The engine runs a notebook's plan on a node and stores the results. All state is behind one mutex, which is never
 //! held across an await.
 
+mod attach;
 mod device;
+mod input;
 mod job;
-mod question;
-mod reach;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,10 +16,10 @@ use tokio::sync::watch;
 
 use super::outline::{CellId, Outline};
 use super::output::{Outcome, Output};
-use super::plan::{Ask, Evaluation, Mark, Plan};
+use super::plan::{CellStatus, EvaluationId, Plan, RunScope};
 use super::state::{CellState, RuntimeState, Update, kind_name};
 use crate::site::{Eval, Permit};
-use question::Asked;
+use input::PendingInput;
 
 /// The maximum size of all printed output in a notebook. Further output is counted but discarded.
 const MAX_OUTPUT_BYTES: usize = 64 << 20;
@@ -29,11 +29,11 @@ const ROOT: Context = Context(u64::MAX);
 /// A handle that runs one notebook's cells on one node. Dropping the last clone cancels any running cells.
 #[derive(Clone)]
 pub(crate) struct Engine {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     _guard: Arc<DetachOnDrop>,
 }
 
-struct DetachOnDrop(Arc<Shared>);
+struct DetachOnDrop(Arc<SharedState>);
 
 impl Drop for DetachOnDrop {
     fn drop(&mut self) {
@@ -41,18 +41,18 @@ impl Drop for DetachOnDrop {
     }
 }
 
-struct Shared {
+struct SharedState {
     node: Node,
     /// Whether a user can reply to input requests.
-    is_watched: bool,
+    is_interactive: bool,
     state: Mutex<State>,
     /// Publishes the latest revision to viewers.
-    number: watch::Sender<u64>,
+    revisions: watch::Sender<u64>,
 }
 
 struct State {
     plan: Plan,
-    cells: HashMap<CellId, Held>,
+    cells: HashMap<CellId, CellData>,
     runtime: RuntimeState,
     /// Incremented on every attach and detach, so that results from an earlier runtime can be ignored.
     generation: u64,
@@ -60,25 +60,25 @@ struct State {
     /// The cookie that the user entered for the attached node.
     cookie: Option<(NodeName, Cookie)>,
     /// The initial variables, visible to every cell.
-    given: Vec<(String, String)>,
-    cancelled: HashSet<Evaluation>,
+    variables: Vec<(String, String)>,
+    cancelled: HashSet<EvaluationId>,
     /// The total size of the retained output.
-    kept: usize,
-    changed: u64,
+    output_bytes: usize,
+    revision: u64,
 }
 
 #[derive(Default)]
-struct Held {
-    mark: Option<Mark>,
+struct CellData {
+    status: Option<CellStatus>,
     output: Option<Arc<Output>>,
     /// The cell's I/O server. It lives as long as the cell, because spawned processes can print after the cell
     /// finishes.
     outlet: Option<Arc<Outlet>>,
     /// Pending input requests from the cell's processes.
-    asked: Vec<Asked>,
+    pending_inputs: Vec<PendingInput>,
     /// The visitor who last queued the cell, for the audit log.
-    by: Option<Permit<Eval>>,
-    changed: u64,
+    permit: Option<Permit<Eval>>,
+    revision: u64,
 }
 
 impl Engine {
@@ -88,11 +88,11 @@ impl Engine {
     }
 
     /// Creates an engine whose cells cannot read input.
-    pub(crate) fn unwatched(node: &Node) -> Engine {
+    pub(crate) fn headless(node: &Node) -> Engine {
         Engine::start(node, false)
     }
 
-    fn start(node: &Node, is_watched: bool) -> Engine {
+    fn start(node: &Node, is_interactive: bool) -> Engine {
         let state = State {
             plan: Plan::default(),
             cells: HashMap::new(),
@@ -100,12 +100,17 @@ impl Engine {
             generation: 0,
             evaluator: None,
             cookie: None,
-            given: Vec::new(),
+            variables: Vec::new(),
             cancelled: HashSet::new(),
-            kept: 0,
-            changed: 0,
+            output_bytes: 0,
+            revision: 0,
         };
-        let shared = Shared { node: node.clone(), is_watched, state: Mutex::new(state), number: watch::Sender::new(0) };
+        let shared = SharedState {
+            node: node.clone(),
+            is_interactive,
+            state: Mutex::new(state),
+            revisions: watch::Sender::new(0),
+        };
         let shared = Arc::new(shared);
         Engine { _guard: Arc::new(DetachOnDrop(Arc::clone(&shared))), shared }
     }
@@ -113,41 +118,41 @@ impl Engine {
     /// Updates the notebook's structure. Call this whenever a code cell changes or moves. It does not queue any cells.
     pub(crate) fn set_outline(&self, outline: &Outline) {
         let mut state = self.shared.lock();
-        let gone = state.plan.outline(outline);
+        let removed = state.plan.outline(outline);
         let ids: HashSet<CellId> = state.plan.cells().map(|cell| cell.id).collect();
         let deleted: Vec<CellId> = state.cells.keys().filter(|id| !ids.contains(id)).copied().collect();
         for id in deleted {
-            if let Some(output) = state.cells.remove(&id).and_then(|held| held.output) {
-                state.kept = state.kept.saturating_sub(output.printed.kept().len());
+            if let Some(output) = state.cells.remove(&id).and_then(|data| data.output) {
+                state.output_bytes = state.output_bytes.saturating_sub(output.printed.retained().len());
             }
         }
-        self.shared.interrupt(&mut state, &gone.running);
-        if let Some(evaluator) = state.evaluator.clone().filter(|_| !gone.cells.is_empty()) {
-            let contexts: Vec<Context> = gone.cells.iter().map(|cell| Context(cell.0)).collect();
+        self.shared.interrupt(&mut state, &removed.running);
+        if let Some(evaluator) = state.evaluator.clone().filter(|_| !removed.cells.is_empty()) {
+            let contexts: Vec<Context> = removed.cells.iter().map(|cell| Context(cell.0)).collect();
             tokio::spawn(async move { evaluator.forget(&contexts).await });
         }
-        self.shared.settle(state);
+        self.shared.advance(state);
     }
 
     /// Sets string variables that every cell can use. They take effect on the next attach.
-    pub(crate) fn give(&self, variables: Vec<(String, String)>) {
-        self.shared.lock().given = variables;
+    pub(crate) fn set_variables(&self, variables: Vec<(String, String)>) {
+        self.shared.lock().variables = variables;
     }
 
     /// Queues cells. Returns `false` unless the engine is attached or connecting.
-    pub(crate) fn run(&self, ask: Ask, by: &Permit<Eval>) -> bool {
+    pub(crate) fn run(&self, scope: RunScope, permit: &Permit<Eval>) -> bool {
         let mut state = self.shared.lock();
         if !matches!(state.runtime, RuntimeState::Ready { .. } | RuntimeState::Connecting { .. }) {
             return false;
         }
-        state.plan.queue(ask);
-        for (id, mark) in state.plan.marks() {
-            let held = state.cells.entry(id).or_default();
-            if mark == Mark::Queued && held.mark != Some(Mark::Queued) {
-                held.by = Some(by.clone());
+        state.plan.queue(scope);
+        for (id, status) in state.plan.statuses() {
+            let data = state.cells.entry(id).or_default();
+            if status == CellStatus::Queued && data.status != Some(CellStatus::Queued) {
+                data.permit = Some(permit.clone());
             }
         }
-        self.shared.settle(state);
+        self.shared.advance(state);
         true
     }
 
@@ -158,7 +163,7 @@ impl Engine {
             state.cancelled.insert(number);
             self.shared.interrupt(&mut state, &[(cell, number)]);
         }
-        self.shared.settle(state);
+        self.shared.advance(state);
     }
 
     /// Cancels all queued and running cells.
@@ -173,14 +178,14 @@ impl Engine {
         if state.plan.cell(cell).is_none() {
             return;
         }
-        let held = state.cells.entry(cell).or_default();
-        if held.output.is_none() {
-            let output = Output { result: Some(outcome), ..Output::new(Evaluation(0)) };
-            held.output = Some(Arc::new(output));
-            let changed = state.next();
-            state.cells.entry(cell).or_default().changed = changed;
+        let data = state.cells.entry(cell).or_default();
+        if data.output.is_none() {
+            let output = Output { result: Some(outcome), ..Output::new(EvaluationId(0)) };
+            data.output = Some(Arc::new(output));
+            let revision = state.next_revision();
+            state.cells.entry(cell).or_default().revision = revision;
         }
-        self.shared.settle(state);
+        self.shared.advance(state);
     }
 
     /// Returns completions for the text before the cursor in a cell.
@@ -197,25 +202,26 @@ impl Engine {
     }
 
     /// Returns the changes made after the given revision. Revision 0 returns everything.
-    pub(crate) fn since(&self, number: u64) -> Update {
+    pub(crate) fn changes_since(&self, revision: u64) -> Update {
         let state = self.shared.lock();
-        let cell = |(id, mark): (CellId, Mark)| {
-            let held = state.cells.get(&id)?;
-            let (output, asks) = (held.output.clone(), held.asked.iter().map(|asked| asked.question.clone()).collect());
-            (held.changed > number || number == 0).then_some(CellState { id, mark, output, asks })
+        let cell = |(id, status): (CellId, CellStatus)| {
+            let data = state.cells.get(&id)?;
+            let (output, input_requests) =
+                (data.output.clone(), data.pending_inputs.iter().map(|input| input.request.clone()).collect());
+            (data.revision > revision || revision == 0).then_some(CellState { id, status, output, input_requests })
         };
         Update {
-            number: state.changed,
+            number: state.revision,
             runtime: state.runtime.clone(),
-            cells: state.plan.marks().into_iter().filter_map(cell).collect(),
+            cells: state.plan.statuses().into_iter().filter_map(cell).collect(),
         }
     }
 
     /// Waits for a change after the given revision.
-    pub(crate) async fn changed(&self, number: u64) {
-        let mut revisions = self.shared.number.subscribe();
+    pub(crate) async fn changed(&self, revision: u64) {
+        let mut revisions = self.shared.revisions.subscribe();
         // This cannot fail, because `self` keeps the sender alive.
-        let _ = revisions.wait_for(|now| *now > number).await;
+        let _ = revisions.wait_for(|now| *now > revision).await;
     }
 
     /// Returns whether no cell is running or queued.
@@ -225,7 +231,7 @@ impl Engine {
 
     /// Waits until no cell is running or queued.
     pub(crate) async fn idle(&self) {
-        let mut revisions = self.shared.number.subscribe();
+        let mut revisions = self.shared.revisions.subscribe();
         while !self.is_idle() {
             if revisions.changed().await.is_err() {
                 return;
@@ -235,13 +241,13 @@ impl Engine {
 }
 
 impl State {
-    fn next(&mut self) -> u64 {
-        self.changed += 1;
-        self.changed
+    fn next_revision(&mut self) -> u64 {
+        self.revision += 1;
+        self.revision
     }
 
     fn root(&self) -> Option<Context> {
-        (!self.given.is_empty()).then_some(ROOT)
+        (!self.variables.is_empty()).then_some(ROOT)
     }
 
     fn output(&mut self, cell: CellId) -> Option<&mut Output> {
@@ -250,53 +256,53 @@ impl State {
 
     /// Appends to a cell's printed output, within the size limits.
     fn print(&mut self, cell: CellId, text: &str) {
-        let remaining = MAX_OUTPUT_BYTES.saturating_sub(self.kept);
+        let remaining = MAX_OUTPUT_BYTES.saturating_sub(self.output_bytes);
         let Some(output) = self.output(cell) else { return };
-        let before = output.printed.kept().len();
+        let before = output.printed.retained().len();
         output.printed.push(text, remaining);
-        let after = output.printed.kept().len();
-        self.kept = (self.kept + after).saturating_sub(before);
+        let after = output.printed.retained().len();
+        self.output_bytes = (self.output_bytes + after).saturating_sub(before);
         self.touch(cell);
     }
 
     fn touch(&mut self, cell: CellId) {
-        let changed = self.next();
-        if let Some(held) = self.cells.get_mut(&cell) {
-            held.changed = changed;
+        let revision = self.next_revision();
+        if let Some(data) = self.cells.get_mut(&cell) {
+            data.revision = revision;
         }
     }
 }
 
-impl Shared {
+impl SharedState {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts cells that are ready, records status changes and notifies viewers. Must be called after every change.
-    fn settle(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+    fn advance(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         if let Some(evaluator) = state.evaluator.clone() {
             for job in state.plan.start() {
                 self.launch(&mut state, &evaluator, job);
             }
         }
-        for (id, mark) in state.plan.marks() {
-            if state.cells.entry(id).or_default().mark != Some(mark) {
-                let changed = state.next();
-                let held = state.cells.entry(id).or_default();
-                (held.mark, held.changed) = (Some(mark), changed);
+        for (id, status) in state.plan.statuses() {
+            if state.cells.entry(id).or_default().status != Some(status) {
+                let revision = state.next_revision();
+                let data = state.cells.entry(id).or_default();
+                (data.status, data.revision) = (Some(status), revision);
             }
         }
-        self.tell(state);
+        self.notify(state);
     }
 
-    fn tell(&self, state: MutexGuard<'_, State>) {
-        let number = state.changed;
+    fn notify(&self, state: MutexGuard<'_, State>) {
+        let revision = state.revision;
         drop(state);
-        self.number.send_if_modified(|now| std::mem::replace(now, number.max(*now)) < number);
+        self.revisions.send_if_modified(|now| std::mem::replace(now, revision.max(*now)) < revision);
     }
 
     /// Interrupts evaluations on the node. Each evaluation's task reports its own result.
-    fn interrupt(&self, state: &mut State, running: &[(CellId, Evaluation)]) {
+    fn interrupt(&self, state: &mut State, running: &[(CellId, EvaluationId)]) {
         let Some(evaluator) = state.evaluator.clone().filter(|_| !running.is_empty()) else { return };
         let lanes: Vec<_> = running.iter().filter_map(|(cell, number)| state.plan.lane_of(*cell, *number)).collect();
         tokio::spawn(async move {
@@ -312,7 +318,7 @@ impl Shared {
         let running = state.plan.running();
         self.interrupt(&mut state, &running);
         let reason = match &runtime {
-            RuntimeState::Lost { told, .. } => told.clone(),
+            RuntimeState::Lost { message, .. } => message.clone(),
             _ => "the notebook was detached from the node".to_owned(),
         };
         for (cell, _) in running {
@@ -322,18 +328,18 @@ impl Shared {
             state.touch(cell);
         }
         state.plan.lost();
-        state.cells.values_mut().for_each(|held| held.outlet = None);
-        self.lend_cookie(&state, &runtime);
+        state.cells.values_mut().for_each(|data| data.outlet = None);
+        self.sync_cookie(&state, &runtime);
         (state.evaluator, state.runtime) = (None, runtime);
         state.cancelled.clear();
         state.generation += 1;
-        state.changed += 1;
+        state.revision += 1;
         let generation = state.generation;
-        self.settle(state);
+        self.advance(state);
         generation
     }
 
-    fn is_of(&self, generation: u64) -> bool {
+    fn is_current(&self, generation: u64) -> bool {
         self.lock().generation == generation
     }
 
@@ -345,8 +351,8 @@ impl Shared {
         }
         state.runtime = RuntimeState::Ready { node: target.clone(), kind: kind_name(evaluator.kind()) };
         state.evaluator = Some(evaluator.clone());
-        state.changed += 1;
-        self.settle(state);
+        state.revision += 1;
+        self.advance(state);
         true
     }
 
@@ -357,8 +363,8 @@ impl Shared {
             state.runtime.node().cloned().filter(|_| state.generation == generation)
         };
         if let Some(node) = target {
-            let told = format!("lost the connection to {node} and all variables; reconnect and run the cells again");
-            self.detach(RuntimeState::Lost { node, told });
+            let message = format!("lost the connection to {node} and all variables; reconnect and run the cells again");
+            self.detach(RuntimeState::Lost { node, message });
         }
     }
 }

@@ -11,14 +11,18 @@ use beamline_node::Node;
 use beamline_proto::NodeName;
 use tokio::time::Instant;
 
+use super::convert::{cell_id, code_cell, outline};
 use super::engine::Engine;
-use super::file::{cell_id, code_cell, outline};
 use super::outline::{CellId, Language};
 use super::output::{Outcome, Output};
-use super::plan::{Ask, Mark};
+use super::plan::{CellStatus, RunScope};
 use super::state::RuntimeState;
 use crate::site::Permit;
-pub use report::{Ran, Report, Status};
+pub use report::{CellReport, Report, Status};
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `CellReport`")]
+pub type Ran = CellReport;
 
 /// A builder for a single run of a notebook. Cells run in order, and branches run concurrently.
 ///
@@ -36,7 +40,7 @@ pub struct Run {
     node: Node,
     notebook: Notebook,
     target: NodeName,
-    given: Vec<(String, String)>,
+    variables: Vec<(String, String)>,
     timeout: Option<Duration>,
 }
 
@@ -60,7 +64,7 @@ pub enum RunError {
 impl Run {
     /// Creates a run that evaluates the cells on `node` itself.
     pub fn new(node: &Node, notebook: Notebook) -> Run {
-        Run { node: node.clone(), notebook, target: node.name().clone(), given: Vec::new(), timeout: None }
+        Run { node: node.clone(), notebook, target: node.name().clone(), variables: Vec::new(), timeout: None }
     }
 
     /// Runs the cells on another node instead.
@@ -78,7 +82,7 @@ impl Run {
         if !valid_start || !name.chars().all(|next| next == '_' || next.is_ascii_alphanumeric()) {
             return Err(RunError::Variable(name.to_owned()));
         }
-        self.given.push((name.to_owned(), value.to_owned()));
+        self.variables.push((name.to_owned(), value.to_owned()));
         Ok(self)
     }
 
@@ -92,31 +96,31 @@ impl Run {
     ///
     /// # Errors
     /// Fails only if the run could not start. Cell failures are recorded in the [`Report`].
-    pub async fn run(self, mut progress: impl FnMut(&Ran)) -> Result<Report, RunError> {
-        let Run { node, notebook, target, given, timeout } = self;
-        let engine = Engine::unwatched(&node);
+    pub async fn run(self, mut progress: impl FnMut(&CellReport)) -> Result<Report, RunError> {
+        let Run { node, notebook, target, variables, timeout } = self;
+        let engine = Engine::headless(&node);
         engine.set_outline(&outline(&notebook));
-        engine.give(given);
+        engine.set_variables(variables);
         engine.attach(&target, None);
         let kind = match engine.attached().await {
             RuntimeState::Ready { kind, .. } => kind,
-            RuntimeState::Failed { node, told } | RuntimeState::Lost { node, told } => {
-                return Err(RunError::Node { node, told });
+            RuntimeState::Failed { node, message } | RuntimeState::Lost { node, message } => {
+                return Err(RunError::Node { node, told: message });
             }
             _ => return Err(RunError::Node { told: format!("the notebook was detached from {target}"), node: target }),
         };
         let started = Instant::now();
         let mut cells = all_cells(&notebook);
-        engine.run(Ask::All, &Permit::operator());
+        engine.run(RunScope::All, &Permit::operator());
         let mut number = 0;
         let completion = async {
             loop {
-                let update = engine.since(number);
+                let update = engine.changes_since(number);
                 number = update.number;
                 for cell in update.cells {
-                    let Some(ran) = cells.get_mut(&cell.id) else { continue };
-                    if update_report(ran, cell.mark, cell.output) {
-                        progress(ran);
+                    let Some(report) = cells.get_mut(&cell.id) else { continue };
+                    if update_report(report, cell.status, cell.output) {
+                        progress(report);
                     }
                 }
                 if engine.is_idle() {
@@ -137,18 +141,18 @@ impl Run {
             // This cannot hang, because a node that does not confirm the cancellation is treated as lost.
             engine.idle().await;
         }
-        let runtime = engine.since(u64::MAX).runtime;
-        for cell in engine.since(0).cells {
-            if let Some(ran) = cells.get_mut(&cell.id)
-                && update_report(ran, cell.mark, cell.output)
+        let runtime = engine.changes_since(u64::MAX).runtime;
+        for cell in engine.changes_since(0).cells {
+            if let Some(report) = cells.get_mut(&cell.id)
+                && update_report(report, cell.status, cell.output)
             {
-                progress(ran);
+                progress(report);
             }
         }
-        let mut cells: Vec<Ran> = cells.into_values().collect();
-        cells.sort_by_key(|ran| ran.number);
+        let mut cells: Vec<CellReport> = cells.into_values().collect();
+        cells.sort_by_key(|report| report.number);
         let lost = match runtime {
-            RuntimeState::Lost { told, .. } => Some(told),
+            RuntimeState::Lost { message, .. } => Some(message),
             _ => None,
         };
         Ok(Report { notebook, target, kind, cells, took: started.elapsed(), is_late, lost })
@@ -156,14 +160,14 @@ impl Run {
 }
 
 /// Creates a report for each code cell, initially marked as skipped.
-fn all_cells(notebook: &Notebook) -> HashMap<CellId, Ran> {
+fn all_cells(notebook: &Notebook) -> HashMap<CellId, CellReport> {
     let setup = notebook.setup().iter().map(|cell| ("Setup", cell));
     let others =
         notebook.sections().iter().flat_map(|section| section.cells().iter().map(|cell| (section.name(), cell)));
     let code = setup.chain(others).filter_map(|(section, cell)| Some((section, cell.id(), code_cell(cell)?)));
-    let ran = |(number, (section, id, cell)): (usize, (&str, _, super::outline::CodeCell))| {
+    let report = |(number, (section, id, cell)): (usize, (&str, _, super::outline::CodeCell))| {
         let first = cell.source.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-        let ran = Ran {
+        let report = CellReport {
             id,
             number: number + 1,
             section: section.to_owned(),
@@ -171,25 +175,25 @@ fn all_cells(notebook: &Notebook) -> HashMap<CellId, Ran> {
             title: first.trim().chars().take(80).collect(),
             status: Status::Skipped,
             output: None,
-            is_told: cell.language == Language::Python || cell.source.trim().is_empty(),
+            is_reported: cell.language == Language::Python || cell.source.trim().is_empty(),
         };
-        (cell_id(id), ran)
+        (cell_id(id), report)
     };
-    code.enumerate().map(ran).collect()
+    code.enumerate().map(report).collect()
 }
 
 /// Updates a cell's report. Returns `true` the first time the cell is seen to have finished.
-fn update_report(ran: &mut Ran, mark: Mark, output: Option<Arc<Output>>) -> bool {
+fn update_report(report: &mut CellReport, status: CellStatus, output: Option<Arc<Output>>) -> bool {
     let result = output.as_ref().and_then(|output| output.result.as_ref());
-    ran.status = match (result, mark) {
+    report.status = match (result, status) {
         (Some(Outcome::Value { .. } | Outcome::Silent), _) => Status::Passed,
         (Some(Outcome::Failed(_)), _) => Status::Failed,
         (Some(Outcome::Aborted(_)), _) => Status::Aborted,
         _ => Status::Skipped,
     };
-    let is_done = result.is_some() || mark == Mark::Aborted;
-    ran.output = output;
-    let just_finished = is_done && !ran.is_told;
-    ran.is_told |= is_done;
+    let is_done = result.is_some() || status == CellStatus::Aborted;
+    report.output = output;
+    let just_finished = is_done && !report.is_reported;
+    report.is_reported |= is_done;
     just_finished
 }

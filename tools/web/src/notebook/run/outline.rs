@@ -45,7 +45,7 @@ impl CodeCell {
     }
 
     /// Returns whether the cell is non-empty and in a supported language. Only such cells can be dependencies.
-    fn counts(&self) -> bool {
+    fn is_runnable(&self) -> bool {
         self.language != Language::Python && !self.source.trim().is_empty()
     }
 }
@@ -70,8 +70,8 @@ pub(crate) struct Outline {
 
 /// The cells in notebook order, each linked to the cell it depends on.
 #[derive(Debug, Default)]
-pub(super) struct Order {
-    pub(super) places: Vec<Place>,
+pub(super) struct CellGraph {
+    pub(super) vertices: Vec<Vertex>,
     index: HashMap<CellId, usize>,
 }
 
@@ -79,19 +79,19 @@ pub(super) struct Order {
 pub(super) type Lane = Option<SectionId>;
 
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Vertex {
     pub(super) cell: CodeCell,
     pub(super) section: Option<SectionId>,
     pub(super) lane: Lane,
     /// The index of the runnable cell that this one directly depends on. Always less than this cell's index.
     pub(super) above: Option<usize>,
-    pub(super) counts: bool,
+    pub(super) is_runnable: bool,
 }
 
-impl Order {
-    pub(super) fn of(outline: &Outline) -> Order {
-        let mut order = Order::default();
-        let root = outline.setup.as_ref().and_then(|cell| order.push(cell, None, None, None));
+impl CellGraph {
+    pub(super) fn of(outline: &Outline) -> CellGraph {
+        let mut graph = CellGraph::default();
+        let root = outline.setup.as_ref().and_then(|cell| graph.push(cell, None, None, None));
         // Track the last runnable cell of each section so far, and of the main flow.
         let mut ends: HashMap<SectionId, Option<usize>> = HashMap::new();
         let mut main = root;
@@ -100,46 +100,46 @@ impl Order {
             let lane = parent.map(|_| section.id);
             let mut above = parent.copied().unwrap_or(main);
             for cell in &section.cells {
-                above = order.push(cell, Some(section.id), lane, above);
+                above = graph.push(cell, Some(section.id), lane, above);
             }
             if lane.is_none() {
                 main = above;
             }
             ends.insert(section.id, above);
         }
-        order
+        graph
     }
 
     /// Appends a cell and returns the index that the next cell depends on. Skips cells with a duplicate ID.
     fn push(&mut self, cell: &CodeCell, section: Option<SectionId>, lane: Lane, above: Option<usize>) -> Option<usize> {
-        let at = self.places.len();
+        let at = self.vertices.len();
         if *self.index.entry(cell.id).or_insert(at) != at {
             return above;
         }
-        let counts = cell.counts();
-        self.places.push(Place { cell: cell.clone(), section, lane, above, counts });
-        if counts { Some(at) } else { above }
+        let is_runnable = cell.is_runnable();
+        self.vertices.push(Vertex { cell: cell.clone(), section, lane, above, is_runnable });
+        if is_runnable { Some(at) } else { above }
     }
 
     pub(super) fn at(&self, cell: CellId) -> Option<usize> {
         self.index.get(&cell).copied()
     }
 
-    pub(super) fn get(&self, at: usize) -> Option<&Place> {
-        self.places.get(at)
+    pub(super) fn get(&self, at: usize) -> Option<&Vertex> {
+        self.vertices.get(at)
     }
 
     /// Returns all cells that the given cell depends on, nearest first.
-    pub(super) fn all_above(&self, at: usize) -> impl Iterator<Item = usize> {
-        std::iter::successors(self.get(at).and_then(|place| place.above), |at| self.get(*at)?.above)
+    pub(super) fn ancestors(&self, at: usize) -> impl Iterator<Item = usize> {
+        std::iter::successors(self.get(at).and_then(|vertex| vertex.above), |at| self.get(*at)?.above)
     }
 
     /// Returns all cells that depend on the given cell, in notebook order.
-    pub(super) fn all_below(&self, at: usize) -> Vec<usize> {
-        let mut is_below = vec![false; self.places.len()];
+    pub(super) fn descendants(&self, at: usize) -> Vec<usize> {
+        let mut is_below = vec![false; self.vertices.len()];
         let mut found = Vec::new();
-        for (place, next) in self.places.iter().zip(0..) {
-            let below = place.above.is_some_and(|above| above == at || is_below.get(above) == Some(&true));
+        for (vertex, next) in self.vertices.iter().zip(0..) {
+            let below = vertex.above.is_some_and(|above| above == at || is_below.get(above) == Some(&true));
             if below && let Some(flag) = is_below.get_mut(next) {
                 *flag = true;
                 found.push(next);
@@ -158,14 +158,14 @@ mod tests {
         Section { id: SectionId(id), parent: parent.map(SectionId), cells }
     }
 
-    fn above(order: &Order, cell: u64) -> Vec<u64> {
-        let at = order.at(CellId(cell)).expect("the cell exists");
-        order.all_above(at).filter_map(|at| Some(order.get(at)?.cell.id.0)).collect()
+    fn above(graph: &CellGraph, cell: u64) -> Vec<u64> {
+        let at = graph.at(CellId(cell)).expect("the cell exists");
+        graph.ancestors(at).filter_map(|at| Some(graph.get(at)?.cell.id.0)).collect()
     }
 
     #[test]
     fn branches_depend_on_parent_but_main_flow_skips_them() {
-        let order = Order::of(&Outline {
+        let graph = CellGraph::of(&Outline {
             setup: Some(CodeCell::new(CellId(0), Language::Elixir, "s")),
             sections: vec![
                 section(1, None, &[(1, "a"), (2, "b")]),
@@ -174,13 +174,13 @@ mod tests {
                 section(4, Some(2), &[(6, "f")]),
             ],
         });
-        assert_eq!(above(&order, 2), [1, 0]);
-        assert_eq!(above(&order, 4), [3, 2, 1, 0]);
-        assert_eq!(above(&order, 5), [2, 1, 0]);
-        assert_eq!(above(&order, 6), [4, 3, 2, 1, 0]);
-        let below: Vec<u64> = order.all_below(2).into_iter().map(|at| order.places[at].cell.id.0).collect();
+        assert_eq!(above(&graph, 2), [1, 0]);
+        assert_eq!(above(&graph, 4), [3, 2, 1, 0]);
+        assert_eq!(above(&graph, 5), [2, 1, 0]);
+        assert_eq!(above(&graph, 6), [4, 3, 2, 1, 0]);
+        let below: Vec<u64> = graph.descendants(2).into_iter().map(|at| graph.vertices[at].cell.id.0).collect();
         assert_eq!(below, [3, 4, 5, 6]);
-        let lanes: Vec<Lane> = order.places.iter().map(|place| place.lane).collect();
+        let lanes: Vec<Lane> = graph.vertices.iter().map(|vertex| vertex.lane).collect();
         let (second, fourth) = (Some(SectionId(2)), Some(SectionId(4)));
         assert_eq!(lanes, [None, None, None, second, second, None, fourth]);
     }
@@ -191,10 +191,10 @@ mod tests {
         outline.sections[0].cells.insert(1, CodeCell::new(CellId(9), Language::Python, "print(1)"));
         // Add a duplicate cell ID and a parent that does not exist.
         outline.sections.push(section(2, Some(7), &[(1, "again"), (4, "c")]));
-        let order = Order::of(&outline);
-        assert_eq!(above(&order, 3), [1]);
-        assert_eq!(above(&order, 9), [1]);
-        assert_eq!(above(&order, 4), [3, 1]);
-        assert_eq!(order.places.len(), 5);
+        let graph = CellGraph::of(&outline);
+        assert_eq!(above(&graph, 3), [1]);
+        assert_eq!(above(&graph, 9), [1]);
+        assert_eq!(above(&graph, 4), [3, 1]);
+        assert_eq!(graph.vertices.len(), 5);
     }
 }

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::plan::Evaluation;
+use super::plan::EvaluationId;
 
 /// The maximum number of printed lines in a report.
-pub(crate) const SHOWN_LINES: usize = 10_000;
+pub(crate) const MAX_SHOWN_LINES: usize = 10_000;
 /// The maximum size of a displayed value or error, and of the printed text in a report.
-pub(crate) const SHOWN_BYTES: usize = 1 << 20;
+pub(crate) const MAX_SHOWN_BYTES: usize = 1 << 20;
 /// The maximum number of printed lines retained per cell.
-pub(crate) const KEPT_LINES: usize = 50_000;
+pub(crate) const MAX_RETAINED_LINES: usize = 50_000;
 /// The maximum number of printed bytes retained per cell.
-pub(crate) const KEPT_BYTES: usize = 4 << 20;
+pub(crate) const MAX_RETAINED_BYTES: usize = 4 << 20;
 
 /// The output of an evaluation so far.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Output {
-    pub(crate) evaluation: Evaluation,
-    pub(crate) printed: Printed,
+    pub(crate) evaluation: EvaluationId,
+    pub(crate) printed: PrintedText,
     /// The result, or `None` while the cell is running.
     pub(crate) result: Option<Outcome>,
     /// The run time, or `None` while the cell is running.
@@ -33,8 +33,8 @@ fn milliseconds<S: serde::Serializer>(took: &Option<Duration>, serializer: S) ->
 
 impl Output {
     /// Creates the empty output of a new evaluation.
-    pub(super) fn new(evaluation: Evaluation) -> Output {
-        Output { evaluation, printed: Printed::default(), result: None, took: None }
+    pub(super) fn new(evaluation: EvaluationId) -> Output {
+        Output { evaluation, printed: PrintedText::default(), result: None, took: None }
     }
 }
 
@@ -80,13 +80,13 @@ pub(crate) struct Table {
 
 /// The text that a cell printed, including ANSI colours. Text after a carriage return replaces the current line.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Printed {
+pub(crate) struct PrintedText {
     text: String,
     /// The byte offset of the last line.
     #[serde(skip)]
     line_start: usize,
     #[serde(skip)]
-    kept_lines: usize,
+    retained_lines: usize,
     #[serde(skip)]
     after_carriage_return: bool,
     /// The total number of lines printed, including discarded ones.
@@ -95,11 +95,11 @@ pub(crate) struct Printed {
     pub(crate) bytes: u64,
 }
 
-impl Printed {
+impl PrintedText {
     /// Appends text, growing the buffer by at most `budget` bytes.
     pub(super) fn push(&mut self, text: &str, budget: usize) {
         self.bytes += text.len() as u64;
-        let limit = KEPT_BYTES.min(self.text.len().saturating_add(budget));
+        let limit = MAX_RETAINED_BYTES.min(self.text.len().saturating_add(budget));
         for part in text.split_inclusive(['\n', '\r']) {
             let body = part.trim_end_matches(['\n', '\r']);
             let ends_line = part.ends_with('\n');
@@ -109,40 +109,40 @@ impl Printed {
             self.after_carriage_return = part.ends_with('\r') || (self.after_carriage_return && !ends_line);
             self.lines += u64::from(ends_line);
             let free = limit.saturating_sub(self.text.len() + usize::from(ends_line));
-            if self.kept_lines >= KEPT_LINES || free == 0 {
+            if self.retained_lines >= MAX_RETAINED_LINES || free == 0 {
                 continue;
             }
-            self.text.push_str(whole(body, free));
+            self.text.push_str(truncate_utf8(body, free));
             if ends_line {
                 self.text.push('\n');
                 self.line_start = self.text.len();
-                self.kept_lines += 1;
+                self.retained_lines += 1;
             }
         }
     }
 
-    /// Returns the start of the text, up to [`SHOWN_LINES`] lines and [`SHOWN_BYTES`] bytes.
+    /// Returns the start of the text, up to [`MAX_SHOWN_LINES`] lines and [`MAX_SHOWN_BYTES`] bytes.
     pub(crate) fn shown(&self) -> &str {
-        let text = whole(&self.text, SHOWN_BYTES);
-        match text.match_indices('\n').nth(SHOWN_LINES - 1) {
+        let text = truncate_utf8(&self.text, MAX_SHOWN_BYTES);
+        match text.match_indices('\n').nth(MAX_SHOWN_LINES - 1) {
             Some((at, _)) => text.get(..=at).unwrap_or(text),
             None => text,
         }
     }
 
     /// Returns all retained text.
-    pub(crate) fn kept(&self) -> &str {
+    pub(crate) fn retained(&self) -> &str {
         &self.text
     }
 
     /// Returns the number of discarded lines.
-    pub(crate) fn left_out(&self) -> u64 {
-        self.lines.saturating_sub(self.kept_lines as u64)
+    pub(crate) fn discarded_lines(&self) -> u64 {
+        self.lines.saturating_sub(self.retained_lines as u64)
     }
 }
 
 /// Truncates `text` to at most `bytes` bytes, at a character boundary.
-pub(super) fn whole(text: &str, bytes: usize) -> &str {
+pub(super) fn truncate_utf8(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -154,42 +154,42 @@ pub(super) fn whole(text: &str, bytes: usize) -> &str {
 mod tests {
     use super::*;
 
-    fn printed(parts: &[&str]) -> Printed {
-        let mut printed = Printed::default();
+    fn printed(parts: &[&str]) -> PrintedText {
+        let mut printed = PrintedText::default();
         parts.iter().for_each(|part| printed.push(part, usize::MAX));
         printed
     }
 
     #[test]
     fn carriage_return_overwrites_line() {
-        assert_eq!(printed(&["10%\r20%\r", "30%", "\r\n", "done\n"]).kept(), "30%\ndone\n");
-        assert_eq!(printed(&["a\r\nb\r", "\nc"]).kept(), "a\nb\nc");
-        assert_eq!(printed(&["keeps\nold\r", "new"]).kept(), "keeps\nnew");
-        assert_eq!(printed(&["x\r\r\ny"]).kept(), "x\ny");
-        assert_eq!(printed(&["x\r", "", "y"]).kept(), "y");
+        assert_eq!(printed(&["10%\r20%\r", "30%", "\r\n", "done\n"]).retained(), "30%\ndone\n");
+        assert_eq!(printed(&["a\r\nb\r", "\nc"]).retained(), "a\nb\nc");
+        assert_eq!(printed(&["keeps\nold\r", "new"]).retained(), "keeps\nnew");
+        assert_eq!(printed(&["x\r\r\ny"]).retained(), "x\ny");
+        assert_eq!(printed(&["x\r", "", "y"]).retained(), "y");
     }
 
     #[test]
     fn truncates_and_counts_excess_output() {
-        let mut flood = Printed::default();
-        for number in 0..KEPT_LINES + 1000 {
+        let mut flood = PrintedText::default();
+        for number in 0..MAX_RETAINED_LINES + 1000 {
             flood.push(&format!("line {number}\n"), usize::MAX);
         }
-        assert_eq!(flood.lines, (KEPT_LINES + 1000) as u64);
-        assert_eq!(flood.left_out(), 1000);
-        assert_eq!(flood.shown().lines().count(), SHOWN_LINES);
-        let mut wide = Printed::default();
-        (0..10).for_each(|_| wide.push(&"ž".repeat(KEPT_BYTES / 4), usize::MAX));
-        assert!(wide.kept().len() <= KEPT_BYTES && wide.shown().len() <= SHOWN_BYTES);
-        assert_eq!(wide.bytes, 10 * (KEPT_BYTES / 2) as u64);
+        assert_eq!(flood.lines, (MAX_RETAINED_LINES + 1000) as u64);
+        assert_eq!(flood.discarded_lines(), 1000);
+        assert_eq!(flood.shown().lines().count(), MAX_SHOWN_LINES);
+        let mut wide = PrintedText::default();
+        (0..10).for_each(|_| wide.push(&"ž".repeat(MAX_RETAINED_BYTES / 4), usize::MAX));
+        assert!(wide.retained().len() <= MAX_RETAINED_BYTES && wide.shown().len() <= MAX_SHOWN_BYTES);
+        assert_eq!(wide.bytes, 10 * (MAX_RETAINED_BYTES / 2) as u64);
     }
 
     #[test]
     fn discards_output_when_budget_is_exhausted() {
-        let mut printed = Printed::default();
+        let mut printed = PrintedText::default();
         printed.push("four\n", 2);
         printed.push("more\n", 0);
-        assert_eq!((printed.kept(), printed.lines), ("f\n", 2));
-        assert_eq!(printed.left_out(), 1);
+        assert_eq!((printed.retained(), printed.lines), ("f\n", 2));
+        assert_eq!(printed.discarded_lines(), 1);
     }
 }

@@ -10,17 +10,17 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::outline::{CellId, CodeCell, Lane, Language, Order, Outline, SectionId};
+use super::outline::{CellGraph, CellId, CodeCell, Lane, Language, Outline, SectionId};
 
 /// The ID of one evaluation of a cell. Later evaluations have higher IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-pub(crate) struct Evaluation(pub u64);
+pub(crate) struct EvaluationId(pub u64);
 
 /// The evaluation status of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub(crate) enum Mark {
+pub(crate) enum CellStatus {
     /// The cell has never run.
     New,
     /// The cell is waiting to run.
@@ -42,7 +42,7 @@ pub(crate) enum Mark {
 /// A selection of cells to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub(crate) enum Ask {
+pub(crate) enum RunScope {
     /// One cell, preceded by any cells above it that have not run.
     Cell(CellId),
     /// Every cell in a section.
@@ -55,7 +55,7 @@ pub(crate) enum Ask {
 
 /// The way an evaluation finished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum Termination {
     /// The cell succeeded, so cells below see its variables.
     Value,
     /// The cell failed, so cells below see only the variables bound above it.
@@ -68,7 +68,7 @@ pub(super) enum End {
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) cell: CodeCell,
-    pub(super) number: Evaluation,
+    pub(super) number: EvaluationId,
     pub(super) lane: Lane,
     /// The nearest cell above that provides this cell's variables.
     pub(super) context: Option<CellId>,
@@ -77,7 +77,7 @@ pub(super) struct Job {
 /// The scheduling state of one notebook on one node.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    order: Order,
+    graph: CellGraph,
     records: HashMap<CellId, Record>,
     pending: HashMap<CellId, Pending>,
     aborted: HashSet<CellId>,
@@ -87,10 +87,10 @@ pub(super) struct Plan {
 /// The last completed evaluation of a cell.
 #[derive(Debug)]
 struct Record {
-    number: Evaluation,
+    number: EvaluationId,
     source: Arc<str>,
     /// The latest evaluation of the cell above at the time this one started.
-    above: Option<(CellId, Option<Evaluation>)>,
+    above: Option<(CellId, Option<EvaluationId>)>,
     is_value: bool,
     /// Whether the variables were lost with the node.
     is_lost: bool,
@@ -99,80 +99,84 @@ struct Record {
 #[derive(Debug)]
 enum Pending {
     Queued,
-    Evaluating { number: Evaluation, source: Arc<str>, above: Option<(CellId, Option<Evaluation>)>, lane: Lane },
+    Evaluating { number: EvaluationId, source: Arc<str>, above: Option<(CellId, Option<EvaluationId>)>, lane: Lane },
 }
 
 /// The deleted cells that need cleaning up on the node.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Gone {
+pub(super) struct Removed {
     /// Cells whose variables should be discarded.
     pub(super) cells: Vec<CellId>,
     /// Evaluations that should be interrupted.
-    pub(super) running: Vec<(CellId, Evaluation)>,
+    pub(super) running: Vec<(CellId, EvaluationId)>,
 }
 
 impl Plan {
     /// Replaces the outline and returns the cells that were deleted.
-    pub(super) fn outline(&mut self, outline: &Outline) -> Gone {
-        self.order = Order::of(outline);
-        let order = &self.order;
-        let is_removed = |cell: &CellId| order.at(*cell).is_none();
-        let mut gone = Gone::default();
+    pub(super) fn outline(&mut self, outline: &Outline) -> Removed {
+        self.graph = CellGraph::of(outline);
+        let graph = &self.graph;
+        let is_removed = |cell: &CellId| graph.at(*cell).is_none();
+        let mut removed = Removed::default();
         for (cell, pending) in &self.pending {
             if let (true, Pending::Evaluating { number, .. }) = (is_removed(cell), pending) {
-                gone.running.push((*cell, *number));
+                removed.running.push((*cell, *number));
             }
         }
-        gone.cells.extend(self.records.keys().filter(|cell| is_removed(cell)));
+        removed.cells.extend(self.records.keys().filter(|cell| is_removed(cell)));
         self.records.retain(|cell, _| !is_removed(cell));
         self.pending.retain(|cell, pending| !is_removed(cell) || matches!(pending, Pending::Evaluating { .. }));
         self.aborted.retain(|cell| !is_removed(cell));
-        gone.cells.sort();
-        gone.running.sort();
-        gone
+        removed.cells.sort();
+        removed.running.sort();
+        removed
     }
 
     /// Returns the cells in notebook order.
     pub(super) fn cells(&self) -> impl Iterator<Item = &CodeCell> {
-        self.order.places.iter().map(|place| &place.cell)
+        self.graph.vertices.iter().map(|vertex| &vertex.cell)
     }
 
     pub(super) fn cell(&self, cell: CellId) -> Option<&CodeCell> {
-        Some(&self.order.get(self.order.at(cell)?)?.cell)
+        Some(&self.graph.get(self.graph.at(cell)?)?.cell)
     }
 
     /// Queues the selected cells, and any of their dependencies that have not run.
-    pub(super) fn queue(&mut self, ask: Ask) {
-        let marks = self.all_marks();
-        let selected: Vec<usize> = match ask {
-            Ask::Cell(cell) => self.order.at(cell).into_iter().collect(),
-            _ => (0..self.order.places.len())
-                .filter(|at| match ask {
-                    Ask::Section(section) => self.order.get(*at).is_some_and(|place| place.section == Some(section)),
-                    Ask::Stale => matches!(marks.get(*at), Some(Mark::New | Mark::Stale | Mark::Aborted)),
+    pub(super) fn queue(&mut self, scope: RunScope) {
+        let statuses = self.compute_statuses();
+        let selected: Vec<usize> = match scope {
+            RunScope::Cell(cell) => self.graph.at(cell).into_iter().collect(),
+            _ => (0..self.graph.vertices.len())
+                .filter(|at| match scope {
+                    RunScope::Section(section) => {
+                        self.graph.get(*at).is_some_and(|vertex| vertex.section == Some(section))
+                    }
+                    RunScope::Stale => {
+                        matches!(statuses.get(*at), Some(CellStatus::New | CellStatus::Stale | CellStatus::Aborted))
+                    }
                     _ => true,
                 })
                 .collect(),
         };
         let needs_run = |at: &usize| {
-            self.order.get(*at).is_some_and(|place| {
-                let record = self.records.get(&place.cell.id);
-                record.is_none_or(|record| record.is_lost) && !self.pending.contains_key(&place.cell.id)
+            self.graph.get(*at).is_some_and(|vertex| {
+                let record = self.records.get(&vertex.cell.id);
+                record.is_none_or(|record| record.is_lost) && !self.pending.contains_key(&vertex.cell.id)
             })
         };
         let dependencies: Vec<usize> =
-            selected.iter().flat_map(|at| self.order.all_above(*at).filter(needs_run).collect::<Vec<_>>()).collect();
+            selected.iter().flat_map(|at| self.graph.ancestors(*at).filter(needs_run).collect::<Vec<_>>()).collect();
         for at in dependencies.into_iter().chain(selected) {
             self.enqueue(at);
         }
     }
 
     fn enqueue(&mut self, at: usize) {
-        let Some(place) = self.order.get(at).filter(|place| place.counts) else { return };
+        let Some(vertex) = self.graph.get(at).filter(|vertex| vertex.is_runnable) else { return };
         // A running cell is not queued again. It can be requested once it has finished.
-        if let Entry::Vacant(free) = self.pending.entry(place.cell.id) {
+        if let Entry::Vacant(free) = self.pending.entry(vertex.cell.id) {
             free.insert(Pending::Queued);
-            self.aborted.remove(&place.cell.id);
+            self.aborted.remove(&vertex.cell.id);
         }
     }
 
@@ -184,22 +188,22 @@ impl Plan {
                 busy.insert(*lane);
             }
         }
-        let mut blocked = vec![false; self.order.places.len()];
+        let mut blocked = vec![false; self.graph.vertices.len()];
         let mut jobs = Vec::new();
-        for at in 0..self.order.places.len() {
-            let Some(place) = self.order.get(at) else { continue };
-            let id = place.cell.id;
-            let is_blocked = place.above.is_some_and(|above| blocked.get(above) == Some(&true));
+        for at in 0..self.graph.vertices.len() {
+            let Some(vertex) = self.graph.get(at) else { continue };
+            let id = vertex.cell.id;
+            let is_blocked = vertex.above.is_some_and(|above| blocked.get(above) == Some(&true));
             if let Some(flag) = blocked.get_mut(at) {
                 *flag = is_blocked || self.pending.contains_key(&id);
             }
-            if is_blocked || !matches!(self.pending.get(&id), Some(Pending::Queued)) || !busy.insert(place.lane) {
+            if is_blocked || !matches!(self.pending.get(&id), Some(Pending::Queued)) || !busy.insert(vertex.lane) {
                 continue;
             }
             self.last += 1;
-            let number = Evaluation(self.last);
-            let job = Job { cell: place.cell.clone(), number, lane: place.lane, context: self.context(at) };
-            let (source, lane) = (Arc::clone(&place.cell.source), place.lane);
+            let number = EvaluationId(self.last);
+            let job = Job { cell: vertex.cell.clone(), number, lane: vertex.lane, context: self.context(at) };
+            let (source, lane) = (Arc::clone(&vertex.cell.source), vertex.lane);
             let evaluating = Pending::Evaluating { number, source, above: self.evaluation_above(at), lane };
             self.pending.insert(id, evaluating);
             jobs.push(job);
@@ -209,48 +213,47 @@ impl Plan {
 
     /// Returns the nearest cell above whose variables still exist on the node.
     fn context(&self, at: usize) -> Option<CellId> {
-        let id = |at: usize| Some(self.order.get(at)?.cell.id);
+        let id = |at: usize| Some(self.graph.get(at)?.cell.id);
         let known = |id: &CellId| self.records.get(id).is_some_and(|record| record.is_value && !record.is_lost);
-        self.order.all_above(at).filter_map(id).find(known)
+        self.graph.ancestors(at).filter_map(id).find(known)
     }
 
     /// Returns the cell that provides the variables in scope at the start of `cell`.
     pub(super) fn context_of(&self, cell: CellId) -> Option<CellId> {
-        self.context(self.order.at(cell)?)
+        self.context(self.graph.at(cell)?)
     }
 
-    fn evaluation_above(&self, at: usize) -> Option<(CellId, Option<Evaluation>)> {
-        let above = self.order.get(self.order.get(at)?.above?)?.cell.id;
+    fn evaluation_above(&self, at: usize) -> Option<(CellId, Option<EvaluationId>)> {
+        let above = self.graph.get(self.graph.get(at)?.above?)?.cell.id;
         Some((above, self.records.get(&above).map(|record| record.number)))
     }
 
     /// Records the end of an evaluation. Returns `false` if the result is no longer needed.
-    pub(super) fn done(&mut self, cell: CellId, number: Evaluation, end: End) -> bool {
+    pub(super) fn done(&mut self, cell: CellId, number: EvaluationId, end: Termination) -> bool {
         let is_running =
             matches!(self.pending.get(&cell), Some(Pending::Evaluating { number: now, .. }) if *now == number);
         let Some(Pending::Evaluating { source, above, .. }) = is_running.then(|| self.pending.remove(&cell)).flatten()
         else {
             return false;
         };
-        let Some(at) = self.order.at(cell) else { return false };
-        if end == End::Aborted {
+        let Some(at) = self.graph.at(cell) else { return false };
+        if end == Termination::Aborted {
             self.records.remove(&cell);
             self.aborted.insert(cell);
         } else {
-            let record = Record { number, source, above, is_value: end == End::Value, is_lost: false };
+            let record = Record { number, source, above, is_value: end == Termination::Value, is_lost: false };
             self.records.insert(cell, record);
         }
-        let continues = self.order.get(at).is_some_and(|place| place.cell.continue_on_error);
-        let below = self.order.all_below(at);
-        if end == End::Aborted || (end == End::Failed && !continues) {
+        let continues = self.graph.get(at).is_some_and(|vertex| vertex.cell.continue_on_error);
+        let below = self.graph.descendants(at);
+        if end == Termination::Aborted || (end == Termination::Failed && !continues) {
             self.abort_queued(&below);
             return true;
         }
         for at in below {
-            let should_rerun = self
-                .order
-                .get(at)
-                .is_some_and(|place| place.cell.reevaluate_automatically && self.records.contains_key(&place.cell.id));
+            let should_rerun = self.graph.get(at).is_some_and(|vertex| {
+                vertex.cell.reevaluate_automatically && self.records.contains_key(&vertex.cell.id)
+            });
             if should_rerun {
                 self.enqueue(at);
             }
@@ -261,18 +264,18 @@ impl Plan {
     /// Removes the given cells from the queue and marks them as aborted.
     fn abort_queued(&mut self, indexes: &[usize]) {
         for at in indexes {
-            let Some(place) = self.order.get(*at) else { continue };
-            if matches!(self.pending.get(&place.cell.id), Some(Pending::Queued)) {
-                self.pending.remove(&place.cell.id);
-                self.aborted.insert(place.cell.id);
+            let Some(vertex) = self.graph.get(*at) else { continue };
+            if matches!(self.pending.get(&vertex.cell.id), Some(Pending::Queued)) {
+                self.pending.remove(&vertex.cell.id);
+                self.aborted.insert(vertex.cell.id);
             }
         }
     }
 
     /// Removes a cell and its dependants from the queue. Returns the evaluation to interrupt if the cell is running.
-    pub(super) fn cancel(&mut self, cell: CellId) -> Option<Evaluation> {
-        let at = self.order.at(cell)?;
-        let below = self.order.all_below(at);
+    pub(super) fn cancel(&mut self, cell: CellId) -> Option<EvaluationId> {
+        let at = self.graph.at(cell)?;
+        let below = self.graph.descendants(at);
         self.abort_queued(&below);
         match self.pending.get(&cell)? {
             Pending::Evaluating { number, .. } => Some(*number),
@@ -284,7 +287,7 @@ impl Plan {
     }
 
     /// Returns the lane of an evaluation if it is still running.
-    pub(super) fn lane_of(&self, cell: CellId, number: Evaluation) -> Option<Lane> {
+    pub(super) fn lane_of(&self, cell: CellId, number: EvaluationId) -> Option<Lane> {
         match self.pending.get(&cell)? {
             Pending::Evaluating { number: now, lane, .. } if *now == number => Some(*lane),
             _ => None,
@@ -292,7 +295,7 @@ impl Plan {
     }
 
     /// Returns the running evaluations.
-    pub(super) fn running(&self) -> Vec<(CellId, Evaluation)> {
+    pub(super) fn running(&self) -> Vec<(CellId, EvaluationId)> {
         let number = |(cell, pending): (&CellId, &Pending)| match pending {
             Pending::Evaluating { number, .. } => Some((*cell, *number)),
             Pending::Queued => None,
@@ -302,7 +305,7 @@ impl Plan {
 
     /// Aborts pending cells and invalidates all results, because the node was lost or replaced.
     pub(super) fn lost(&mut self) {
-        self.aborted.extend(self.pending.drain().map(|(cell, _)| cell).filter(|cell| self.order.at(*cell).is_some()));
+        self.aborted.extend(self.pending.drain().map(|(cell, _)| cell).filter(|cell| self.graph.at(*cell).is_some()));
         self.records.values_mut().for_each(|record| record.is_lost = true);
     }
 
@@ -312,38 +315,38 @@ impl Plan {
     }
 
     /// Returns the status of each cell, in notebook order.
-    pub(super) fn marks(&self) -> Vec<(CellId, Mark)> {
-        self.order.places.iter().map(|place| place.cell.id).zip(self.all_marks()).collect()
+    pub(super) fn statuses(&self) -> Vec<(CellId, CellStatus)> {
+        self.graph.vertices.iter().map(|vertex| vertex.cell.id).zip(self.compute_statuses()).collect()
     }
 
-    fn all_marks(&self) -> Vec<Mark> {
-        let mut fresh = vec![false; self.order.places.len()];
-        let mut marks = Vec::with_capacity(fresh.len());
-        for (at, place) in self.order.places.iter().enumerate() {
-            let id = place.cell.id;
+    fn compute_statuses(&self) -> Vec<CellStatus> {
+        let mut fresh = vec![false; self.graph.vertices.len()];
+        let mut statuses = Vec::with_capacity(fresh.len());
+        for (at, vertex) in self.graph.vertices.iter().enumerate() {
+            let id = vertex.cell.id;
             let record = self.records.get(&id).filter(|record| !record.is_lost);
             let pending = self.pending.get(&id);
             let is_fresh = record.is_some_and(|record| {
-                record.source == place.cell.source
+                record.source == vertex.cell.source
                     && record.above == self.evaluation_above(at)
-                    && place.above.is_none_or(|above| fresh.get(above) == Some(&true))
+                    && vertex.above.is_none_or(|above| fresh.get(above) == Some(&true))
             }) && !matches!(pending, Some(Pending::Evaluating { .. }))
                 && !self.aborted.contains(&id);
             if let Some(flag) = fresh.get_mut(at) {
                 *flag = is_fresh;
             }
-            marks.push(match (pending, record) {
-                _ if place.cell.language == Language::Python => Mark::NotRun,
-                (Some(Pending::Queued), _) => Mark::Queued,
-                (Some(Pending::Evaluating { .. }), _) => Mark::Evaluating,
-                _ if self.aborted.contains(&id) => Mark::Aborted,
-                (None, None) if !self.records.contains_key(&id) => Mark::New,
-                (None, Some(record)) if is_fresh && record.is_value => Mark::Fresh,
-                (None, Some(_)) if is_fresh => Mark::Failed,
-                _ => Mark::Stale,
+            statuses.push(match (pending, record) {
+                _ if vertex.cell.language == Language::Python => CellStatus::NotRun,
+                (Some(Pending::Queued), _) => CellStatus::Queued,
+                (Some(Pending::Evaluating { .. }), _) => CellStatus::Evaluating,
+                _ if self.aborted.contains(&id) => CellStatus::Aborted,
+                (None, None) if !self.records.contains_key(&id) => CellStatus::New,
+                (None, Some(record)) if is_fresh && record.is_value => CellStatus::Fresh,
+                (None, Some(_)) if is_fresh => CellStatus::Failed,
+                _ => CellStatus::Stale,
             });
         }
-        marks
+        statuses
     }
 }
 

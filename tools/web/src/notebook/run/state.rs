@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use super::outline::CellId;
 use super::output::Output;
-use super::plan::Mark;
+use super::plan::CellStatus;
 
 /// The state of the connection to the node that runs the cells.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -35,14 +35,16 @@ pub(crate) enum RuntimeState {
         #[serde(serialize_with = "text")]
         node: NodeName,
         /// The error, including any advice.
-        told: String,
+        #[serde(rename = "told")]
+        message: String,
     },
     /// The connection was lost, along with all variables.
     Lost {
         #[serde(serialize_with = "text")]
         node: NodeName,
         /// The error, including any advice.
-        told: String,
+        #[serde(rename = "told")]
+        message: String,
     },
 }
 
@@ -76,17 +78,19 @@ pub(super) fn kind_name(kind: Kind) -> &'static str {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct CellState {
     pub(crate) id: CellId,
-    pub(crate) mark: Mark,
+    #[serde(rename = "mark")]
+    pub(crate) status: CellStatus,
     /// The output of the latest evaluation, which might still be running.
     #[serde(serialize_with = "inner")]
     pub(crate) output: Option<Arc<Output>>,
     /// Pending input requests, oldest first.
-    pub(crate) asks: Vec<Question>,
+    #[serde(rename = "asks")]
+    pub(crate) input_requests: Vec<InputRequest>,
 }
 
 /// A request from one of a cell's processes to read a line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Question {
+pub(crate) struct InputRequest {
     /// An ID that is unique within the notebook.
     pub(crate) number: u64,
     pub(crate) prompt: String,

@@ -12,55 +12,55 @@ pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
 pub(crate) enum FileError {
     /// The name is not a plain file name.
     #[error("invalid notebook name {name:?}: only letters, digits, spaces and - _ . are allowed")]
-    Name { name: String },
+    InvalidName { name: String },
     /// The path does not exist or is outside the notebook folder.
     #[error("{path} was not found in the notebook folder")]
-    Missing { path: String },
+    NotFound { path: String },
     #[error("{path} already exists")]
-    Taken { path: String },
+    AlreadyExists { path: String },
     #[error("cannot open {path}: its size of {bytes} bytes exceeds the limit of {MAX_FILE_BYTES}")]
-    Long { path: String, bytes: u64 },
+    TooLarge { path: String, bytes: u64 },
     #[error("cannot open {path}: the file is not valid UTF-8")]
-    NotText { path: String },
+    NotUtf8 { path: String },
     #[error("cannot open the notebook: the limit of {count} open notebooks has been reached")]
-    Many { count: usize },
-    #[error("cannot {tried} {path}")]
-    System { tried: &'static str, path: String, source: io::Error },
+    TooManyOpen { count: usize },
+    #[error("cannot {operation} {path}")]
+    Io { operation: &'static str, path: String, source: io::Error },
 }
 
 /// The contents of a notebook file.
 #[derive(Debug)]
-pub(super) struct Read {
+pub(super) struct FileContents {
     pub(super) text: String,
 }
 
 /// A file's modification time and size, used to detect changes.
-pub(super) type Stamp = (SystemTime, u64);
+pub(super) type FileStamp = (SystemTime, u64);
 
 /// Returns the file's modification time and size, if available.
-pub(super) fn stamp(file: &Path) -> Option<Stamp> {
+pub(super) fn stamp(file: &Path) -> Option<FileStamp> {
     let metadata = std::fs::metadata(file).ok()?;
     Some((metadata.modified().ok()?, metadata.len()))
 }
 
 /// Reads a notebook. `path` is the name to use in errors.
-pub(super) fn read(file: &Path, path: &str) -> Result<Read, FileError> {
+pub(super) fn read(file: &Path, path: &str) -> Result<FileContents, FileError> {
     let failed = |source: io::Error| match source.kind() {
-        io::ErrorKind::NotFound => FileError::Missing { path: path.to_owned() },
-        _ => FileError::System { tried: "read", path: path.to_owned(), source },
+        io::ErrorKind::NotFound => FileError::NotFound { path: path.to_owned() },
+        _ => FileError::Io { operation: "read", path: path.to_owned(), source },
     };
     let bytes = std::fs::metadata(file).map_err(failed)?.len();
     if bytes > MAX_FILE_BYTES {
-        return Err(FileError::Long { path: path.to_owned(), bytes });
+        return Err(FileError::TooLarge { path: path.to_owned(), bytes });
     }
     let text = String::from_utf8(std::fs::read(file).map_err(failed)?);
-    Ok(Read { text: text.map_err(|_| FileError::NotText { path: path.to_owned() })? })
+    Ok(FileContents { text: text.map_err(|_| FileError::NotUtf8 { path: path.to_owned() })? })
 }
 
 /// Atomically replaces a file's contents, keeping its permissions. If `expected` is given and the file no longer matches
 /// it, leaves the file unchanged and returns `false`.
 pub(super) fn replace(file: &Path, path: &str, text: &str, expected: Option<&str>) -> Result<bool, FileError> {
-    let failed = |source| FileError::System { tried: "write", path: path.to_owned(), source };
+    let failed = |source| FileError::Io { operation: "write", path: path.to_owned(), source };
     let folder = file.parent().unwrap_or(Path::new("."));
     let (temporary, mut new) = create_temporary(folder, file).map_err(failed)?;
     let result = (|| {
@@ -128,10 +128,10 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let file = folder.path().join("a.livemd");
         std::fs::write(&file, [0xff, 0xfe]).expect("the file is written");
-        assert!(matches!(read(&file, "a"), Err(FileError::NotText { .. })));
+        assert!(matches!(read(&file, "a"), Err(FileError::NotUtf8 { .. })));
         let long = std::fs::File::create(&file).expect("the file is created");
         long.set_len(MAX_FILE_BYTES + 1).expect("the sparse file is extended");
-        assert!(matches!(read(&file, "a"), Err(FileError::Long { .. })));
-        assert!(matches!(read(&folder.path().join("b"), "b"), Err(FileError::Missing { .. })));
+        assert!(matches!(read(&file, "a"), Err(FileError::TooLarge { .. })));
+        assert!(matches!(read(&folder.path().join("b"), "b"), Err(FileError::NotFound { .. })));
     }
 }

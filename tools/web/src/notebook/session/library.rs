@@ -73,7 +73,7 @@ impl Library {
 
     /// Lists a folder within the library.
     pub(crate) fn list(&self, folder: &str) -> Result<Listing, FileError> {
-        let failed = |source| FileError::System { tried: "list", path: folder.to_owned(), source };
+        let failed = |source| FileError::Io { operation: "list", path: folder.to_owned(), source };
         let resolved = self.resolve(folder)?;
         let mut entries = Vec::new();
         for entry in std::fs::read_dir(resolved).map_err(failed)? {
@@ -96,7 +96,7 @@ impl Library {
 
     /// Resolves a relative path. Fails if it leads outside the library.
     fn resolve(&self, path: &str) -> Result<PathBuf, FileError> {
-        let missing = || FileError::Missing { path: path.to_owned() };
+        let missing = || FileError::NotFound { path: path.to_owned() };
         let mut resolved = self.0.folder.clone();
         for part in path.split('/').filter(|_| !path.is_empty()) {
             if part.is_empty() || part.starts_with('.') || part.contains(['\\', '\0']) {
@@ -109,23 +109,23 @@ impl Library {
     }
 
     /// Returns the session for `path` if the notebook is open.
-    pub(crate) fn opened(&self, path: &str) -> Option<Arc<Session>> {
+    pub(crate) fn session(&self, path: &str) -> Option<Arc<Session>> {
         self.sessions().get(path).cloned()
     }
 
     /// Opens a notebook, or returns its existing session.
     pub(crate) fn open(&self, node: &Node, path: &str) -> Result<Arc<Session>, FileError> {
-        if let Some(session) = self.opened(path) {
+        if let Some(session) = self.session(path) {
             return Ok(session);
         }
         let file = self.resolve(path)?;
         if !path.ends_with(".livemd") || !file.is_file() {
-            return Err(FileError::Missing { path: path.to_owned() });
+            return Err(FileError::NotFound { path: path.to_owned() });
         }
         let read = file::read(&file, path)?;
         let mut open = self.sessions();
         if open.len() >= MAX_OPEN {
-            return Err(FileError::Many { count: open.len() });
+            return Err(FileError::TooManyOpen { count: open.len() });
         }
         // Two paths to the same file must share a session, or they would overwrite each other.
         if let Some(same) = open.values().find(|session| session.file() == file) {
@@ -148,13 +148,13 @@ impl Library {
         let title = name.strip_suffix(".livemd").unwrap_or(&name);
         let plain = |char: char| char.is_alphanumeric() || matches!(char, '-' | '_' | '.' | ' ');
         if title.is_empty() || title.len() > 200 || name.starts_with(['.', ' ', '-']) || !name.chars().all(plain) {
-            return Err(FileError::Name { name });
+            return Err(FileError::InvalidName { name });
         }
         let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
         let resolved = self.resolve(folder)?.join(&name);
         let failed = |source: io::Error| match source.kind() {
-            io::ErrorKind::AlreadyExists => FileError::Taken { path: path.clone() },
-            _ => FileError::System { tried: "create", path: path.clone(), source },
+            io::ErrorKind::AlreadyExists => FileError::AlreadyExists { path: path.clone() },
+            _ => FileError::Io { operation: "create", path: path.clone(), source },
         };
         let text = Notebook::new(&title.replace(['_', '-'], " ")).write();
         let mut file = std::fs::File::create_new(resolved).map_err(failed)?;
@@ -165,10 +165,10 @@ impl Library {
     /// Closes a notebook, cancelling its cells and discarding its variables. Returns `false` and leaves it open if it
     /// has unsaved edits or the file was changed externally.
     pub(crate) fn close(&self, session: &Session) -> bool {
-        let is_over = session.end();
+        let is_closed = session.close();
         // Do not remove by path, because the notebook might already have been reopened.
-        self.sessions().retain(|_, open| !open.is_over());
-        is_over
+        self.sessions().retain(|_, open| !open.is_closed());
+        is_closed
     }
 
     /// Saves all open notebooks at shutdown, and logs any edits that are lost.
@@ -232,7 +232,7 @@ mod tests {
             "sub/..",
             "up",
         ] {
-            assert!(matches!(library.resolve(path), Err(FileError::Missing { .. })), "{path:?}");
+            assert!(matches!(library.resolve(path), Err(FileError::NotFound { .. })), "{path:?}");
         }
         assert!(library.resolve("sub/b.livemd").is_ok());
         assert!(library.create("..", "x").is_err() && library.create("up", "x").is_err());
@@ -243,9 +243,9 @@ mod tests {
     fn create_rejects_invalid_and_duplicate_names() {
         let (_folder, library) = library();
         assert_eq!(library.create("sub", "My work-1").expect("the notebook is created"), "sub/My work-1.livemd");
-        assert!(matches!(library.create("sub", "My work-1.livemd"), Err(FileError::Taken { .. })));
+        assert!(matches!(library.create("sub", "My work-1.livemd"), Err(FileError::AlreadyExists { .. })));
         for name in ["", ".livemd", "../x", "a/b", ".x", "a\0", "-x", "a\nb", &"x".repeat(300)] {
-            assert!(matches!(library.create("", name), Err(FileError::Name { .. })), "{name:?}");
+            assert!(matches!(library.create("", name), Err(FileError::InvalidName { .. })), "{name:?}");
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Open notebooks. Each file has one session, shared by all its viewers, which holds the document, unsaved edits and
 //! the engine. A session lasts until it is closed, even if it has no viewers.
 //!
-//! `library` controls which files can be opened, `file` reads and writes them, and `keep` handles autosave and external
+//! `library` controls which files can be opened, `file` reads and writes them, and `autosave` handles autosave and external
 //! changes. None of this depends on HTTP.
 
+mod autosave;
 mod file;
-mod keep;
 mod library;
 
 use std::path::{Path, PathBuf};
@@ -16,11 +16,11 @@ use beamline_node::Node;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::run::{CellState, Engine, Evaluation, Outcome, cell_id, kept, outline};
-use file::{Read, Stamp};
+use super::run::{CellState, Engine, EvaluationId, Outcome, cell_id, outline, to_file_outputs};
+use file::{FileContents, FileStamp};
 
+pub(crate) use autosave::ExternalChange;
 pub(crate) use file::FileError;
-pub(crate) use keep::Outside;
 pub(crate) use library::{Library, Listing};
 
 /// An open notebook.
@@ -43,17 +43,17 @@ struct State {
     saved: String,
     is_unsaved: bool,
     /// The time of the oldest unsaved change.
-    since: Option<Instant>,
-    outside: Option<Outside>,
+    unsaved_since: Option<Instant>,
+    external_change: Option<ExternalChange>,
     /// The error from the last save, if it failed.
-    trouble: Option<String>,
-    changed: u64,
+    save_error: Option<String>,
+    revision: u64,
     /// The engine revision for which outputs were last scheduled to be saved.
-    taken: u64,
+    outputs_revision: u64,
     /// The file's stamp at the last check for external changes.
-    looked: Option<Stamp>,
+    checked_stamp: Option<FileStamp>,
     /// Whether the session is closed and rejects edits.
-    is_over: bool,
+    is_closed: bool,
 }
 
 /// The reason an edit was rejected.
@@ -61,46 +61,46 @@ struct State {
 pub(crate) enum EditError {
     /// The target of the edit does not exist.
     #[error("The cell or section no longer exists. Someone else deleted it.")]
-    Gone,
+    NotFound,
     /// The edit is based on an outdated version of the cell.
     #[error("Someone else edited this cell. Their version was saved; yours was not.")]
-    Written,
+    Conflict,
     /// The session was closed. Cell IDs are reassigned on reopening, so the edit could hit the wrong cell.
     #[error("The notebook was closed after this page was loaded.")]
-    Over,
+    Closed,
 }
 
 /// A copy of a session's state, for rendering.
 pub(crate) struct Snapshot {
     pub(crate) notebook: Notebook,
     pub(crate) epoch: u32,
-    pub(crate) number: u64,
+    pub(crate) revision: u64,
     pub(crate) is_unsaved: bool,
-    pub(crate) outside: Option<Outside>,
-    pub(crate) trouble: Option<String>,
+    pub(crate) external_change: Option<ExternalChange>,
+    pub(crate) save_error: Option<String>,
 }
 
 impl Session {
-    fn new(node: &Node, path: String, file: PathBuf, read: Read) -> Arc<Session> {
+    fn new(node: &Node, path: String, file: PathBuf, read: FileContents) -> Arc<Session> {
         let notebook = Notebook::read(&read.text);
         let engine = Engine::new(node);
         let state = State {
             notebook,
             saved: read.text,
             is_unsaved: false,
-            since: None,
-            outside: None,
-            trouble: None,
-            changed: 1,
-            taken: 0,
-            looked: None,
-            is_over: false,
+            unsaved_since: None,
+            external_change: None,
+            save_error: None,
+            revision: 1,
+            outputs_revision: 0,
+            checked_stamp: None,
+            is_closed: false,
         };
         let (epoch, saving, changes) = (rand::random(), tokio::sync::Mutex::default(), watch::Sender::new(1));
         let session = Session { path, file, epoch, state: Mutex::new(state), saving, engine, changes };
-        session.prepare();
+        session.sync_engine();
         let session = Arc::new(session);
-        tokio::spawn(keep::keep(Arc::downgrade(&session)));
+        tokio::spawn(autosave::run(Arc::downgrade(&session)));
         session
     }
 
@@ -133,24 +133,24 @@ impl Session {
         Snapshot {
             notebook: state.notebook.clone(),
             epoch: self.epoch,
-            number: state.changed,
+            revision: state.revision,
             is_unsaved: state.is_unsaved,
-            outside: state.outside.clone(),
-            trouble: state.trouble.clone(),
+            external_change: state.external_change.clone(),
+            save_error: state.save_error.clone(),
         }
     }
 
     /// Returns the document's revision, which does not cover cell output.
-    pub(crate) fn number(&self) -> u64 {
-        self.lock().changed
+    pub(crate) fn revision(&self) -> u64 {
+        self.lock().revision
     }
 
     /// Waits until the document or the engine has changed since the given revisions.
-    pub(crate) async fn changed(&self, number: u64, engine: u64) {
+    pub(crate) async fn changed(&self, revision: u64, engine: u64) {
         let mut changes = self.changes.subscribe();
         tokio::select! {
             // This cannot fail, because `self` keeps the sender alive.
-            _ = changes.wait_for(|now| *now > number) => {}
+            _ = changes.wait_for(|now| *now > revision) => {}
             () = self.engine.changed(engine) => {}
         }
     }
@@ -159,14 +159,14 @@ impl Session {
     /// notified.
     pub(crate) fn edit<T>(&self, change: impl FnOnce(&mut Notebook) -> Result<T, EditError>) -> Result<T, EditError> {
         let mut state = self.lock();
-        if state.is_over {
-            return Err(EditError::Over);
+        if state.is_closed {
+            return Err(EditError::Closed);
         }
         let result = change(&mut state.notebook)?;
         state.is_unsaved = true;
-        state.since.get_or_insert_with(Instant::now);
+        state.unsaved_since.get_or_insert_with(Instant::now);
         self.engine.set_outline(&outline(&state.notebook));
-        self.tell(state);
+        self.notify(state);
         Ok(result)
     }
 
@@ -176,29 +176,29 @@ impl Session {
     }
 
     /// Closes the session and notifies viewers. Returns `false` instead if closing would lose data.
-    fn end(&self) -> bool {
+    fn close(&self) -> bool {
         let mut state = self.lock();
-        if state.is_unsaved || state.outside.is_some() {
+        if state.is_unsaved || state.external_change.is_some() {
             return false;
         }
-        state.is_over = true;
-        self.tell(state);
+        state.is_closed = true;
+        self.notify(state);
         true
     }
 
-    fn is_over(&self) -> bool {
-        self.lock().is_over
+    fn is_closed(&self) -> bool {
+        self.lock().is_closed
     }
 
-    fn tell(&self, mut state: MutexGuard<'_, State>) {
-        state.changed += 1;
-        let number = state.changed;
+    fn notify(&self, mut state: MutexGuard<'_, State>) {
+        state.revision += 1;
+        let revision = state.revision;
         drop(state);
-        self.changes.send_replace(number);
+        self.changes.send_replace(revision);
     }
 
     /// Passes the outline and the file's saved outputs to the engine.
-    fn prepare(&self) {
+    fn sync_engine(&self) {
         let state = self.lock();
         self.engine.set_outline(&outline(&state.notebook));
         for cell in state.notebook.cells().filter(|cell| !cell.outputs().is_empty()) {
@@ -209,10 +209,10 @@ impl Session {
     }
 
     /// Copies the engine's outputs into the document so that they can be saved.
-    fn take_outputs(&self, notebook: &mut Notebook) {
-        for CellState { id, output, .. } in self.engine.since(0).cells {
-            let Some(output) = output.filter(|output| output.evaluation != Evaluation(0)) else { continue };
-            let Some(outputs) = kept(&output) else { continue };
+    fn store_outputs(&self, notebook: &mut Notebook) {
+        for CellState { id, output, .. } in self.engine.changes_since(0).cells {
+            let Some(output) = output.filter(|output| output.evaluation != EvaluationId(0)) else { continue };
+            let Some(outputs) = to_file_outputs(&output) else { continue };
             if let Some(cell) = u32::try_from(id.0).ok().and_then(|id| notebook.cell_mut(Id::from(id))) {
                 cell.set_outputs(outputs);
             }

@@ -3,7 +3,7 @@
 use axum::http::HeaderValue;
 use axum::http::uri::Authority;
 
-use super::sessions::Lifetime;
+use super::sessions::SessionTimeouts;
 
 /// Returns the cookie name for the port that the browser connected to.
 pub(super) fn name(authority: &Authority) -> String {
@@ -16,8 +16,14 @@ pub(super) fn find<'a>(header: &'a str, name: &str) -> impl Iterator<Item = &'a 
 }
 
 /// Returns the `Set-Cookie` value that starts a session.
-pub(super) fn begin(name: &str, secret: &str, base: &str, is_secure: bool, lifetime: Lifetime) -> Option<HeaderValue> {
-    set(name, secret, base, is_secure, lifetime.absolute.as_secs())
+pub(super) fn start(
+    name: &str,
+    secret: &str,
+    base: &str,
+    is_secure: bool,
+    timeouts: SessionTimeouts,
+) -> Option<HeaderValue> {
+    set(name, secret, base, is_secure, timeouts.absolute.as_secs())
 }
 
 /// Returns the `Set-Cookie` value that clears the cookie.
@@ -42,8 +48,8 @@ mod tests {
     fn formats_set_cookie_header() {
         let authority: Authority = "localhost:4040".parse().unwrap();
         let name = name(&authority);
-        let lifetime = Lifetime { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
-        let set = begin(&name, "secret", "", false, lifetime).unwrap();
+        let timeouts = SessionTimeouts { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
+        let set = start(&name, "secret", "", false, timeouts).unwrap();
         assert_eq!(set, "beamline_4040=secret; Path=/; Max-Age=60; HttpOnly; SameSite=Strict");
         let set = end(&name, "/beamline", true).unwrap();
         assert_eq!(set, "beamline_4040=; Path=/beamline; Max-Age=0; HttpOnly; SameSite=Strict; Secure");

@@ -15,11 +15,11 @@ use axum::response::Response;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use subtle::ConstantTimeEq;
 
-use super::hosts::{self, Foreign, SEC_FETCH_SITE};
-use super::{Access, Refusal, cookie, headers, login};
-use crate::site::ask::{Form, form_of};
-use crate::site::server::Arrival;
-use crate::site::{BODY_LIMIT, Power, Problem, Site, Visitor};
+use super::hosts::{self, HostRejection, SEC_FETCH_SITE};
+use super::{Access, AccessError, cookie, headers, login};
+use crate::site::request::{Format, response_format};
+use crate::site::server::ConnectionInfo;
+use crate::site::{BODY_LIMIT, Permissions, Problem, Site, Visitor};
 
 /// The time limit for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -30,13 +30,13 @@ const FORM_TOKEN_HEADER: &str = "x-form-token";
 
 /// Checks a request, and adds the security headers to its response.
 pub(crate) async fn guard(State(site): State<Site>, request: Request, next: Next) -> Response {
-    let form = form_of(request.headers());
+    let format = response_format(request.headers());
     let response = match admit(&site, request).await {
         Ok(Decision::Forward(request)) => next.run(request).await,
         Ok(Decision::Respond(response)) => response,
-        Err(refusal) => refuse(&site, refusal, form),
+        Err(error) => reject(&site, error, format),
     };
-    headers::seal(response)
+    headers::add_security_headers(response)
 }
 
 enum Decision {
@@ -45,58 +45,58 @@ enum Decision {
 }
 
 /// The client information that is available before authentication.
-pub(super) struct Caller {
+pub(super) struct ClientInfo {
     pub(super) authority: Authority,
     pub(super) from: Option<IpAddr>,
     pub(super) is_secure: bool,
     /// Whether the browser followed a link from another site, in which case it withholds the session cookie.
-    pub(super) is_led: bool,
+    pub(super) is_cross_site: bool,
 }
 
-async fn admit(site: &Site, mut request: Request) -> Result<Decision, Refusal> {
+async fn admit(site: &Site, mut request: Request) -> Result<Decision, AccessError> {
     let access = site.access();
-    let arrival = request.extensions().get::<Arc<Arrival>>().cloned();
-    let form = form_of(request.headers());
+    let info = request.extensions().get::<Arc<ConnectionInfo>>().cloned();
+    let format = response_format(request.headers());
     let authority = hosts::check(
         &access.hosts,
-        arrival.as_ref().map(|arrival| arrival.local.ip()),
+        info.as_ref().map(|info| info.local.ip()),
         request.method(),
         request.uri(),
         request.headers(),
-        form == Form::Events,
+        format == Format::Events,
     )?;
-    let caller = access.caller(authority, arrival.as_deref(), request.headers());
+    let client = access.client(authority, info.as_deref(), request.headers());
     if is_public(request.uri().path()) {
         return Ok(Decision::Forward(request));
     }
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     // Submitting the sign-in form always starts a new session, even if one exists.
     let is_sign_in = request.uri().path() == login::PATH && request.method() == Method::POST;
-    let visitor = match access.visitor(&caller, request.headers())?.filter(|_| !is_sign_in) {
+    let visitor = match access.visitor(&client, request.headers())?.filter(|_| !is_sign_in) {
         Some(visitor) => visitor,
         None if request.uri().path() == login::PATH => {
-            return Ok(Decision::Respond(login::stranger(site, &caller, request).await?));
+            return Ok(Decision::Respond(login::handle_anonymous(site, &client, request).await?));
         }
-        None if is_read && form == Form::Html => {
-            return sign_in_from_url(site, &caller, request.uri()).map(Decision::Respond);
+        None if is_read && format == Format::Html => {
+            return sign_in_from_url(site, &client, request.uri()).map(Decision::Respond);
         }
-        None => return Err(Refusal::NoEntry),
+        None => return Err(AccessError::Unauthenticated),
     };
-    if let Some(arrival) = arrival {
-        arrival.is_known();
+    if let Some(info) = info {
+        info.mark_authenticated();
     }
     // Redirect even when already signed in, to keep the token out of the browser's history.
-    if is_read && form == Form::Html && token_of(request.uri()).is_some() {
-        return sign_in_from_url(site, &caller, request.uri()).map(Decision::Respond);
+    if is_read && format == Format::Html && token_of(request.uri()).is_some() {
+        return sign_in_from_url(site, &client, request.uri()).map(Decision::Respond);
     }
     if !is_read {
         request = verify_form(request, &visitor).await?;
     }
-    if request.uri().path() == login::LEAVE && request.method() == Method::POST {
-        return Ok(Decision::Respond(login::leave(site, &caller, &visitor)));
+    if request.uri().path() == login::LOGOUT_PATH && request.method() == Method::POST {
+        return Ok(Decision::Respond(login::sign_out(site, &client, &visitor)));
     }
     if request.uri().path() == login::PATH {
-        return Ok(Decision::Respond(login::lead(site, &caller, &login::next_of(request.uri()))));
+        return Ok(Decision::Respond(login::redirect(site, &client, &login::next_of(request.uri()))));
     }
     request.extensions_mut().insert(visitor);
     Ok(Decision::Forward(request))
@@ -109,14 +109,14 @@ fn is_public(path: &str) -> bool {
 }
 
 /// Starts a session and strips the token if the URL has one. Otherwise, redirects to the sign-in page.
-fn sign_in_from_url(site: &Site, caller: &Caller, uri: &Uri) -> Result<Response, Refusal> {
+fn sign_in_from_url(site: &Site, client: &ClientInfo, uri: &Uri) -> Result<Response, AccessError> {
     let Some(token) = token_of(uri) else {
         let target = uri.path_and_query().map_or("/", |target| target.as_str());
         let query = serde_urlencoded::to_string([("next", target)]).unwrap_or_default();
-        return Ok(login::lead(site, caller, &format!("{}?{query}", login::PATH)));
+        return Ok(login::redirect(site, client, &format!("{}?{query}", login::PATH)));
     };
-    let power = site.access().open(caller, &token)?;
-    Ok(login::begin(site, caller, power, &without_token(uri)))
+    let permissions = site.access().authenticate(client, &token)?;
+    Ok(login::sign_in(site, client, permissions, &without_token(uri)))
 }
 
 pub(super) fn token_of(uri: &Uri) -> Option<String> {
@@ -136,7 +136,7 @@ fn pairs(uri: &Uri) -> Vec<(String, String)> {
 }
 
 /// Buffers the body of a state-changing request and verifies its CSRF token.
-async fn verify_form(request: Request, visitor: &Visitor) -> Result<Request, Refusal> {
+async fn verify_form(request: Request, visitor: &Visitor) -> Result<Request, AccessError> {
     let (parts, body) = request.into_parts();
     let bytes = read_body(&parts.headers, body, BODY_LIMIT).await?;
     // Browsers attach cookies automatically but not bearer tokens, so only sessions need CSRF protection.
@@ -146,7 +146,7 @@ async fn verify_form(request: Request, visitor: &Visitor) -> Result<Request, Ref
             None => token_in_form(&parts.headers, &bytes).unwrap_or_default(),
         };
         if !bool::from(sent.as_bytes().ct_eq(visitor.form_token.as_bytes())) {
-            return Err(Refusal::ForgedForm);
+            return Err(AccessError::InvalidFormToken);
         }
     }
     Ok(Request::from_parts(parts, Body::from(bytes)))
@@ -161,97 +161,97 @@ fn token_in_form(headers: &HeaderMap, bytes: &[u8]) -> Option<String> {
     pairs.into_iter().find(|(name, _)| name == "form_token").map(|(_, token)| token)
 }
 
-pub(super) async fn take_stranger(request: Request) -> Result<Bytes, Refusal> {
+pub(super) async fn read_anonymous_body(request: Request) -> Result<Bytes, AccessError> {
     let (parts, body) = request.into_parts();
     read_body(&parts.headers, body, ANONYMOUS_BODY_LIMIT).await
 }
 
-async fn read_body(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, Refusal> {
+async fn read_body(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, AccessError> {
     let declared = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     if declared.is_some_and(|length| length > limit) {
-        return Err(Refusal::TooLarge { limit });
+        return Err(AccessError::TooLarge { limit });
     }
-    let unfinished = Refusal::Unfinished { seconds: BODY_TIMEOUT.as_secs() };
+    let incomplete = AccessError::IncompleteBody { seconds: BODY_TIMEOUT.as_secs() };
     match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
         Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Refusal::TooLarge { limit }),
-        Ok(Err(_)) | Err(_) => Err(unfinished),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(AccessError::TooLarge { limit }),
+        Ok(Err(_)) | Err(_) => Err(incomplete),
     }
 }
 
-fn refuse(site: &Site, refusal: Refusal, form: Form) -> Response {
-    if form == Form::Html && matches!(refusal, Refusal::WrongSecret | Refusal::BackOff { .. }) {
-        return login::form(site, "/", Some(&refusal));
+fn reject(site: &Site, error: AccessError, format: Format) -> Response {
+    if format == Format::Html && matches!(error, AccessError::InvalidSecret | AccessError::Throttled { .. }) {
+        return login::form(site, "/", Some(&error));
     }
-    let mut response = Problem::from(refusal.clone()).respond(site, form);
-    headers::explain(&mut response, &refusal);
+    let mut response = Problem::from(error.clone()).respond(site, format);
+    headers::add_rejection_headers(&mut response, &error);
     response
 }
 
 impl Access {
     /// Identifies the visitor by bearer token or cookie. Returns `None` for an anonymous client, and fails on a wrong
     /// token.
-    fn visitor(&self, caller: &Caller, headers: &HeaderMap) -> Result<Option<Arc<Visitor>>, Refusal> {
-        if self.is_open {
+    fn visitor(&self, client: &ClientInfo, headers: &HeaderMap) -> Result<Option<Arc<Visitor>>, AccessError> {
+        if self.is_preauthenticated {
             // The embedding application has authenticated the request. Forms still need a CSRF token, so all visitors
             // share one session.
-            return Ok(Some(Arc::clone(&self.shared)));
+            return Ok(Some(Arc::clone(&self.shared_visitor)));
         }
         if let Some(value) = headers.get(AUTHORIZATION) {
             let token = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
-            let power = self.open(caller, token.ok_or(Refusal::WrongSecret)?.trim())?;
-            return Ok(Some(Arc::new(Visitor::bearer(power))));
+            let permissions = self.authenticate(client, token.ok_or(AccessError::InvalidSecret)?.trim())?;
+            return Ok(Some(Arc::new(Visitor::bearer(permissions))));
         }
-        let name = cookie::name(&caller.authority);
+        let name = cookie::name(&client.authority);
         let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
         Ok(cookies.flat_map(|text| cookie::find(text, &name)).find_map(|secret| self.sessions.find(secret)))
     }
 
     /// Checks a token or password and returns the permissions it grants.
-    pub(super) fn open(&self, caller: &Caller, secret: &str) -> Result<Power, Refusal> {
+    pub(super) fn authenticate(&self, client: &ClientInfo, secret: &str) -> Result<Permissions, AccessError> {
         // Tokens cannot be guessed, so a valid one bypasses the throttle.
-        if let Some(power) = self.keys.token(secret) {
-            return Ok(power);
+        if let Some(permissions) = self.credentials.token(secret) {
+            return Ok(permissions);
         }
-        if let Some(wait) = self.throttle.wait(caller.from) {
-            return Err(Refusal::BackOff { seconds: wait.as_secs() + 1 });
+        if let Some(wait) = self.throttle.wait(client.from) {
+            return Err(AccessError::Throttled { seconds: wait.as_secs() + 1 });
         }
-        match self.keys.password(secret) {
-            Some(power) => {
-                self.throttle.right(caller.from);
-                Ok(power)
+        match self.credentials.password(secret) {
+            Some(permissions) => {
+                self.throttle.reset(client.from);
+                Ok(permissions)
             }
             None => {
-                self.throttle.wrong(caller.from);
-                tracing::warn!(target: "beamline::audit", from = ?caller.from, "rejected an invalid token or password");
-                Err(Refusal::WrongSecret)
+                self.throttle.record_failure(client.from);
+                tracing::warn!(target: "beamline::audit", from = ?client.from, "rejected an invalid token or password");
+                Err(AccessError::InvalidSecret)
             }
         }
     }
 
-    fn caller(&self, authority: Authority, arrival: Option<&Arrival>, headers: &HeaderMap) -> Caller {
-        let mut from = arrival.map(|arrival| arrival.peer.ip());
+    fn client(&self, authority: Authority, info: Option<&ConnectionInfo>, headers: &HeaderMap) -> ClientInfo {
+        let mut from = info.map(|info| info.peer.ip());
         let mut is_secure = false;
         if self.trusts_proxy {
             let last = |name: &str| headers.get_all(name).iter().next_back()?.to_str().ok()?.rsplit(',').next();
             from = last("x-forwarded-for").and_then(|address| address.trim().parse().ok()).or(from);
             is_secure = last("x-forwarded-proto").is_some_and(|proto| proto.trim() == "https");
         }
-        Caller {
+        ClientInfo {
             authority,
             from,
             is_secure,
-            is_led: headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site"),
+            is_cross_site: headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site"),
         }
     }
 }
 
-impl From<Foreign> for Refusal {
-    fn from(foreign: Foreign) -> Self {
+impl From<HostRejection> for AccessError {
+    fn from(foreign: HostRejection) -> Self {
         match foreign {
-            Foreign::NoHost => Refusal::NoHost,
-            Foreign::Host(host) => Refusal::ForeignHost { host },
-            Foreign::Origin => Refusal::ForeignOrigin,
+            HostRejection::NoHost => AccessError::NoHost,
+            HostRejection::Host(host) => AccessError::HostNotAllowed { host },
+            HostRejection::Origin => AccessError::CrossOrigin,
         }
     }
 }

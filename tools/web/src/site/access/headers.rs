@@ -7,7 +7,7 @@ use axum::http::header::{
 };
 use axum::response::Response;
 
-use super::Refusal;
+use super::AccessError;
 
 /// The content security policy. Pages can only load from and send to this site, and cannot be framed.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -24,7 +24,7 @@ const SECURITY_HEADERS: [(HeaderName, &str); 6] = [
 ];
 
 /// Adds the security headers, and disables caching for everything except assets.
-pub(super) fn seal(mut response: Response) -> Response {
+pub(super) fn add_security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     for (name, value) in SECURITY_HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
@@ -38,12 +38,12 @@ pub(super) fn seal(mut response: Response) -> Response {
 }
 
 /// Adds `WWW-Authenticate` or `Retry-After` to a rejection, where applicable.
-pub(super) fn explain(response: &mut Response, refusal: &Refusal) {
-    match refusal {
-        Refusal::NoEntry | Refusal::WrongSecret => {
+pub(super) fn add_rejection_headers(response: &mut Response, error: &AccessError) {
+    match error {
+        AccessError::Unauthenticated | AccessError::InvalidSecret => {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
-        Refusal::BackOff { seconds } => {
+        AccessError::Throttled { seconds } => {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(*seconds));
         }
         _ => {}

@@ -21,11 +21,11 @@ struct HostName {
 
 /// The host names that the site accepts.
 #[derive(Debug, Clone)]
-pub(crate) struct Hosts {
+pub(crate) struct AllowedHosts {
     names: Vec<HostName>,
 }
 
-impl Default for Hosts {
+impl Default for AllowedHosts {
     /// Allows the loopback names.
     fn default() -> Self {
         let name = |host: &str| HostName { host: host.to_owned(), port: None };
@@ -33,7 +33,7 @@ impl Default for Hosts {
     }
 }
 
-impl Hosts {
+impl AllowedHosts {
     /// Allows a host such as `ops.example.com`, optionally on one port only. Returns `false` if `text` is invalid.
     pub(crate) fn allow(&mut self, text: &str) -> bool {
         match parse_host(text) {
@@ -56,7 +56,7 @@ impl Hosts {
 
 /// The reason a request failed the host or origin check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Foreign {
+pub(super) enum HostRejection {
     /// The `Host` header is missing, repeated or invalid.
     NoHost,
     /// The host is not allowed.
@@ -67,22 +67,23 @@ pub(super) enum Foreign {
 
 /// Checks a request's host and origin, and returns the host.
 pub(super) fn check(
-    hosts: &Hosts,
+    hosts: &AllowedHosts,
     local_ip: Option<IpAddr>,
     method: &Method,
     uri: &Uri,
     headers: &HeaderMap,
     is_stream: bool,
-) -> Result<Authority, Foreign> {
-    let authority =
-        single_header(headers, header::HOST).and_then(|text| text.parse::<Authority>().ok()).ok_or(Foreign::NoHost)?;
-    let host = parse_host(authority.as_str()).ok_or(Foreign::NoHost)?;
+) -> Result<Authority, HostRejection> {
+    let authority = single_header(headers, header::HOST)
+        .and_then(|text| text.parse::<Authority>().ok())
+        .ok_or(HostRejection::NoHost)?;
+    let host = parse_host(authority.as_str()).ok_or(HostRejection::NoHost)?;
     // The request line can also name a host, which must match.
     if uri.authority().is_some_and(|other| parse_host(other.as_str()).as_ref() != Some(&host)) {
-        return Err(Foreign::Host(authority.host().to_owned()));
+        return Err(HostRejection::Host(authority.host().to_owned()));
     }
     if !hosts.allows(&host, local_ip) {
-        return Err(Foreign::Host(authority.host().to_owned()));
+        return Err(HostRejection::Host(authority.host().to_owned()));
     }
     let site = headers.get(SEC_FETCH_SITE).map(|site| site.as_bytes());
     let is_read = matches!(*method, Method::GET | Method::HEAD);
@@ -90,25 +91,25 @@ pub(super) fn check(
         check_origin(&host, site, headers)?;
     } else if site == Some(b"cross-site") && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate") {
         // Other sites can link to a page, but cannot embed it as an image or script.
-        return Err(Foreign::Origin);
+        return Err(HostRejection::Origin);
     }
     Ok(authority)
 }
 
 /// Rejects cross-origin requests. Relies on `Sec-Fetch-Site` when the origin is masked as `null`.
-fn check_origin(host: &HostName, site: Option<&[u8]>, headers: &HeaderMap) -> Result<(), Foreign> {
+fn check_origin(host: &HostName, site: Option<&[u8]>, headers: &HeaderMap) -> Result<(), HostRejection> {
     if site.is_some_and(|site| site != b"same-origin") {
-        return Err(Foreign::Origin);
+        return Err(HostRejection::Origin);
     }
     let Some(origin) = headers.get(header::ORIGIN) else { return Ok(()) };
-    let origin = origin.to_str().map_err(|_| Foreign::Origin)?;
+    let origin = origin.to_str().map_err(|_| HostRejection::Origin)?;
     if origin == "null" && site.is_some() {
         return Ok(());
     }
     let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
     match authority.and_then(parse_host) {
         Some(name) if name == *host => Ok(()),
-        _ => Err(Foreign::Origin),
+        _ => Err(HostRejection::Origin),
     }
 }
 
@@ -134,8 +135,13 @@ fn parse_host(text: &str) -> Option<HostName> {
 mod tests {
     use super::*;
 
-    fn checked(method: Method, uri: &str, headers: &[(&'static str, &str)], is_stream: bool) -> Result<(), Foreign> {
-        let mut hosts = Hosts::default();
+    fn checked(
+        method: Method,
+        uri: &str,
+        headers: &[(&'static str, &str)],
+        is_stream: bool,
+    ) -> Result<(), HostRejection> {
+        let mut hosts = AllowedHosts::default();
         assert!(hosts.allow("Ops.example.com"));
         assert!(hosts.allow("strict.example.com:444"));
         assert!(!hosts.allow("user@host") && !hosts.allow("a b") && !hosts.allow(""));
@@ -164,11 +170,11 @@ mod tests {
         {
             assert!(!host(foreign), "{foreign}");
         }
-        assert_eq!(checked(Method::GET, "/", &[], false), Err(Foreign::NoHost));
+        assert_eq!(checked(Method::GET, "/", &[], false), Err(HostRejection::NoHost));
         let two = [("host", "localhost"), ("host", "evil.example")];
-        assert_eq!(checked(Method::GET, "/", &two, false), Err(Foreign::NoHost));
+        assert_eq!(checked(Method::GET, "/", &two, false), Err(HostRejection::NoHost));
         let absolute = checked(Method::GET, "http://evil.example/", &[("host", "localhost")], false);
-        assert_eq!(absolute, Err(Foreign::Host("localhost".to_owned())));
+        assert_eq!(absolute, Err(HostRejection::Host("localhost".to_owned())));
     }
 
     #[test]

@@ -7,13 +7,13 @@ use axum::response::{IntoResponse, Redirect, Response};
 use maud::html;
 use serde::Deserialize;
 
-use super::guard::{Caller, take_stranger};
-use super::{Refusal, cookie, headers};
-use crate::site::ask::{Form, form_of};
-use crate::site::{Power, Problem, Site, Visitor, frame};
+use super::guard::{ClientInfo, read_anonymous_body};
+use super::{AccessError, cookie, headers};
+use crate::site::request::{Format, response_format};
+use crate::site::{Permissions, Problem, Site, Visitor, layout};
 
 pub(super) const PATH: &str = "/login";
-pub(super) const LEAVE: &str = "/logout";
+pub(super) const LOGOUT_PATH: &str = "/logout";
 
 #[derive(Deserialize)]
 struct LoginForm {
@@ -24,34 +24,38 @@ struct LoginForm {
 }
 
 /// Handles a request to the sign-in page from an unauthenticated client.
-pub(super) async fn stranger(site: &Site, caller: &Caller, request: Request) -> Result<Response, Refusal> {
+pub(super) async fn handle_anonymous(
+    site: &Site,
+    client: &ClientInfo,
+    request: Request,
+) -> Result<Response, AccessError> {
     if let Some(secret) = super::guard::token_of(request.uri()) {
-        return Ok(begin(site, caller, site.access().open(caller, &secret)?, "/"));
+        return Ok(sign_in(site, client, site.access().authenticate(client, &secret)?, "/"));
     }
     if request.method() != Method::POST {
         return Ok(form(site, &next_of(request.uri()), None));
     }
-    let format = form_of(request.headers());
-    let bytes = take_stranger(request).await?;
+    let format = response_format(request.headers());
+    let bytes = read_anonymous_body(request).await?;
     let fields: LoginForm = match serde_urlencoded::from_bytes(&bytes) {
         Ok(fields) => fields,
-        Err(error) => return Ok(Problem::bad_address(error.to_string()).respond(site, format)),
+        Err(error) => return Ok(Problem::bad_request(error.to_string()).respond(site, format)),
     };
-    match site.access().open(caller, fields.secret.trim()) {
-        Ok(power) => Ok(begin(site, caller, power, &fields.next)),
-        Err(refusal) if format == Form::Html => Ok(form(site, &fields.next, Some(&refusal))),
-        Err(refusal) => Err(refusal),
+    match site.access().authenticate(client, fields.secret.trim()) {
+        Ok(permissions) => Ok(sign_in(site, client, permissions, &fields.next)),
+        Err(error) if format == Format::Html => Ok(form(site, &fields.next, Some(&error))),
+        Err(error) => Err(error),
     }
 }
 
 /// Starts a new session and redirects to `next`.
-pub(super) fn begin(site: &Site, caller: &Caller, power: Power, next: &str) -> Response {
+pub(super) fn sign_in(site: &Site, client: &ClientInfo, permissions: Permissions, next: &str) -> Response {
     let sessions = &site.access().sessions;
-    let (visitor, secret) = sessions.begin(power);
-    let name = cookie::name(&caller.authority);
-    let cookie = cookie::begin(&name, &secret, site.base(), caller.is_secure, sessions.lifetime());
-    tracing::info!(target: "beamline::audit", visitor = %visitor.name, from = ?caller.from, power = %power, "session started");
-    let mut response = lead(site, caller, local_path(next));
+    let (visitor, secret) = sessions.start(permissions);
+    let name = cookie::name(&client.authority);
+    let cookie = cookie::start(&name, &secret, site.base(), client.is_secure, sessions.timeouts());
+    tracing::info!(target: "beamline::audit", visitor = %visitor.name, from = ?client.from, power = %permissions, "session started");
+    let mut response = redirect(site, client, local_path(next));
     response.headers_mut().extend(cookie.map(|cookie| (SET_COOKIE, cookie)));
     response
 }
@@ -60,34 +64,34 @@ pub(super) fn begin(site: &Site, caller: &Caller, power: Power, next: &str) -> R
 ///
 /// After a cross-site navigation, the browser withholds the session cookie from the whole redirect chain. In that case
 /// this serves a page that refreshes to the target, which starts a same-site navigation.
-pub(super) fn lead(site: &Site, caller: &Caller, path: &str) -> Response {
+pub(super) fn redirect(site: &Site, client: &ClientInfo, path: &str) -> Response {
     let to = site.path(path);
-    if !caller.is_led {
+    if !client.is_cross_site {
         return Redirect::to(&to).into_response();
     }
     let body = html! { p { a href=(to) { "Continue" } } };
-    ([(REFRESH, format!("0; url={to}"))], frame::outside(site, "Sign in", &body)).into_response()
+    ([(REFRESH, format!("0; url={to}"))], layout::unauthenticated(site, "Sign in", &body)).into_response()
 }
 
 /// Ends the visitor's session.
-pub(super) fn leave(site: &Site, caller: &Caller, visitor: &Visitor) -> Response {
+pub(super) fn sign_out(site: &Site, client: &ClientInfo, visitor: &Visitor) -> Response {
     if let Some(key) = visitor.session {
         site.access().sessions.end(key);
     }
     let mut response = Redirect::to(&site.path(PATH)).into_response();
-    let cookie = cookie::end(&cookie::name(&caller.authority), site.base(), caller.is_secure);
+    let cookie = cookie::end(&cookie::name(&client.authority), site.base(), client.is_secure);
     response.headers_mut().extend(cookie.map(|cookie| (SET_COOKIE, cookie)));
     response
 }
 
 /// Renders the sign-in page, with the error from the previous attempt if there was one.
-pub(super) fn form(site: &Site, next: &str, refusal: Option<&Refusal>) -> Response {
-    let prompt = if site.access().keys.has_password() { "Password" } else { "Token" };
+pub(super) fn form(site: &Site, next: &str, error: Option<&AccessError>) -> Response {
+    let prompt = if site.access().credentials.has_password() { "Password" } else { "Token" };
     let body = html! {
         section.login {
             h1 { "Beamline" }
-            @if let Some(refusal) = refusal {
-                p.bad role="alert" { "Cannot sign in: " (refusal) "; " (refusal.advice()) "." }
+            @if let Some(error) = error {
+                p.bad role="alert" { "Cannot sign in: " (error) "; " (error.advice()) "." }
             }
             form method="post" action=(site.path(PATH)) {
                 input type="hidden" name="next" value=(local_path(next));
@@ -95,15 +99,15 @@ pub(super) fn form(site: &Site, next: &str, refusal: Option<&Refusal>) -> Respon
                 input #secret type="password" name="secret" autocomplete="current-password" required autofocus;
                 button type="submit" { "Sign in" }
             }
-            @if !site.access().keys.has_password() {
+            @if !site.access().credentials.has_password() {
                 p.hint { "The sign-in link was printed in the terminal where you started this site." }
             }
         }
     };
-    let status = refusal.map_or(axum::http::StatusCode::OK, Refusal::status);
-    let mut response = (status, frame::outside(site, "Sign in", &body)).into_response();
-    if let Some(refusal) = refusal {
-        headers::explain(&mut response, refusal);
+    let status = error.map_or(axum::http::StatusCode::OK, AccessError::status);
+    let mut response = (status, layout::unauthenticated(site, "Sign in", &body)).into_response();
+    if let Some(error) = error {
+        headers::add_rejection_headers(&mut response, error);
     }
     response
 }

@@ -4,45 +4,53 @@
 //! page.
 
 mod cookie;
+mod credentials;
+mod error;
 mod guard;
 mod headers;
 mod hosts;
-mod keys;
 mod login;
-mod refusal;
 mod secret;
 mod sessions;
 mod throttle;
 
 use std::sync::Arc;
 
+pub(crate) use credentials::Credentials;
+pub(crate) use error::AccessError;
 pub(crate) use guard::guard;
-pub(crate) use hosts::Hosts;
-pub(crate) use keys::Keys;
-pub(crate) use refusal::Refusal;
+pub(crate) use hosts::AllowedHosts;
 use secret::random_secret;
 pub use secret::{Password, SecretError, Token};
-pub(crate) use sessions::{Key, Lifetime, Sessions};
+pub(crate) use sessions::{SessionKey, SessionTimeouts, Sessions};
 use throttle::Throttle;
 
-use super::{Power, Visitor};
+use super::{Permissions, Visitor};
 
 /// The configuration and state for authenticating requests.
 pub(crate) struct Access {
-    pub(crate) hosts: Hosts,
-    pub(crate) keys: Keys,
+    pub(crate) hosts: AllowedHosts,
+    pub(crate) credentials: Credentials,
     pub(crate) sessions: Sessions,
     throttle: Throttle,
     trusts_proxy: bool,
-    is_open: bool,
-    shared: Arc<Visitor>,
+    is_preauthenticated: bool,
+    shared_visitor: Arc<Visitor>,
 }
 
 impl Access {
-    pub(crate) fn new(hosts: Hosts, keys: Keys, lifetime: Lifetime) -> Self {
-        let shared = Arc::new(Visitor::nobody());
+    pub(crate) fn new(hosts: AllowedHosts, credentials: Credentials, timeouts: SessionTimeouts) -> Self {
+        let shared_visitor = Arc::new(Visitor::anonymous());
         let throttle = Throttle::default();
-        Self { hosts, keys, sessions: Sessions::new(lifetime), throttle, trusts_proxy: false, is_open: false, shared }
+        Self {
+            hosts,
+            credentials,
+            sessions: Sessions::new(timeouts),
+            throttle,
+            trusts_proxy: false,
+            is_preauthenticated: false,
+            shared_visitor,
+        }
     }
 
     /// Trusts `X-Forwarded-For` and `X-Forwarded-Proto`, which a reverse proxy must set.
@@ -52,19 +60,19 @@ impl Access {
     }
 
     /// Treats every request as authenticated with these permissions. All clients share one visitor and one CSRF token.
-    pub(crate) fn open_to(mut self, power: Power) -> Self {
-        self.is_open = true;
-        self.shared = Arc::new(Visitor::admitted(power, random_secret()));
+    pub(crate) fn preauthenticated(mut self, permissions: Permissions) -> Self {
+        self.is_preauthenticated = true;
+        self.shared_visitor = Arc::new(Visitor::preauthenticated(permissions, random_secret()));
         self
     }
 
     /// Returns whether the visitor's session is still valid, and resets its idle timer.
-    pub(crate) fn lasts(&self, visitor: &Visitor) -> bool {
-        self.is_open || visitor.session.is_none_or(|key| self.sessions.touch(key).is_some())
+    pub(crate) fn touch_session(&self, visitor: &Visitor) -> bool {
+        self.is_preauthenticated || visitor.session.is_none_or(|key| self.sessions.touch(key).is_some())
     }
 
     /// Returns whether visitors sign in and out through this site.
     pub(crate) fn has_login(&self) -> bool {
-        !self.is_open
+        !self.is_preauthenticated
     }
 }

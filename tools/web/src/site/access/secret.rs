@@ -7,13 +7,13 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 /// The minimum password length in characters, the same as Livebook's.
-const PASSWORD_MIN: usize = 12;
+const MIN_PASSWORD_CHARS: usize = 12;
 
 /// The minimum length of a user-supplied token: 128 bits in base32.
-const TOKEN_MIN: usize = 26;
+const MIN_TOKEN_CHARS: usize = 26;
 
 /// The maximum length of a token or password in bytes.
-pub(crate) const SECRET_MAX: usize = 1024;
+pub(crate) const MAX_SECRET_BYTES: usize = 1024;
 
 /// An access token for the site.
 ///
@@ -31,9 +31,9 @@ impl Token {
     ///
     /// # Errors
     /// Fails unless `text` consists of 26 to 1024 letters, digits, `-`, `_` or `.`.
-    pub fn kept(text: &str) -> Result<Self, SecretError> {
+    pub fn parse(text: &str) -> Result<Self, SecretError> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-        if text.len() < TOKEN_MIN || text.len() > SECRET_MAX || !text.bytes().all(is_allowed) {
+        if text.len() < MIN_TOKEN_CHARS || text.len() > MAX_SECRET_BYTES || !text.bytes().all(is_allowed) {
             return Err(SecretError::Token);
         }
         Ok(Self(text.to_owned()))
@@ -53,7 +53,7 @@ impl fmt::Debug for Token {
 
 /// A password that replaces the site's full-access token. Only its digest is stored.
 #[derive(Clone)]
-pub struct Password(Sum);
+pub struct Password(SecretHash);
 
 impl Password {
     /// Creates a password.
@@ -61,13 +61,13 @@ impl Password {
     /// # Errors
     /// Fails if `text` is shorter than 12 characters or longer than 1024 bytes.
     pub fn new(text: &str) -> Result<Self, SecretError> {
-        if text.chars().count() < PASSWORD_MIN || text.len() > SECRET_MAX {
+        if text.chars().count() < MIN_PASSWORD_CHARS || text.len() > MAX_SECRET_BYTES {
             return Err(SecretError::Password);
         }
-        Ok(Self(Sum::of(text)))
+        Ok(Self(SecretHash::of(text)))
     }
 
-    pub(super) fn sum(&self) -> Sum {
+    pub(super) fn digest(&self) -> SecretHash {
         self.0
     }
 }
@@ -83,10 +83,10 @@ impl fmt::Debug for Password {
 #[non_exhaustive]
 pub enum SecretError {
     /// The token is too short, is too long or contains invalid characters.
-    #[error("invalid token: expected {TOKEN_MIN} to {SECRET_MAX} letters, digits, '-', '_' or '.'")]
+    #[error("invalid token: expected {MIN_TOKEN_CHARS} to {MAX_SECRET_BYTES} letters, digits, '-', '_' or '.'")]
     Token,
     /// The password is too short or too long.
-    #[error("invalid password: expected at least {PASSWORD_MIN} characters and at most {SECRET_MAX} bytes")]
+    #[error("invalid password: expected at least {MIN_PASSWORD_CHARS} characters and at most {MAX_SECRET_BYTES} bytes")]
     Password,
 }
 
@@ -97,15 +97,15 @@ pub(super) fn random_secret() -> String {
 
 /// The SHA-256 digest of a secret. Comparing digests keeps timing from leaking the secret's length or content.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Sum([u8; 32]);
+pub(crate) struct SecretHash([u8; 32]);
 
-impl Sum {
+impl SecretHash {
     pub(crate) fn of(secret: &str) -> Self {
         Self(Sha256::digest(secret).into())
     }
 
     /// Compares two digests in constant time.
-    pub(super) fn is(self, other: Sum) -> bool {
+    pub(super) fn matches(self, other: SecretHash) -> bool {
         self.0.ct_eq(&other.0).into()
     }
 }
@@ -120,17 +120,17 @@ mod tests {
         assert_eq!(one.reveal().len(), 52);
         assert_ne!(one.reveal(), other.reveal());
         assert!(!format!("{one:?}").contains(one.reveal()));
-        assert_eq!(Token::kept(one.reveal()).unwrap().reveal(), one.reveal());
-        assert_eq!(Token::kept("short").unwrap_err(), SecretError::Token);
-        assert_eq!(Token::kept(&"a b".repeat(20)).unwrap_err(), SecretError::Token);
+        assert_eq!(Token::parse(one.reveal()).unwrap().reveal(), one.reveal());
+        assert_eq!(Token::parse("short").unwrap_err(), SecretError::Token);
+        assert_eq!(Token::parse(&"a b".repeat(20)).unwrap_err(), SecretError::Token);
     }
 
     #[test]
     fn passwords_need_twelve_characters() {
         assert_eq!(Password::new("elevenchars").unwrap_err(), SecretError::Password);
         let password = Password::new("twelve chars").unwrap();
-        assert!(password.sum().is(Sum::of("twelve chars")));
-        assert!(!password.sum().is(Sum::of("twelve charz")));
+        assert!(password.digest().matches(SecretHash::of("twelve chars")));
+        assert!(!password.digest().matches(SecretHash::of("twelve charz")));
         assert!(!format!("{password:?}").contains("twelve"));
     }
 }

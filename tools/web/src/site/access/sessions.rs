@@ -7,15 +7,15 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use tokio::time::Instant;
 
-use super::secret::{Sum, random_secret};
-use crate::site::{Power, Visitor};
+use super::secret::{SecretHash, random_secret};
+use crate::site::{Permissions, Visitor};
 
 /// The maximum number of sessions. At the limit, a new session evicts the least recently used one.
 const MAX_SESSIONS: usize = 256;
 
 /// The session timeouts.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Lifetime {
+pub(crate) struct SessionTimeouts {
     /// The maximum time without a request or an open page.
     pub(crate) idle: Duration,
     /// The maximum age, regardless of activity.
@@ -23,11 +23,11 @@ pub(crate) struct Lifetime {
 }
 
 /// A session's key: the digest of its cookie value.
-pub(crate) type Key = Sum;
+pub(crate) type SessionKey = SecretHash;
 
 pub(crate) struct Sessions {
-    lifetime: Lifetime,
-    table: Mutex<HashMap<Key, Session>>,
+    timeouts: SessionTimeouts,
+    table: Mutex<HashMap<SessionKey, Session>>,
 }
 
 struct Session {
@@ -37,19 +37,19 @@ struct Session {
 }
 
 impl Sessions {
-    pub(crate) fn new(lifetime: Lifetime) -> Self {
-        Self { lifetime, table: Mutex::default() }
+    pub(crate) fn new(timeouts: SessionTimeouts) -> Self {
+        Self { timeouts, table: Mutex::default() }
     }
 
     /// Starts a session. Returns its visitor and the cookie value, which is not stored.
-    pub(crate) fn begin(&self, power: Power) -> (Arc<Visitor>, String) {
+    pub(crate) fn start(&self, permissions: Permissions) -> (Arc<Visitor>, String) {
         let secret = random_secret();
-        let key = Sum::of(&secret);
+        let key = SecretHash::of(&secret);
         let name = HEXLOWER.encode(&rand::random::<[u8; 4]>());
-        let visitor = Arc::new(Visitor { name, form_token: random_secret(), power, session: Some(key) });
+        let visitor = Arc::new(Visitor { name, form_token: random_secret(), permissions, session: Some(key) });
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table.retain(|_, session| session.is_valid(self.lifetime, now));
+        table.retain(|_, session| session.is_valid(self.timeouts, now));
         if table.len() >= MAX_SESSIONS
             && let Some(oldest) = table.iter().min_by_key(|(_, session)| session.last_used).map(|(key, _)| *key)
         {
@@ -61,15 +61,15 @@ impl Sessions {
 
     /// Looks up a session by cookie value, and resets its idle timer.
     pub(crate) fn find(&self, secret: &str) -> Option<Arc<Visitor>> {
-        self.touch(Sum::of(secret))
+        self.touch(SecretHash::of(secret))
     }
 
     /// Looks up a session by key, and resets its idle timer.
-    pub(crate) fn touch(&self, key: Key) -> Option<Arc<Visitor>> {
+    pub(crate) fn touch(&self, key: SessionKey) -> Option<Arc<Visitor>> {
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         let session = table.get_mut(&key)?;
-        if !session.is_valid(self.lifetime, now) {
+        if !session.is_valid(self.timeouts, now) {
             table.remove(&key);
             return None;
         }
@@ -77,18 +77,18 @@ impl Sessions {
         Some(Arc::clone(&session.visitor))
     }
 
-    pub(crate) fn end(&self, key: Key) {
+    pub(crate) fn end(&self, key: SessionKey) {
         self.table.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
     }
 
-    pub(crate) fn lifetime(&self) -> Lifetime {
-        self.lifetime
+    pub(crate) fn timeouts(&self) -> SessionTimeouts {
+        self.timeouts
     }
 }
 
 impl Session {
-    fn is_valid(&self, lifetime: Lifetime, now: Instant) -> bool {
-        now < self.last_used + lifetime.idle && now < self.started_at + lifetime.absolute
+    fn is_valid(&self, timeouts: SessionTimeouts, now: Instant) -> bool {
+        now < self.last_used + timeouts.idle && now < self.started_at + timeouts.absolute
     }
 }
 
@@ -99,15 +99,15 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     fn sessions() -> Sessions {
-        Sessions::new(Lifetime { idle: HOUR, absolute: 5 * HOUR })
+        Sessions::new(SessionTimeouts { idle: HOUR, absolute: 5 * HOUR })
     }
 
     #[tokio::test(start_paused = true)]
     async fn sessions_expire_after_idle_and_absolute_timeouts() {
         let sessions = sessions();
-        let (idle, used) = (sessions.begin(Power::VIEW).1, sessions.begin(Power::EVAL).1);
+        let (idle, used) = (sessions.start(Permissions::VIEW).1, sessions.start(Permissions::EVAL).1);
         for _ in 0..5 {
-            assert_eq!(sessions.find(&used).unwrap().power, Power::EVAL);
+            assert_eq!(sessions.find(&used).unwrap().permissions, Permissions::EVAL);
             tokio::time::advance(HOUR - Duration::from_secs(1)).await;
         }
         assert!(sessions.find(&idle).is_none());
@@ -119,12 +119,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn evicts_least_recently_used_session() {
         let sessions = sessions();
-        let (_, first) = sessions.begin(Power::VIEW);
+        let (_, first) = sessions.start(Permissions::VIEW);
         tokio::time::advance(Duration::from_secs(1)).await;
-        let (_, second) = sessions.begin(Power::VIEW);
+        let (_, second) = sessions.start(Permissions::VIEW);
         for _ in 0..MAX_SESSIONS - 1 {
             tokio::time::advance(Duration::from_millis(1)).await;
-            sessions.begin(Power::VIEW);
+            sessions.start(Permissions::VIEW);
         }
         assert!(sessions.find(&first).is_none());
         assert!(sessions.find(&second).is_some());
@@ -133,7 +133,7 @@ mod tests {
     #[tokio::test]
     async fn ended_session_is_not_found() {
         let sessions = sessions();
-        let (visitor, secret) = sessions.begin(Power::VIEW);
+        let (visitor, secret) = sessions.start(Permissions::VIEW);
         assert!(sessions.find(&secret).is_some());
         sessions.end(visitor.session.unwrap());
         assert!(sessions.find(&secret).is_none());

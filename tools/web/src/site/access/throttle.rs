@@ -48,7 +48,7 @@ impl Throttle {
     }
 
     /// Records a failed attempt.
-    pub(crate) fn wrong(&self, from: Option<IpAddr>) {
+    pub(crate) fn record_failure(&self, from: Option<IpAddr>) {
         let now = Instant::now();
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.retain(|_, attempts| now < attempts.last + RETENTION);
@@ -61,7 +61,7 @@ impl Throttle {
     }
 
     /// Clears the client's failures after a successful attempt.
-    pub(crate) fn right(&self, from: Option<IpAddr>) {
+    pub(crate) fn reset(&self, from: Option<IpAddr>) {
         self.table.lock().unwrap_or_else(PoisonError::into_inner).remove(&network(from));
     }
 }
@@ -83,7 +83,7 @@ mod tests {
         let client: Option<IpAddr> = Some("10.0.0.1".parse().unwrap());
         for _ in 0..FREE_ATTEMPTS {
             assert_eq!(throttle.wait(client), None);
-            throttle.wrong(client);
+            throttle.record_failure(client);
         }
         let mut waits = Vec::new();
         for _ in 0..8 {
@@ -91,11 +91,11 @@ mod tests {
             waits.push(wait.as_secs());
             tokio::time::advance(wait).await;
             assert_eq!(throttle.wait(client), None);
-            throttle.wrong(client);
+            throttle.record_failure(client);
         }
         assert_eq!(waits, [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(throttle.wait(Some("10.0.0.2".parse().unwrap())), None);
-        throttle.right(client);
+        throttle.reset(client);
         assert_eq!(throttle.wait(client), None);
     }
 
@@ -103,11 +103,11 @@ mod tests {
     async fn groups_ipv6_by_network_and_bounds_table() {
         let throttle = Throttle::default();
         for last in 0..FREE_ATTEMPTS {
-            throttle.wrong(Some(format!("2001:db8::{last}").parse().unwrap()));
+            throttle.record_failure(Some(format!("2001:db8::{last}").parse().unwrap()));
         }
         assert!(throttle.wait(Some("2001:db8::ffff".parse().unwrap())).is_some());
         for number in 0..2 * MAX_ADDRESSES as u32 {
-            throttle.wrong(Some(IpAddr::V4(number.into())));
+            throttle.record_failure(Some(IpAddr::V4(number.into())));
         }
         assert!(throttle.table.lock().unwrap().len() <= MAX_ADDRESSES + 1);
         assert!(throttle.wait(Some("200.0.0.1".parse().unwrap())).is_some());

@@ -1,7 +1,7 @@
 //! The HTTP/1 server. Its limits keep slow or numerous clients from using much memory or locking out signed-in users.
 
-mod crowd;
-mod patient;
+mod connection_limit;
+mod write_timeout;
 
 use std::future::Future;
 use std::io;
@@ -21,8 +21,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tower::ServiceExt;
 
-use crowd::Crowd;
-use patient::Patient;
+use connection_limit::ConnectionLimiter;
+use write_timeout::WriteTimeout;
 
 const MAX_CONNECTIONS: usize = 512;
 /// The time limit for receiving request headers. It is also the idle timeout between requests.
@@ -37,28 +37,28 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(200);
 
 /// The addresses and authentication state of an HTTP connection.
 #[derive(Debug)]
-pub(crate) struct Arrival {
+pub(crate) struct ConnectionInfo {
     /// The local address that the client connected to.
     pub(crate) local: SocketAddr,
     /// The address of the client or its proxy.
     pub(crate) peer: SocketAddr,
-    known: AtomicBool,
+    authenticated: AtomicBool,
 }
 
-impl Arrival {
+impl ConnectionInfo {
     /// Marks the connection as authenticated, which protects it from eviction.
-    pub(crate) fn is_known(&self) {
-        self.known.store(true, Ordering::Relaxed);
+    pub(crate) fn mark_authenticated(&self) {
+        self.authenticated.store(true, Ordering::Relaxed);
     }
 
-    fn is_stranger(&self) -> bool {
-        !self.known.load(Ordering::Relaxed)
+    fn is_anonymous(&self) -> bool {
+        !self.authenticated.load(Ordering::Relaxed)
     }
 }
 
 /// Serves requests until `shutdown` completes, then closes all connections.
 pub(crate) async fn serve(listener: TcpListener, router: Router, shutdown: impl Future<Output = ()>) {
-    let mut limiter = Crowd::new(MAX_CONNECTIONS);
+    let mut limiter = ConnectionLimiter::new(MAX_CONNECTIONS);
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
         let accepted = tokio::select! {
@@ -69,8 +69,8 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, shutdown: impl 
         match accepted {
             Ok((stream, peer)) => {
                 if let Ok(local) = stream.local_addr() {
-                    let arrival = Arc::new(Arrival { local, peer, known: AtomicBool::new(false) });
-                    limiter.admit(Arc::clone(&arrival), connection(stream, arrival, router.clone()));
+                    let info = Arc::new(ConnectionInfo { local, peer, authenticated: AtomicBool::new(false) });
+                    limiter.admit(Arc::clone(&info), connection(stream, info, router.clone()));
                 }
             }
             Err(error) => {
@@ -91,12 +91,12 @@ fn is_connection_error(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
-async fn connection(stream: TcpStream, arrival: Arc<Arrival>, router: Router) {
+async fn connection(stream: TcpStream, info: Arc<ConnectionInfo>, router: Router) {
     // Events are small and should be delivered immediately.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
-        request.extensions_mut().insert(Arc::clone(&arrival));
+        request.extensions_mut().insert(Arc::clone(&info));
         router.clone().oneshot(request)
     });
     let served = http1::Builder::new()
@@ -104,7 +104,7 @@ async fn connection(stream: TcpStream, arrival: Arc<Arrival>, router: Router) {
         .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(MAX_BUFFER_BYTES)
         .max_headers(MAX_HEADERS)
-        .serve_connection(TokioIo::new(Patient::new(stream, WRITE_TIMEOUT)), service)
+        .serve_connection(TokioIo::new(WriteTimeout::new(stream, WRITE_TIMEOUT)), service)
         .await;
     if let Err(error) = served {
         tracing::debug!("HTTP connection closed with an error: {}", ErrorChain(&error));

@@ -8,13 +8,13 @@ use tokio::net::TcpStream;
 
 /// An HTTP response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
     head: String,
     pub(super) body: String,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().find_map(|line| {
             let (found, value) = line.split_once(':')?;
@@ -58,21 +58,21 @@ impl Browser {
         self
     }
 
-    pub(super) async fn get(&self, path: &str) -> Answer {
+    pub(super) async fn get(&self, path: &str) -> Response {
         self.send(&format!("GET {path} HTTP/1.1"), None).await
     }
 
     /// Submits a URL-encoded form.
-    pub(super) async fn post(&self, path: &str, form: &[(&str, &str)]) -> Answer {
+    pub(super) async fn post(&self, path: &str, form: &[(&str, &str)]) -> Response {
         let body = serde_urlencoded::to_string(form).expect("a form");
         self.send(&format!("POST {path} HTTP/1.1"), Some(("application/x-www-form-urlencoded", &body))).await
     }
 
-    pub(super) async fn post_json(&self, path: &str, body: &str) -> Answer {
+    pub(super) async fn post_json(&self, path: &str, body: &str) -> Response {
         self.send(&format!("POST {path} HTTP/1.1"), Some(("application/json", body))).await
     }
 
-    async fn send(&self, request_line: &str, body: Option<(&str, &str)>) -> Answer {
+    async fn send(&self, request_line: &str, body: Option<(&str, &str)>) -> Response {
         let mut text = format!("{request_line}\r\nConnection: close\r\n");
         for (name, value) in &self.headers {
             text.push_str(&format!("{name}: {value}\r\n"));
@@ -98,7 +98,7 @@ impl Browser {
 }
 
 /// Sends bytes, and reads until the other side closes.
-pub(super) async fn raw(address: SocketAddr, text: &str) -> Answer {
+pub(super) async fn raw(address: SocketAddr, text: &str) -> Response {
     let mut stream = TcpStream::connect(address).await.expect("the server is listening");
     // The server can reject the request before it has read all of it.
     let _ = stream.write_all(text.as_bytes()).await;
@@ -108,7 +108,7 @@ pub(super) async fn raw(address: SocketAddr, text: &str) -> Answer {
     let text = String::from_utf8_lossy(&bytes);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_default();
-    Answer { status, head: head.to_owned(), body: body.to_owned() }
+    Response { status, head: head.to_owned(), body: body.to_owned() }
 }
 
 /// Reads from a stream until the received text contains `expected`.

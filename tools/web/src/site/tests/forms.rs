@@ -2,27 +2,27 @@
 
 use serde_json::json;
 
-use super::Started;
+use super::TestSite;
 use super::site::MAIN;
 
 #[tokio::test]
 async fn rejects_forged_form() {
-    let site = Started::new().await;
-    let entered = site.entered().await;
-    let token = entered.get("/items/one").await.form_token();
-    let other = site.entered().await.get("/items/one").await.form_token();
+    let site = TestSite::new().await;
+    let signed_in = site.signed_in().await;
+    let token = signed_in.get("/items/one").await.form_token();
+    let other = site.signed_in().await.get("/items/one").await.form_token();
     assert_ne!(token, other);
     for forged in ["", "wrong", &other, MAIN] {
-        let answer = entered.post("/items/one/end", &[("form_token", forged)]).await;
-        assert_eq!(answer.status, 403, "{forged}");
-        assert!(answer.body.contains("form token is missing or invalid"), "{}", answer.body);
+        let response = signed_in.post("/items/one/end", &[("form_token", forged)]).await;
+        assert_eq!(response.status, 403, "{forged}");
+        assert!(response.body.contains("form token is missing or invalid"), "{}", response.body);
     }
-    assert_eq!(entered.post("/items/one/end", &[]).await.status, 403);
+    assert_eq!(signed_in.post("/items/one/end", &[]).await.status, 403);
     // A cross-site form can imitate a JSON body but cannot set headers, so JSON requests must use the header.
-    assert_eq!(entered.post_json("/items/one/end", &json!({ "form_token": token }).to_string()).await.status, 403);
-    let done = entered.post("/items/one/end", &[("form_token", &token)]).await;
+    assert_eq!(signed_in.post_json("/items/one/end", &json!({ "form_token": token }).to_string()).await.status, 403);
+    let done = signed_in.post("/items/one/end", &[("form_token", &token)]).await;
     assert_eq!((done.status, done.header("location")), (303, Some("/items/after")));
-    let scripts = site.entered().await;
+    let scripts = site.signed_in().await;
     let token = scripts.get("/items/one").await.form_token();
     let scripted = scripts.with("X-Form-Token", &token).with("Accept", "application/json");
     let done = scripted.post_json("/items/one/end", "{}").await;
@@ -31,7 +31,7 @@ async fn rejects_forged_form() {
 
 #[tokio::test]
 async fn reports_invalid_requests() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let main = site.bearer(MAIN).with("Accept", "application/json");
     assert_eq!(main.post_json("/items/one/end", "{").await.status, 400);
     assert_eq!(main.get("/items/one?limit=many").await.status, 400);

@@ -6,13 +6,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::Started;
+use super::TestSite;
 use super::browser::{raw, read_until};
 use super::site::MAIN;
 
 #[tokio::test]
 async fn rejects_oversized_bodies_and_headers() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let head = |more: &str| {
         let port = site.address.port();
         format!(
@@ -48,11 +48,11 @@ fn resident() -> u64 {
 #[tokio::test]
 #[cfg(target_os = "linux")]
 async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
-    let site = Started::new().await;
-    let entered = site.entered().await;
-    assert_eq!(entered.get("/items/one").await.status, 200);
+    let site = TestSite::new().await;
+    let signed_in = site.signed_in().await;
+    assert_eq!(signed_in.get("/items/one").await.status, 200);
     // Keep one authenticated connection open throughout.
-    let mut page = entered.events("/items/one?refresh=pause").await;
+    let mut page = signed_in.events("/items/one?refresh=pause").await;
     read_until(&mut page, "event: page").await;
     let before = resident();
     let mut slow = Vec::new();
@@ -67,13 +67,13 @@ async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
             Err(_) => rejected += 1,
         }
         if number % 100 == 99 {
-            assert_eq!(entered.get("/items/one").await.status, 200, "after {number} slow clients");
+            assert_eq!(signed_in.get("/items/one").await.status, 200, "after {number} slow clients");
         }
     }
     for client in &mut slow {
         let _ = client.write_all(b"xxxxxxxxxxxxxxxx").await;
     }
-    assert_eq!(entered.get("/items/one").await.status, 200);
+    assert_eq!(signed_in.get("/items/one").await.status, 200);
     let growth = resident().saturating_sub(before);
     println!("1000 slow clients ({rejected} rejected immediately) added {} KiB", growth / 1024);
     assert!(growth < 24 * 1024 * 1024, "{growth} bytes");
@@ -84,7 +84,7 @@ async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
 
 #[tokio::test]
 async fn closes_idle_connections_and_incomplete_requests() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let started = Instant::now();
     let mut half = TcpStream::connect(site.address).await.unwrap();
     half.write_all(b"GET / HTTP/1.1\r\nHost: local").await.unwrap();

@@ -1,12 +1,12 @@
 //! End-to-end tests that send raw HTTP requests to a real listener.
 
+mod authentication;
 mod browser;
-mod entry;
 mod forms;
 mod limits;
-mod names;
+mod origins;
 mod pages;
 mod site;
 
-use browser::{Answer, Browser};
-use site::{PASSWORD, Started, VIEW};
+use browser::{Browser, Response};
+use site::{PASSWORD, TestSite, VIEW};

@@ -5,20 +5,20 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
-use super::Answer;
-use super::Started;
+use super::Response;
+use super::TestSite;
 use super::browser::read_until;
-use super::site::{MAIN, Setup, change};
-use crate::site::access::Lifetime;
+use super::site::{MAIN, SiteConfig, change};
+use crate::site::access::SessionTimeouts;
 
-fn version(page: &Answer) -> &str {
+fn version(page: &Response) -> &str {
     page.body.split("data-version=\"").nth(1).and_then(|after| after.split('"').next()).expect("a version")
 }
 
 #[tokio::test]
 async fn page_works_without_javascript() {
-    let site = Started::new().await;
-    let page = site.entered().await.get("/items/one?limit=7&refresh=15&q=%22%3E").await;
+    let site = TestSite::new().await;
+    let page = site.signed_in().await.get("/items/one?limit=7&refresh=15&q=%22%3E").await;
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
     for part in [
         "<!DOCTYPE html>",
@@ -40,8 +40,8 @@ async fn page_works_without_javascript() {
 
 #[tokio::test]
 async fn live_page_receives_changes_immediately() {
-    let site = Started::new().await;
-    let browser = site.entered().await;
+    let site = TestSite::new().await;
+    let browser = site.signed_in().await;
     let page = browser.get("/items/two").await;
     // A client that has the current version receives nothing until the page changes.
     let mut stream = browser.events(&format!("/items/two?refresh=pause&version={}", version(&page))).await;
@@ -60,8 +60,8 @@ async fn live_page_receives_changes_immediately() {
 
 #[tokio::test]
 async fn paused_page_does_not_update() {
-    let site = Started::new().await;
-    let browser = site.entered().await;
+    let site = TestSite::new().await;
+    let browser = site.signed_in().await;
     let page = browser.get("/items/still?refresh=pause").await;
     assert!(!page.body.contains("data-version") && page.body.contains("Paused"), "{}", page.body);
     let response = site.bearer(MAIN).with("Accept", "text/event-stream").get("/items/still?refresh=pause").await;
@@ -71,7 +71,7 @@ async fn paused_page_does_not_update() {
 
 #[tokio::test]
 async fn change_during_load_triggers_another_update() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/restless?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
     read_until(&mut stream, "event: page").await;
@@ -79,9 +79,9 @@ async fn change_during_load_triggers_another_update() {
 
 #[tokio::test]
 async fn live_page_is_notified_when_session_expires() {
-    let lifetime = Lifetime { idle: Duration::from_secs(60), absolute: Duration::from_secs(2) };
-    let site = Started::with(Setup { lifetime, ..Setup::default() }).await;
-    let browser = site.entered().await;
+    let timeouts = SessionTimeouts { idle: Duration::from_secs(60), absolute: Duration::from_secs(2) };
+    let site = TestSite::with(SiteConfig { timeouts, ..SiteConfig::default() }).await;
+    let browser = site.signed_in().await;
     let mut stream = browser.events("/items/three?refresh=1").await;
     read_until(&mut stream, "event: page").await;
     read_until(&mut stream, "event: over").await;
@@ -89,10 +89,10 @@ async fn live_page_is_notified_when_session_expires() {
 
 #[tokio::test]
 async fn limits_live_pages_and_frees_slot_on_close() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let browser = site.bearer(MAIN);
     let mut open = Vec::new();
-    for _ in 0..crate::site::state::OPEN_PAGES {
+    for _ in 0..crate::site::state::MAX_LIVE_PAGES {
         let mut stream = browser.events("/items/four?refresh=pause").await;
         read_until(&mut stream, "event: page").await;
         open.push(stream);
@@ -115,14 +115,14 @@ async fn limits_live_pages_and_frees_slot_on_close() {
 
 #[tokio::test]
 async fn shutdown_does_not_wait_for_live_pages() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
     let started = Instant::now();
     site.shutdown().await;
     assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     // Stopping the node also ends the streams, whichever server hosts the site.
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
     site.node.clone().stop().await;

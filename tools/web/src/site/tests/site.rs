@@ -17,9 +17,10 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::Browser;
-use crate::site::access::{Access, Hosts, Keys, Lifetime, Password, Token};
+use crate::site::access::{Access, AllowedHosts, Credentials, Password, SessionTimeouts, Token};
 use crate::site::{
-    Act, Action, Done, Eval, Level, Page, Permit, Power, Problem, Refresh, Site, action, around, route, server,
+    Act, Action, ActionResponse, Eval, Page, Permission, Permissions, Permit, Problem, Refresh, Site, action,
+    build_router, route, server,
 };
 
 /// The tokens of the site under test.
@@ -40,7 +41,7 @@ pub(super) fn change() {
 struct Item;
 
 #[derive(Clone, Deserialize)]
-pub(super) struct Ask {
+pub(super) struct Params {
     name: String,
     #[serde(default)]
     limit: Option<u32>,
@@ -54,31 +55,31 @@ pub(super) struct View {
 }
 
 impl Page for Item {
-    type Ask = Ask;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/items/{name}";
 
-    async fn load(_site: &Site, ask: &Ask) -> Result<View, Problem> {
-        if ask.name == "nothing" {
+    async fn load(_site: &Site, params: &Params) -> Result<View, Problem> {
+        if params.name == "nothing" {
             return Err(Problem::not_found("There is no item <nothing>."));
         }
         let shown = COUNTER.load(Ordering::Relaxed);
-        if ask.name == "restless" && !CHANGED_WHILE_LOADED.swap(true, Ordering::Relaxed) {
+        if params.name == "restless" && !CHANGED_WHILE_LOADED.swap(true, Ordering::Relaxed) {
             change();
         }
-        Ok(View { name: ask.name.clone(), limit: ask.limit.unwrap_or(50), shown })
+        Ok(View { name: params.name.clone(), limit: params.limit.unwrap_or(50), shown })
     }
 
-    fn title(_ask: &Ask, view: &View) -> String {
+    fn title(_params: &Params, view: &View) -> String {
         view.name.clone()
     }
 
-    fn body(site: &Site, ask: &Ask, view: &View) -> Markup {
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
         html! {
             h1 { (view.name) }
             p { "limit " (view.limit) " shown " (view.shown) }
             @if site.permit::<Act>().is_some() {
-                form method="post" action=(site.path(&format!("/items/{}/end", ask.name))) {
+                form method="post" action=(site.path(&format!("/items/{}/end", params.name))) {
                     (site.form_token())
                     button type="submit" { "End" }
                 }
@@ -86,11 +87,11 @@ impl Page for Item {
         }
     }
 
-    fn is_live(ask: &Ask, refresh: Refresh) -> bool {
-        ask.name != "still" || refresh != Refresh::Pause
+    fn is_live(params: &Params, refresh: Refresh) -> bool {
+        params.name != "still" || refresh != Refresh::Pause
     }
 
-    fn changed(_site: &Site, _ask: &Ask) -> impl Future<Output = ()> + Send + use<> {
+    fn changed(_site: &Site, _params: &Params) -> impl Future<Output = ()> + Send + use<> {
         CHANGED.notified()
     }
 }
@@ -116,86 +117,86 @@ impl ActionPath for Eval {
     const ACTION_PATH: &'static str = "/items/{name}/run";
 }
 
-impl<L: Level + ActionPath> Action for Guarded<L> {
-    type Power = L;
-    type Ask = Ask;
+impl<L: Permission + ActionPath> Action for Guarded<L> {
+    type Requires = L;
+    type Params = Params;
     type Form = Form;
     const PATH: &'static str = L::ACTION_PATH;
 
-    async fn act(_site: &Site, permit: Permit<L>, ask: Ask, form: Form) -> Result<Done, Problem> {
-        permit.audit("test", "nowhere", &ask.name);
+    async fn act(_site: &Site, permit: Permit<L>, params: Params, form: Form) -> Result<ActionResponse, Problem> {
+        permit.audit("test", "nowhere", &params.name);
         match form.reason.as_str() {
-            "" => Ok(Done::See("/items/after".to_owned())),
-            reason => Ok(Done::Json(json!({ "name": ask.name, "reason": reason }))),
+            "" => Ok(ActionResponse::Redirect("/items/after".to_owned())),
+            reason => Ok(ActionResponse::Json(json!({ "name": params.name, "reason": reason }))),
         }
     }
 }
 
 /// The options for a test site.
-pub(super) struct Setup {
-    pub(super) power: Power,
+pub(super) struct SiteConfig {
+    pub(super) permissions: Permissions,
     pub(super) password: bool,
-    pub(super) lifetime: Lifetime,
+    pub(super) timeouts: SessionTimeouts,
     pub(super) base: &'static str,
     pub(super) trusts_proxy: bool,
-    pub(super) is_admitted: bool,
+    pub(super) is_preauthenticated: bool,
 }
 
-impl Default for Setup {
+impl Default for SiteConfig {
     fn default() -> Self {
         let hour = Duration::from_secs(3600);
         Self {
-            power: Power::ACT,
+            permissions: Permissions::ACT,
             password: false,
-            lifetime: Lifetime { idle: hour, absolute: 5 * hour },
+            timeouts: SessionTimeouts { idle: hour, absolute: 5 * hour },
             base: "",
             trusts_proxy: false,
-            is_admitted: false,
+            is_preauthenticated: false,
         }
     }
 }
 
 /// A running test site.
-pub(super) struct Started {
+pub(super) struct TestSite {
     pub(super) address: SocketAddr,
     pub(super) node: Node,
     shutdown: Arc<Notify>,
     task: JoinHandle<()>,
 }
 
-impl Started {
+impl TestSite {
     pub(super) async fn new() -> Self {
-        Self::with(Setup::default()).await
+        Self::with(SiteConfig::default()).await
     }
 
-    pub(super) async fn with(setup: Setup) -> Self {
+    pub(super) async fn with(config: SiteConfig) -> Self {
         let node = Node::builder("site@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
         let node = node.start().await.expect("the node starts");
-        let token = |text: &str| Token::kept(text).expect("a valid token");
-        let password = setup.password.then(|| Password::new(PASSWORD).expect("a valid password"));
-        let keys = Keys::new(&token(VIEW), &token(MAIN), password.as_ref(), setup.power);
-        let mut access = Access::new(Hosts::default(), keys, setup.lifetime);
-        if setup.trusts_proxy {
+        let token = |text: &str| Token::parse(text).expect("a valid token");
+        let password = config.password.then(|| Password::new(PASSWORD).expect("a valid password"));
+        let credentials = Credentials::new(&token(VIEW), &token(MAIN), password.as_ref(), config.permissions);
+        let mut access = Access::new(AllowedHosts::default(), credentials, config.timeouts);
+        if config.trusts_proxy {
             access = access.trust_proxy();
         }
-        if setup.is_admitted {
-            access = access.open_to(setup.power);
+        if config.is_preauthenticated {
+            access = access.preauthenticated(config.permissions);
         }
-        let site = Site::new(crate::site::Setup {
+        let site = Site::new(crate::site::SiteConfig {
             node: node.clone(),
-            base: setup.base.to_owned(),
+            base: config.base.to_owned(),
             targets: Vec::new(),
             doctor: None,
-            power: setup.power,
+            permissions: config.permissions,
             access,
-            figures: None,
+            metrics: None,
             notebooks: None,
         });
         let pages = route::<Item>(Router::new());
         let pages = action::<Guarded<Act>>(&site, pages);
         let pages = action::<Guarded<Eval>>(&site, pages);
-        let router = around(&site, pages);
-        let router = if setup.base.is_empty() { router } else { Router::new().nest(setup.base, router) };
+        let router = build_router(&site, pages);
+        let router = if config.base.is_empty() { router } else { Router::new().nest(config.base, router) };
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("the listener has an address");
         let shutdown = Arc::new(Notify::new());
@@ -209,10 +210,10 @@ impl Started {
     }
 
     /// Returns a client that is signed in with full access.
-    pub(super) async fn entered(&self) -> Browser {
-        let answer = self.browser().get(&format!("/items/one?token={MAIN}")).await;
-        assert_eq!(answer.status, 303, "{answer:?}");
-        self.browser().with("Cookie", &answer.cookie())
+    pub(super) async fn signed_in(&self) -> Browser {
+        let response = self.browser().get(&format!("/items/one?token={MAIN}")).await;
+        assert_eq!(response.status, 303, "{response:?}");
+        self.browser().with("Cookie", &response.cookie())
     }
 
     pub(super) fn bearer(&self, token: &str) -> Browser {

@@ -1,8 +1,8 @@
 //! HTTP tests for the notebook pages and actions. Cells run on the local node.
 
-mod desk;
 mod edits;
 mod files;
 mod runs;
+mod site;
 
-use desk::Desk;
+use site::TestSite;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use beamline_console::{Device, Reading};
 use tokio::time::Instant;
 
-use super::Shared;
-use super::question::request_input;
+use super::SharedState;
+use super::input::request_input;
 use crate::notebook::run::outline::CellId;
 
 /// The number of bytes that a cell can print without being throttled.
@@ -19,7 +19,7 @@ const REQUEST_COST: f64 = 100.0;
 
 /// A cell's standard input and output.
 pub(super) struct CellDevice {
-    shared: Weak<Shared>,
+    shared: Weak<SharedState>,
     cell: CellId,
     bucket: Mutex<TokenBucket>,
 }
@@ -31,7 +31,7 @@ struct TokenBucket {
 }
 
 impl CellDevice {
-    pub(super) fn new(shared: Weak<Shared>, cell: CellId) -> CellDevice {
+    pub(super) fn new(shared: Weak<SharedState>, cell: CellId) -> CellDevice {
         CellDevice {
             shared,
             cell,
@@ -43,7 +43,7 @@ impl CellDevice {
         let Some(shared) = self.shared.upgrade() else { return };
         let mut state = shared.lock();
         state.print(self.cell, text);
-        shared.tell(state);
+        shared.notify(state);
     }
 }
 
@@ -60,14 +60,14 @@ impl Device for CellDevice {
     }
 
     fn reads(&self) -> bool {
-        let is_watched = self.shared.upgrade().is_some_and(|shared| shared.is_watched);
-        if !is_watched {
+        let is_interactive = self.shared.upgrade().is_some_and(|shared| shared.is_interactive);
+        if !is_interactive {
             self.append(
                 "cannot read input (IO.gets): this run is not interactive; put the value in the cell or pass it with \
                  --set\n",
             );
         }
-        is_watched
+        is_interactive
     }
 
     fn pressure(&self) -> Duration {
@@ -84,8 +84,8 @@ impl Device for CellDevice {
 }
 
 /// A device that discards all output.
-pub(super) struct Quiet;
+pub(super) struct NullDevice;
 
-impl Device for Quiet {
+impl Device for NullDevice {
     fn print(&self, _text: &str) {}
 }

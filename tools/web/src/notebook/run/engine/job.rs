@@ -10,10 +10,10 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::device::CellDevice;
-use super::{Shared, State};
+use super::{SharedState, State};
 use crate::notebook::run::outline::{self, Language};
-use crate::notebook::run::output::{Failure, Outcome, Output, SHOWN_BYTES, Table, whole};
-use crate::notebook::run::plan::{End, Job};
+use crate::notebook::run::output::{Failure, MAX_SHOWN_BYTES, Outcome, Output, Table, truncate_utf8};
+use crate::notebook::run::plan::{Job, Termination};
 
 /// The line width for formatting values.
 pub(super) const WIDTH: usize = 98;
@@ -25,22 +25,27 @@ pub(super) fn lane(lane: outline::Lane) -> Lane {
     Lane(lane.map_or(0, |section| section.0.wrapping_add(1)))
 }
 
-impl Shared {
+impl SharedState {
     /// Starts evaluating a cell in a new task.
     pub(super) fn launch(self: &Arc<Self>, state: &mut State, evaluator: &Evaluator, job: Job) {
         let id = job.cell.id;
         let root = state.root();
-        let changed = state.next();
-        let held = state.cells.entry(id).or_default();
-        let before = held.output.replace(Arc::new(Output::new(job.number)));
-        held.changed = changed;
+        let revision = state.next_revision();
+        let data = state.cells.entry(id).or_default();
+        let before = data.output.replace(Arc::new(Output::new(job.number)));
+        data.revision = revision;
         let device = || CellDevice::new(Arc::downgrade(self), id);
-        let outlet = held.outlet.get_or_insert_with(|| Arc::new(Outlet::new(&self.node, Arc::new(device()))));
-        let (outlet, by) = (Arc::clone(outlet), held.by.clone());
-        state.kept = state.kept.saturating_sub(before.map_or(0, |output| output.printed.kept().len()));
-        if let Some(by) = by {
+        let outlet = data.outlet.get_or_insert_with(|| Arc::new(Outlet::new(&self.node, Arc::new(device()))));
+        let (outlet, permit) = (Arc::clone(outlet), data.permit.clone());
+        state.output_bytes =
+            state.output_bytes.saturating_sub(before.map_or(0, |output| output.printed.retained().len()));
+        if let Some(permit) = permit {
             let code = HEXLOWER.encode(&Sha256::digest(job.cell.source.as_bytes()));
-            by.audit("eval", evaluator.target().as_str(), &format!("sha256 {}", code.get(..12).unwrap_or_default()));
+            permit.audit(
+                "eval",
+                evaluator.target().as_str(),
+                &format!("sha256 {}", code.get(..12).unwrap_or_default()),
+            );
         }
         let (shared, evaluator, generation) = (Arc::clone(self), evaluator.clone(), state.generation);
         tokio::spawn(async move {
@@ -65,7 +70,7 @@ impl Shared {
             (output.result, output.took) = (Some(outcome), Some(took));
         }
         state.touch(job.cell.id);
-        self.settle(state);
+        self.advance(state);
     }
 }
 
@@ -114,7 +119,7 @@ fn mix_install_line(job: &Job) -> Option<usize> {
 
 /// Truncates text from the node, which cannot be trusted to respect the limits.
 fn truncated(mut text: String, bytes: usize) -> String {
-    text.truncate(whole(&text, bytes).len());
+    text.truncate(truncate_utf8(&text, bytes).len());
     text
 }
 
@@ -126,21 +131,24 @@ fn truncate_table(table: beamline_console::Table) -> Table {
     Table { columns: cut(table.columns), rows, total_rows: table.total }
 }
 
-fn outcome(evaluated: Evaluated, is_cancelled: bool, lines: usize) -> (End, Outcome) {
+fn outcome(evaluated: Evaluated, is_cancelled: bool, lines: usize) -> (Termination, Outcome) {
     match evaluated {
-        Evaluated::Value { text, table } => {
-            (End::Value, Outcome::Value { text: truncated(text, SHOWN_BYTES), table: table.map(truncate_table) })
-        }
+        Evaluated::Value { text, table } => (
+            Termination::Value,
+            Outcome::Value { text: truncated(text, MAX_SHOWN_BYTES), table: table.map(truncate_table) },
+        ),
         Evaluated::Failed { told: message, line } => {
             // An unterminated expression is reported past the last line.
             let line = line.map(|line| line.min(lines));
-            (End::Failed, Outcome::Failed(Failure { message: truncated(message, SHOWN_BYTES), line }))
+            (Termination::Failed, Outcome::Failed(Failure { message: truncated(message, MAX_SHOWN_BYTES), line }))
         }
-        Evaluated::Ended(_) if is_cancelled => (End::Aborted, Outcome::Aborted("the cell was cancelled".into())),
+        Evaluated::Ended(_) if is_cancelled => {
+            (Termination::Aborted, Outcome::Aborted("the cell was cancelled".into()))
+        }
         Evaluated::Ended(reason) => {
             let message = format!("** (EXIT) the process evaluating the cell exited: {reason}");
-            (End::Failed, Outcome::Failed(Failure { message, line: None }))
+            (Termination::Failed, Outcome::Failed(Failure { message, line: None }))
         }
-        _ => (End::Value, Outcome::Silent),
+        _ => (Termination::Value, Outcome::Silent),
     }
 }

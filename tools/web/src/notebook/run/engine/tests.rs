@@ -69,7 +69,7 @@ fn cells(sources: &[&str]) -> Outline {
 async fn until(engine: &Engine, cell: u64, condition: impl Fn(&CellState) -> bool) -> CellState {
     let found = async {
         loop {
-            let update = engine.since(0);
+            let update = engine.changes_since(0);
             if let Some(state) = update.cells.into_iter().find(|state| state.id == CellId(cell) && condition(state)) {
                 return state;
             }
@@ -78,7 +78,7 @@ async fn until(engine: &Engine, cell: u64, condition: impl Fn(&CellState) -> boo
     };
     match tokio::time::timeout(DEADLINE, found).await {
         Ok(state) => state,
-        Err(_) => panic!("timed out waiting for cell {cell}: {:#?}", engine.since(0)),
+        Err(_) => panic!("timed out waiting for cell {cell}: {:#?}", engine.changes_since(0)),
     }
 }
 
@@ -91,8 +91,8 @@ async fn engine(node: &Node, target: &NodeName, outline: &Outline) -> Engine {
     engine
 }
 
-fn run(engine: &Engine, ask: Ask) {
-    assert!(engine.run(ask, &Permit::operator()));
+fn run(engine: &Engine, scope: RunScope) {
+    assert!(engine.run(scope, &Permit::operator()));
 }
 
 async fn idle(engine: &Engine) {
@@ -109,7 +109,7 @@ fn result_text(state: &CellState) -> String {
 }
 
 fn results(engine: &Engine) -> Vec<String> {
-    engine.since(0).cells.iter().map(result_text).collect()
+    engine.changes_since(0).cells.iter().map(result_text).collect()
 }
 
 #[tokio::test]
@@ -137,18 +137,18 @@ async fn cookie_applies_only_while_attached() {
 async fn cells_see_variables_bound_above() {
     let (a, b) = nodes().await;
     let engine = engine(&a, b.name(), &cells(&["x = App.hello()", "y = {x, 1}\nIO.puts(\"out\")\ny", "{x, y}"])).await;
-    run(&engine, Ask::Cell(CellId(2)));
+    run(&engine, RunScope::Cell(CellId(2)));
     idle(&engine).await;
     assert_eq!(results(&engine), [":world", "{:world, 1}", "{:world, {:world, 1}}"]);
-    let second = engine.since(0).cells[1].clone();
-    assert_eq!(second.output.expect("the cell has output").printed.kept(), "out\n");
+    let second = engine.changes_since(0).cells[1].clone();
+    assert_eq!(second.output.expect("the cell has output").printed.retained(), "out\n");
     // Edit and rerun the first cell. The last cell keeps its output but becomes stale.
     engine.set_outline(&cells(&["x = 7", "y = {x, 1}", "{x, y}"]));
-    run(&engine, Ask::Cell(CellId(0)));
+    run(&engine, RunScope::Cell(CellId(0)));
     idle(&engine).await;
     assert_eq!(results(&engine), ["7", "{:world, 1}", "{:world, {:world, 1}}"]);
-    assert_eq!(engine.since(0).cells[2].mark, Mark::Stale);
-    run(&engine, Ask::Stale);
+    assert_eq!(engine.changes_since(0).cells[2].status, CellStatus::Stale);
+    run(&engine, RunScope::Stale);
     idle(&engine).await;
     assert_eq!(results(&engine), ["7", "{7, 1}", "{7, {7, 1}}"]);
 }
@@ -157,22 +157,22 @@ async fn cells_see_variables_bound_above() {
 async fn cancel_stops_remote_call() {
     let (a, b) = nodes().await;
     let engine = engine(&a, b.name(), &cells(&["x = 1", "App.forever()", "x"])).await;
-    run(&engine, Ask::All);
+    run(&engine, RunScope::All);
     let count = async || a.call::<u64>(b.name(), ("Elixir.App", "running"), ()).await.expect("the call succeeds");
-    until(&engine, 1, |cell| cell.mark == Mark::Evaluating).await;
+    until(&engine, 1, |cell| cell.status == CellStatus::Evaluating).await;
     while count().await != 1 {
         tokio::task::yield_now().await;
     }
     engine.cancel(CellId(1));
-    until(&engine, 1, |cell| cell.mark == Mark::Aborted).await;
+    until(&engine, 1, |cell| cell.status == CellStatus::Aborted).await;
     assert_eq!(results(&engine)[1], "aborted: the cell was cancelled");
-    assert_eq!(engine.since(0).cells[2].mark, Mark::Aborted);
+    assert_eq!(engine.changes_since(0).cells[2].status, CellStatus::Aborted);
     while count().await != 0 {
         tokio::task::yield_now().await;
     }
     // Variables bound above the cancelled cell survive.
     engine.set_outline(&cells(&["x = 1", "x + 1", "x"]));
-    run(&engine, Ask::Cell(CellId(1)));
+    run(&engine, RunScope::Cell(CellId(1)));
     idle(&engine).await;
     assert_eq!(results(&engine)[1], "2");
 }
@@ -181,44 +181,46 @@ async fn cancel_stops_remote_call() {
 async fn busy_loop_stops_on_cancel_and_on_drop() {
     let (a, _b) = nodes().await;
     let engine = engine(&a, a.name(), &cells(&["Enum.reduce(1..100_000_000, 0, & &1 + &2)"])).await;
-    run(&engine, Ask::All);
-    until(&engine, 0, |cell| cell.mark == Mark::Evaluating).await;
+    run(&engine, RunScope::All);
+    until(&engine, 0, |cell| cell.status == CellStatus::Evaluating).await;
     engine.cancel_all();
-    until(&engine, 0, |cell| cell.mark == Mark::Aborted).await;
-    run(&engine, Ask::All);
-    until(&engine, 0, |cell| cell.mark == Mark::Evaluating).await;
+    until(&engine, 0, |cell| cell.status == CellStatus::Aborted).await;
+    run(&engine, RunScope::All);
+    until(&engine, 0, |cell| cell.status == CellStatus::Evaluating).await;
     let weak = Arc::downgrade(&engine.shared);
     drop(engine);
-    let gone = async {
+    let removed = async {
         while weak.strong_count() > 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(DEADLINE, gone).await.expect("the engine is freed");
+    tokio::time::timeout(DEADLINE, removed).await.expect("the engine is freed");
 }
 
 #[tokio::test]
 async fn variables_are_lost_when_node_stops() {
     let (a, b) = nodes().await;
     let engine = engine(&a, b.name(), &cells(&["x = 1", "App.forever()"])).await;
-    run(&engine, Ask::All);
-    until(&engine, 1, |cell| cell.mark == Mark::Evaluating).await;
+    run(&engine, RunScope::All);
+    until(&engine, 1, |cell| cell.status == CellStatus::Evaluating).await;
     b.stop().await;
-    let first = until(&engine, 0, |cell| cell.mark == Mark::Stale).await;
+    let first = until(&engine, 0, |cell| cell.status == CellStatus::Stale).await;
     assert_eq!(result_text(&first), "1");
-    let RuntimeState::Lost { node, told } = engine.since(0).runtime else { panic!("not lost: {:?}", engine.since(0)) };
+    let RuntimeState::Lost { node, message } = engine.changes_since(0).runtime else {
+        panic!("not lost: {:?}", engine.changes_since(0))
+    };
     assert_eq!(node.as_str(), "b@127.0.0.1");
-    assert!(told.contains("reconnect"), "{told}");
-    assert!(!engine.run(Ask::All, &Permit::operator()), "cells cannot run without a node");
+    assert!(message.contains("reconnect"), "{message}");
+    assert!(!engine.run(RunScope::All, &Permit::operator()), "cells cannot run without a node");
     engine.reconnect();
     let state = tokio::time::timeout(DEADLINE, engine.attached()).await.expect("attaching finishes in time");
-    let RuntimeState::Failed { told, .. } = state else { panic!("{state:?}") };
-    assert!(told.contains("doctor"), "{told}");
+    let RuntimeState::Failed { message, .. } = state else { panic!("{state:?}") };
+    assert!(message.contains("doctor"), "{message}");
     // On another node, the cells run from scratch.
     engine.attach(a.name(), None);
-    run(&engine, Ask::Cell(CellId(0)));
+    run(&engine, RunScope::Cell(CellId(0)));
     idle(&engine).await;
-    assert_eq!(engine.since(0).cells[0].mark, Mark::Fresh);
+    assert_eq!(engine.changes_since(0).cells[0].status, CellStatus::Fresh);
 }
 
 #[tokio::test]
@@ -228,7 +230,7 @@ async fn failure_reports_line_and_aborts_cells_below() {
         ["a = 1\n\nhd([])\n", "a = 1\nb =", "App.hello()\nApp.nope()", "Mix.install([:kino])", "# Mix.install\n1"];
     let engine = engine(&a, b.name(), &cells(&sources)).await;
     for cell in 0..sources.len() as u64 {
-        run(&engine, Ask::Cell(CellId(cell)));
+        run(&engine, RunScope::Cell(CellId(cell)));
         idle(&engine).await;
     }
     let results = results(&engine);
@@ -237,24 +239,24 @@ async fn failure_reports_line_and_aborts_cells_below() {
     assert!(results[2].starts_with("line Some(2): ** (UndefinedFunctionError)"), "{}", results[2]);
     assert!(results[3].contains("Mix.install is not supported"), "{}", results[3]);
     assert_eq!(results[4], "1");
-    run(&engine, Ask::All);
+    run(&engine, RunScope::All);
     idle(&engine).await;
-    assert_eq!(engine.since(0).cells[4].mark, Mark::Aborted);
+    assert_eq!(engine.changes_since(0).cells[4].status, CellStatus::Aborted);
 }
 
 #[tokio::test]
 async fn headless_engine_rejects_input_requests() {
     let (a, b) = nodes().await;
-    let engine = Engine::unwatched(&a);
+    let engine = Engine::headless(&a);
     engine.set_outline(&cells(&["IO.gets(\"name? \")"]));
     engine.attach(b.name(), None);
     let state = tokio::time::timeout(DEADLINE, engine.attached()).await.expect("attaching finishes in time");
     assert!(matches!(state, RuntimeState::Ready { .. }), "{state:?}");
-    run(&engine, Ask::All);
+    run(&engine, RunScope::All);
     idle(&engine).await;
-    let cell = engine.since(0).cells.remove(0);
+    let cell = engine.changes_since(0).cells.remove(0);
     assert_eq!(result_text(&cell), "{:error, :enotsup}");
-    assert!(cell.output.expect("the cell has output").printed.kept().contains("this run is not interactive"));
+    assert!(cell.output.expect("the cell has output").printed.retained().contains("this run is not interactive"));
 }
 
 #[tokio::test]
@@ -266,13 +268,13 @@ async fn throttles_heavy_output_without_blocking_other_cells() {
     outline.sections.insert(0, Section { id: SectionId(99), parent: None, cells: Vec::new() });
     outline.sections.push(Section { id: SectionId(101), parent: Some(SectionId(99)), cells: branch });
     let engine = engine(&a, b.name(), &outline).await;
-    run(&engine, Ask::All);
+    run(&engine, RunScope::All);
     let flooded = |cell: &CellState| cell.output.as_ref().is_some_and(|output| output.printed.bytes > 1 << 20);
     until(&engine, 1, flooded).await;
-    let branch = until(&engine, 9, |cell| cell.mark == Mark::Fresh).await;
+    let branch = until(&engine, 9, |cell| cell.status == CellStatus::Fresh).await;
     assert_eq!(result_text(&branch), ":world");
-    let flood = engine.since(0).cells[1].clone();
-    assert_eq!(flood.mark, Mark::Evaluating, "the cell is throttled");
+    let flood = engine.changes_since(0).cells[1].clone();
+    assert_eq!(flood.status, CellStatus::Evaluating, "the cell is throttled");
     engine.cancel(CellId(1));
     idle(&engine).await;
 }
@@ -281,16 +283,16 @@ async fn throttles_heavy_output_without_blocking_other_cells() {
 async fn updates_contain_only_changed_cells() {
     let (a, b) = nodes().await;
     let engine = engine(&a, b.name(), &cells(&["x = 1", "x + 1"])).await;
-    let start = engine.since(0);
+    let start = engine.changes_since(0);
     assert_eq!(start.cells.len(), 2);
-    assert!(engine.since(start.number).cells.is_empty());
-    run(&engine, Ask::Cell(CellId(0)));
+    assert!(engine.changes_since(start.number).cells.is_empty());
+    run(&engine, RunScope::Cell(CellId(0)));
     tokio::time::timeout(DEADLINE, engine.changed(start.number)).await.expect("viewers are notified");
     idle(&engine).await;
-    let update = engine.since(start.number);
+    let update = engine.changes_since(start.number);
     assert_eq!(update.cells.iter().map(|cell| cell.id.0).collect::<Vec<_>>(), [0]);
     // A full snapshot agrees with the incremental update.
-    assert_eq!(engine.since(0).cells[0], update.cells[0]);
+    assert_eq!(engine.changes_since(0).cells[0], update.cells[0]);
     let json = serde_json::to_value(&update).expect("valid JSON");
     assert_eq!(json["runtime"]["kind"], "rust");
     assert_eq!(json["cells"][0]["mark"], "fresh");
@@ -301,7 +303,7 @@ async fn updates_contain_only_changed_cells() {
 async fn completes_variables_in_scope() {
     let (a, b) = nodes().await;
     let engine = engine(&a, b.name(), &cells(&["some_name = 1", "other_name = 2", "3"])).await;
-    run(&engine, Ask::Cell(CellId(1)));
+    run(&engine, RunScope::Cell(CellId(1)));
     idle(&engine).await;
     let texts = async |cell, before| -> Vec<String> {
         engine.complete(CellId(cell), before).await.into_iter().map(|found| found.text).collect()
@@ -318,9 +320,9 @@ async fn initial_variables_are_visible_to_all_cells() {
     let (a, b) = nodes().await;
     let engine = Engine::new(&a);
     engine.set_outline(&cells(&["region <> \"!\"", "String.length(quoted)"]));
-    engine.give(vec![("region".into(), "eu".into()), ("quoted".into(), "a\"#{b}\n".into())]);
+    engine.set_variables(vec![("region".into(), "eu".into()), ("quoted".into(), "a\"#{b}\n".into())]);
     engine.attach(b.name(), None);
-    run(&engine, Ask::All);
+    run(&engine, RunScope::All);
     idle(&engine).await;
     assert_eq!(results(&engine), ["\"eu!\"", "7"]);
 }

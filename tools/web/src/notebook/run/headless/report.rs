@@ -9,7 +9,7 @@ use beamline_proto::NodeName;
 use maud::{PreEscaped, html};
 use serde::Serialize;
 
-use crate::notebook::run::file::kept;
+use crate::notebook::run::convert::to_file_outputs;
 use crate::notebook::run::outline::Language;
 use crate::notebook::run::output::{Failure, Outcome, Output};
 
@@ -19,7 +19,7 @@ pub struct Report {
     pub(super) notebook: Notebook,
     pub(super) target: NodeName,
     pub(super) kind: &'static str,
-    pub(super) cells: Vec<Ran>,
+    pub(super) cells: Vec<CellReport>,
     pub(super) took: Duration,
     pub(super) is_late: bool,
     pub(super) lost: Option<String>,
@@ -42,7 +42,7 @@ pub enum Status {
 
 /// The result of one code cell.
 #[derive(Debug)]
-pub struct Ran {
+pub struct CellReport {
     pub(super) id: Id,
     pub(super) number: usize,
     pub(super) section: String,
@@ -50,10 +50,10 @@ pub struct Ran {
     pub(super) title: String,
     pub(super) status: Status,
     pub(super) output: Option<Arc<Output>>,
-    pub(super) is_told: bool,
+    pub(super) is_reported: bool,
 }
 
-impl Ran {
+impl CellReport {
     /// Returns the cell's outcome.
     pub fn status(&self) -> Status {
         self.status
@@ -84,7 +84,7 @@ impl Ran {
     }
 }
 
-impl fmt::Display for Ran {
+impl fmt::Display for CellReport {
     /// Writes a status line such as `failed  Numbers / cell 3: hd([])  2 ms`, followed by the error, if any.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = match self.status {
@@ -134,22 +134,23 @@ struct JsonCell<'a> {
 }
 
 impl JsonCell<'_> {
-    fn of(ran: &Ran) -> JsonCell<'_> {
-        let Ran { number, language, status, .. } = *ran;
-        let output = ran.output.as_deref();
-        JsonCell { number, section: &ran.section, language, title: &ran.title, status, output }
+    fn of(report: &CellReport) -> JsonCell<'_> {
+        let CellReport { number, language, status, .. } = *report;
+        let output = report.output.as_deref();
+        JsonCell { number, section: &report.section, language, title: &report.title, status, output }
     }
 }
 
 impl Report {
     /// Returns the results of the code cells, in notebook order.
-    pub fn cells(&self) -> &[Ran] {
+    pub fn cells(&self) -> &[CellReport] {
         &self.cells
     }
 
     /// Returns `true` if no cell failed or was aborted, and the connection was not lost.
     pub fn is_success(&self) -> bool {
-        self.lost.is_none() && !self.cells.iter().any(|ran| matches!(ran.status, Status::Failed | Status::Aborted))
+        self.lost.is_none()
+            && !self.cells.iter().any(|report| matches!(report.status, Status::Failed | Status::Aborted))
     }
 
     /// Returns `true` if the run timed out.
@@ -163,7 +164,7 @@ impl Report {
     }
 
     fn count(&self, status: Status) -> usize {
-        self.cells.iter().filter(|ran| ran.status == status).count()
+        self.cells.iter().filter(|report| report.status == status).count()
     }
 
     /// Returns a one-line summary with the number of passed, failed, aborted and skipped cells.
@@ -180,9 +181,9 @@ impl Report {
     /// Returns the notebook as `.livemd` text, with outputs included and `persist_outputs` set.
     pub fn livemd(mut self) -> String {
         self.notebook.set_persists_outputs(true);
-        for ran in &self.cells {
-            let outputs = ran.output.as_ref().and_then(|output| kept(output)).unwrap_or_default();
-            if let Some(cell) = self.notebook.cell_mut(ran.id) {
+        for report in &self.cells {
+            let outputs = report.output.as_ref().and_then(|output| to_file_outputs(output)).unwrap_or_default();
+            if let Some(cell) = self.notebook.cell_mut(report.id) {
                 cell.set_outputs(outputs);
             }
         }
@@ -214,17 +215,17 @@ impl Report {
             testsuites {
                 testsuite name=(name) tests=(self.cells.len()) failures=(self.count(Status::Failed))
                     errors=(self.count(Status::Aborted)) skipped=(self.count(Status::Skipped)) time=(seconds(self.took)) {
-                    @for ran in &self.cells {
-                        testcase classname=(xml_safe(&ran.section)) name=(xml_safe(&ran.name())) time=(seconds(ran.took())) {
-                            @if let Some(Failure { message, line }) = ran.failure() {
+                    @for report in &self.cells {
+                        testcase classname=(xml_safe(&report.section)) name=(xml_safe(&report.name())) time=(seconds(report.took())) {
+                            @if let Some(Failure { message, line }) = report.failure() {
                                 failure message=(xml_safe(message.lines().next().unwrap_or_default())) {
                                     @if let Some(line) = line { "line " (line) " of the cell\n" }
                                     (xml_safe(message))
                                 }
                             }
-                            @if let Some(reason) = ran.aborted() { error message=(xml_safe(reason)) {} }
-                            @if ran.status == Status::Skipped { skipped {} }
-                            @if let Some(output) = ran.output.as_ref().filter(|output| output.printed.bytes > 0) {
+                            @if let Some(reason) = report.aborted() { error message=(xml_safe(reason)) {} }
+                            @if report.status == Status::Skipped { skipped {} }
+                            @if let Some(output) = report.output.as_ref().filter(|output| output.printed.bytes > 0) {
                                 system-out { (xml_safe(output.printed.shown())) }
                             }
                         }

@@ -21,32 +21,32 @@ fn plan(outline: &Outline) -> Plan {
 
 /// Runs all queued cells. Cells that contain `raise` fail.
 fn run(plan: &mut Plan) -> Vec<u64> {
-    let mut order_run = Vec::new();
+    let mut run_order = Vec::new();
     loop {
         let jobs = plan.start();
         if jobs.is_empty() {
-            return order_run;
+            return run_order;
         }
         for job in jobs {
-            order_run.push(job.cell.id.0);
-            let end = if job.cell.source.contains("raise") { End::Failed } else { End::Value };
+            run_order.push(job.cell.id.0);
+            let end = if job.cell.source.contains("raise") { Termination::Failed } else { Termination::Value };
             assert!(plan.done(job.cell.id, job.number, end));
         }
     }
 }
 
-fn marks(plan: &Plan) -> Vec<Mark> {
-    plan.marks().into_iter().map(|(_, mark)| mark).collect()
+fn statuses(plan: &Plan) -> Vec<CellStatus> {
+    plan.statuses().into_iter().map(|(_, status)| status).collect()
 }
 
 #[test]
 fn runs_unevaluated_dependencies_first() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]));
-    plan.queue(Ask::Cell(CellId(2)));
-    assert_eq!(marks(&plan), [Mark::Queued, Mark::Queued, Mark::New]);
+    plan.queue(RunScope::Cell(CellId(2)));
+    assert_eq!(statuses(&plan), [CellStatus::Queued, CellStatus::Queued, CellStatus::New]);
     assert_eq!(run(&mut plan), [1, 2]);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Fresh, Mark::New]);
-    plan.queue(Ask::Cell(CellId(3)));
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Fresh, CellStatus::New]);
+    plan.queue(RunScope::Cell(CellId(3)));
     let job = plan.start().remove(0);
     assert_eq!((job.cell.id, job.context), (CellId(3), Some(CellId(2))));
 }
@@ -55,24 +55,24 @@ fn runs_unevaluated_dependencies_first() {
 fn edit_or_rerun_makes_cells_below_stale() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]);
     let mut plan = plan(&outline);
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     run(&mut plan);
-    plan.queue(Ask::Cell(CellId(2)));
+    plan.queue(RunScope::Cell(CellId(2)));
     run(&mut plan);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Fresh, Mark::Stale]);
-    plan.queue(Ask::Stale);
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Fresh, CellStatus::Stale]);
+    plan.queue(RunScope::Stale);
     assert_eq!(run(&mut plan), [3]);
     outline.sections[0].cells[1].source = "b2".into();
     plan.outline(&outline);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Stale, Mark::Stale]);
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Stale, CellStatus::Stale]);
     outline.sections[0].cells[1].source = "b".into();
     plan.outline(&outline);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Fresh, Mark::Fresh]);
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Fresh, CellStatus::Fresh]);
     outline.sections[0].cells.swap(0, 1);
     plan.outline(&outline);
-    assert_eq!(marks(&plan), [Mark::Stale, Mark::Stale, Mark::Stale]);
+    assert_eq!(statuses(&plan), [CellStatus::Stale, CellStatus::Stale, CellStatus::Stale]);
     outline.sections[0].cells.remove(0);
-    assert_eq!(plan.outline(&outline), Gone { cells: vec![CellId(2)], running: vec![] });
+    assert_eq!(plan.outline(&outline), Removed { cells: vec![CellId(2)], running: vec![] });
 }
 
 #[test]
@@ -82,20 +82,20 @@ fn branches_run_concurrently_with_main_flow() {
     outline.sections.push(branch(2, vec![cell(2, "b"), cell(3, "c")]));
     outline.sections.push(Section { id: SectionId(3), parent: None, cells: vec![cell(4, "d")] });
     let mut plan = plan(&outline);
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     let jobs = plan.start();
     assert_eq!(jobs.iter().map(|job| job.cell.id.0).collect::<Vec<_>>(), [1]);
-    plan.done(CellId(1), jobs[0].number, End::Value);
+    plan.done(CellId(1), jobs[0].number, Termination::Value);
     let jobs = plan.start();
     let started: Vec<_> = jobs.iter().map(|job| (job.cell.id.0, job.context, job.lane)).collect();
     assert_eq!(started, [(2, Some(CellId(1)), Some(SectionId(2))), (4, Some(CellId(1)), None)]);
     // The first cell cannot rerun until the main lane is free.
-    plan.queue(Ask::Cell(CellId(1)));
+    plan.queue(RunScope::Cell(CellId(1)));
     assert!(plan.start().is_empty());
-    plan.done(CellId(4), jobs[1].number, End::Value);
+    plan.done(CellId(4), jobs[1].number, Termination::Value);
     assert_eq!(plan.start().len(), 1);
     // Its dependants then wait for it.
-    plan.done(CellId(2), jobs[0].number, End::Value);
+    plan.done(CellId(2), jobs[0].number, Termination::Value);
     assert!(plan.start().is_empty());
 }
 
@@ -103,48 +103,48 @@ fn branches_run_concurrently_with_main_flow() {
 fn failure_aborts_cells_below_unless_continue_on_error() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "raise"), cell(3, "c")]);
     let mut plan = plan(&outline);
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     assert_eq!(run(&mut plan), [1, 2]);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Failed, Mark::Aborted]);
-    plan.queue(Ask::Stale);
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Failed, CellStatus::Aborted]);
+    plan.queue(RunScope::Stale);
     let job = plan.start().remove(0);
     assert_eq!((job.cell.id, job.context), (CellId(3), Some(CellId(1))));
-    plan.done(job.cell.id, job.number, End::Value);
+    plan.done(job.cell.id, job.number, Termination::Value);
     outline.sections[0].cells[1].continue_on_error = true;
     plan.outline(&outline);
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     assert_eq!(run(&mut plan), [1, 2, 3]);
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Failed, Mark::Fresh]);
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Failed, CellStatus::Fresh]);
 }
 
 #[test]
 fn cancel_aborts_running_cell_and_dependants() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]));
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     let first = plan.start().remove(0);
-    plan.done(first.cell.id, first.number, End::Value);
+    plan.done(first.cell.id, first.number, Termination::Value);
     let second = plan.start().remove(0);
     assert_eq!(plan.cancel(CellId(2)), Some(second.number));
-    assert!(plan.done(CellId(2), second.number, End::Aborted));
-    assert!(!plan.done(CellId(2), second.number, End::Value));
-    assert_eq!(marks(&plan), [Mark::Fresh, Mark::Aborted, Mark::Aborted]);
+    assert!(plan.done(CellId(2), second.number, Termination::Aborted));
+    assert!(!plan.done(CellId(2), second.number, Termination::Value));
+    assert_eq!(statuses(&plan), [CellStatus::Fresh, CellStatus::Aborted, CellStatus::Aborted]);
     assert!(plan.is_idle());
     // The first cell's variables are still available.
-    plan.queue(Ask::Cell(CellId(2)));
+    plan.queue(RunScope::Cell(CellId(2)));
     assert_eq!(plan.start().remove(0).context, Some(CellId(1)));
 }
 
 #[test]
 fn losing_node_invalidates_all_results() {
     let mut plan = plan(&one_section(vec![cell(1, "a"), cell(2, "b")]));
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     run(&mut plan);
-    plan.queue(Ask::Cell(CellId(2)));
+    plan.queue(RunScope::Cell(CellId(2)));
     let job = plan.start().remove(0);
     plan.lost();
-    assert_eq!(marks(&plan), [Mark::Stale, Mark::Aborted]);
-    assert!(!plan.done(CellId(2), job.number, End::Value));
-    plan.queue(Ask::Cell(CellId(2)));
+    assert_eq!(statuses(&plan), [CellStatus::Stale, CellStatus::Aborted]);
+    assert!(!plan.done(CellId(2), job.number, Termination::Value));
+    plan.queue(RunScope::Cell(CellId(2)));
     assert_eq!(run(&mut plan), [1, 2]);
 }
 
@@ -153,11 +153,11 @@ fn automatic_cell_reruns_after_dependency() {
     let mut outline = one_section(vec![cell(1, "a"), cell(2, "b"), cell(3, "c")]);
     outline.sections[0].cells[2].reevaluate_automatically = true;
     let mut plan = plan(&outline);
-    plan.queue(Ask::Cell(CellId(1)));
+    plan.queue(RunScope::Cell(CellId(1)));
     assert_eq!(run(&mut plan), [1], "an automatic cell must first be run manually");
-    plan.queue(Ask::All);
+    plan.queue(RunScope::All);
     run(&mut plan);
-    plan.queue(Ask::Cell(CellId(1)));
+    plan.queue(RunScope::Cell(CellId(1)));
     assert_eq!(run(&mut plan), [1, 3]);
 }
 
@@ -197,9 +197,9 @@ type Trace = Vec<String>;
 
 /// Returns the result that a cell would have if the notebook ran from the start.
 fn from_the_start(plan: &Plan, at: usize) -> Trace {
-    let place = plan.order.get(at).expect("a valid index");
-    let mut trace = place.above.map_or_else(Vec::new, |above| from_the_start(plan, above));
-    trace.push(place.cell.source.to_string());
+    let vertex = plan.graph.get(at).expect("a valid index");
+    let mut trace = vertex.above.map_or_else(Vec::new, |above| from_the_start(plan, above));
+    trace.push(vertex.cell.source.to_string());
     trace
 }
 
@@ -218,19 +218,19 @@ proptest! {
         let mut known: HashMap<CellId, Trace> = HashMap::new();
         let mut last_id = 100;
         for step in steps {
-            let places: Vec<(usize, usize)> = outline.sections.iter().enumerate()
+            let vertices: Vec<(usize, usize)> = outline.sections.iter().enumerate()
                 .flat_map(|(section, of)| (0..of.cells.len()).map(move |at| (section, at))).collect();
-            let place = |at: usize| places.get(at % places.len().max(1)).copied();
+            let vertex = |at: usize| vertices.get(at % vertices.len().max(1)).copied();
             let id_of = |outline: &Outline, at: usize| {
-                place(at).map_or(CellId(99), |(section, at)| outline.sections[section].cells[at].id)
+                vertex(at).map_or(CellId(99), |(section, at)| outline.sections[section].cells[at].id)
             };
             match step {
-                Step::Edit(at, text) => match place(at) {
+                Step::Edit(at, text) => match vertex(at) {
                     Some((section, at)) => outline.sections[section].cells[at].source =
                         if text == 0 { "".into() } else { text.to_string().into() },
                     None => continue,
                 },
-                Step::Move(from, to) => match (place(from), place(to)) {
+                Step::Move(from, to) => match (vertex(from), vertex(to)) {
                     (Some((from, at)), Some((to, before))) => {
                         let moved = outline.sections[from].cells.remove(at);
                         let to = &mut outline.sections[to].cells;
@@ -242,36 +242,36 @@ proptest! {
                     last_id += 1;
                     outline.sections[section % 3].cells.insert(0, cell(last_id, &text.to_string()));
                 }
-                Step::Remove(at) => match place(at) {
+                Step::Remove(at) => match vertex(at) {
                     Some((section, at)) => drop(outline.sections[section].cells.remove(at)),
                     None => continue,
                 },
                 Step::Branch(at, parent) => {
                     outline.sections[at % 3].parent = parent.map(|parent| SectionId(parent as u64 % 3));
                 }
-                Step::Queue(at) => plan.queue(Ask::Cell(id_of(&outline, at))),
-                Step::Stale => plan.queue(Ask::Stale),
+                Step::Queue(at) => plan.queue(RunScope::Cell(id_of(&outline, at))),
+                Step::Stale => plan.queue(RunScope::Stale),
                 Step::Start => {
                     for job in plan.start() {
                         // No dependency is still queued or running.
-                        let at = plan.order.at(job.cell.id).expect("the cell exists");
-                        for above in plan.order.all_above(at) {
-                            let above = plan.order.get(above).expect("a valid index").cell.id;
+                        let at = plan.graph.at(job.cell.id).expect("the cell exists");
+                        for above in plan.graph.ancestors(at) {
+                            let above = plan.graph.get(above).expect("a valid index").cell.id;
                             prop_assert!(!plan.pending.contains_key(&above));
                         }
-                        let above = plan.order.get(at).and_then(|place| place.above);
-                        let above = above.and_then(|above| known.get(&plan.order.get(above)?.cell.id));
+                        let above = plan.graph.get(at).and_then(|vertex| vertex.above);
+                        let above = above.and_then(|above| known.get(&plan.graph.get(above)?.cell.id));
                         let mut trace = above.cloned().unwrap_or_default();
                         trace.push(job.cell.source.to_string());
                         prop_assert!(running.iter().all(|(other, _)| other.lane != job.lane
-                            || plan.order.at(other.cell.id).is_none()));
+                            || plan.graph.at(other.cell.id).is_none()));
                         running.push((job, trace));
                     }
                 }
                 Step::Done(..) if running.is_empty() => continue,
                 Step::Done(at, is_value) => {
                     let (job, trace) = running.remove(at % running.len());
-                    let end = if is_value { End::Value } else { End::Failed };
+                    let end = if is_value { Termination::Value } else { Termination::Failed };
                     if plan.done(job.cell.id, job.number, end) {
                         known.insert(job.cell.id, trace);
                     }
@@ -279,7 +279,7 @@ proptest! {
                 Step::Cancel(at) => {
                     let id = id_of(&outline, at);
                     if let Some(number) = plan.cancel(id) {
-                        prop_assert!(plan.done(id, number, End::Aborted));
+                        prop_assert!(plan.done(id, number, Termination::Aborted));
                         running.retain(|(job, _)| job.number != number);
                         known.remove(&id);
                     }
@@ -290,12 +290,12 @@ proptest! {
                     known.clear();
                 }
             }
-            let gone = plan.outline(&outline);
-            gone.cells.iter().for_each(|cell| drop(known.remove(cell)));
-            running.retain(|(job, _)| !gone.running.iter().any(|(_, number)| *number == job.number));
-            for (cell, mark) in plan.marks() {
-                if matches!(mark, Mark::Fresh | Mark::Failed) {
-                    let at = plan.order.at(cell).expect("the cell exists");
+            let removed = plan.outline(&outline);
+            removed.cells.iter().for_each(|cell| drop(known.remove(cell)));
+            running.retain(|(job, _)| !removed.running.iter().any(|(_, number)| *number == job.number));
+            for (cell, status) in plan.statuses() {
+                if matches!(status, CellStatus::Fresh | CellStatus::Failed) {
+                    let at = plan.graph.at(cell).expect("the cell exists");
                     prop_assert_eq!(known.get(&cell), Some(&from_the_start(&plan, at)));
                 }
             }

@@ -4,21 +4,21 @@ use axum::http::Uri;
 use maud::{DOCTYPE, Markup, html};
 
 use super::Site;
-use super::address::segment;
-use super::ask::Refresh;
-use super::assets::{Asset, ICON, LIVE, STYLE};
+use super::assets::{Asset, ICON, LIVE_SCRIPT, STYLE};
 use super::live::version;
+use super::request::Refresh;
+use super::url::encode_segment;
 use crate::dashboard;
 
 /// An entry in the navigation.
-pub(crate) struct Place {
+pub(crate) struct NavItem {
     pub(crate) label: &'static str,
     /// The path, relative to the site's root or, for a node's pages, to its home page (`""`, `/processes`).
     pub(crate) path: &'static str,
 }
 
 /// The page-specific parts of the layout.
-pub(super) struct Inside<'a> {
+pub(super) struct PageContent<'a> {
     pub(super) uri: &'a Uri,
     pub(super) node: Option<&'a str>,
     pub(super) refresh: Refresh,
@@ -30,33 +30,33 @@ pub(super) struct Inside<'a> {
 }
 
 /// Renders a page in the full layout.
-pub(super) fn page(site: &Site, inside: &Inside<'_>) -> Markup {
+pub(super) fn page(site: &Site, content: &PageContent<'_>) -> Markup {
     document(
         site,
-        inside.title,
-        inside.assets,
+        content.title,
+        content.assets,
         &html! {
-            (header(site, Some(inside)))
-            @if let Some(node) = inside.node { (tabs(site, inside.uri, node)) }
+            (header(site, Some(content)))
+            @if let Some(node) = content.node { (tabs(site, content.uri, node)) }
             noscript {
-                p { "This page does not update. " a href=(url_with_refresh(site, inside.uri, inside.refresh)) { "Reload it for current data." } }
+                p { "This page does not update. " a href=(url_with_refresh(site, content.uri, content.refresh)) { "Reload it for current data." } }
             }
-            main #main data-version=[inside.is_live.then(|| version(&inside.body.0))] tabindex="-1" { (inside.body) }
+            main #main data-version=[content.is_live.then(|| version(&content.body.0))] tabindex="-1" { (content.body) }
         },
     )
 }
 
 /// Renders a page without the node and refresh menus, such as an error page.
-pub(super) fn bare(site: &Site, title: &str, body: &Markup) -> Markup {
+pub(super) fn minimal(site: &Site, title: &str, body: &Markup) -> Markup {
     document(site, title, &[], &html! { (header(site, None)) main #main tabindex="-1" { (body) } })
 }
 
 /// Renders a page for an unauthenticated client, without any navigation.
-pub(super) fn outside(site: &Site, title: &str, body: &Markup) -> Markup {
+pub(super) fn unauthenticated(site: &Site, title: &str, body: &Markup) -> Markup {
     document(site, title, &[], &html! { main #main { (body) } })
 }
 
-fn document(site: &Site, title: &str, assets: &[&'static Asset], inside: &Markup) -> Markup {
+fn document(site: &Site, title: &str, assets: &[&'static Asset], content: &Markup) -> Markup {
     let styles = assets.iter().filter(|asset| asset.is_style());
     let scripts = assets.iter().filter(|asset| !asset.is_style());
     html! {
@@ -74,23 +74,23 @@ fn document(site: &Site, title: &str, assets: &[&'static Asset], inside: &Markup
                 link rel="icon" type="image/svg+xml" href=(site.path(&ICON.path()));
                 link rel="stylesheet" href=(site.path(&STYLE.path()));
                 @for style in styles { link rel="stylesheet" href=(site.path(&style.path())); }
-                script src=(site.path(&LIVE.path())) defer {}
+                script src=(site.path(&LIVE_SCRIPT.path())) defer {}
                 @for script in scripts { script src=(site.path(&script.path())) defer {} }
             }
-            body { (inside) }
+            body { (content) }
         }
     }
 }
 
-fn header(site: &Site, inside: Option<&Inside<'_>>) -> Markup {
-    let path = inside.map_or("", |inside| inside.uri.path());
-    let refresh_query = inside.map(|inside| refresh_query(inside.uri)).unwrap_or_default();
+fn header(site: &Site, content: Option<&PageContent<'_>>) -> Markup {
+    let path = content.map_or("", |content| content.uri.path());
+    let refresh_query = content.map(|content| refresh_query(content.uri)).unwrap_or_default();
     html! {
         a.skip href="#main" { "Skip to content" }
         header.site {
             a.brand href=(site.path("/")) { img src=(site.path(&ICON.path())) alt=""; "Beamline" }
             nav.places aria-label="Site" {
-                @for item in dashboard::PLACES {
+                @for item in dashboard::NAV_ITEMS {
                     a href={ (site.path(item.path)) (refresh_query) } aria-current=[(path == item.path).then_some("page")] { (item.label) }
                 }
                 @if site.notebooks().is_some() {
@@ -99,10 +99,10 @@ fn header(site: &Site, inside: Option<&Inside<'_>>) -> Markup {
             }
             div.tools {
                 span #live role="status" aria-live="polite" {}
-                @if let Some(inside) = inside {
-                    (node_menu(site, inside))
+                @if let Some(content) = content {
+                    (node_menu(site, content))
                     // Pages that never update have no refresh menu.
-                    @if inside.is_live || inside.refresh == Refresh::Pause { (refresh_menu(site, inside)) }
+                    @if content.is_live || content.refresh == Refresh::Pause { (refresh_menu(site, content)) }
                 }
                 @if site.access().has_login() && site.visitor().session.is_some() {
                     form method="post" action=(site.path("/logout")) { (site.form_token()) button type="submit" { "Sign out" } }
@@ -113,22 +113,23 @@ fn header(site: &Site, inside: Option<&Inside<'_>>) -> Markup {
 }
 
 /// Renders the node menu. Each entry links to the same page for that node, or to its home page.
-fn node_menu(site: &Site, inside: &Inside<'_>) -> Markup {
-    let names = site.sources().names();
-    let subpath = inside.node.and_then(|node| node_subpath(inside.uri, node)).unwrap_or_default();
+fn node_menu(site: &Site, content: &PageContent<'_>) -> Markup {
+    let names = site.sampler().names();
+    let subpath = content.node.and_then(|node| node_subpath(content.uri, node)).unwrap_or_default();
     // Deeper pages, such as a process page, have no equivalent on another node.
-    let subpath = if dashboard::NODE_PLACES.iter().any(|item| item.path == subpath) { subpath } else { String::new() };
-    let refresh_query = refresh_query(inside.uri);
+    let subpath =
+        if dashboard::NODE_NAV_ITEMS.iter().any(|item| item.path == subpath) { subpath } else { String::new() };
+    let refresh_query = refresh_query(content.uri);
     html! {
         @if !names.is_empty() {
             details #nodes.menu {
-                summary { span.hidden { "Node: " } span.picked { (inside.node.unwrap_or("All nodes")) } }
+                summary { span.hidden { "Node: " } span.picked { (content.node.unwrap_or("All nodes")) } }
                 ul {
-                    li { a href={ (site.path("/")) (refresh_query) } aria-current=[inside.node.is_none().then_some("true")] { "All nodes" } }
+                    li { a href={ (site.path("/")) (refresh_query) } aria-current=[content.node.is_none().then_some("true")] { "All nodes" } }
                     @for name in &names {
                         li {
-                            a href={ (site.path(&format!("/n/{}{subpath}", segment(name.as_str())))) (refresh_query) }
-                                aria-current=[(inside.node == Some(name.as_str())).then_some("true")] { (name) }
+                            a href={ (site.path(&format!("/n/{}{subpath}", encode_segment(name.as_str())))) (refresh_query) }
+                                aria-current=[(content.node == Some(name.as_str())).then_some("true")] { (name) }
                         }
                     }
                 }
@@ -137,18 +138,18 @@ fn node_menu(site: &Site, inside: &Inside<'_>) -> Markup {
     }
 }
 
-fn refresh_menu(site: &Site, inside: &Inside<'_>) -> Markup {
+fn refresh_menu(site: &Site, content: &PageContent<'_>) -> Markup {
     let label = |refresh: Refresh| match refresh {
         Refresh::Every(seconds) => format!("{seconds} s"),
         Refresh::Pause => "Paused".to_owned(),
     };
     html! {
         details #refresh.menu {
-            summary { span.hidden { "Refresh: " } span.picked { (label(inside.refresh)) } }
+            summary { span.hidden { "Refresh: " } span.picked { (label(content.refresh)) } }
             ul {
                 @for choice in Refresh::CHOICES {
                     li {
-                        a href=(url_with_refresh(site, inside.uri, choice)) aria-current=[(choice == inside.refresh).then_some("true")] {
+                        a href=(url_with_refresh(site, content.uri, choice)) aria-current=[(choice == content.refresh).then_some("true")] {
                             (label(choice))
                         }
                     }
@@ -164,8 +165,8 @@ fn tabs(site: &Site, uri: &Uri, node: &str) -> Markup {
     let is_current = |path: &str| if path.is_empty() { subpath.is_empty() } else { subpath.starts_with(path) };
     html! {
         nav.tabs aria-label={ "Pages for " (node) } {
-            @for item in dashboard::NODE_PLACES {
-                a href={ (site.path(&format!("/n/{}{}", segment(node), item.path))) (refresh_query) }
+            @for item in dashboard::NODE_NAV_ITEMS {
+                a href={ (site.path(&format!("/n/{}{}", encode_segment(node), item.path))) (refresh_query) }
                     aria-current=[is_current(item.path).then_some("page")] { (item.label) }
             }
         }
@@ -181,7 +182,7 @@ fn node_subpath(uri: &Uri, _node: &str) -> Option<String> {
 /// Returns the query string that carries the refresh interval over to other pages.
 fn refresh_query(uri: &Uri) -> String {
     match Refresh::of(uri) {
-        refresh if refresh == Refresh::USUAL => String::new(),
+        refresh if refresh == Refresh::DEFAULT => String::new(),
         refresh => format!("?refresh={}", refresh.value()),
     }
 }

@@ -6,81 +6,81 @@ use std::marker::PhantomData;
 /// A set of permissions. Viewing is always allowed. Killing a process reveals nothing about it, so the permissions to
 /// kill and to reveal are independent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Power(u8);
+pub(crate) struct Permissions(u8);
 
-impl Power {
+impl Permissions {
     /// View statistics and names.
-    pub(crate) const VIEW: Power = Power(0);
+    pub(crate) const VIEW: Permissions = Permissions(0);
     /// View data that might contain secrets: messages, dictionaries and process state.
-    pub(crate) const REVEAL: Power = Power(1);
+    pub(crate) const REVEAL: Permissions = Permissions(1);
     /// Perform destructive actions, such as killing processes.
-    pub(crate) const ACT: Power = Power(2);
+    pub(crate) const ACT: Permissions = Permissions(2);
     /// Run code. This implies all other permissions.
-    pub(crate) const EVAL: Power = Power(7);
+    pub(crate) const EVAL: Permissions = Permissions(7);
 
     /// Returns the union of both sets.
-    pub(crate) fn and(self, other: Power) -> Power {
-        Power(self.0 | other.0)
+    pub(crate) fn union(self, other: Permissions) -> Permissions {
+        Permissions(self.0 | other.0)
     }
 
     /// Returns whether this set includes all of `other`.
-    pub(crate) fn has(self, other: Power) -> bool {
+    pub(crate) fn contains(self, other: Permissions) -> bool {
         self.0 & other.0 == other.0
     }
 
     /// Describes the permitted operation, for error messages.
     pub(crate) fn description(self) -> &'static str {
         match self {
-            Power::VIEW => "view this page",
-            Power::REVEAL => "view process contents",
-            Power::ACT => "kill processes",
-            Power::EVAL => "edit or run notebooks",
+            Permissions::VIEW => "view this page",
+            Permissions::REVEAL => "view process contents",
+            Permissions::ACT => "kill processes",
+            Permissions::EVAL => "edit or run notebooks",
             _ => "view process contents and kill processes",
         }
     }
 }
 
-impl fmt::Display for Power {
+impl fmt::Display for Permissions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match *self {
-            Power::VIEW => "view",
-            Power::REVEAL => "reveal",
-            Power::ACT => "act",
-            Power::EVAL => "eval",
+            Permissions::VIEW => "view",
+            Permissions::REVEAL => "reveal",
+            Permissions::ACT => "act",
+            Permissions::EVAL => "eval",
             _ => "reveal and act",
         })
     }
 }
 
 /// A marker type for a permission. Viewing needs no marker.
-pub(crate) trait Level: Send + Sync + 'static {
-    const POWER: Power;
+pub(crate) trait Permission: Send + Sync + 'static {
+    const REQUIRED: Permissions;
 }
 
-macro_rules! levels {
-    ($($name:ident: $power:ident),*) => {$(
-        #[doc = concat!("[`Power::", stringify!($power), "`] as a type.")]
+macro_rules! permission_markers {
+    ($($name:ident: $permissions:ident),*) => {$(
+        #[doc = concat!("[`Power::", stringify!($permissions), "`] as a type.")]
         #[derive(Debug, Clone, Copy)]
         pub(crate) struct $name;
 
-        impl Level for $name {
-            const POWER: Power = Power::$power;
+        impl Permission for $name {
+            const REQUIRED: Permissions = Permissions::$permissions;
         }
     )*};
 }
 
-levels!(Reveal: REVEAL, Act: ACT, Eval: EVAL);
+permission_markers!(Reveal: REVEAL, Act: ACT, Eval: EVAL);
 
 /// Proof that a request's visitor has a permission. Issued by [`Site::permit`](super::Site::permit).
 #[derive(Debug, Clone)]
-pub(crate) struct Permit<L: Level> {
+pub(crate) struct Permit<L: Permission> {
     visitor: String,
-    level: PhantomData<L>,
+    permission: PhantomData<L>,
 }
 
-impl<L: Level> Permit<L> {
+impl<L: Permission> Permit<L> {
     pub(super) fn new(visitor: String) -> Self {
-        Self { visitor, level: PhantomData }
+        Self { visitor, permission: PhantomData }
     }
 
     /// Returns a permit for the user who started the program.
@@ -101,9 +101,15 @@ mod tests {
 
     #[test]
     fn act_and_reveal_are_independent() {
-        assert!(!Power::ACT.has(Power::REVEAL) && !Power::REVEAL.has(Power::ACT));
-        let both = Power::VIEW.and(Power::REVEAL).and(Power::ACT);
-        assert!(both.has(Power::ACT) && both.has(Power::REVEAL) && !both.has(Power::EVAL));
-        assert!(Power::EVAL.has(both) && Power::VIEW.has(Power::VIEW) && !Power::VIEW.has(Power::ACT));
+        assert!(!Permissions::ACT.contains(Permissions::REVEAL) && !Permissions::REVEAL.contains(Permissions::ACT));
+        let both = Permissions::VIEW.union(Permissions::REVEAL).union(Permissions::ACT);
+        assert!(
+            both.contains(Permissions::ACT) && both.contains(Permissions::REVEAL) && !both.contains(Permissions::EVAL)
+        );
+        assert!(
+            Permissions::EVAL.contains(both)
+                && Permissions::VIEW.contains(Permissions::VIEW)
+                && !Permissions::VIEW.contains(Permissions::ACT)
+        );
     }
 }

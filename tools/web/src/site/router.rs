@@ -8,11 +8,11 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 
 use super::access::guard;
-use super::ask::form_of;
+use super::request::response_format;
 use super::{Problem, Site, assets};
 
 /// Adds the shared routes to `pages` and puts the guard in front of everything.
-pub(crate) fn around(site: &Site, pages: Router<Site>) -> Router {
+pub(crate) fn build_router(site: &Site, pages: Router<Site>) -> Router {
     assets::routes(pages)
         .route("/public/health", get(health))
         .fallback(not_found)
@@ -27,5 +27,5 @@ async fn health() -> Json<Value> {
 
 async fn not_found(site: Site, request: Request) -> Response {
     let path = request.uri().path().to_owned();
-    Problem::not_found(format!("The page {path} does not exist.")).respond(&site, form_of(request.headers()))
+    Problem::not_found(format!("The page {path} does not exist.")).respond(&site, response_format(request.headers()))
 }

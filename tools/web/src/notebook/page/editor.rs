@@ -9,17 +9,17 @@ use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::cell::{self, Look};
-use super::{Which, side};
-use crate::notebook::run::{CellId, CellState, Mark, Update, cell_id};
+use super::cell::{self, RenderContext};
+use super::{NotebookParams, sidebar};
+use crate::notebook::run::{CellId, CellState, CellStatus, Update, cell_id};
 use crate::notebook::session::Snapshot;
 use crate::site::{Asset, Eval, Page, Problem, Refresh, Site};
 
 /// The stylesheet and script for notebook pages.
-pub(super) static ASSETS: &[&Asset] = &[&crate::site::NOTEBOOK_STYLE, &crate::site::NOTEBOOK];
+pub(super) static ASSETS: &[&Asset] = &[&crate::site::NOTEBOOK_STYLE, &crate::site::NOTEBOOK_SCRIPT];
 
 /// `/notebook/{*path}`
-pub(super) struct Show;
+pub(super) struct Editor;
 
 /// A notebook with the status and output of its cells.
 pub(super) struct View {
@@ -37,13 +37,14 @@ impl View {
 
     /// Counts the cells that "Run outdated cells" would run.
     pub(super) fn stale(&self) -> usize {
-        let is_stale = |state: &&CellState| matches!(state.mark, Mark::New | Mark::Stale | Mark::Aborted);
+        let is_stale =
+            |state: &&CellState| matches!(state.status, CellStatus::New | CellStatus::Stale | CellStatus::Aborted);
         self.update.cells.iter().filter(is_stale).count()
     }
 
     /// Returns whether any cell is running or queued.
     pub(super) fn is_busy(&self) -> bool {
-        self.update.cells.iter().any(|state| matches!(state.mark, Mark::Evaluating | Mark::Queued))
+        self.update.cells.iter().any(|state| matches!(state.status, CellStatus::Evaluating | CellStatus::Queued))
     }
 }
 
@@ -70,7 +71,7 @@ impl Serialize for View {
         view.serialize_field("path", &self.path)?;
         view.serialize_field("name", notebook.name())?;
         view.serialize_field("unsaved", &self.snapshot.is_unsaved)?;
-        view.serialize_field("changed_outside", &self.snapshot.outside.is_some())?;
+        view.serialize_field("changed_outside", &self.snapshot.external_change.is_some())?;
         view.serialize_field("runtime", &self.update.runtime)?;
         view.serialize_field("setup", &notebook.setup().iter().map(cell).collect::<Vec<_>>())?;
         view.serialize_field("sections", &notebook.sections().iter().map(section).collect::<Vec<_>>())?;
@@ -78,57 +79,57 @@ impl Serialize for View {
     }
 }
 
-impl Page for Show {
-    type Ask = Which;
+impl Page for Editor {
+    type Params = NotebookParams;
     type View = View;
 
     const PATH: &'static str = "/notebook/{*path}";
     const ASSETS: &'static [&'static Asset] = ASSETS;
 
-    async fn load(site: &Site, ask: &Which) -> Result<View, Problem> {
-        let session = ask.session(site).await?;
+    async fn load(site: &Site, params: &NotebookParams) -> Result<View, Problem> {
+        let session = params.session(site).await?;
         let snapshot = session.snapshot();
-        let update = session.engine().since(0);
+        let update = session.engine().changes_since(0);
         let states = update.cells.iter().enumerate().map(|(at, state)| (state.id, at)).collect();
         Ok(View { path: session.path().to_owned(), snapshot, update, states })
     }
 
-    fn title(_: &Which, view: &View) -> String {
+    fn title(_: &NotebookParams, view: &View) -> String {
         format!("{}{}", if view.is_busy() { "● " } else { "" }, view.snapshot.notebook.name())
     }
 
-    fn body(site: &Site, ask: &Which, view: &View) -> Markup {
+    fn body(site: &Site, params: &NotebookParams, view: &View) -> Markup {
         let notebook = &view.snapshot.notebook;
-        let look = Look { site, which: ask, view, may: site.permit::<Eval>().is_some() };
+        let context = RenderContext { site, params, view, can_edit: site.permit::<Eval>().is_some() };
         html! {
-            div #notebook.notebook data-epoch=(view.snapshot.epoch) data-number=(view.snapshot.number) data-may=(look.may)
-                data-edit=[look.sends("edit")] data-run=[look.sends("run")] data-save=[look.sends("save")]
-                data-runtime=[look.sends("runtime")] data-complete=[look.sends("complete")] {
-                (side::side(&look))
+            div #notebook.notebook data-epoch=(view.snapshot.epoch) data-number=(view.snapshot.revision) data-may=(context.can_edit)
+                data-edit=[context.script_action("edit")] data-run=[context.script_action("run")] data-save=[context.script_action("save")]
+                data-runtime=[context.script_action("runtime")] data-complete=[context.script_action("complete")] {
+                (sidebar::sidebar(&context))
                 article.sheet aria-label=(notebook.name()) {
-                    (side::banners(&look))
-                    (title(&look))
-                    @for cell in notebook.setup() { (cell::cell(&look, cell, Some("Setup"))) }
-                    @if notebook.setup().is_empty() && look.may { (add_setup(&look)) }
-                    @for (index, section) in notebook.sections().iter().enumerate() { (self::section(&look, index, section)) }
-                    (look.form("edit", "add-section", html! {
+                    (sidebar::banners(&context))
+                    (title(&context))
+                    @for cell in notebook.setup() { (cell::cell(&context, cell, Some("Setup"))) }
+                    @if notebook.setup().is_empty() && context.can_edit { (add_setup(&context)) }
+                    @for (index, section) in notebook.sections().iter().enumerate() { (self::section(&context, index, section)) }
+                    (context.form("edit", "add-section", html! {
                         input type="hidden" name="index" value=(notebook.sections().len());
                         button name="do" value="insert-section" type="submit" { "+ Section" }
                     }))
                 }
             }
-            (side::help())
+            (sidebar::help())
         }
     }
 
     /// Ignores the refresh setting, because edits and output must always appear.
-    fn is_live(_ask: &Which, _refresh: Refresh) -> bool {
+    fn is_live(_params: &NotebookParams, _refresh: Refresh) -> bool {
         true
     }
 
-    fn changed(site: &Site, ask: &Which) -> impl Future<Output = ()> + Send + use<> {
-        let session = site.notebooks().and_then(|library| library.opened(&ask.path));
-        let numbers = session.as_ref().map(|it| (it.number(), it.engine().since(u64::MAX).number));
+    fn changed(site: &Site, params: &NotebookParams) -> impl Future<Output = ()> + Send + use<> {
+        let session = site.notebooks().and_then(|library| library.session(&params.path));
+        let numbers = session.as_ref().map(|it| (it.revision(), it.engine().changes_since(u64::MAX).number));
         async move {
             match session.zip(numbers) {
                 Some((session, (number, engine))) => session.changed(number, engine).await,
@@ -139,15 +140,15 @@ impl Page for Show {
 }
 
 /// Renders the notebook's title and the form to rename it.
-fn title(look: &Look<'_>) -> Markup {
-    let notebook = &look.view.snapshot.notebook;
+fn title(context: &RenderContext<'_>) -> Markup {
+    let notebook = &context.view.snapshot.notebook;
     html! {
         header.title {
             h1 #name { (notebook.name()) }
-            @if look.may {
+            @if context.can_edit {
                 details #rename.rename {
                     summary title="Rename" { span.hidden { "Rename the notebook" } "✎" }
-                    (look.form("edit", "rename-form", html! {
+                    (context.form("edit", "rename-form", html! {
                         label.hidden for="new-name" { "Notebook name" }
                         input #new-name name="text" value=(notebook.name()) required autocomplete="off";
                         button name="do" value="rename" type="submit" { "Rename" }
@@ -158,13 +159,13 @@ fn title(look: &Look<'_>) -> Markup {
     }
 }
 
-fn add_setup(look: &Look<'_>) -> Markup {
-    look.form("edit", "add-setup", html! { button name="do" value="setup" type="submit" { "+ Setup" } })
+fn add_setup(context: &RenderContext<'_>) -> Markup {
+    context.form("edit", "add-setup", html! { button name="do" value="setup" type="submit" { "+ Setup" } })
 }
 
-fn section(look: &Look<'_>, index: usize, section: &Section) -> Markup {
+fn section(context: &RenderContext<'_>, index: usize, section: &Section) -> Markup {
     let id = section.id();
-    let sections = look.view.snapshot.notebook.sections();
+    let sections = context.view.snapshot.notebook.sections();
     let parent = section.parent().and_then(|parent| sections.iter().find(|section| section.id() == parent));
     html! {
         section.part #{ "section-" (id) } data-section=(id) aria-labelledby={ "heading-" (id) } {
@@ -175,36 +176,36 @@ fn section(look: &Look<'_>, index: usize, section: &Section) -> Markup {
                         "↳ from " (parent.name())
                     }
                 }
-                @if look.may { (section_menu(look, index, section)) }
+                @if context.can_edit { (section_menu(context, index, section)) }
             }
             @for (at, cell) in section.cells().iter().enumerate() {
-                (insert(look, id, at))
-                (cell::cell(look, cell, None))
+                (insert(context, id, at))
+                (cell::cell(context, cell, None))
             }
-            (insert(look, id, section.cells().len()))
+            (insert(context, id, section.cells().len()))
         }
     }
 }
 
-fn section_menu(look: &Look<'_>, index: usize, section: &Section) -> Markup {
+fn section_menu(context: &RenderContext<'_>, index: usize, section: &Section) -> Markup {
     let id = section.id();
-    let sections = &look.view.snapshot.notebook.sections()[..index];
+    let sections = &context.view.snapshot.notebook.sections()[..index];
     let parents: Vec<&Section> = sections.iter().filter(|other| other.parent().is_none()).collect();
     html! {
         details.menu #{ "section-menu-" (id) } {
             summary { span.hidden { "Section: " (section.name()) } "⋯" }
             div.sheet-menu {
-                (look.form("run", "", html! {
+                (context.form("run", "", html! {
                     input type="hidden" name="section" value=(id);
                     button name="do" value="section" type="submit" { "▶ Run section" }
                 }))
-                (look.form("edit", "", html! {
+                (context.form("edit", "", html! {
                     input type="hidden" name="section" value=(id);
                     label { "Name" input name="text" value=(section.name()) autocomplete="off"; }
                     button name="do" value="rename-section" type="submit" { "Rename" }
                 }))
                 @if !parents.is_empty() {
-                    (look.form("edit", "", html! {
+                    (context.form("edit", "", html! {
                         input type="hidden" name="section" value=(id);
                         label { "Branch from"
                             select name="text" {
@@ -217,7 +218,7 @@ fn section_menu(look: &Look<'_>, index: usize, section: &Section) -> Markup {
                         button name="do" value="branch" type="submit" { "Set" }
                     }))
                 }
-                (look.form("edit", "", html! {
+                (context.form("edit", "", html! {
                     input type="hidden" name="section" value=(id);
                     button.danger name="do" value="delete-section" type="submit" data-ask="Delete the section and all its cells?" {
                         "Delete section"
@@ -229,10 +230,10 @@ fn section_menu(look: &Look<'_>, index: usize, section: &Section) -> Markup {
 }
 
 /// Renders the insert buttons between two cells.
-fn insert(look: &Look<'_>, section: Id, at: usize) -> Markup {
+fn insert(context: &RenderContext<'_>, section: Id, at: usize) -> Markup {
     html! {
-        @if look.may {
-            (look.form("edit", "insert", html! {
+        @if context.can_edit {
+            (context.form("edit", "insert", html! {
                 input type="hidden" name="section" value=(section);
                 input type="hidden" name="index" value=(at);
                 button name="do" value="insert-code" type="submit" { "+ Code" }

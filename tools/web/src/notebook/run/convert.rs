@@ -41,12 +41,12 @@ pub(crate) fn code_cell(cell: &beamline_livemd::Cell) -> Option<CodeCell> {
 }
 
 /// Converts a cell's output to the form saved in the file. Returns `None` while the cell is running.
-pub(crate) fn kept(output: &Output) -> Option<Vec<beamline_livemd::Output>> {
+pub(crate) fn to_file_outputs(output: &Output) -> Option<Vec<beamline_livemd::Output>> {
     let result = match output.result.as_ref()? {
         Outcome::Value { text, .. } => Some(text.as_str()),
         Outcome::Failed(failure) => Some(failure.message.as_str()),
         _ => None,
     };
-    let printed = Some(output.printed.kept()).filter(|text| !text.is_empty());
+    let printed = Some(output.printed.retained()).filter(|text| !text.is_empty());
     Some([printed, result].into_iter().flatten().map(beamline_livemd::Output::text).collect())
 }

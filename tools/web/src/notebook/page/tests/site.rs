@@ -20,41 +20,41 @@ pub(super) const FILE: &str = "# Try\n\n## One\n\nSome *text*.\n\n```elixir\na =
 
 /// An HTTP response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
     pub(super) location: String,
     pub(super) body: String,
 }
 
 /// A site, its node and its folder.
-pub(super) struct Desk {
+pub(super) struct TestSite {
     pub(super) folder: tempfile::TempDir,
     pub(super) node: Node,
     router: Router,
     token: String,
 }
 
-impl Desk {
-    pub(super) async fn new() -> Desk {
-        Desk::with(|web| web).await
+impl TestSite {
+    pub(super) async fn new() -> TestSite {
+        TestSite::with(|web| web).await
     }
 
-    pub(super) async fn with(configure: impl FnOnce(Web) -> Web) -> Desk {
+    pub(super) async fn with(configure: impl FnOnce(Web) -> Web) -> TestSite {
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::write(folder.path().join("try.livemd"), FILE).expect("the file is written");
         let node = Node::builder("desk@127.0.0.1").cookie("desk secret").listen(Listen::Off).epmd(Epmd::None);
         let node = node.start().await.expect("the node starts");
-        let web = Web::new(&node).token(Token::kept(TOKEN).expect("a valid token"));
+        let web = Web::new(&node).token(Token::parse(TOKEN).expect("a valid token"));
         let web = configure(web.notebooks(folder.path(), "").expect("the folder is readable"));
-        Desk { folder, node, router: web.router(), token: TOKEN.to_owned() }
+        TestSite { folder, node, router: web.router(), token: TOKEN.to_owned() }
     }
 
     /// Uses a different token for later requests.
-    pub(super) fn with_token(self, token: &str) -> Desk {
-        Desk { token: token.to_owned(), ..self }
+    pub(super) fn with_token(self, token: &str) -> TestSite {
+        TestSite { token: token.to_owned(), ..self }
     }
 
-    async fn send(&self, request: axum::http::request::Builder, body: String) -> Answer {
+    async fn send(&self, request: axum::http::request::Builder, body: String) -> Response {
         let request = request
             .header(header::HOST, "127.0.0.1:4040")
             .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
@@ -69,22 +69,22 @@ impl Desk {
             .to_owned();
         let status = response.status().as_u16();
         let body = to_bytes(response.into_body(), 64 << 20).await.expect("the body is complete");
-        Answer { status, location, body: String::from_utf8(body.to_vec()).expect("the body is UTF-8") }
+        Response { status, location, body: String::from_utf8(body.to_vec()).expect("the body is UTF-8") }
     }
 
-    pub(super) async fn get(&self, path: &str) -> Answer {
+    pub(super) async fn get(&self, path: &str) -> Response {
         self.send(Request::get(path).header(header::ACCEPT, "text/html"), String::new()).await
     }
 
     /// Fetches the notebook as JSON.
     pub(super) async fn view(&self) -> Value {
-        let answer =
+        let response =
             self.send(Request::get("/notebook/try.livemd").header(header::ACCEPT, "application/json"), String::new());
-        serde_json::from_str(&answer.await.body).expect("valid JSON")
+        serde_json::from_str(&response.await.body).expect("valid JSON")
     }
 
     /// Submits a form like a browser without JavaScript.
-    pub(super) async fn form(&self, action: &str, fields: &[(&str, &str)]) -> Answer {
+    pub(super) async fn form(&self, action: &str, fields: &[(&str, &str)]) -> Response {
         let request = Request::post(format!("/notebooks/{action}"))
             .header(header::ACCEPT, "text/html")
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -92,7 +92,7 @@ impl Desk {
     }
 
     /// Posts JSON like `notebook.js` does.
-    pub(super) async fn post(&self, action: &str, fields: Value) -> Answer {
+    pub(super) async fn post(&self, action: &str, fields: Value) -> Response {
         let request = Request::post(format!("/notebooks/{action}"))
             .header(header::ACCEPT, "application/json")
             .header(header::CONTENT_TYPE, "application/json");

@@ -8,9 +8,9 @@ use beamline_node::{CallError, Cookie, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
 
-use super::device::Quiet;
+use super::device::NullDevice;
 use super::job::WIDTH;
-use super::{Engine, ROOT, Shared, State};
+use super::{Engine, ROOT, SharedState, State};
 use crate::notebook::run::state::RuntimeState;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ impl Engine {
         let cookie = cookie.filter(|_| target != self.shared.node.name()).map(|cookie| (target.clone(), cookie));
         {
             let mut state = self.shared.lock();
-            self.shared.lend_cookie(&state, &RuntimeState::Detached);
+            self.shared.sync_cookie(&state, &RuntimeState::Detached);
             state.cookie = cookie;
         }
         self.connect(target);
@@ -50,7 +50,7 @@ impl Engine {
 
     /// Waits until attaching has succeeded or failed.
     pub(crate) async fn attached(&self) -> RuntimeState {
-        let mut revisions = self.shared.number.subscribe();
+        let mut revisions = self.shared.revisions.subscribe();
         loop {
             let runtime = self.shared.lock().runtime.clone();
             if !matches!(runtime, RuntimeState::Connecting { .. }) || revisions.changed().await.is_err() {
@@ -60,10 +60,10 @@ impl Engine {
     }
 }
 
-impl Shared {
+impl SharedState {
     /// Sets the user's cookie for the peer while attached, and clears it afterwards. Otherwise a mistyped cookie would
     /// block all connections to that peer until the program restarts.
-    pub(super) fn lend_cookie(&self, state: &State, runtime: &RuntimeState) {
+    pub(super) fn sync_cookie(&self, state: &State, runtime: &RuntimeState) {
         let Some((peer, cookie)) = &state.cookie else { return };
         let uses = |runtime: &RuntimeState| match runtime {
             RuntimeState::Connecting { node } | RuntimeState::Ready { node, .. } => node == peer,
@@ -78,13 +78,13 @@ impl Shared {
 }
 
 /// Connects to the node, then waits for the connection to close.
-async fn connect_and_monitor(node: &Node, target: &NodeName, shared: &Weak<Shared>, generation: u64) {
-    let outlet = Outlet::new(node, Arc::new(Quiet));
-    let given = shared.upgrade().map(|shared| shared.lock().given.clone()).unwrap_or_default();
+async fn connect_and_monitor(node: &Node, target: &NodeName, shared: &Weak<SharedState>, generation: u64) {
+    let outlet = Outlet::new(node, Arc::new(NullDevice));
+    let variables = shared.upgrade().map(|shared| shared.lock().variables.clone()).unwrap_or_default();
     let connected = async {
         let evaluator = Evaluator::start(node, target, Style::default(), &outlet, CONNECT_TIMEOUT).await;
         let evaluator = evaluator.map_err(|error| describe_error(&error))?;
-        bind_variables(&evaluator, &outlet, &given).await.map(|()| evaluator)
+        bind_variables(&evaluator, &outlet, &variables).await.map(|()| evaluator)
     };
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, connected).await;
     let timed_out = |_| Err(describe_error(&CallError::Timeout { node: target.clone(), after: CONNECT_TIMEOUT }));
@@ -96,10 +96,10 @@ async fn connect_and_monitor(node: &Node, target: &NodeName, shared: &Weak<Share
                 shared.upgrade().into_iter().for_each(|shared| shared.lost(generation));
             }
         }
-        Err(told) => {
+        Err(message) => {
             let Some(shared) = shared.upgrade() else { return };
-            if shared.is_of(generation) {
-                shared.detach(RuntimeState::Failed { node: target.clone(), told });
+            if shared.is_current(generation) {
+                shared.detach(RuntimeState::Failed { node: target.clone(), message });
             }
         }
     }
@@ -117,14 +117,14 @@ fn describe_error(error: &CallError) -> String {
 }
 
 /// Binds the initial variables in the root context.
-async fn bind_variables(evaluator: &Evaluator, outlet: &Outlet, given: &[(String, String)]) -> Result<(), String> {
-    if given.is_empty() {
+async fn bind_variables(evaluator: &Evaluator, outlet: &Outlet, variables: &[(String, String)]) -> Result<(), String> {
+    if variables.is_empty() {
         return Ok(());
     }
     let bind = |(name, value): &(String, String)| {
         format!("{name} = {}\n", Inspect::new(&Term::from(value.as_str())).printable_limit(usize::MAX))
     };
-    let code: String = given.iter().map(bind).collect();
+    let code: String = variables.iter().map(bind).collect();
     let text = Text {
         code: &code,
         language: Language::Elixir,

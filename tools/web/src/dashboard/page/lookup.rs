@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use beamline_node::NodeName;
-use beamline_observe::Subject;
+use beamline_observe::ObservedNode;
 use beamline_observe::state::Member;
 use maud::{Markup, html};
 use serde::{Deserialize, Deserializer};
@@ -13,37 +13,37 @@ use crate::site::{Problem, Site};
 
 /// A node name in a URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Named(pub(super) NodeName);
+pub(super) struct NodeParam(pub(super) NodeName);
 
-impl<'de> Deserialize<'de> for Named {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Named, D::Error> {
+impl<'de> Deserialize<'de> for NodeParam {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<NodeParam, D::Error> {
         let text = String::deserialize(deserializer)?;
-        text.parse().map(Named).map_err(serde::de::Error::custom)
+        text.parse().map(NodeParam).map_err(serde::de::Error::custom)
     }
 }
 
 /// Deserialises a node name, treating an empty form field as `None`.
-pub(super) fn maybe<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Named>, D::Error> {
+pub(super) fn optional_node<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<NodeParam>, D::Error> {
     match String::deserialize(deserializer)?.as_str() {
         "" => Ok(None),
-        text => text.parse().map(|name| Some(Named(name))).map_err(serde::de::Error::custom),
+        text => text.parse().map(|name| Some(NodeParam(name))).map_err(serde::de::Error::custom),
     }
 }
 
-impl Named {
+impl NodeParam {
     pub(super) fn as_str(&self) -> &str {
         self.0.as_str()
     }
 }
 
 /// Returns a handle for querying the node. Fails if the node is unknown or not responding.
-pub(super) async fn subject<'a>(site: &'a Site, name: &'a Named) -> Result<Subject<'a>, Problem> {
-    Ok(Subject::of(site.sources(), &name.0).await?)
+pub(super) async fn find_node<'a>(site: &'a Site, name: &'a NodeParam) -> Result<ObservedNode<'a>, Problem> {
+    Ok(ObservedNode::of(site.sampler(), &name.0).await?)
 }
 
 /// Returns the last known state of the node.
-pub(super) async fn member(site: &Site, name: &Named) -> Result<Member, Problem> {
-    Ok(site.sources().member(&name.0).await?)
+pub(super) async fn find_member(site: &Site, name: &NodeParam) -> Result<Member, Problem> {
+    Ok(site.sampler().member(&name.0).await?)
 }
 
 /// Renders an optional note, such as why some data is unavailable.

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::site::{MAIN, Setup};
-use super::{PASSWORD, Started, VIEW};
-use crate::site::Power;
-use crate::site::access::Lifetime;
+use super::site::{MAIN, SiteConfig};
+use super::{PASSWORD, TestSite, VIEW};
+use crate::site::Permissions;
+use crate::site::access::SessionTimeouts;
 
 #[tokio::test]
 async fn only_login_health_and_assets_are_public() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let browser = site.browser();
-    let answer = browser.get("/items/one?limit=5").await;
-    assert_eq!((answer.status, answer.header("location")), (303, Some("/login?next=%2Fitems%2Fone%3Flimit%3D5")));
+    let response = browser.get("/items/one?limit=5").await;
+    assert_eq!((response.status, response.header("location")), (303, Some("/login?next=%2Fitems%2Fone%3Flimit%3D5")));
     let login = browser.get("/login?next=%2Fitems%2Fone%3Flimit%3D5").await;
     assert_eq!(login.status, 200);
     assert!(login.body.contains("name=\"next\" value=\"/items/one?limit=5\""), "{}", login.body);
@@ -35,20 +35,20 @@ async fn only_login_health_and_assets_are_public() {
 
 #[tokio::test]
 async fn url_token_starts_session_and_is_stripped() {
-    let site = Started::new().await;
-    let answer = site.browser().get(&format!("/items/one?limit=5&token={MAIN}&q=a+b")).await;
-    assert_eq!((answer.status, answer.header("location")), (303, Some("/items/one?limit=5&q=a+b")));
-    let set = answer.header("set-cookie").unwrap();
+    let site = TestSite::new().await;
+    let response = site.browser().get(&format!("/items/one?limit=5&token={MAIN}&q=a+b")).await;
+    assert_eq!((response.status, response.header("location")), (303, Some("/items/one?limit=5&q=a+b")));
+    let set = response.header("set-cookie").unwrap();
     assert!(set.starts_with(&format!("beamline_{}=", site.address.port())), "{set}");
     for part in ["HttpOnly", "SameSite=Strict", "Path=/;"] {
         assert!(set.contains(part), "{set}");
     }
     assert!(!set.contains("Secure") && !set.contains(MAIN), "{set}");
-    let browser = site.browser().with("Cookie", &answer.cookie());
+    let browser = site.browser().with("Cookie", &response.cookie());
     assert!(browser.get("/items/one?limit=5").await.body.contains("limit 5"));
     // Signing in with another token starts a new session with a different cookie.
     let again = browser.get(&format!("/items/one?token={VIEW}")).await;
-    assert_ne!(again.cookie(), answer.cookie());
+    assert_ne!(again.cookie(), response.cookie());
     let wrong = site.browser().get("/items/one?token=wrong").await;
     assert_eq!((wrong.status, wrong.header("set-cookie")), (401, None));
     assert!(!wrong.body.contains("limit"), "{}", wrong.body);
@@ -57,23 +57,23 @@ async fn url_token_starts_session_and_is_stripped() {
 /// After a cross-site link, browsers withhold the session cookie from the whole redirect chain.
 #[tokio::test]
 async fn cross_site_link_redirects_through_refresh_page() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let cross_site = site.browser().with("Sec-Fetch-Site", "cross-site").with("Sec-Fetch-Mode", "navigate");
-    let entry = cross_site.get(&format!("/items/one?limit=5&token={MAIN}")).await;
-    assert_eq!((entry.status, entry.header("refresh")), (200, Some("0; url=/items/one?limit=5")));
+    let sign_in = cross_site.get(&format!("/items/one?limit=5&token={MAIN}")).await;
+    assert_eq!((sign_in.status, sign_in.header("refresh")), (200, Some("0; url=/items/one?limit=5")));
     let link = cross_site.get("/items/one?limit=5").await;
     let login = "/login?next=%2Fitems%2Fone%3Flimit%3D5";
     assert_eq!((link.status, link.header("refresh")), (200, Some(format!("0; url={login}").as_str())));
     let with_session =
-        site.browser().with("Cookie", &entry.cookie()).with("Sec-Fetch-Site", "same-origin").get(login).await;
+        site.browser().with("Cookie", &sign_in.cookie()).with("Sec-Fetch-Site", "same-origin").get(login).await;
     assert_eq!((with_session.status, with_session.header("location")), (303, Some("/items/one?limit=5")));
     assert!(site.browser().get(login).await.body.contains("name=\"secret\""));
 }
 
 #[tokio::test]
 async fn login_form_always_starts_new_session() {
-    let site = Started::new().await;
-    let browser = site.entered().await;
+    let site = TestSite::new().await;
+    let browser = site.signed_in().await;
     let again = browser.post("/login", &[("secret", VIEW), ("next", "/items/one")]).await;
     assert_eq!((again.status, again.header("location")), (303, Some("/items/one")));
     assert!(again.header("set-cookie").is_some());
@@ -81,11 +81,11 @@ async fn login_form_always_starts_new_session() {
 
 #[tokio::test]
 async fn bearer_tokens_grant_their_permissions() {
-    let site = Started::new().await;
+    let site = TestSite::new().await;
     let view = site.bearer(VIEW).with("Accept", "application/json");
-    let answer = view.get("/items/one").await;
-    assert_eq!(answer.status, 200);
-    let value: serde_json::Value = serde_json::from_str(&answer.body).unwrap();
+    let response = view.get("/items/one").await;
+    assert_eq!(response.status, 200);
+    let value: serde_json::Value = serde_json::from_str(&response.body).unwrap();
     assert_eq!((&value["schema_version"], &value["name"], &value["limit"]), (&1.into(), &"one".into(), &50.into()));
     let forbidden = view.post_json("/items/one/end", "{}").await;
     assert_eq!(forbidden.status, 403);
@@ -99,17 +99,17 @@ async fn bearer_tokens_grant_their_permissions() {
 
 #[tokio::test]
 async fn disabled_actions_have_no_route() {
-    let site = Started::with(Setup { power: Power::VIEW, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { permissions: Permissions::VIEW, ..SiteConfig::default() }).await;
     assert_eq!(site.bearer(MAIN).post_json("/items/one/end", "{}").await.status, 404);
-    let site = Started::with(Setup { power: Power::ACT, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { permissions: Permissions::ACT, ..SiteConfig::default() }).await;
     assert_eq!(site.bearer(MAIN).post_json("/items/one/run", "{}").await.status, 404);
-    let site = Started::with(Setup { power: Power::EVAL, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { permissions: Permissions::EVAL, ..SiteConfig::default() }).await;
     assert_eq!(site.bearer(MAIN).post_json("/items/one/run", "{\"reason\":\"x\"}").await.status, 200);
 }
 
 #[tokio::test]
 async fn password_signs_in_and_disables_main_token() {
-    let site = Started::with(Setup { password: true, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { password: true, ..SiteConfig::default() }).await;
     assert_eq!(site.bearer(MAIN).get("/items/one").await.status, 401);
     let wrong = site.browser().post("/login", &[("secret", "wrong"), ("next", "/items/one")]).await;
     assert_eq!((wrong.status, wrong.header("set-cookie")), (401, None));
@@ -128,8 +128,8 @@ async fn password_signs_in_and_disables_main_token() {
 
 #[tokio::test]
 async fn throttles_correct_password_after_five_failures() {
-    let site = Started::with(Setup { password: true, ..Setup::default() }).await;
-    let entered = site.browser().post("/login", &[("secret", PASSWORD)]).await;
+    let site = TestSite::with(SiteConfig { password: true, ..SiteConfig::default() }).await;
+    let signed_in = site.browser().post("/login", &[("secret", PASSWORD)]).await;
     for _ in 0..5 {
         assert_eq!(site.browser().post("/login", &[("secret", "wrong")]).await.status, 401);
     }
@@ -138,7 +138,7 @@ async fn throttles_correct_password_after_five_failures() {
     assert!(throttled.header("retry-after").unwrap().parse::<u64>().unwrap() >= 1);
     // Valid tokens and existing sessions are not throttled.
     assert_eq!(site.bearer(VIEW).get("/items/one").await.status, 200);
-    let browser = site.browser().with("Cookie", &entered.cookie());
+    let browser = site.browser().with("Cookie", &signed_in.cookie());
     assert_eq!(browser.get("/items/one").await.status, 200);
     let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
     while site.browser().post("/login", &[("secret", PASSWORD)]).await.status == 429 {
@@ -149,15 +149,15 @@ async fn throttles_correct_password_after_five_failures() {
 
 #[tokio::test]
 async fn session_ends_on_idle_timeout_and_sign_out() {
-    let lifetime = Lifetime { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
-    let site = Started::with(Setup { lifetime, ..Setup::default() }).await;
-    let browser = site.entered().await;
+    let timeouts = SessionTimeouts { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
+    let site = TestSite::with(SiteConfig { timeouts, ..SiteConfig::default() }).await;
+    let browser = site.signed_in().await;
     assert_eq!(browser.get("/items/one").await.status, 200);
     tokio::time::sleep(Duration::from_millis(1100)).await;
     assert_eq!(browser.get("/items/one").await.status, 303);
 
-    let site = Started::new().await;
-    let browser = site.entered().await;
+    let site = TestSite::new().await;
+    let browser = site.signed_in().await;
     let token = browser.get("/items/one").await.form_token();
     assert_eq!(browser.post("/logout", &[("form_token", "wrong")]).await.status, 403);
     assert_eq!(browser.get("/items/one").await.status, 200);
@@ -169,10 +169,10 @@ async fn session_ends_on_idle_timeout_and_sign_out() {
 
 #[tokio::test]
 async fn honours_forwarded_headers_only_from_trusted_proxy() {
-    let site = Started::with(Setup { trusts_proxy: true, password: true, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { trusts_proxy: true, password: true, ..SiteConfig::default() }).await;
     let browser = site.browser().with("X-Forwarded-Proto", "https").with("X-Forwarded-For", "203.0.113.9");
-    let answer = browser.post("/login", &[("secret", PASSWORD)]).await;
-    assert!(answer.header("set-cookie").unwrap().ends_with("; Secure"));
+    let response = browser.post("/login", &[("secret", PASSWORD)]).await;
+    assert!(response.header("set-cookie").unwrap().ends_with("; Secure"));
     for _ in 0..5 {
         browser.get("/items/one?token=wrong").await;
     }
@@ -180,18 +180,18 @@ async fn honours_forwarded_headers_only_from_trusted_proxy() {
     let other = site.browser().with("X-Forwarded-For", "203.0.113.10");
     assert_eq!(other.post("/login", &[("secret", PASSWORD)]).await.status, 303);
     // Without `trust_proxy`, the headers are ignored.
-    let site = Started::new().await;
-    let answer = site.browser().with("X-Forwarded-Proto", "https").get(&format!("/items/one?token={MAIN}")).await;
-    assert!(!answer.header("set-cookie").unwrap().contains("Secure"));
+    let site = TestSite::new().await;
+    let response = site.browser().with("X-Forwarded-Proto", "https").get(&format!("/items/one?token={MAIN}")).await;
+    assert!(!response.header("set-cookie").unwrap().contains("Secure"));
 }
 
 #[tokio::test]
 async fn mounted_site_keeps_urls_under_base_path() {
-    let site = Started::with(Setup { base: "/beamline", ..Setup::default() }).await;
-    let answer = site.browser().get(&format!("/beamline/items/one?token={MAIN}")).await;
-    assert_eq!(answer.header("location"), Some("/beamline/items/one"));
-    assert!(answer.header("set-cookie").unwrap().contains("Path=/beamline;"));
-    let page = site.browser().with("Cookie", &answer.cookie()).get("/beamline/items/one").await;
+    let site = TestSite::with(SiteConfig { base: "/beamline", ..SiteConfig::default() }).await;
+    let response = site.browser().get(&format!("/beamline/items/one?token={MAIN}")).await;
+    assert_eq!(response.header("location"), Some("/beamline/items/one"));
+    assert!(response.header("set-cookie").unwrap().contains("Path=/beamline;"));
+    let page = site.browser().with("Cookie", &response.cookie()).get("/beamline/items/one").await;
     assert_eq!(page.status, 200);
     let links = page.body.split("href=\"").skip(1).map(|part| part.split('"').next().unwrap());
     for link in links.filter(|link| !link.starts_with('#')) {
@@ -202,7 +202,7 @@ async fn mounted_site_keeps_urls_under_base_path() {
 
 #[tokio::test]
 async fn already_authenticated_skips_login_but_not_other_checks() {
-    let site = Started::with(Setup { is_admitted: true, ..Setup::default() }).await;
+    let site = TestSite::with(SiteConfig { is_preauthenticated: true, ..SiteConfig::default() }).await;
     let page = site.browser().get("/items/one").await;
     assert_eq!(page.status, 200);
     assert!(!page.body.contains("/logout"), "the page should have no sign-out button");

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-pub(super) struct Patient<S> {
+pub(super) struct WriteTimeout<S> {
     stream: S,
     timeout: Duration,
     /// Set while a write is blocked.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> Patient<S> {
+impl<S> WriteTimeout<S> {
     pub(super) fn new(stream: S, timeout: Duration) -> Self {
         Self { stream, timeout, deadline: None }
     }
@@ -33,7 +33,7 @@ impl<S> Patient<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -43,7 +43,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.check_deadline(written, context)
@@ -81,14 +81,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn times_out_stalled_reader_but_not_slow_reader() {
         let (server, mut client) = duplex(8);
-        let mut stream = Patient::new(server, Duration::from_secs(5));
+        let mut stream = WriteTimeout::new(server, Duration::from_secs(5));
         let started = Instant::now();
         let error = stream.write_all(&[0; 20]).await.unwrap_err();
         assert_eq!((error.kind(), started.elapsed()), (io::ErrorKind::TimedOut, Duration::from_secs(5)));
         // A reader that keeps making progress does not time out.
         let mut buffer = [0; 8];
         client.read_exact(&mut buffer).await.unwrap();
-        let mut stream = Patient::new(stream.stream, Duration::from_secs(5));
+        let mut stream = WriteTimeout::new(stream.stream, Duration::from_secs(5));
         let write = tokio::spawn(async move { stream.write_all(&[1; 20]).await });
         for _ in 0..20 {
             sleep(Duration::from_secs(4)).await;

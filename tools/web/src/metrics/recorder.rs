@@ -19,36 +19,36 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// use beamline_node::Node;
-/// use beamline_web::{Recording, Web};
+/// use beamline_web::{MetricsRecorder, Web};
 ///
-/// let recording = Recording::begin()?;
+/// let recorder = MetricsRecorder::install()?;
 /// let node = Node::builder("app@127.0.0.1").cookie("secret").start().await?;
-/// let web = Web::new(&node).metrics(move || recording.render());
+/// let web = Web::new(&node).metrics(move || recorder.render());
 /// # drop(web);
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Recording {
+pub struct MetricsRecorder {
     handle: PrometheusHandle,
     upkeep: AbortHandle,
 }
 
-/// An error from installing a [`Recording`].
+/// An error from installing a [`MetricsRecorder`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum RecordingError {
+pub enum RecorderError {
     /// Another recorder is already installed. Pass its output to [`Web::metrics`](crate::Web::metrics) instead.
     #[error("cannot install the metrics recorder")]
     Recorder(#[from] BuildError),
 }
 
-impl Recording {
+impl MetricsRecorder {
     /// Installs the global recorder. Must be called from within a tokio runtime.
     ///
     /// # Errors
     /// Fails if a recorder is already installed.
-    pub fn begin() -> Result<Self, RecordingError> {
+    pub fn install() -> Result<Self, RecorderError> {
         let builder = PrometheusBuilder::new();
         let builder = builder.set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &DURATION_BUCKETS)?;
         let handle = builder.install_recorder()?;
@@ -68,7 +68,7 @@ impl Recording {
     }
 }
 
-impl Drop for Recording {
+impl Drop for MetricsRecorder {
     fn drop(&mut self) {
         self.upkeep.abort();
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use beamline_node::ErrorChain;
 use tokio::time::Instant;
 
-use super::file::{self, FileError, Read};
+use super::file::{self, FileContents, FileError};
 use super::{Notebook, Session};
 
 /// How often the file is checked for changes.
@@ -14,13 +14,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A change made to the file by another program.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Outside {
+pub(crate) struct ExternalChange {
     /// The new contents, or `None` if the file was deleted or cannot be read.
     pub(crate) text: Option<String>,
 }
 
 /// Watches and autosaves a session's file until the session is dropped.
-pub(super) async fn keep(session: Weak<Session>) {
+pub(super) async fn run(session: Weak<Session>) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -40,17 +40,17 @@ impl Session {
     fn is_autosave_due(&self) -> bool {
         let state = self.lock();
         let interval = state.notebook.autosave_interval().map(Duration::from_secs);
-        let waited = state.since.map(|since| since.elapsed());
+        let waited = state.unsaved_since.map(|unsaved_since| unsaved_since.elapsed());
         interval.zip(waited).is_some_and(|(interval, waited)| waited >= interval)
     }
 
     /// Schedules an autosave if the notebook persists outputs and they have changed.
     fn check_outputs(&self) {
         let mut state = self.lock();
-        if state.notebook.persists_outputs() && state.since.is_none() {
-            let number = self.engine.since(u64::MAX).number;
-            if std::mem::replace(&mut state.taken, number) != number {
-                state.since = Some(Instant::now());
+        if state.notebook.persists_outputs() && state.unsaved_since.is_none() {
+            let revision = self.engine.changes_since(u64::MAX).number;
+            if std::mem::replace(&mut state.outputs_revision, revision) != revision {
+                state.unsaved_since = Some(Instant::now());
             }
         }
     }
@@ -58,25 +58,25 @@ impl Session {
     /// Checks the file for external changes. Returns `true` if it is unchanged.
     async fn check_file(self: &Arc<Self>) -> bool {
         let session = Arc::clone(self);
-        let expected = self.lock().looked;
+        let expected = self.lock().checked_stamp;
         let now = tokio::task::spawn_blocking(move || {
             // Take the stamp before reading, so that a write in between is detected by the next check.
             let stamp = file::stamp(session.file());
             (stamp.is_none() || stamp != expected).then(|| (stamp, file::read(session.file(), session.path())))
         });
         let Ok(now) = now.await else { return false };
-        let Some((stamp, now)) = now else { return self.lock().outside.is_none() };
+        let Some((stamp, now)) = now else { return self.lock().external_change.is_none() };
         let mut state = self.lock();
-        let outside = match now {
-            Ok(Read { text }) if text == state.saved => None,
-            Ok(Read { text }) => Some(Outside { text: Some(text) }),
-            Err(_) => Some(Outside { text: None }),
+        let external_change = match now {
+            Ok(FileContents { text }) if text == state.saved => None,
+            Ok(FileContents { text }) => Some(ExternalChange { text: Some(text) }),
+            Err(_) => Some(ExternalChange { text: None }),
         };
-        let is_same = outside.is_none();
-        state.looked = stamp;
-        if state.outside != outside {
-            state.outside = outside;
-            self.tell(state);
+        let is_same = external_change.is_none();
+        state.checked_stamp = stamp;
+        if state.external_change != external_change {
+            state.external_change = external_change;
+            self.notify(state);
         }
         is_same
     }
@@ -89,14 +89,14 @@ impl Session {
 
     /// Writes the file. With `check_conflict`, skips the write if the file was changed externally.
     async fn write(self: &Arc<Self>, check_conflict: bool) -> Result<(), FileError> {
-        let (text, expected, number, is_same) = {
+        let (text, expected, revision, is_same) = {
             let mut state = self.lock();
             if state.notebook.persists_outputs() {
-                self.take_outputs(&mut state.notebook);
+                self.store_outputs(&mut state.notebook);
             }
             let text = state.notebook.write();
-            let is_same = text == state.saved && state.outside.is_none();
-            (text, check_conflict.then(|| state.saved.clone()), state.changed, is_same)
+            let is_same = text == state.saved && state.external_change.is_none();
+            (text, check_conflict.then(|| state.saved.clone()), state.revision, is_same)
         };
         let written = if is_same {
             Ok(true)
@@ -111,20 +111,21 @@ impl Session {
         }
         let mut state = self.lock();
         // Edits made during the write still need saving.
-        let is_unsaved = state.changed != number;
+        let is_unsaved = state.revision != revision;
         let result = match written {
             Ok(_) => {
-                (state.saved, state.is_unsaved, state.trouble, state.outside) = (text, is_unsaved, None, None);
-                state.looked = None;
-                state.since = is_unsaved.then(Instant::now);
+                (state.saved, state.is_unsaved, state.save_error, state.external_change) =
+                    (text, is_unsaved, None, None);
+                state.checked_stamp = None;
+                state.unsaved_since = is_unsaved.then(Instant::now);
                 Ok(())
             }
             Err(error) => {
-                (state.trouble, state.since) = (Some(ErrorChain(&error).to_string()), Some(Instant::now()));
+                (state.save_error, state.unsaved_since) = (Some(ErrorChain(&error).to_string()), Some(Instant::now()));
                 Err(error)
             }
         };
-        self.tell(state);
+        self.notify(state);
         result
     }
 
@@ -140,24 +141,25 @@ impl Session {
         let session = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || file::read(session.file(), session.path())).await;
         let Ok(read) = read else { return Ok(()) };
-        let Read { text } = read?;
+        let FileContents { text } = read?;
         {
             let mut state = self.lock();
             let mut notebook = Notebook::read(&text);
             notebook.adopt(&state.notebook);
             (state.notebook, state.saved) = (notebook, text);
-            (state.is_unsaved, state.since, state.outside, state.trouble) = (false, None, None, None);
-            state.looked = None;
-            self.tell(state);
+            (state.is_unsaved, state.unsaved_since, state.external_change, state.save_error) =
+                (false, None, None, None);
+            state.checked_stamp = None;
+            self.notify(state);
         }
-        self.prepare();
+        self.sync_engine();
         Ok(())
     }
 
     /// Returns the text on disk and the text that saving would write.
-    pub(crate) fn both_texts(&self) -> (String, String) {
+    pub(crate) fn disk_and_memory_text(&self) -> (String, String) {
         let state = self.lock();
-        let outside = state.outside.as_ref().and_then(|outside| outside.text.clone());
-        (outside.unwrap_or_else(|| state.saved.clone()), state.notebook.write())
+        let external_change = state.external_change.as_ref().and_then(|external_change| external_change.text.clone());
+        (external_change.unwrap_or_else(|| state.saved.clone()), state.notebook.write())
     }
 }

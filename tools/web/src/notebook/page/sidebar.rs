@@ -2,19 +2,19 @@
 
 use maud::{Markup, html};
 
-use super::address;
-use super::cell::Look;
+use super::cell::RenderContext;
+use super::notebook_url;
 use crate::notebook::run::RuntimeState;
 use crate::site::plural;
 
 /// Renders the sidebar.
-pub(super) fn side(look: &Look<'_>) -> Markup {
-    let notebook = &look.view.snapshot.notebook;
+pub(super) fn sidebar(context: &RenderContext<'_>) -> Markup {
+    let notebook = &context.view.snapshot.notebook;
     html! {
         aside.side aria-label="Notebook" {
-            (file(look))
-            (runtime(look))
-            (run_controls(look))
+            (file(context))
+            (runtime(context))
+            (run_controls(context))
             nav aria-label="Sections" {
                 h2 { "Sections" }
                 ol.sections {
@@ -27,9 +27,9 @@ pub(super) fn side(look: &Look<'_>) -> Markup {
     }
 }
 
-fn file(look: &Look<'_>) -> Markup {
-    let snapshot = &look.view.snapshot;
-    let (state, status) = match (&snapshot.trouble, &snapshot.outside, snapshot.is_unsaved) {
+fn file(context: &RenderContext<'_>) -> Markup {
+    let snapshot = &context.view.snapshot;
+    let (state, status) = match (&snapshot.save_error, &snapshot.external_change, snapshot.is_unsaved) {
         (Some(_), ..) => ("bad", "Not saved"),
         (None, Some(_), _) => ("warn", "Changed on disk"),
         (None, None, true) => ("off", "Unsaved"),
@@ -38,13 +38,13 @@ fn file(look: &Look<'_>) -> Markup {
     html! {
         section.box #file {
             h2 { "File" }
-            p.path.mono title=(look.view.path) { (look.view.path) }
+            p.path.mono title=(context.view.path) { (context.view.path) }
             p role="status" { span.chip data-state=(state) { (status) } }
-            (look.form("save", "row", html! {
+            (context.form("save", "row", html! {
                 button name="do" value="save" type="submit" title="Ctrl+S" { "Save" }
                 button name="do" value="close" type="submit" title="Save the notebook and stop everything its cells started" { "Close" }
             }))
-            (look.form("edit", "row", html! {
+            (context.form("edit", "row", html! {
                 button name="do" value="persist" type="submit" aria-pressed=(snapshot.notebook.persists_outputs())
                     title="Include cell outputs in the saved file" { "Save outputs" }
                 button type="button" data-help { "Shortcuts (?)" }
@@ -53,8 +53,8 @@ fn file(look: &Look<'_>) -> Markup {
     }
 }
 
-fn runtime(look: &Look<'_>) -> Markup {
-    let runtime = &look.view.update.runtime;
+fn runtime(context: &RenderContext<'_>) -> Markup {
+    let runtime = &context.view.update.runtime;
     let (state, status) = match runtime {
         RuntimeState::Detached => ("off", "Not attached"),
         RuntimeState::Connecting { .. } => ("warn", "Connecting"),
@@ -70,21 +70,21 @@ fn runtime(look: &Look<'_>) -> Markup {
                 @if let RuntimeState::Ready { kind, .. } = runtime { " " span.chip { (kind) } }
             }
             @if let Some(node) = runtime.node() { p.path.mono { (node) } }
-            @if let RuntimeState::Failed { told, .. } | RuntimeState::Lost { told, .. } = runtime { pre.told role="alert" { (told) } }
+            @if let RuntimeState::Failed { message, .. } | RuntimeState::Lost { message, .. } = runtime { pre.told role="alert" { (message) } }
             @if !matches!(runtime, RuntimeState::Detached) {
-                (look.form("runtime", "row", html! {
+                (context.form("runtime", "row", html! {
                     button name="do" value="reconnect" type="submit" title="Reconnect and clear all variables (00)" { "Reconnect" }
                     button name="do" value="detach" type="submit" { "Detach" }
                 }))
             }
-            @if look.may { (attach(look, runtime)) }
+            @if context.can_edit { (attach(context, runtime)) }
         }
     }
 }
 
-fn attach(look: &Look<'_>, runtime: &RuntimeState) -> Markup {
-    let names = look.site.sources().names();
-    let local = look.site.node().name();
+fn attach(context: &RenderContext<'_>, runtime: &RuntimeState) -> Markup {
+    let names = context.site.sampler().names();
+    let local = context.site.node().name();
     let mut suggestions: Vec<String> = names.iter().map(ToString::to_string).collect();
     if !suggestions.iter().any(|name| name == local.as_str()) {
         suggestions.push(local.to_string());
@@ -92,7 +92,7 @@ fn attach(look: &Look<'_>, runtime: &RuntimeState) -> Markup {
     html! {
         details.attach #attach open[matches!(runtime, RuntimeState::Detached)] {
             summary { @if matches!(runtime, RuntimeState::Detached) { "Attach to a node" } @else { "Change node" } }
-            (look.form("runtime", "stack", html! {
+            (context.form("runtime", "stack", html! {
                 label { "Node"
                     input #attach-node name="node" list="known-nodes" required autocomplete="off" autocapitalize="off" spellcheck="false"
                         placeholder="app@127.0.0.1" value=[suggestions.first()];
@@ -113,13 +113,13 @@ fn attach(look: &Look<'_>, runtime: &RuntimeState) -> Markup {
 }
 
 /// Renders the buttons that run or cancel all cells.
-fn run_controls(look: &Look<'_>) -> Markup {
-    let stale = look.view.stale();
-    look.form(
+fn run_controls(context: &RenderContext<'_>) -> Markup {
+    let stale = context.view.stale();
+    context.form(
         "run",
         "box row",
         html! {
-            @if look.view.is_busy() {
+            @if context.view.is_busy() {
                 button name="do" value="cancel-all" type="submit" { "■ Cancel all" }
             } @else {
                 button.primary name="do" value="stale" type="submit" title="Ctrl+Shift+Enter" disabled[stale == 0] {
@@ -132,19 +132,19 @@ fn run_controls(look: &Look<'_>) -> Markup {
 }
 
 /// Renders save errors, conflicts and warnings above the notebook.
-pub(super) fn banners(look: &Look<'_>) -> Markup {
-    let snapshot = &look.view.snapshot;
-    let differences = look.site.path(&address("/notebooks/differences", &look.which.path));
+pub(super) fn banners(context: &RenderContext<'_>) -> Markup {
+    let snapshot = &context.view.snapshot;
+    let differences = context.site.path(&notebook_url("/notebooks/differences", &context.params.path));
     html! {
-        @if let Some(trouble) = &snapshot.trouble { div.banner #trouble role="alert" { p { "The file could not be saved: " (trouble) } } }
-        @if let Some(outside) = &snapshot.outside {
+        @if let Some(save_error) = &snapshot.save_error { div.banner #trouble role="alert" { p { "The file could not be saved: " (save_error) } } }
+        @if let Some(external_change) = &snapshot.external_change {
             div.banner #outside role="alert" {
                 p {
-                    @if outside.text.is_some() { "The file was changed on disk. Saving is paused until you choose a version." }
+                    @if external_change.text.is_some() { "The file was changed on disk. Saving is paused until you choose a version." }
                     @else { "The file was deleted or can no longer be read. Saving is paused until you choose a version." }
                 }
-                (look.form("save", "row", html! {
-                    @if outside.text.is_some() { button name="do" value="reload" type="submit" { "Reload the file" } }
+                (context.form("save", "row", html! {
+                    @if external_change.text.is_some() { button name="do" value="reload" type="submit" { "Reload the file" } }
                     button name="do" value="keep" type="submit" { "Keep mine" }
                     a.button href=(differences) { "Show differences" }
                 }))

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// Percent-encodes one path segment. A node name such as `app@host` is left unchanged.
-pub(crate) fn segment(text: &str) -> String {
+pub(crate) fn encode_segment(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {
@@ -24,9 +24,9 @@ mod tests {
 
     #[test]
     fn encodes_separators_and_dot_segments() {
-        assert_eq!(segment("app_a@127.0.0.1"), "app_a@127.0.0.1");
-        assert_eq!(segment("<0.9.0>"), "%3C0.9.0%3E");
-        assert_eq!(segment(".."), "%2E%2E");
-        assert_eq!(segment("a/b?c#d é"), "a%2Fb%3Fc%23d%20%C3%A9");
+        assert_eq!(encode_segment("app_a@127.0.0.1"), "app_a@127.0.0.1");
+        assert_eq!(encode_segment("<0.9.0>"), "%3C0.9.0%3E");
+        assert_eq!(encode_segment(".."), "%2E%2E");
+        assert_eq!(encode_segment("a/b?c#d é"), "a%2Fb%3Fc%23d%20%C3%A9");
     }
 }

@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::Arrival;
+use super::ConnectionInfo;
 
-pub(super) struct Crowd {
+pub(super) struct ConnectionLimiter {
     limit: usize,
     next_id: u64,
     tasks: JoinSet<u64>,
     /// The open connections, oldest first.
-    connections: BTreeMap<u64, (Arc<Arrival>, AbortHandle)>,
+    connections: BTreeMap<u64, (Arc<ConnectionInfo>, AbortHandle)>,
 }
 
-impl Crowd {
+impl ConnectionLimiter {
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, next_id: 0, tasks: JoinSet::new(), connections: BTreeMap::new() }
     }
 
     /// Adds a connection. At the limit, closes the oldest unauthenticated one, or drops the new one if all are
     /// authenticated.
-    pub(super) fn admit(&mut self, arrival: Arc<Arrival>, connection: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn admit(&mut self, info: Arc<ConnectionInfo>, connection: impl Future<Output = ()> + Send + 'static) {
         if self.connections.len() >= self.limit {
-            let anonymous = self.connections.iter().find(|(_, (arrival, _))| arrival.is_stranger()).map(|(id, _)| *id);
+            let anonymous = self.connections.iter().find(|(_, (info, _))| info.is_anonymous()).map(|(id, _)| *id);
             let Some((_, task)) = anonymous.and_then(|id| self.connections.remove(&id)) else { return };
             task.abort();
         }
@@ -36,7 +36,7 @@ impl Crowd {
             connection.await;
             id
         });
-        self.connections.insert(id, (arrival, task));
+        self.connections.insert(id, (info, task));
     }
 
     /// Waits for a connection to close, and removes it.
@@ -67,9 +67,9 @@ mod tests {
 
     use super::*;
 
-    fn arrival() -> Arc<Arrival> {
+    fn info() -> Arc<ConnectionInfo> {
         let address = ([127, 0, 0, 1], 1).into();
-        Arc::new(Arrival { local: address, peer: address, known: AtomicBool::new(false) })
+        Arc::new(ConnectionInfo { local: address, peer: address, authenticated: AtomicBool::new(false) })
     }
 
     /// Returns a connection that never finishes, and a receiver that fails when the connection is dropped.
@@ -84,15 +84,15 @@ mod tests {
 
     #[tokio::test]
     async fn evicts_unauthenticated_connections_first() {
-        let mut limiter = Crowd::new(2);
-        let (known, anonymous) = (arrival(), arrival());
-        known.is_known();
+        let mut limiter = ConnectionLimiter::new(2);
+        let (authenticated, anonymous) = (info(), info());
+        authenticated.mark_authenticated();
         let (first, mut first_ended) = pending_connection();
         let (second, second_ended) = pending_connection();
         let (third, mut third_ended) = pending_connection();
-        limiter.admit(known, first);
+        limiter.admit(authenticated, first);
         limiter.admit(Arc::clone(&anonymous), second);
-        limiter.admit(arrival(), third);
+        limiter.admit(info(), third);
         second_ended.await.unwrap_err();
         assert!(first_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
         assert!(third_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
@@ -103,21 +103,21 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_new_connection_when_all_are_authenticated() {
-        let mut limiter = Crowd::new(1);
-        let known = arrival();
-        known.is_known();
+        let mut limiter = ConnectionLimiter::new(1);
+        let authenticated = info();
+        authenticated.mark_authenticated();
         let (first, mut first_ended) = pending_connection();
         let (second, second_ended) = pending_connection();
-        limiter.admit(known, first);
-        limiter.admit(arrival(), second);
+        limiter.admit(authenticated, first);
+        limiter.admit(info(), second);
         second_ended.await.unwrap_err();
         assert!(first_ended.try_recv() == Err(oneshot::error::TryRecvError::Empty));
     }
 
     #[tokio::test]
     async fn closed_connection_frees_its_slot() {
-        let mut limiter = Crowd::new(1);
-        limiter.admit(arrival(), async {});
+        let mut limiter = ConnectionLimiter::new(1);
+        limiter.admit(info(), async {});
         limiter.reap().await;
         assert!(limiter.connections.is_empty());
     }
