@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting, filters, matches_search};
+use super::super::view::table::{Direction, Sorting, cell, filters, matches_search};
 use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::application::{Application, Branch, applications, tree};
+use beamline_observe::columns::{Column, applications};
 use beamline_observe::error::QueryError;
 
 /// `/n/{node}/applications`
@@ -25,11 +26,7 @@ pub(super) struct Params {
     refresh: Option<String>,
 }
 
-const COLUMNS: &[Column<Application>] = &[
-    Column::text("name", "Application", "Choose one for its tree of processes.").by(|a, b| a.name.cmp(&b.name)),
-    Column::text("version", "Version", "As the node runs it.").by(|a, b| a.version.cmp(&b.version)),
-    Column::text("", "Description", "Its own."),
-];
+const COLUMNS: &[Column<Application>] = &[applications::NAME, applications::VERSION, applications::DESCRIPTION];
 
 impl Params {
     fn sorting(&self) -> Sorting<Application> {
@@ -87,7 +84,7 @@ impl Page for Applications {
             }
         }
         let total = applications.len();
-        applications.retain(|it| matches_search(&it.name, &params.q) || matches_search(&it.description, &params.q));
+        applications.retain(|app| matches_search(&app.name, &params.q) || matches_search(&app.description, &params.q));
         params.sorting().order(&mut applications);
         Ok(View {
             node: observed.name().to_string(),
@@ -123,11 +120,11 @@ impl Page for Applications {
                     caption { (view.applications.len()) " of " (plural(view.total, "running application", "running applications")) }
                     (params.sorting().head(&url))
                     tbody {
-                        @for it in &view.applications {
-                            tr id={ "app-" (it.name) } {
-                                th scope="row" { a href=(url.clone().set("app", &it.name).href()) aria-current=[(view.app.as_ref() == Some(&it.name)).then_some("true")] { (it.name) } }
-                                td { (it.version) }
-                                td { (it.description) }
+                        @for app in &view.applications {
+                            tr id={ "app-" (app.name) } {
+                                th scope="row" { a href=(url.clone().set("app", &app.name).href()) aria-current=[(view.app.as_ref() == Some(&app.name)).then_some("true")] { (app.name) } }
+                                (cell(&applications::VERSION, app))
+                                (cell(&applications::DESCRIPTION, app))
                             }
                         }
                     }

@@ -1,16 +1,17 @@
 //! The cluster overview: statistics for every node, and the connections between nodes.
 
-use std::cmp::Ordering;
 use std::time::Duration;
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting, filters, matches_search};
+use super::super::view::table::{Direction, Sorting, cell, filters, matches_search};
 use super::super::view::unit;
 use super::{mesh, snapshot};
 use crate::site::{Page, Problem, Site, plural};
+use beamline_observe::columns::{Column, nodes};
 use beamline_observe::identity::Kind;
 use beamline_observe::mesh::{Link, LinkState, links};
 use beamline_observe::state::{MAX_MEMBERS, Member, Reachability};
@@ -29,25 +30,21 @@ pub(super) struct Params {
     refresh: Option<String>,
 }
 
-const COLUMNS: &[Column<Row>] = &[
-    Column::text("node", "Node", "Its name; the page of the node.").by(|a, b| a.node.cmp(&b.node)),
-    Column::text("", "State", "Whether it answers the dashboard."),
-    Column::text("kind", "Runs", "What it is written in, with the version.")
-        .by(|a, b| (a.kind_name(), &a.version).cmp(&(b.kind_name(), &b.version))),
-    Column::number("uptime", "Up for", "Since its start.").by(|a, b| a.uptime_ms.cmp(&b.uptime_ms)),
-    Column::number("processes", "Processes", "Processes that are alive.").by(|a, b| a.processes.cmp(&b.processes)),
-    Column::number("memory", "Memory", "What the node has taken, in all classes.")
-        .by(|a, b| a.memory_bytes.cmp(&b.memory_bytes)),
-    Column::number("run_queue", "Run queue", "Processes that are ready and wait for a scheduler.")
-        .by(|a, b| a.run_queue.cmp(&b.run_queue)),
-    Column::number("load", "Load", "How busy its schedulers were in the last second.")
-        .by(|a, b| a.load.partial_cmp(&b.load).unwrap_or(Ordering::Equal)),
-    Column::number("peers", "Peers", "Visible nodes that it is connected with.").by(|a, b| a.peers.cmp(&b.peers)),
-    Column::text("", "Finds peers by", "Topologies of a Rust node, and whether their strategies can find out."),
+const COLUMNS: &[Column<Member>] = &[
+    nodes::NODE,
+    nodes::STATE,
+    nodes::RUNTIME,
+    nodes::UPTIME,
+    nodes::PROCESSES,
+    nodes::MEMORY,
+    nodes::RUN_QUEUE,
+    nodes::LOAD,
+    nodes::PEERS,
+    nodes::DISCOVERY,
 ];
 
 impl Params {
-    fn sorting(&self) -> Sorting<Row> {
+    fn sorting(&self) -> Sorting<Member> {
         Sorting::new(COLUMNS, 0, self.sort.as_deref(), self.dir)
     }
 }
@@ -72,6 +69,9 @@ pub(crate) struct View {
 /// A row of the node table.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
+    /// The state that the table columns read. The other fields are its JSON form.
+    #[serde(skip)]
+    pub(crate) member: Member,
     pub(crate) node: String,
     /// `up`, `new` before the node's first reply, or `down` if it does not respond.
     pub(crate) state: &'static str,
@@ -150,7 +150,7 @@ impl View {
     pub(super) fn filter_and_sort(mut self, params: &Params) -> View {
         let is_match = |(_, row): &(usize, &Row)| matches_search(&row.node, &params.q);
         let mut rows: Vec<(usize, &Row)> = self.nodes.iter().enumerate().filter(is_match).collect();
-        params.sorting().order_by(&mut rows, |(_, row)| row);
+        params.sorting().order_by(&mut rows, |(_, row)| &row.member);
         self.shown = rows.into_iter().map(|(index, _)| index).collect();
         self
     }
@@ -167,7 +167,7 @@ impl View {
             _ => None,
         };
         View {
-            nodes: cluster.members.iter().map(|member| Row::of(member, reason(member), cluster)).collect(),
+            nodes: cluster.members.iter().map(|member| Row::of(member, reason(member), cluster.at)).collect(),
             missing: MissingLink::of(&links, cluster),
             links,
             absent: cluster
@@ -187,10 +187,11 @@ impl View {
 }
 
 impl Row {
-    fn of(member: &Member, reason: Option<String>, cluster: &source::Cluster) -> Row {
+    pub(super) fn of(member: &Member, reason: Option<String>, now: Instant) -> Row {
         let identity = member.identity.as_deref();
         let metrics = member.sample.as_ref().map(|(sample, _)| &sample.figures);
         Row {
+            member: member.clone(),
             node: member.name.to_string(),
             state: match member.reach {
                 Reachability::New => "new",
@@ -218,13 +219,9 @@ impl Row {
                     error: topology.last_error.clone(),
                 })
                 .collect(),
-            age_ms: member.sample.as_ref().map(|(_, at)| unit::milliseconds(cluster.at.duration_since(*at))),
+            age_ms: member.sample.as_ref().map(|(_, at)| unit::milliseconds(now.duration_since(*at))),
             sample_ms: unit::milliseconds(member.cost),
         }
-    }
-
-    fn kind_name(&self) -> &'static str {
-        self.kind.map_or("", Kind::name)
     }
 }
 
@@ -318,7 +315,7 @@ fn table(site: &Site, params: &Params, view: &View) -> Markup {
 }
 
 fn table_row(site: &Site, row: &Row) -> Markup {
-    let number = |metric: Option<u64>| unit::or_dash(metric.map(unit::count));
+    let member = &row.member;
     let load = f64::from(row.load.unwrap_or_default());
     let fullness = unit::Fullness::of(load);
     html! {
@@ -326,21 +323,21 @@ fn table_row(site: &Site, row: &Row) -> Markup {
             th scope="row" { (link::node(site, &row.node)) @if row.is_hidden { " " span.chip { "hidden" } } }
             td { (state(row)) }
             td {
-                (unit::or_dash(row.version.clone()))
+                (unit::or_dash(nodes::RUNTIME.text(member)))
                 @if let Some(otp) = row.otp.as_ref().filter(|_| row.kind == Some(Kind::Elixir)) { span.quiet { ", OTP " (otp) } }
             }
-            td.num { (unit::or_dash(row.uptime_ms.map(|time| unit::duration(Duration::from_millis(time))))) }
-            td.num { (number(row.processes)) }
-            td.num { (unit::or_dash(row.memory_bytes.map(unit::bytes))) }
-            td.num { (number(row.run_queue)) }
+            (cell(&nodes::UPTIME, member))
+            (cell(&nodes::PROCESSES, member))
+            (cell(&nodes::MEMORY, member))
+            (cell(&nodes::RUN_QUEUE, member))
             td.num class=(unit::class(fullness)) {
-                (unit::or_dash(row.load.map(|_| format!("{:.0} %", load * 100.0))))
+                (unit::or_dash(nodes::LOAD.text(member)))
             }
-            td.num { (number(row.peers.map(|peers| peers as u64))) }
+            (cell(&nodes::PEERS, member))
             td {
-                @for strategy in &row.strategies {
-                    span.chip data-state=(if strategy.state == "ok" { "ok" } else { "warn" }) title=[strategy.error.as_ref()] {
-                        (strategy.strategy) ": " (strategy.state)
+                @for topology in member.topologies() {
+                    span.chip data-state=(if topology.state() == "ok" { "ok" } else { "warn" }) title=[topology.last_error.as_ref()] {
+                        (topology.short()) ": " (topology.state_label())
                     } " "
                 }
                 @if row.strategies.is_empty() { span.quiet { "–" } }

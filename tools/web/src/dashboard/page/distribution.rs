@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting};
+use super::super::view::table::{Direction, Sorting, cell};
 use super::super::view::unit;
 use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
+use beamline_observe::columns::{Column, connections};
 use beamline_observe::distribution::{self as source, Connection, distribution};
 
 /// `/n/{node}/distribution`
@@ -22,20 +23,15 @@ pub(super) struct Params {
 }
 
 const COLUMNS: &[Column<Connection>] = &[
-    Column::text("peer", "Peer", "The node at the other end.").by(|a, b| a.peer.cmp(&b.peer)),
-    Column::number("in", "Received", "Bytes since the connection was made.").by(|a, b| a.bytes_in.cmp(&b.bytes_in)),
-    Column::number("out", "Sent", "Bytes since the connection was made.").by(|a, b| a.bytes_out.cmp(&b.bytes_out)),
-    Column::number("", "Frames in", "Messages, or parts of such."),
-    Column::number("", "Frames out", "Messages, or parts of such."),
-    Column::number(
-        "",
-        "Ticks in",
-        "Frames that only say that the peer is alive. BEAM nodes count them among the others.",
-    ),
-    Column::number("", "Ticks out", "Frames that only say that this node is alive."),
-    Column::number("queue", "Queue", "Bytes that wait to be sent: much of it means a peer or a network that is slow.")
-        .by(|a, b| a.queue.cmp(&b.queue)),
-    Column::text("", "Address", "The peer's end."),
+    connections::PEER,
+    connections::RECEIVED,
+    connections::SENT,
+    connections::FRAMES_IN,
+    connections::FRAMES_OUT,
+    connections::TICKS_IN,
+    connections::TICKS_OUT,
+    connections::QUEUE,
+    connections::ADDRESS,
 ];
 
 impl Params {
@@ -97,8 +93,6 @@ impl Page for Distribution {
 }
 
 fn table_row(site: &Site, row: &Connection, limit: Option<u64>) -> Markup {
-    let bytes = |value: Option<u64>| unit::or_dash(value.map(unit::bytes));
-    let count = |value: Option<u64>| unit::or_dash(value.map(unit::count));
     let share = row.queue.zip(limit).map_or(0.0, |(queue, limit)| queue as f64 / limit.max(1) as f64);
     let fullness = unit::Fullness::of(share);
     html! {
@@ -106,14 +100,14 @@ fn table_row(site: &Site, row: &Connection, limit: Option<u64>) -> Markup {
             th scope="row" {
                 @if row.is_hidden { (row.peer) " " span.chip { "hidden" } } @else { (link::node(site, &row.peer)) }
             }
-            td.num { (bytes(row.bytes_in)) }
-            td.num { (bytes(row.bytes_out)) }
-            td.num { (count(row.frames_in)) }
-            td.num { (count(row.frames_out)) }
-            td.num { (count(row.ticks_in)) }
-            td.num { (count(row.ticks_out)) }
-            td.num class=(unit::class(fullness)) { (bytes(row.queue)) " " (fullness.word()) }
-            td.mono { (row.remote.as_deref().unwrap_or_default()) }
+            (cell(&connections::RECEIVED, row))
+            (cell(&connections::SENT, row))
+            (cell(&connections::FRAMES_IN, row))
+            (cell(&connections::FRAMES_OUT, row))
+            (cell(&connections::TICKS_IN, row))
+            (cell(&connections::TICKS_OUT, row))
+            td.num class=(unit::class(fullness)) { (unit::or_dash(connections::QUEUE.text(row))) " " (fullness.word()) }
+            td.mono { (connections::ADDRESS.text(row).unwrap_or_default()) }
         }
     }
 }

@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
 use super::super::view::mesh;
-use super::super::view::table::{filters, limit, matches_search};
+use super::super::view::table::{filters, head, limit, matches_search};
 use super::super::view::unit;
 use crate::site::{Page, Problem, Site, plural};
+use beamline_observe::columns::{Column, events};
 use beamline_observe::event::{Event, EventKind};
 
 /// `/events`
@@ -22,6 +23,8 @@ pub(super) struct Params {
     limit: Option<usize>,
     refresh: Option<String>,
 }
+
+const COLUMNS: &[Column<Event>] = &[events::AGE, events::NODE, events::DETAILS];
 
 /// The page's data, also served as JSON. The newest event comes first.
 #[derive(Debug, Serialize)]
@@ -100,11 +103,11 @@ impl Page for Events {
             @if view.events.is_empty() { p.quiet { "No events to show." } }
             div.scroll {
                 table #events {
-                    thead { tr { th scope="col" { "When" } th scope="col" { "Node" } th scope="col" { "What" } } }
+                    (head(COLUMNS))
                     tbody {
                         @for row in &view.events {
                             tr id={ "e" (row.number) } {
-                                td { (unit::duration(std::time::Duration::from_millis(row.age_ms))) " ago" }
+                                td.num { (unit::duration(std::time::Duration::from_millis(row.age_ms))) }
                                 th scope="row" { (link::node(site, &row.node)) }
                                 td {
                                     span.chip data-state=(if row.is_bad { "warn" } else { "ok" }) { (row.event.replace('_', " ")) } " "

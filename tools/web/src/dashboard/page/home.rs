@@ -247,7 +247,7 @@ fn topologies(view: &View) -> Markup {
             p.quiet { "No topologies reported. Peer discovery is only shown for Beamline (Rust) nodes." }
         }
         @for topology in &view.topologies {
-            h3 { (topology.name) ": " (topology.short()) " " span.chip data-state=(if topology.state() == "ok" { "ok" } else { "warn" }) { (topology.state()) } }
+            h3 { (topology.name) ": " (topology.short()) " " span.chip data-state=(if topology.state() == "ok" { "ok" } else { "warn" }) { (topology.state_label()) } }
             @if let Some(error) = &topology.last_error { p.warn { "Discovery failed: " (error) } }
             @if let Some((count, age)) = topology.last_answer {
                 p.quiet { "Last result: " (plural(count, "node", "nodes")) ", " (unit::duration(Duration::from_millis(age))) " ago" }

@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting, by_text, filters, limit, matches_search};
+use super::super::view::table::{Direction, Sorting, cell, filters, head, limit, matches_search};
 use super::super::view::unit;
 use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
+use beamline_observe::columns::{Column, ports, sockets};
 use beamline_observe::port::{Port, Ports as PortList, Socket, ports};
 use beamline_observe::selection::Selector;
 
@@ -26,17 +27,26 @@ pub(super) struct Params {
 }
 
 const COLUMNS: &[Column<Port>] = &[
-    Column::text("port", "Port", "As the node itself prints it.")
-        .by(|a, b| (a.id.len(), &a.id).cmp(&(b.id.len(), &b.id))),
-    Column::text("name", "Name", "Its driver, or the command of the program behind it.")
-        .by(|a, b| by_text(&a.name, &b.name)),
-    Column::text("", "Owner", "The process that it belongs to."),
-    Column::number("received", "Received", "Bytes that came in.").by(|a, b| a.received.cmp(&b.received)),
-    Column::number("sent", "Sent", "Bytes that went out.").by(|a, b| a.sent.cmp(&b.sent)),
-    Column::number("queue", "Queue", "Bytes that wait to be sent.").by(|a, b| a.queue.cmp(&b.queue)),
-    Column::text("", "Local", "This end of a network connection."),
-    Column::text("", "Remote", "The other end."),
-    Column::number("", "OS pid", "Of the program behind it."),
+    ports::ID,
+    ports::NAME,
+    ports::OWNER,
+    ports::RECEIVED,
+    ports::SENT,
+    ports::QUEUE,
+    ports::LOCAL,
+    ports::REMOTE,
+    ports::OS_PID,
+];
+
+const SOCKET_COLUMNS: &[Column<Socket>] = &[
+    sockets::ID,
+    sockets::KIND,
+    sockets::STATE,
+    sockets::OWNER,
+    sockets::RECEIVED,
+    sockets::SENT,
+    sockets::LOCAL,
+    sockets::REMOTE,
 ];
 
 impl Params {
@@ -113,14 +123,14 @@ impl Page for Ports {
                         @for port in &view.ports {
                             tr id=(port.id) {
                                 th.mono scope="row" { (port.id) }
-                                td { (port.name) }
+                                (cell(&ports::NAME, port))
                                 td { (owner(&port.owner)) }
-                                td.num { (unit::bytes(port.received)) }
-                                td.num { (unit::bytes(port.sent)) }
-                                td.num { (unit::bytes(port.queue)) }
-                                td.mono { (port.local.as_deref().unwrap_or_default()) }
-                                td.mono { (port.remote.as_deref().unwrap_or_default()) }
-                                td.num { (unit::or_dash(port.os_pid.map(|pid| pid.to_string()))) }
+                                (cell(&ports::RECEIVED, port))
+                                (cell(&ports::SENT, port))
+                                (cell(&ports::QUEUE, port))
+                                td.mono { (ports::LOCAL.text(port).unwrap_or_default()) }
+                                td.mono { (ports::REMOTE.text(port).unwrap_or_default()) }
+                                (cell(&ports::OS_PID, port))
                             }
                         }
                     }
@@ -131,22 +141,18 @@ impl Page for Ports {
                 div.scroll {
                     table #sockets {
                         caption { (view.sockets.len()) " of " (view.sockets_total) }
-                        thead { tr {
-                            @for label in ["Socket", "Kind", "State", "Owner"] { th scope="col" { (label) } }
-                            @for label in ["Received", "Sent"] { th.num scope="col" { (label) } }
-                            @for label in ["Local", "Remote"] { th scope="col" { (label) } }
-                        } }
+                        (head(SOCKET_COLUMNS))
                         tbody {
                             @for socket in &view.sockets {
                                 tr id=(socket.id) {
                                     th.mono scope="row" { (socket.id) }
-                                    td { (socket.kind) }
-                                    td { (socket.state) }
+                                    (cell(&sockets::KIND, socket))
+                                    (cell(&sockets::STATE, socket))
                                     td { (owner(&socket.owner)) }
-                                    td.num { (unit::bytes(socket.received)) }
-                                    td.num { (unit::bytes(socket.sent)) }
-                                    td.mono { (socket.local.as_deref().unwrap_or_default()) }
-                                    td.mono { (socket.remote.as_deref().unwrap_or_default()) }
+                                    (cell(&sockets::RECEIVED, socket))
+                                    (cell(&sockets::SENT, socket))
+                                    td.mono { (sockets::LOCAL.text(socket).unwrap_or_default()) }
+                                    td.mono { (sockets::REMOTE.text(socket).unwrap_or_default()) }
                                 }
                             }
                         }

@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting, filters, limit};
+use super::super::view::table::{Direction, Sorting, cell, filters, limit};
 use super::super::view::unit;
 use super::lookup::{NodeParam, find_node, note, query_time};
 use crate::site::{Page, Problem, Site, plural};
+use beamline_observe::columns::processes;
 use beamline_observe::process::{Listing, Query, Row, Sort, list};
 
 /// `/n/{node}/processes`
@@ -25,24 +26,6 @@ pub(super) struct Params {
     refresh: Option<String>,
 }
 
-const COLUMNS: &[Column<Row>] = &[
-    Column::text("pid", "Pid", "As the node itself prints it."),
-    Column::text(
-        "name",
-        "Name, label or first call",
-        "The registered name, the label, or the function that it began with.",
-    ),
-    Column::number("memory", "Memory", "Bytes of its heap, stack and messages."),
-    Column::number(
-        "reductions",
-        "Reductions/s",
-        "Work a second since the last look: calls, about. Of a Rust process, the messages that it takes.",
-    ),
-    Column::number("total", "In all", "Its reductions since its start."),
-    Column::number("queue", "Queue", "Messages that wait for it."),
-    Column::text("current", "Where it is", "The function that it is in."),
-];
-
 /// The page's data, also served as JSON.
 #[derive(Debug, Serialize)]
 pub(crate) struct View {
@@ -58,7 +41,7 @@ pub(crate) struct View {
 
 impl Params {
     fn sorting(&self) -> Sorting<Row> {
-        Sorting::new(COLUMNS, 2, Some(self.sort.key()), self.dir)
+        Sorting::new(processes::ALL, 2, Some(self.sort.key()), self.dir)
     }
 
     fn query(&self) -> Query {
@@ -126,13 +109,13 @@ impl Page for Processes {
                         @for row in &listing.rows {
                             tr id={ "p" (row.pid) } {
                                 th scope="row" { (link::process(site, &view.node, &row.pid, &row.pid)) }
-                                td { (row.name) }
-                                td.num { (unit::bytes(row.memory)) }
-                                td.num { (unit::or_dash(row.reductions_per_second.map(unit::count))) }
-                                td.num { (unit::count(row.reductions)) }
-                                td.num.warn[row.queue >= 1000] {
-                                    (unit::count(row.queue))
-                                    @if row.queue >= 1000 { span title="The message queue is backing up." { " ▲" } }
+                                (cell(&processes::NAME, row))
+                                (cell(&processes::MEMORY, row))
+                                (cell(&processes::REDUCTIONS, row))
+                                (cell(&processes::TOTAL, row))
+                                td.num.warn[row.queue >= processes::LONG_QUEUE] {
+                                    (unit::or_dash(processes::QUEUE.text(row)))
+                                    @if row.queue >= processes::LONG_QUEUE { span title="The message queue is backing up." { " ▲" } }
                                 }
                                 td.mono { (row.current) }
                             }

@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::super::view::link::{self, PageUrl};
-use super::super::view::table::{Column, Direction, Sorting, by_text, filters, limit, matches_search};
+use super::super::view::table::{Direction, Sorting, cell, filters, limit, matches_search};
 use super::super::view::unit;
 use super::lookup::{NodeParam, find_node, note};
 use crate::site::{Page, Problem, Site};
+use beamline_observe::columns::{Column, tables};
 use beamline_observe::selection::Selector;
 use beamline_observe::table::{Table, Tables as TableList, tables};
 
@@ -28,18 +29,8 @@ pub(super) struct Params {
     refresh: Option<String>,
 }
 
-const COLUMNS: &[Column<Table>] = &[
-    Column::text("name", "Table", "Its name; of one without, its reference.").by(|a, b| by_text(&a.name, &b.name)),
-    Column::text(
-        "",
-        "Protection",
-        "Who may read and write: public all, protected its owner writes, private its owner alone.",
-    ),
-    Column::text("", "Type", "How many objects may have the same key."),
-    Column::number("size", "Objects", "How many are in it.").by(|a, b| a.size.cmp(&b.size)),
-    Column::number("memory", "Memory", "Bytes.").by(|a, b| a.memory.cmp(&b.memory)),
-    Column::text("", "Owner", "The table ends with it."),
-];
+const COLUMNS: &[Column<Table>] =
+    &[tables::NAME, tables::PROTECTION, tables::TYPE, tables::SIZE, tables::MEMORY, tables::OWNER];
 
 impl Params {
     fn sorting(&self) -> Sorting<Table> {
@@ -115,10 +106,10 @@ impl Page for Tables {
                         @for table in &view.tables {
                             tr id={ "t-" (table.id.as_ref().unwrap_or(&table.name)) } {
                                 th scope="row" { (table.name) @if let Some(id) = &table.id { " " span.quiet.mono { (id) } } }
-                                td { (table.protection) }
+                                (cell(&tables::PROTECTION, table))
                                 td { (table.kind) @if table.is_compressed { ", compressed" } }
-                                td.num { (unit::count(table.size)) }
-                                td.num { (unit::bytes(table.memory)) }
+                                (cell(&tables::SIZE, table))
+                                (cell(&tables::MEMORY, table))
                                 td {
                                     @if let Some(owner) = &table.owner {
                                         (link::process(site, &view.node, owner, table.owner_name.as_ref().unwrap_or(owner)))

@@ -1,23 +1,26 @@
 //! Tests for page rendering, including malicious node names and values.
 
-use std::time::SystemTime;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use beamline_node::{Epmd, Listen, Node, NodeName};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::cluster::{AbsentNode, Cluster, HiddenNode, MissingLink, Row, View};
 use super::process;
 use crate::site::access::{Access, AllowedHosts, Credentials, SessionTimeouts, Token};
 use crate::site::{Page, Permissions, Refresh, Site, SiteConfig};
-use beamline_observe::identity::Kind;
+use beamline_observe::identity::{Identity, Kind};
 use beamline_observe::mesh::{Link, LinkState};
 use beamline_observe::process::Detail;
 use beamline_observe::snapshot::ProcessSnapshot;
+use beamline_observe::state::{Member, Reachability};
 
 async fn site() -> Site {
     let node = Node::builder("pages@127.0.0.1").cookie("secret").listen(Listen::Off).epmd(Epmd::None);
     let node = node.start().await.expect("the node starts");
-    let hour = std::time::Duration::from_secs(3600);
+    let hour = Duration::from_secs(3600);
     let credentials = Credentials::new(&Token::random(), &Token::random(), None, Permissions::VIEW);
     let access = Access::new(AllowedHosts::default(), credentials, SessionTimeouts { idle: hour, absolute: hour });
     let (targets, permissions) = (Vec::new(), Permissions::VIEW);
@@ -34,24 +37,30 @@ async fn site() -> Site {
 }
 
 fn row(node: &str, state: &'static str) -> Row {
-    Row {
-        node: node.to_owned(),
-        state,
-        reason: (state == "down").then(|| "a \"reason\" <b>".to_owned()),
-        kind: None,
-        version: Some("<i>1</i>".to_owned()),
+    let identity = Identity {
+        kind: Kind::Erlang,
+        version: "<i>1</i>".to_owned(),
         otp: None,
-        uptime_ms: Some(61_000),
-        processes: Some(100_057),
-        memory_bytes: Some(3 << 20),
-        run_queue: None,
-        load: Some(0.9),
-        peers: Some(1),
+        erts: None,
+        architecture: None,
+        creation: 1,
+        schedulers: 1,
+        has_observer: true,
+        started: None,
+    };
+    let member = Member {
+        // A malicious name might not parse. The page still receives it through `Row::node`.
+        name: node.parse().or_else(|_| "invalid@h".parse()).expect("a valid name"),
+        reach: Reachability::Up,
         is_hidden: false,
-        strategies: Vec::new(),
-        age_ms: Some(4000),
-        sample_ms: 2,
-    }
+        identity: Some(Arc::new(identity)),
+        sample: None,
+        utilisation: Some(0.9),
+        cost: Duration::from_millis(2),
+        missing: Default::default(),
+    };
+    let reason = (state == "down").then(|| "a \"reason\" <b>".to_owned());
+    Row { node: node.to_owned(), state, age_ms: Some(4000), ..Row::of(&member, reason, Instant::now()) }
 }
 
 fn view(one: &str, other: &str) -> View {

@@ -1,11 +1,13 @@
 //! Tables with sorting, search and a row limit, all controlled by the URL.
+//!
+//! The columns are defined in [`beamline_observe::columns`] and shared with the observer.
 
-use std::cmp::Ordering;
-
+use beamline_observe::columns::{Column, Header};
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 use super::link::PageUrl;
+use super::unit;
 
 /// A sort direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +18,10 @@ pub(crate) enum Direction {
 }
 
 impl Direction {
+    fn default_for(header: &Header) -> Direction {
+        if header.is_number { Direction::Desc } else { Direction::Asc }
+    }
+
     fn reversed(self) -> Direction {
         match self {
             Direction::Asc => Direction::Desc,
@@ -39,39 +45,6 @@ pub(crate) fn limit(requested: Option<usize>) -> usize {
     requested.filter(|limit| LIMITS.contains(limit)).unwrap_or(LIMITS[0])
 }
 
-/// A column of a table with rows of type `T`.
-#[derive(Debug)]
-pub(crate) struct Column<T> {
-    /// The value of the `sort` parameter. Empty if the column is not sortable.
-    key: &'static str,
-    label: &'static str,
-    /// The tooltip.
-    hint: &'static str,
-    /// Whether the column is numeric. Numeric columns sort descending by default.
-    is_number: bool,
-    /// The comparison function, for tables that the page sorts itself.
-    order: Option<fn(&T, &T) -> Ordering>,
-}
-
-impl<T> Column<T> {
-    pub(crate) const fn text(key: &'static str, label: &'static str, hint: &'static str) -> Column<T> {
-        Column { key, label, hint, is_number: false, order: None }
-    }
-
-    pub(crate) const fn number(key: &'static str, label: &'static str, hint: &'static str) -> Column<T> {
-        Column { key, label, hint, is_number: true, order: None }
-    }
-
-    /// Sets the function that compares rows in ascending order.
-    pub(crate) const fn by(self, order: fn(&T, &T) -> Ordering) -> Column<T> {
-        Column { order: Some(order), ..self }
-    }
-
-    fn default_direction(&self) -> Direction {
-        if self.is_number { Direction::Desc } else { Direction::Asc }
-    }
-}
-
 /// The column and direction that a table is sorted by.
 #[derive(Debug)]
 pub(crate) struct Sorting<T: 'static> {
@@ -88,9 +61,9 @@ impl<T> Sorting<T> {
         sort: Option<&str>,
         direction: Option<Direction>,
     ) -> Sorting<T> {
-        let requested = columns.iter().find(|column| !column.key.is_empty() && Some(column.key) == sort);
+        let requested = columns.iter().find(|column| sort.is_some() && column.header.sort_key == sort);
         let column = requested.unwrap_or(&columns[default_index]);
-        Sorting { columns, column, direction: direction.unwrap_or(column.default_direction()) }
+        Sorting { columns, column, direction: direction.unwrap_or(Direction::default_for(&column.header)) }
     }
 
     /// Sorts the rows. The sort is stable.
@@ -100,16 +73,15 @@ impl<T> Sorting<T> {
 
     /// Sorts items by the row that each one contains.
     pub(crate) fn order_by<R>(&self, all: &mut [R], row: impl Fn(&R) -> &T) {
-        let Some(order) = self.column.order else { return };
         all.sort_by(|a, b| match self.direction {
-            Direction::Asc => order(row(a), row(b)),
-            Direction::Desc => order(row(b), row(a)),
+            Direction::Asc => self.column.compare(row(a), row(b)),
+            Direction::Desc => self.column.compare(row(b), row(a)),
         });
     }
 
     /// Returns a string that identifies this sort order in a cache key.
     pub(crate) fn name(&self) -> String {
-        format!("{} {}", self.column.key, self.direction.name())
+        format!("{} {}", self.column.header.key, self.direction.name())
     }
 
     pub(crate) fn direction(&self) -> Direction {
@@ -118,44 +90,41 @@ impl<T> Sorting<T> {
 
     /// Adds this sort order to a URL.
     pub(crate) fn add_to(&self, url: PageUrl) -> PageUrl {
-        url.set("sort", self.column.key).set("dir", self.direction.name())
+        url.set_optional("sort", self.column.header.sort_key.as_ref()).set("dir", self.direction.name())
     }
 
     /// Renders the table header. Clicking a column sorts by it, and clicking it again reverses the order.
     pub(crate) fn head(&self, url: &PageUrl) -> Markup {
-        let Sorting { columns, column: by, direction } = self;
-        let is_active = |column: &Column<T>| !column.key.is_empty() && column.key == by.key;
-        let next_direction =
-            |column: &Column<T>| if is_active(column) { direction.reversed() } else { column.default_direction() };
-        let aria = |column: &Column<T>| {
-            is_active(column).then_some(match direction {
-                Direction::Asc => "ascending",
-                Direction::Desc => "descending",
-            })
-        };
-        html! {
-            thead { tr {
-                @for column in *columns {
-                    th scope="col" class=[column.is_number.then_some("num")] aria-sort=[aria(column)] title=(column.hint) {
-                        @if column.key.is_empty() {
-                            (column.label)
-                        } @else {
-                            a id={ "sort-" (column.key) }
-                                href=(url.clone().set("sort", column.key).set("dir", next_direction(column).name()).href()) {
-                                (column.label)
-                            }
-                        }
-                    }
-                }
-            } }
-        }
+        html! { thead { tr { @for column in self.columns { (self.sort_heading(&column.header, url)) } } } }
+    }
+
+    fn sort_heading(&self, header: &Header, url: &PageUrl) -> Markup {
+        let Some(key) = header.sort_key else { return heading(header, None, header.title) };
+        let current = (header.sort_key == self.column.header.sort_key).then_some(self.direction);
+        let next = current.map_or(Direction::default_for(header), Direction::reversed);
+        let href = url.clone().set("sort", key).set("dir", next.name()).href();
+        heading(header, current, html! { a id={ "sort-" (key) } href=(href) { (header.title) } })
     }
 }
 
-/// Compares two strings, ignoring case.
-pub(crate) fn by_text(a: &str, b: &str) -> Ordering {
-    let lowercase = |text: &str| text.to_lowercase();
-    lowercase(a).cmp(&lowercase(b))
+/// Renders the header of a table that cannot be sorted.
+pub(crate) fn head<T>(columns: &[Column<T>]) -> Markup {
+    html! { thead { tr { @for column in columns { (heading(&column.header, None, column.header.title)) } } } }
+}
+
+fn heading(header: &Header, sorted: Option<Direction>, label: impl maud::Render) -> Markup {
+    let aria_sort = sorted.map(|direction| match direction {
+        Direction::Asc => "ascending",
+        Direction::Desc => "descending",
+    });
+    html! {
+        th scope="col" class=[header.is_number.then_some("num")] aria-sort=[aria_sort] title=(header.help) { (label) }
+    }
+}
+
+/// Renders a cell with the column's value, or a dash if the value is unknown.
+pub(crate) fn cell<T>(column: &Column<T>, row: &T) -> Markup {
+    html! { td class=[column.header.is_number.then_some("num")] { (unit::or_dash(column.text(row))) } }
 }
 
 /// Renders the form for the search text and row limit. It works without JavaScript.
@@ -185,12 +154,14 @@ pub(crate) fn matches_search(text: &str, search: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use beamline_observe::columns::Value;
+
     use super::*;
 
-    const COLUMNS: &[Column<(&str, u32)>] = &[
-        Column::text("name", "Name", "").by(|a, b| by_text(a.0, b.0)),
-        Column::text("", "Remark", ""),
-        Column::number("size", "Size", "").by(|a, b| a.1.cmp(&b.1)),
+    const COLUMNS: &[Column<(&str, u64)>] = &[
+        Header::text("name", "Name").sortable().value(|row| Some(Value::Text(row.0.to_lowercase().into()))),
+        Header::text("remark", "Remark").value(|_| None),
+        Header::number("size", "Size").sortable().value(|row| Some(Value::Count(row.1))),
     ];
 
     fn sorted(sort: Option<&str>, direction: Option<Direction>) -> Vec<&'static str> {
@@ -208,7 +179,7 @@ mod tests {
 
     #[test]
     fn falls_back_to_default_column_descending() {
-        for sort in [None, Some(""), Some("color")] {
+        for sort in [None, Some(""), Some("color"), Some("remark")] {
             assert_eq!(sorted(sort, None), ["A", "c", "b"]);
         }
     }
