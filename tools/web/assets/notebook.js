@@ -371,7 +371,7 @@
   const save = async () => {
     if (!(await flushAll())) return;
     const reply = await post("save", { do: "save" });
-    if (reply?.changed_outside) showToast("The file was changed outside this notebook. Choose which version to keep at the top of the page.");
+    if (reply?.changed_outside) showToast("The file was changed on disk. Choose which version to keep at the top of the page.");
   };
 
   // Completion.

@@ -290,7 +290,7 @@ impl Web {
         self.serve_until(listener, std::future::pending()).await
     }
 
-    /// Serves the site until `shutdown` completes or the node stops, then disconnects open pages and saves all notebooks.
+    /// Serves the site until `shutdown` completes or the node stops, then disconnects open pages and saves notebooks.
     ///
     /// # Errors
     /// Fails in the same cases as [`serve`](Web::serve).

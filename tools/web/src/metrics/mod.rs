@@ -9,7 +9,7 @@
 //! | `beamline_seen_processes` | processes | `node` | live processes |
 //! | `beamline_seen_run_queue` | processes | `node` | processes waiting for a scheduler |
 //! | `beamline_seen_memory_bytes` | bytes | `node` | total memory |
-//! | `beamline_seen_memory_class_bytes` | bytes | `node`, `kind` | memory for `processes`, `binary`, `code`, `ets`, `atom` |
+//! | `beamline_seen_memory_class_bytes` | bytes | `node`, `kind` | `processes`, `binary`, `code`, `ets`, `atom` |
 //! | `beamline_seen_sample_seconds` | seconds | `node` | time taken to sample the node |
 //!
 //! All of these are gauges. A node that is down has only `beamline_seen_up`.

@@ -59,7 +59,7 @@ pub(crate) trait Permission: Send + Sync + 'static {
 
 macro_rules! permission_markers {
     ($($name:ident: $permissions:ident),*) => {$(
-        #[doc = concat!("[`Power::", stringify!($permissions), "`] as a type.")]
+        #[doc = concat!("[`Permissions::", stringify!($permissions), "`] as a type.")]
         #[derive(Debug, Clone, Copy)]
         pub(crate) struct $name;
 

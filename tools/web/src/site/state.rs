@@ -84,8 +84,8 @@ impl Site {
         &self.inner.base
     }
 
-    /// Prefixes `path` with the mount path, for use in links. Encode untrusted parts with [`encode_segment`](super::encode_segment)
-    /// first: `site.path(&format!("/n/{}", encode_segment(name)))`.
+    /// Prefixes `path` with the mount path, for use in links. Encode untrusted parts with
+    /// [`encode_segment`](super::encode_segment) first: `site.path(&format!("/n/{}", encode_segment(name)))`.
     pub(crate) fn path(&self, path: &str) -> String {
         match path {
             // A nested router serves its root without a trailing slash.

@@ -107,7 +107,7 @@ impl Page for Functions {
                                 th scope="row" { a.mono href=(url.clone().set("module", &row.module.atom).href()) { (row.module.name) } }
                                 td.mono {
                                     @match &row.functions {
-                                        Some(all) => @for function in all { (function.name) "/" (function.arity) " " },
+                                        Some(exports) => @for function in exports { (function.name) "/" (function.arity) " " },
                                         None => a.quiet href=(url.clone().set("module", &row.module.atom).href()) { "Show functions" },
                                     }
                                 }

@@ -252,13 +252,13 @@ fn facts(site: &Site, view: &View) -> Markup {
 
 fn links_and_monitors(site: &Site, view: &View) -> Markup {
     let process = &view.process;
-    let all = [
+    let groups = [
         ("Links", "Linked processes receive each other's exit signals.", &process.links),
         ("Monitors", "This process is notified when any of these exits.", &process.monitors),
         ("Monitored by", "These are notified when this process exits.", &process.monitored_by),
     ];
     html! {
-        @for (label, hint, list) in all {
+        @for (label, hint, list) in groups {
             h3 { abbr title=(hint) { (label) } " " span.quiet { (list.len()) } }
             @if list.is_empty() { p.quiet { "none" } }
             ul { @for other in list { li { (related(site, other)) } } }

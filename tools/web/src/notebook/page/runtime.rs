@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use beamline_node::ErrorChain;
 use beamline_proto::{Cookie, NodeName};
 use serde::Deserialize;
 
@@ -62,7 +63,7 @@ impl Action for Attach {
 fn parse_node_name(site: &Site, text: &str) -> Result<NodeName, Problem> {
     let full_name = if text.contains('@') { text.to_owned() } else { format!("{text}@{}", site.node().name().host()) };
     full_name.parse().map_err(|error| Problem::Conflict {
-        message: format!("cannot attach to {text:?}: {error}"),
+        message: format!("cannot attach to {text:?}: {}", ErrorChain(&error)),
         advice: "use a name such as app@127.0.0.1".to_owned(),
     })
 }

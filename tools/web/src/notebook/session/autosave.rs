@@ -145,7 +145,7 @@ impl Session {
         {
             let mut state = self.lock();
             let mut notebook = Notebook::read(&text);
-            notebook.adopt(&state.notebook);
+            notebook.reuse_ids(&state.notebook);
             (state.notebook, state.saved) = (notebook, text);
             (state.is_unsaved, state.unsaved_since, state.external_change, state.save_error) =
                 (false, None, None, None);

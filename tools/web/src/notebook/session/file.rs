@@ -57,8 +57,8 @@ pub(super) fn read(file: &Path, path: &str) -> Result<FileContents, FileError> {
     Ok(FileContents { text: text.map_err(|_| FileError::NotUtf8 { path: path.to_owned() })? })
 }
 
-/// Atomically replaces a file's contents, keeping its permissions. If `expected` is given and the file no longer matches
-/// it, leaves the file unchanged and returns `false`.
+/// Atomically replaces a file's contents, keeping its permissions. If `expected` is given and the file no longer
+/// matches it, leaves the file unchanged and returns `false`.
 pub(super) fn replace(file: &Path, path: &str, text: &str, expected: Option<&str>) -> Result<bool, FileError> {
     let failed = |source| FileError::Io { operation: "write", path: path.to_owned(), source };
     let folder = file.parent().unwrap_or(Path::new("."));

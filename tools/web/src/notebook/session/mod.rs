@@ -1,8 +1,8 @@
 //! Open notebooks. Each file has one session, shared by all its viewers, which holds the document, unsaved edits and
 //! the engine. A session lasts until it is closed, even if it has no viewers.
 //!
-//! `library` controls which files can be opened, `file` reads and writes them, and `autosave` handles autosave and external
-//! changes. None of this depends on HTTP.
+//! `library` controls which files can be opened, `file` reads and writes them, and `autosave` saves edits and detects
+//! external changes. None of this depends on HTTP.
 
 mod autosave;
 mod file;

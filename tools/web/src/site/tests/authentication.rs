@@ -18,7 +18,7 @@ async fn only_login_health_and_assets_are_public() {
     assert!(login.body.contains("name=\"next\" value=\"/items/one?limit=5\""), "{}", login.body);
     let style =
         login.body.split("href=\"").find_map(|part| part.split('"').next().filter(|href| href.ends_with(".css")));
-    let style = browser.get(style.expect("a style")).await;
+    let style = browser.get(style.expect("a stylesheet link")).await;
     assert_eq!((style.status, style.header("content-type")), (200, Some("text/css; charset=utf-8")));
     assert!(style.header("cache-control").unwrap().contains("immutable"));
     let health = browser.get("/public/health").await;

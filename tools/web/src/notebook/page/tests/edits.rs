@@ -81,8 +81,8 @@ async fn conflicting_edit_does_not_overwrite_newer_text() {
         site.post("edit/try.livemd", json!({ "do": "source", "cell": 3, "source": source, "base": base, "sent": sent }))
     };
     assert_eq!(send("theirs = 1", None).await.status, 200);
-    let late = send("mine = 1", None).await;
-    assert!(late.status == 409 && late.body.contains("Someone else edited this cell"), "{late:?}");
+    let rejected = send("mine = 1", None).await;
+    assert!(rejected.status == 409 && rejected.body.contains("Someone else edited this cell"), "{rejected:?}");
     // Without JavaScript, every button submits the source, even if it is unchanged.
     let fields = [("do", "reevaluate"), ("cell", "3"), ("source", "a = 20"), ("base", base.as_str())];
     assert_eq!(site.form("edit/try.livemd", &fields).await.status, 303);
@@ -102,8 +102,11 @@ async fn rejects_requests_from_closed_session() {
     assert_eq!(site.post(&edit, json!({ "do": "source", "cell": 3, "source": "a = 1" })).await.status, 200);
     assert_eq!(site.post("save/try.livemd", json!({ "do": "close" })).await.status, 200);
     for action in [edit.clone(), edit.replace("edit", "run"), edit.replace("edit", "save")] {
-        let late = site.post(&action, json!({ "do": "delete", "cell": 3 })).await;
-        assert!(late.status == 409 && late.body.contains("closed after this page was loaded"), "{action}: {late:?}");
+        let rejected = site.post(&action, json!({ "do": "delete", "cell": 3 })).await;
+        assert!(
+            rejected.status == 409 && rejected.body.contains("closed after this page was loaded"),
+            "{action}: {rejected:?}"
+        );
     }
     assert_eq!(sources(&site.view().await)[1], "a = 1");
 }

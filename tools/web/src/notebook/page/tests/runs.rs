@@ -106,8 +106,8 @@ async fn cancel_removes_input_prompt() {
     let number = run_until_prompt(&site, "IO.gets(\"who? \")").await;
     site.post("run/try.livemd", json!({ "do": "cancel", "cell": 3 })).await;
     site.until("the cancellation", |view| cell(view, 0, 1)["mark"] == "aborted" && pending_input(view).is_none()).await;
-    let late = site.post("run/try.livemd", json!({ "do": "answer", "cell": 3, "question": number, "text": "me" }));
-    assert_eq!(late.await.status, 404);
+    let rejected = site.post("run/try.livemd", json!({ "do": "answer", "cell": 3, "question": number, "text": "me" }));
+    assert_eq!(rejected.await.status, 404);
 }
 
 #[tokio::test]
