@@ -1,14 +1,14 @@
-//! The compose file on a Docker engine, under a project name of the test's own; taken down when dropped.
+//! Runs the compose file on a Docker engine, under a unique project name.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use crate::{Terminal, skip};
 
-/// What runs is the images that `cargo xtask image` has built.
+/// The required images, built by `cargo xtask image`.
 const IMAGES: [&str; 3] = ["app-a", "app-b", "notebook"];
 
-/// A running project.
+/// A running compose project. It is taken down when dropped.
 pub struct Compose {
     program: Vec<&'static str>,
     files: Vec<PathBuf>,
@@ -16,7 +16,7 @@ pub struct Compose {
 }
 
 impl Compose {
-    /// Starts it with these files, or writes down why it cannot be.
+    /// Starts the project from `files`. Records a skip and returns `None` if a prerequisite is missing.
     pub fn up(test: &str, files: &[&Path]) -> Option<Self> {
         let program = match compose_program() {
             Ok(program) => program,
@@ -31,20 +31,20 @@ impl Compose {
         Some(compose)
     }
 
-    /// A command of compose, which must succeed.
+    /// Runs a compose command and returns its stdout. Panics if it fails.
     #[track_caller]
     pub fn compose(&self, arguments: &[&str]) -> String {
         let mut command = self.command();
-        said(command.args(arguments))
+        checked_output(command.args(arguments))
     }
 
-    /// The container of a service.
+    /// Returns the container ID of a service.
     #[track_caller]
     pub fn container(&self, service: &str) -> String {
         self.compose(&["ps", "-q", service]).trim().to_owned()
     }
 
-    /// A program at a terminal of its own in the container of a service.
+    /// Runs a program in a service's container, attached to a new terminal.
     pub fn terminal(&self, service: &str, program: &[&str]) -> Terminal {
         let mut exec = self.command();
         exec.args(["exec", service]).args(program);
@@ -52,7 +52,7 @@ impl Compose {
         Terminal::start(self.program[0], &arguments, &[])
     }
 
-    /// The network that the services share.
+    /// Returns the name of the network that the services share.
     pub fn network(&self) -> String {
         format!("{}_cluster-network", self.project)
     }
@@ -73,12 +73,12 @@ impl Drop for Compose {
             let logs = self.command().args(["logs", "--no-color", "--tail", "12"]).output();
             eprintln!("{}", logs.map(|logs| text(&logs)).unwrap_or_default());
         }
-        // What cannot be taken down has gone by itself.
+        // The project may be gone already.
         let _ = self.command().args(["down", "--timeout", "2", "--remove-orphans", "--volumes"]).output();
     }
 }
 
-/// How compose is called here; else what it needs: an engine, compose, and the images.
+/// Returns the command line that runs compose, or the missing prerequisite: the engine, compose or the images.
 pub fn compose_program() -> Result<Vec<&'static str>, &'static str> {
     if !succeeds(Command::new("docker").arg("info")) {
         return Err("a Docker engine");
@@ -93,13 +93,13 @@ pub fn compose_program() -> Result<Vec<&'static str>, &'static str> {
     Ok(if plugin { vec!["docker", "compose"] } else { vec!["docker-compose"] })
 }
 
-/// Runs docker, which must succeed, and gives what it said.
+/// Runs `docker` and returns its stdout. Panics if it fails.
 #[track_caller]
 pub fn docker(arguments: &[&str]) -> String {
-    said(Command::new("docker").args(arguments))
+    checked_output(Command::new("docker").args(arguments))
 }
 
-/// A command that finds these hosts at 127.0.0.1, as if they were in /etc/hosts, though nothing else on this machine does.
+/// Returns a command that sees `file` as `/etc/hosts`. The rest of the machine is unaffected.
 pub fn with_hosts(file: &Path, program: &Path) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", "mount --bind \"$1\" /etc/hosts && shift && exec \"$@\"", "sh"]);
@@ -108,8 +108,8 @@ pub fn with_hosts(file: &Path, program: &Path) -> Command {
 }
 
 #[track_caller]
-fn said(command: &mut Command) -> String {
-    let output = command.stdin(Stdio::null()).output().expect("it runs");
+fn checked_output(command: &mut Command) -> String {
+    let output = command.stdin(Stdio::null()).output().expect("should run");
     assert!(output.status.success(), "{command:?}: {}", text(&output));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

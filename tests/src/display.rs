@@ -1,4 +1,4 @@
-//! A display without a screen, for programs with windows, and pictures of what is on it.
+//! A virtual X display for running GUI programs and taking screenshots.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 
-/// A running Xvfb; ended when dropped.
+/// A running Xvfb server. It is killed when dropped.
 pub struct Display {
     child: Child,
     number: String,
@@ -15,7 +15,7 @@ pub struct Display {
 }
 
 impl Display {
-    /// Starts one; `None` if this machine has no Xvfb.
+    /// Starts a display. Returns `None` if Xvfb is not installed.
     pub fn start(width: u32, height: u32) -> Option<Self> {
         let folder = std::env::temp_dir().join(format!("beamline-display-{}", std::process::id()));
         std::fs::create_dir_all(&folder).expect("a folder for the display");
@@ -33,40 +33,41 @@ impl Display {
         command.arg(&folder).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = command.spawn().ok()?;
         let mut number = String::new();
-        let said = child.stdout.take().expect("a pipe");
-        BufReader::new(said).read_line(&mut number).expect("Xvfb says its number");
+        let stdout = child.stdout.take().expect("a pipe");
+        BufReader::new(stdout).read_line(&mut number).expect("Xvfb should print its display number");
         Some(Self { child, number: number.trim().to_owned(), folder })
     }
 
-    /// What the variable `DISPLAY` must be.
+    /// Returns the value for the `DISPLAY` variable.
     pub fn name(&self) -> String {
         format!(":{}", self.number)
     }
 
-    /// Writes what is on it to `target/screenshots/NAME.png`.
+    /// Saves a screenshot as `target/screenshots/NAME.png`.
     pub fn screenshot(&self, name: &str) -> PathBuf {
         let program = std::env::current_exe().expect("the path of this test");
-        let target = program.ancestors().nth(3).expect("target has a profile, and that has deps");
+        let target = program.ancestors().nth(3).expect("the target folder");
         let folder = target.join("screenshots");
-        std::fs::create_dir_all(&folder).expect("a folder for pictures");
-        let dump = std::fs::read(self.folder.join("Xvfb_screen0")).expect("what is on the display");
-        let place = folder.join(name).with_extension("png");
-        write_png(&place, &dump).expect("the picture can be written");
-        place
+        std::fs::create_dir_all(&folder).expect("the screenshot folder");
+        let dump = std::fs::read(self.folder.join("Xvfb_screen0")).expect("the framebuffer");
+        let path = folder.join(name).with_extension("png");
+        write_png(&path, &dump).expect("the screenshot should be written");
+        path
     }
 }
 
 impl Drop for Display {
     fn drop(&mut self) {
-        // It may be gone already, which is as good.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 
-/// A dump of X (`xwd`, version 7, 32 bits a pixel, blue first) as PNG. The places of its fields are those of X11's `XWDFile.h`.
-fn write_png(place: &Path, dump: &[u8]) -> std::io::Result<()> {
+/// Converts an X window dump (`xwd` version 7, 32 bits per pixel, blue first) to PNG. The field offsets come from X11's
+/// `XWDFile.h`.
+fn write_png(path: &Path, dump: &[u8]) -> std::io::Result<()> {
     let field = |index: usize| {
         let bytes = dump.get(4 * index..4 * index + 4).and_then(|bytes| bytes.try_into().ok());
         bytes.map_or(0, u32::from_be_bytes)
@@ -76,12 +77,12 @@ fn write_png(place: &Path, dump: &[u8]) -> std::io::Result<()> {
     let mut zlib = ZlibEncoder::new(Vec::new(), Compression::fast());
     for line in pixels.chunks_exact(row).take(height as usize) {
         let colours = line.chunks_exact(4).take(width as usize).flat_map(|pixel| [pixel[2], pixel[1], pixel[0]]);
-        // Each line begins with how it is filtered: not.
+        // Each scanline starts with its filter type; 0 means none.
         let line: Vec<u8> = std::iter::once(0).chain(colours).collect();
         zlib.write_all(&line)?;
     }
     let head = [&width.to_be_bytes()[..], &height.to_be_bytes(), &[8, 2, 0, 0, 0]].concat();
-    let mut file = std::fs::File::create(place)?;
+    let mut file = std::fs::File::create(path)?;
     file.write_all(b"\x89PNG\r\n\x1a\n")?;
     for (kind, data) in [(b"IHDR", head), (b"IDAT", zlib.finish()?), (b"IEND", Vec::new())] {
         let mut sum = flate2::Crc::new();

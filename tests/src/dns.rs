@@ -1,5 +1,5 @@
-//! Real DNS servers, each an ordinary process on a port of its own: dnsmasq, whose addresses can be changed and whose log
-//! counts the questions, and Knot, which serves a zone file to the letter.
+//! Real DNS servers, each running as a child process on a separate port. dnsmasq can change its addresses at runtime
+//! and logs every query. Knot serves a zone file exactly as written.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -8,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 
 use crate::{HOST, Network, free_port, skip, unique, wait_until};
 
-/// Not on every user's PATH.
+/// Searched explicitly because it is not on every user's PATH.
 const SBIN: &str = "/usr/sbin";
 
-/// A DNS server, ended with all its files when dropped.
+/// A running DNS server. Dropping it stops the server and removes its files.
 pub struct DnsServer {
     folder: PathBuf,
     address: SocketAddr,
@@ -20,22 +20,22 @@ pub struct DnsServer {
 }
 
 impl DnsServer {
-    /// dnsmasq with these lines of a hosts file, and these arguments. It knows nothing but `cluster.local`, and counts a
-    /// name there that has no address as unknown. Without a TTL among the arguments it is 0.
+    /// Starts dnsmasq with the given hosts file lines and extra arguments. It serves only `cluster.local`, where a name
+    /// without an address is unknown. The TTL is 0 unless an argument sets it.
     ///
-    /// `None` if there is no dnsmasq; the test is then written down as skipped.
+    /// Records a skip and returns `None` if dnsmasq is not installed.
     pub fn dnsmasq(test: &str, hosts: &[&str], arguments: &[&str]) -> Option<Self> {
         let (program, address) = (program(test, "dnsmasq")?, free_address());
         Some(Self::dnsmasq_at(&program, Vec::new(), address, hosts, arguments))
     }
 
-    /// The same on a host of a network of the test's own, at its address and the port that all ask.
+    /// Starts dnsmasq on port 53 of a host in a test network.
     pub fn dnsmasq_on((network, host): (&Network, usize), test: &str, hosts: &[&str]) -> Option<Self> {
         let program = program(test, "dnsmasq")?;
         let address = format!("{}:53", network.address(host)).parse().expect("an address");
-        let there = network.command(host, &PathBuf::from("env"));
-        let there = [there.get_program()].into_iter().chain(there.get_args());
-        let prefix = there.map(|word| word.to_string_lossy().into_owned()).collect();
+        let on_host = network.command(host, &PathBuf::from("env"));
+        let on_host = [on_host.get_program()].into_iter().chain(on_host.get_args());
+        let prefix = on_host.map(|word| word.to_string_lossy().into_owned()).collect();
         Some(Self::dnsmasq_at(&program, prefix, address, hosts, &[]))
     }
 
@@ -72,7 +72,7 @@ impl DnsServer {
         server
     }
 
-    /// Knot with this zone file of `cluster.local`. `None` as above.
+    /// Starts Knot with a zone file for `cluster.local`. Records a skip and returns `None` if Knot is not installed.
     pub fn knot(test: &str, zone: &str) -> Option<Self> {
         let program = program(test, "knotd")?;
         let (folder, address) = (folder(), free_address());
@@ -85,44 +85,44 @@ impl DnsServer {
             port = address.port(),
             user = user()
         );
-        fs::write(folder.join("zone"), zone).expect("a file of this test");
-        fs::write(folder.join("knot.conf"), config).expect("a file of this test");
+        fs::write(folder.join("zone"), zone).expect("the file should be written");
+        fs::write(folder.join("knot.conf"), config).expect("the file should be written");
         let config = folder.join("knot.conf").display().to_string();
         let mut server = Self { folder, address, command: vec![program, "--config".into(), config], child: None };
         server.start();
         Some(server)
     }
 
-    /// Starts it, also again after [`stop`](Self::stop).
+    /// Starts the server, or restarts it after [`stop`](Self::stop).
     pub fn start(&mut self) {
         let mut command = Command::new(&self.command[0]);
         command.args(&self.command[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = self.child.insert(command.spawn().expect("the server starts"));
+        let child = self.child.insert(command.spawn().expect("the server should start"));
         let address = self.address;
-        // A server that listens for TCP has bound its UDP port before.
+        // The server binds its UDP port before it listens on TCP.
         wait_until("the DNS server listens", crate::DEADLINE, || {
             if let Ok(Some(status)) = child.try_wait() {
-                panic!("the DNS server ended by itself: {status}");
+                panic!("the DNS server exited unexpectedly: {status}");
             }
             TcpStream::connect(address).map(drop)
         });
     }
 
-    /// Ends it; its port is then closed.
+    /// Stops the server, which closes its port.
     pub fn stop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may be gone already, which is as good.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 
-    /// Puts other lines into dnsmasq's hosts file, and makes it read them.
+    /// Replaces dnsmasq's hosts file and waits until it has been reloaded.
     pub fn set_hosts(&self, hosts: &[&str]) {
         self.write_hosts(hosts);
         let reads = || self.log().matches("read ").count();
         let before = reads();
-        let child = self.child.as_ref().expect("it runs");
+        let child = self.child.as_ref().expect("should run");
         let sent = Command::new("kill").args(["-HUP", &child.id().to_string()]).status();
         assert!(sent.expect("kill").success());
         wait_until(
@@ -134,13 +134,13 @@ impl DnsServer {
         );
     }
 
-    /// The same while it is stopped.
+    /// Replaces the hosts file of a stopped dnsmasq and starts it.
     pub fn set_hosts_and_start(&mut self, hosts: &[&str]) {
         self.write_hosts(hosts);
         self.start();
     }
 
-    /// Starts Knot anew with another zone file.
+    /// Restarts Knot with a new zone file.
     pub fn set_zone(&mut self, zone: &str) {
         self.stop();
         self.file("zone", zone);
@@ -148,37 +148,37 @@ impl DnsServer {
     }
 
     fn write_hosts(&self, hosts: &[&str]) {
-        fs::write(self.folder.join("hosts"), hosts.join("\n") + "\n").expect("a file of this test");
+        fs::write(self.folder.join("hosts"), hosts.join("\n") + "\n").expect("the file should be written");
     }
 
-    /// The server as a configuration has it.
+    /// Returns the server's address as `IP:PORT`.
     pub fn address(&self) -> String {
         self.address.to_string()
     }
 
-    /// A file in its folder, which is removed with it.
+    /// Writes a file to the server's temporary folder and returns its path.
     pub fn file(&self, name: &str, text: &str) -> PathBuf {
         let path = self.folder.join(name);
-        fs::write(&path, text).expect("a file of this test");
+        fs::write(&path, text).expect("the file should be written");
         path
     }
 
-    /// How often dnsmasq was asked for records of this type and name.
-    pub fn questions(&self, of: &str, name: &str) -> usize {
-        self.log().matches(&format!("query[{of}] {name} ")).count()
+    /// Returns the number of queries that dnsmasq has received for this record type and name.
+    pub fn questions(&self, record_type: &str, name: &str) -> usize {
+        self.log().matches(&format!("query[{record_type}] {name} ")).count()
     }
 
-    /// The names that dnsmasq was asked about for records of this type, in their order; one that was asked about again right
-    /// after, as when an answer is late, counts once.
-    pub fn asked(&self, of: &str) -> Vec<String> {
-        let (log, mark) = (self.log(), format!("query[{of}] "));
+    /// Returns the names that dnsmasq was queried for with this record type, in order. Consecutive repeats, such as a
+    /// retry after a late reply, count once.
+    pub fn queried_names(&self, record_type: &str) -> Vec<String> {
+        let (log, mark) = (self.log(), format!("query[{record_type}] "));
         let words = log.split(&mark).skip(1).filter_map(|rest| rest.split(' ').next());
         let mut names: Vec<_> = words.map(str::to_owned).collect();
         names.dedup();
         names
     }
 
-    /// What it wrote into its log.
+    /// Returns the server's log.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.join("log")).unwrap_or_default()
     }
@@ -192,7 +192,7 @@ impl Drop for DnsServer {
             let last: Vec<_> = log.lines().rev().take(20).collect();
             eprintln!("-- the end of the DNS server's log, latest first:\n{}", last.join("\n"));
         }
-        // It may be gone already, which is as good.
+        // The folder may be gone already.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
@@ -207,18 +207,18 @@ fn program(test: &str, name: &str) -> Option<String> {
     found.map(|path| path.display().to_string())
 }
 
-/// A folder of this test alone.
+/// Creates a unique temporary folder.
 fn folder() -> PathBuf {
     let folder = std::env::temp_dir().join(unique("dns").replace('@', "_"));
-    fs::create_dir_all(&folder).expect("a folder can be made");
+    fs::create_dir_all(&folder).expect("the folder should be created");
     folder
 }
 
-/// A port that is free for UDP and TCP.
+/// Returns an address whose port is free for both UDP and TCP.
 fn free_address() -> SocketAddr {
     let address = |port| format!("{HOST}:{port}").parse().expect("an address");
     let is_free = |address: &SocketAddr| UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok();
-    (0..100).map(|_| address(free_port())).find(is_free).expect("a port is free")
+    (0..100).map(|_| address(free_port())).find(is_free).expect("a free port")
 }
 
 fn user() -> String {

@@ -1,5 +1,5 @@
-# Reads one Elixir expression a line, evaluates it, prints what came of it on one line
-# that begins with \x01. Ends when its input does, so it never outlives the test.
+# Reads one Elixir expression per line, evaluates it, and prints the result on one line that starts with \x01. Exits at
+# the end of its input, so it never outlives the test.
 defmodule Driver do
   def loop(binding) do
     case IO.gets("") do
@@ -23,7 +23,7 @@ defmodule Driver do
   defp show(value), do: inspect(value, limit: :infinity, printable_limit: :infinity, width: :infinity)
 end
 
-# Heartbeats as libcluster's gossip sends and reads them, plain or with a secret.
+# Sends and receives heartbeats like libcluster's gossip strategy, with or without a secret.
 defmodule Gossip do
   @group {233, 252, 1, 32}
 
@@ -110,9 +110,10 @@ defmodule Echo do
   def handle_call({:echo, term}, _from, state), do: {:reply, term, state}
 end
 
-# Small calls, and messages as large as is wanted, of which it is told at once when one is there.
-defmodule Beside do
-  # Registered as `caller`: four that call once a millisecond, until it is told that the large message has arrived.
+# Times small calls during the transfer of a large message.
+defmodule Transfer do
+  # Starts four processes that each call once per millisecond, until the process registered as `caller` is notified that
+  # the large message has arrived.
   def calls(peer) do
     {caller, _} = spawn_monitor(fn -> callers(for(_ <- 1..4, do: spawn_link(fn -> call(peer, []) end))) end)
     Process.register(caller, :caller)
@@ -126,7 +127,7 @@ defmodule Beside do
 
   defp call(peer, times) do
     receive do
-      # The last one met the arrival.
+      # Drop the last call, which overlapped with the arrival.
       {:arrived, from} -> send(from, {:times, Enum.drop(times, 1)})
     after
       1 ->
@@ -136,13 +137,13 @@ defmodule Beside do
     end
   end
 
-  # In microseconds, as text.
+  # Returns the call durations in microseconds, as text.
   def times do
     send(:caller, {:times, self()})
     receive do: ({:times, times} -> Enum.join(times, " "))
   end
 
-  # Takes large messages; answers whether they are `chunk` again and again.
+  # Receives large messages and reports whether each consists of repetitions of `chunk`.
   def sink(chunk) do
     receive do
       {from, content} ->
@@ -154,7 +155,7 @@ defmodule Beside do
     sink(chunk)
   end
 
-  # Gives the milliseconds until it was there, and whether it was the same.
+  # Returns the transfer time in milliseconds and whether the message arrived intact.
   def send_large(peer, content) do
     begun = System.monotonic_time(:millisecond)
     send({:large, peer}, {self(), content})

@@ -1,5 +1,5 @@
-//! A real Kubernetes API server of a test alone, from test assets that `cargo xtask tools` unpacks where there are any:
-//! etcd, the API server and its controllers on this machine. There is no kubelet: a test makes pods ready itself.
+//! A real Kubernetes control plane for one test: etcd, the API server and its controllers. It runs from optional test
+//! assets that `cargo xtask tools` unpacks. There is no kubelet, so the test marks pods as ready itself.
 
 use std::fs;
 use std::io::Write;
@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 
 use crate::{free_port, skip, unique};
 
-/// Where the assets are, if the variable does not say otherwise.
-const PLACE: &str = "/var/cache/beamline/kube";
+/// The location of the assets, unless `BEAMLINE_KUBE` is set.
+const DEFAULT_ASSETS: &str = "/var/cache/beamline/kube";
 
-/// The running server, in the namespace `default`; ended when dropped.
+/// A running API server, used with the `default` namespace. It is stopped when dropped.
 pub struct Kube {
     assets: PathBuf,
     run: PathBuf,
@@ -19,9 +19,9 @@ pub struct Kube {
 }
 
 impl Kube {
-    /// Starts one; `None`, and the reason written down, if this machine cannot have it.
+    /// Starts the server. Records a skip and returns `None` if a prerequisite is missing.
     pub fn start(test: &str) -> Option<Self> {
-        let assets = std::env::var_os("BEAMLINE_KUBE").map_or_else(|| PLACE.into(), PathBuf::from);
+        let assets = std::env::var_os("BEAMLINE_KUBE").map_or_else(|| DEFAULT_ASSETS.into(), PathBuf::from);
         let program = |name: &str| assets.join("bin").join(name);
         if !program("kube-apiserver").is_file() {
             skip(test, "kube-apiserver (test assets that are not in the repository)");
@@ -36,77 +36,77 @@ impl Kube {
         }
         let run = std::env::temp_dir().join(unique("kube").replace('@', "_"));
         let tools = run.join("tools/bin");
-        fs::create_dir_all(&tools).expect("a folder can be made");
+        fs::create_dir_all(&tools).expect("the folder should be created");
         for name in ["kube-apiserver", "kube-controller-manager"] {
-            std::os::unix::fs::symlink(program(name), tools.join(name)).expect("a link can be made");
+            std::os::unix::fs::symlink(program(name), tools.join(name)).expect("the link should be created");
         }
         let kube = Self { assets, run, ports: [two_free_ports(), free_port(), free_port()] };
         kube.again();
         Some(kube)
     }
 
-    /// Stops it; what it knows is kept.
+    /// Stops the server and keeps its data.
     pub fn stop(&self) {
         self.script("stop.sh", &[]);
     }
 
-    /// Starts it after [`stop`](Self::stop).
+    /// Restarts the server after [`stop`](Self::stop).
     pub fn again(&self) {
         self.script("start.sh", &[]);
     }
 
-    /// What the nodes put into `kubernetes_master`.
+    /// Returns the address to use as `kubernetes_master`.
     pub fn server(&self) -> String {
         format!("127.0.0.1:{}", self.ports[1])
     }
 
-    /// A kubeconfig that may do everything.
+    /// Returns the path of an administrator's kubeconfig.
     pub fn kubeconfig(&self) -> PathBuf {
         self.run.join("kubeconfig")
     }
 
-    /// A folder of its own for that test, removed at the end.
+    /// Creates a temporary folder that is removed with the server.
     pub fn folder(&self, name: &str) -> PathBuf {
         let folder = self.run.join(name);
-        fs::create_dir_all(&folder).expect("a folder can be made");
+        fs::create_dir_all(&folder).expect("the folder should be created");
         folder
     }
 
-    /// The folder of a service account, as a pod has it: `token` may get and list pods, `token-watch` may also watch pods,
-    /// endpoints and endpoint slices.
+    /// Creates a service account folder like the one in a pod. `token` can get and list pods. `token-watch` can also
+    /// watch pods, endpoints and endpoint slices.
     pub fn account(&self, token: &str) -> PathBuf {
         let folder = self.folder(&format!("account-{token}"));
         for (from, to) in [(self.run.join("sa/ca.crt"), "ca.crt"), (self.run.join(token), "token")] {
-            fs::copy(from, folder.join(to)).expect("a file can be copied");
+            fs::copy(from, folder.join(to)).expect("the file should be copied");
         }
-        fs::write(folder.join("namespace"), "default").expect("a file can be written");
+        fs::write(folder.join("namespace"), "default").expect("the file should be written");
         folder
     }
 
-    /// A certificate that has not signed the server's.
+    /// Returns a certificate that did not sign the server's certificate.
     pub fn stranger(&self) -> String {
         fs::read_to_string(self.run.join("pki/admin.crt")).expect("the certificate")
     }
 
-    /// `kubectl`, with this on its stdin.
+    /// Runs `kubectl` with `input` on stdin.
     pub fn kubectl(&self, arguments: &[&str], input: &str) {
         let mut command = Command::new("kubectl");
         command.env("KUBECONFIG", self.kubeconfig()).args(arguments);
         run(&mut command, input);
     }
 
-    /// The accounts and rights that it begins with.
+    /// Restores the initial accounts and permissions.
     pub fn rights(&self) {
         let file = self.assets.join("bootstrap.yaml");
-        self.kubectl(&["apply", "-f", file.to_str().expect("a path of this test")], "");
+        self.kubectl(&["apply", "-f", file.to_str().expect("a UTF-8 path")], "");
     }
 
-    /// Gives a pod its node and its address; it is not ready yet.
+    /// Assigns a node and an address to a pod, and marks it as not ready.
     pub fn bind(&self, pod: &str, address: &str) {
         self.script("setip.sh", &[pod, address, "False"]);
     }
 
-    /// Makes a pod that has an address ready, by one request.
+    /// Marks a pod as ready, in a single request. The pod must have an address.
     pub fn make_ready(&self, pod: &str) {
         let status = r#"{"status": {"conditions": [{"type": "Ready", "status": "True"}]}}"#;
         let path = format!("/api/v1/namespaces/default/pods/{pod}/status");
@@ -116,7 +116,7 @@ impl Kube {
         );
     }
 
-    /// Forgets all history, so that nobody can go on from an older version.
+    /// Compacts etcd's history, so that a watch cannot resume from an older resource version.
     pub fn compact(&self) {
         let etcd = format!("http://127.0.0.1:{}/v3/kv", self.ports[0]);
         let post = |path: &str, body: &str| {
@@ -124,9 +124,9 @@ impl Kube {
             command.args(["-fsS", "-d", body]).arg(format!("{etcd}/{path}"));
             run(&mut command, "")
         };
-        let answer = post("range", r#"{"key": "AA=="}"#);
-        let revision = answer.split("\"revision\":\"").nth(1).and_then(|rest| rest.split('"').next());
-        let revision = revision.expect("etcd says its revision");
+        let response = post("range", r#"{"key": "AA=="}"#);
+        let revision = response.split("\"revision\":\"").nth(1).and_then(|rest| rest.split('"').next());
+        let revision = revision.expect("etcd should return its revision");
         post("compaction", &format!(r#"{{"revision": "{revision}", "physical": true}}"#));
     }
 
@@ -156,13 +156,13 @@ impl Drop for Kube {
         }
         let mut command = Command::new("bash");
         command.arg(self.assets.join("stop.sh")).env("KUBE_RUN", &self.run);
-        // It may be gone already, which is as good.
+        // The server may have stopped already.
         let _ = command.stdin(Stdio::null()).output();
         let _ = fs::remove_dir_all(&self.run);
     }
 }
 
-/// etcd takes the port after its own as well.
+/// Returns the first of two consecutive free ports, because etcd needs both.
 fn two_free_ports() -> u16 {
     let mut first = free_port();
     loop {
@@ -177,12 +177,12 @@ fn two_free_ports() -> u16 {
 fn run(command: &mut Command, input: &str) -> String {
     let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = child.unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    // Who ends without reading says why by himself.
+    // If the child exits without reading, its own output explains why.
     let _ = child.stdin.take().expect("a pipe").write_all(input.as_bytes());
-    let output = child.wait_with_output().expect("its output can be read");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{command:?}: {said}{}", String::from_utf8_lossy(&output.stderr));
-    said
+    let output = child.wait_with_output().expect("the output should be readable");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{command:?}: {stdout}{}", String::from_utf8_lossy(&output.stderr));
+    stdout
 }
 
 fn tail(path: &Path) -> String {

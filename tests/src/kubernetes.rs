@@ -1,5 +1,5 @@
-//! A real Kubernetes cluster of one node on this machine: API server, kubelet, containerd, kube-proxy and CoreDNS. Its scripts are test
-//! assets that are not in the repository.
+//! A real single-node Kubernetes cluster on this machine: API server, kubelet, containerd, kube-proxy and CoreDNS. Its
+//! scripts are test assets that are not in the repository.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,17 +8,18 @@ use serde_json::Value;
 
 use crate::skip;
 
-/// Where the cluster keeps its programs and images between two runs.
+/// The folder that caches the cluster's programs and images between runs.
 const FOLDER: &str = "/var/cache/beamline/kubernetes";
 
-/// The cluster. It is stopped when dropped.
+/// A running cluster. It is stopped when dropped.
 pub struct Kubernetes {
     scripts: PathBuf,
     kubeconfig: String,
 }
 
 impl Kubernetes {
-    /// Starts it, with names cached by CoreDNS for this many seconds. `None` if this machine cannot run it; the reason is reported.
+    /// Starts the cluster, with CoreDNS caching names for `dns_cache` seconds. Records a skip and returns `None` if a
+    /// prerequisite is missing.
     pub fn start(test: &str, dns_cache: Option<u32>) -> Option<Self> {
         let Some(scripts) = std::env::var_os("BEAMLINE_KUBERNETES").map(PathBuf::from) else {
             skip(test, "kubernetes (scripts that are not in the repository: see CONTRIBUTING.md)");
@@ -43,7 +44,7 @@ impl Kubernetes {
     /// Copies images from the Docker engine.
     pub fn import_images(&self, images: &[&str]) {
         let mut save =
-            Command::new("docker").arg("save").args(images).stdout(Stdio::piped()).spawn().expect("docker runs");
+            Command::new("docker").arg("save").args(images).stdout(Stdio::piped()).spawn().expect("docker should run");
         let mut import = Command::new("ctr");
         import.args([
             "--address",
@@ -55,17 +56,17 @@ impl Kubernetes {
             "-",
         ]);
         output(import.stdin(save.stdout.take().expect("a pipe")));
-        assert!(save.wait().expect("docker ends").success(), "docker could not save {images:?}");
+        assert!(save.wait().expect("docker should exit").success(), "docker could not save {images:?}");
     }
 
-    /// Runs kubectl, which must succeed, and returns what it printed.
+    /// Runs `kubectl` and returns its stdout. Panics if it fails.
     #[track_caller]
     pub fn kubectl(&self, arguments: &[&str]) -> String {
         let mut kubectl = Command::new(format!("{FOLDER}/tools/bin/kubectl"));
         output(kubectl.env("KUBECONFIG", &self.kubeconfig).args(arguments))
     }
 
-    /// The objects of a kind that have this label.
+    /// Returns the objects of `kind` that have `label`.
     #[track_caller]
     pub fn list(&self, kind: &str, label: &str) -> Vec<Value> {
         let list = self.kubectl(&["get", kind, "--selector", label, "--output", "json"]);
@@ -83,10 +84,10 @@ impl Drop for Kubernetes {
     }
 }
 
-/// What a program prints that must succeed.
+/// Runs a command and returns its stdout. Panics if it fails.
 #[track_caller]
 fn output(command: &mut Command) -> String {
-    let output = command.stderr(Stdio::inherit()).output().expect("the program starts");
+    let output = command.stderr(Stdio::inherit()).output().expect("the program should start");
     assert!(output.status.success(), "{command:?} failed with {}", output.status);
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

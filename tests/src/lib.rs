@@ -1,10 +1,9 @@
-//! What the tests of whole clusters share: real Erlang and Elixir nodes of
-//! three releases, our own programs as child processes, and waiting for a
-//! condition with a deadline. Everything started is ended when it is dropped.
+//! The harness for end-to-end cluster tests. It starts Erlang and Elixir nodes ("BEAM nodes") of three OTP releases,
+//! runs Beamline's programs as child processes, and polls conditions with a deadline. Everything that it starts is
+//! stopped when dropped.
 //!
-//! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs
-//! with OTP 25 from the PATH and with OTP 27 and 29 from the Debian trees that
-//! `cargo xtask tools` makes.
+//! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs with OTP 25 from the PATH, and with OTP
+//! 27 and 29 from the Debian chroots that `cargo xtask tools` creates.
 
 mod beam;
 pub mod chrome;
@@ -40,10 +39,10 @@ pub use site::{OpenPage, Site};
 pub use terminal::Terminal;
 pub use wait::{DEADLINE, wait_until};
 
-/// The host part of every name in these tests.
+/// The host part of the node names in these tests.
 pub const HOST: &str = "127.0.0.1";
 
-/// A name on [`HOST`] that no other test uses.
+/// Returns a node name on [`HOST`] that no other test uses.
 pub fn unique(alive: &str) -> String {
     use std::sync::atomic::{AtomicU32, Ordering};
     static COUNT: AtomicU32 = AtomicU32::new(0);
@@ -51,10 +50,10 @@ pub fn unique(alive: &str) -> String {
     format!("{alive}_{}_{count}@{HOST}", std::process::id())
 }
 
-/// Makes a test for each release out of each function that takes an [`Otp`].
+/// Generates one test per OTP release for each listed function. The functions take an [`Otp`].
 ///
-/// `for_each_otp!(a, b; long: c)` runs `c` with the newer releases only in `cargo xtask test --long`: that is for tests of
-/// what does not depend on the release. CONTRIBUTING.md has the rule.
+/// `for_each_otp!(a, b; long: c)` runs `c` with the newer releases only under `cargo xtask test --long`. Use it for
+/// behaviour that does not depend on the release; see CONTRIBUTING.md.
 #[macro_export]
 macro_rules! for_each_otp {
     ($($every:ident),* $(,)?) => { $crate::for_each_otp!($($every),*; long:); };

@@ -1,15 +1,15 @@
-//! A machine of the test's own, with its host name, its hosts file and its loopback network. Tests of node names need it, and
-//! tests that use epmd's usual port.
+//! A simulated machine with a separate host name, hosts file and loopback network, for tests of node names and tests
+//! that use epmd's default port.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use crate::{path, skip};
 
-/// Sets up the machine, and runs the script that follows.
+/// Shell code that sets up the machine and then runs the test's script.
 const SET_UP: &str = r#"/usr/sbin/ip link set lo up && hostname "$0" && mount --bind "$1" /etc/hosts && eval "$2""#;
 
-/// Functions for scripts: `until_true COMMAND...` repeats a command until it succeeds, for 40 s at most.
+/// Shell helpers. `until_true COMMAND...` retries a command until it succeeds, for up to 40 s.
 const FUNCTIONS: &str = r#"
 until_true() {
     tries=400
@@ -21,8 +21,10 @@ until_true() {
 }
 "#;
 
-/// Runs a shell script on a machine with this host name and these lines in `/etc/hosts`. All programs that it has started end with
-/// it. `$beamline` is the path of our program. `None`, and the reason written down, if this machine does not allow it.
+/// Runs a shell script on a simulated machine with the given host name and `/etc/hosts`, and returns its stdout.
+/// `$beamline` holds the path of the program. Any process that the script starts is killed when the script exits.
+///
+/// Records a skip and returns `None` if namespaces cannot be created.
 pub fn run_on_machine(test: &str, host_name: &str, hosts: &str, script: &str) -> Option<String> {
     let namespaces = ["--net", "--uts", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
     let is_allowed = Command::new("unshare").args(namespaces).arg("true").stderr(Stdio::null()).status();
@@ -40,7 +42,7 @@ pub fn run_on_machine(test: &str, host_name: &str, hosts: &str, script: &str) ->
     for variable in ["BEAMLINE_COOKIE", "BEAMLINE_NODE", "ERL_EPMD_PORT"] {
         command.env_remove(variable);
     }
-    let Output { stdout, stderr, .. } = command.stdin(Stdio::null()).output().expect("unshare runs");
+    let Output { stdout, stderr, .. } = command.stdin(Stdio::null()).output().expect("unshare should run");
     eprintln!("{}", String::from_utf8_lossy(&stderr));
     Some(String::from_utf8_lossy(&stdout).into_owned())
 }

@@ -1,5 +1,5 @@
-//! A small network of its own on this machine: hosts that are network namespaces, on a switch that is a bridge. The
-//! test itself is one of the hosts, so that it can ask pages. Needs root and iproute2.
+//! A virtual network in which the hosts are network namespaces and the switch is a bridge. The test process is also on
+//! the network, so it can request pages. Requires root and iproute2.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use crate::program::path;
 use crate::skip;
 
-/// The hosts, and their switch; all is taken down when dropped, with every process in it.
+/// A set of hosts and their switch. Dropping it removes the network and kills every process in it.
 pub struct Network {
     tag: String,
     net: u8,
@@ -15,15 +15,15 @@ pub struct Network {
 }
 
 impl Network {
-    /// As many hosts as asked for; `None`, and the reason written down, if this machine cannot have them. Only one at
-    /// a time for each `net`, which is a part of the addresses.
+    /// Creates a network with `hosts` hosts. `net` becomes part of the addresses, so it must be unique among concurrent
+    /// tests. Records a skip and returns `None` if a prerequisite is missing.
     pub fn new(test: &str, net: u8, hosts: usize) -> Option<Self> {
         if !ip(&["-V"]).is_some_and(|output| output.status.success()) {
             skip(test, "ip");
             return None;
         }
         let network = Self { tag: format!("bl{net}"), net, hosts };
-        // What a killed run has left.
+        // Clean up after an interrupted run.
         network.remove();
         let made = ip(&["netns", "add", &network.switch()]);
         if !made.is_some_and(|output| output.status.success()) {
@@ -41,7 +41,7 @@ impl Network {
             inside(&format!("link add {bridge} type bridge"));
             inside(&format!("link set {bridge} up"));
         }
-        // The test's own port.
+        // Connect the test process to the switch.
         run(&format!("link add {outside} type veth peer name p0 netns {switch}"));
         run(&format!("address add {}/24 dev {outside}", self.address(254)));
         run(&format!("link set {outside} up"));
@@ -60,61 +60,61 @@ impl Network {
         }
     }
 
-    /// The address of a host; they are numbered from 1. In a range that is set aside for such tests.
+    /// Returns the address of a host, from a range reserved for testing. Hosts are numbered from 1.
     pub fn address(&self, host: usize) -> String {
         format!("198.18.{}.{host}", self.net)
     }
 
-    /// The IPv6 address of a host, once [`add_ipv6`](Self::add_ipv6) has been called.
+    /// Returns the IPv6 address that [`add_ipv6`](Self::add_ipv6) assigns to a host.
     pub fn ipv6_address(&self, host: usize) -> String {
         format!("fdaa:0:{}::{host}", self.net)
     }
 
-    /// Gives each host an IPv6 address too.
+    /// Adds an IPv6 address to each host.
     pub fn add_ipv6(&self) {
         for host in 1..=self.hosts {
-            // Without `nodad` the address could not be used at once.
+            // `nodad` makes the address usable immediately.
             let address = self.ipv6_address(host);
             run(&format!("-n {} address add {address}/64 dev eth0 nodad", self.name(host)));
         }
     }
 
-    /// One of our programs on that host.
+    /// Returns a command that runs one of the workspace's programs on `host`.
     pub fn program(&self, host: usize, program: &str) -> Command {
         self.command(host, &path(program))
     }
 
-    /// Any program on that host.
+    /// Returns a command that runs any program on `host`.
     pub fn command(&self, host: usize, program: &Path) -> Command {
-        // Not on every user's PATH, and of use to root only anyway.
+        // Use the full path, because this root-only tool is not on every user's PATH.
         let mut command = Command::new("/usr/sbin/ip");
         command.args(["netns", "exec", &self.name(host)]).arg(program);
         command
     }
 
-    /// The same with a file in place of that host's `/etc/resolv.conf`.
+    /// Like [`command`](Self::command), but the program sees `resolv_conf` as `/etc/resolv.conf`.
     pub fn command_with_resolv_conf(&self, host: usize, resolv_conf: &Path, program: &Path) -> Command {
-        // `ip netns exec` gives it file systems of its own to mount on.
+        // `ip netns exec` creates a mount namespace, so this mount is private.
         let mut command = self.command(host, Path::new("sh"));
         command.args(["-c", "mount --bind \"$0\" /etc/resolv.conf && exec \"$@\""]).arg(resolv_conf).arg(program);
         command
     }
 
-    /// Parts these hosts from the others and the test: nobody is told, packets are just lost.
+    /// Partitions `hosts` from the other hosts and from the test. Packets are dropped silently.
     pub fn cut(&self, hosts: &[usize]) {
         hosts.iter().for_each(|host| run(&format!("-n {} link set p{host} master br1", self.switch())));
     }
 
-    /// The end of [`Network::cut`].
+    /// Reverts [`Network::cut`].
     pub fn heal(&self, hosts: &[usize]) {
         hosts.iter().for_each(|host| run(&format!("-n {} link set p{host} master br0", self.switch())));
     }
 
-    /// Ends all TCP connections between two hosts; both hear of it at once. Whether there were any.
+    /// Kills all TCP connections between two hosts, which both notice immediately. Returns whether there were any.
     pub fn disconnect(&self, host: usize, other: usize) -> bool {
         let mut command = self.command(host, Path::new("ss"));
         command.args(["--tcp", "--kill", "--no-header", "state", "established", "dst", &self.address(other)]);
-        let output = command.stdin(Stdio::null()).output().expect("ss runs");
+        let output = command.stdin(Stdio::null()).output().expect("ss should run");
         !output.stdout.is_empty()
     }
 
@@ -131,10 +131,10 @@ impl Network {
             let inside = ip(&["netns", "pids", &name]).map(|output| output.stdout).unwrap_or_default();
             let inside = String::from_utf8_lossy(&inside).into_owned();
             if !inside.trim().is_empty() {
-                // epmd, which a node starts for the whole host; the nodes have ended before.
+                // The nodes have stopped by now, but the epmd that they started is still running.
                 let _ = Command::new("kill").arg("-9").args(inside.split_whitespace()).status();
             }
-            // It may not be there, which is as good.
+            // The namespace might not exist.
             ip(&["netns", "delete", &name]);
         }
         ip(&["link", "delete", &self.name(0)]);
@@ -153,6 +153,6 @@ fn ip(arguments: &[&str]) -> Option<Output> {
 
 #[track_caller]
 fn run(line: &str) {
-    let output = ip(&line.split_whitespace().collect::<Vec<_>>()).expect("ip runs");
+    let output = ip(&line.split_whitespace().collect::<Vec<_>>()).expect("ip should run");
     assert!(output.status.success(), "ip {line}: {}", String::from_utf8_lossy(&output.stderr));
 }

@@ -1,5 +1,5 @@
-# Drives Erlang's observer as a user's mouse would, and reads what its windows show. Loaded by the test of observer into the
-# node where that runs.
+# Drives Erlang's observer like a user would, and reads its windows. The observer test loads this file into the node
+# that runs the GUI.
 defmodule Gui do
   def available?, do: Enum.all?([:wx, :observer, :observer_wx], &Code.ensure_loaded?/1)
 
@@ -10,56 +10,56 @@ defmodule Gui do
     Process.whereis(:observer)
   end
 
-  # The menu of nodes: its entries are numbered from 1001.
+  # Selects a node from the Nodes menu, whose entries are numbered from 1001.
   def choose(node) do
-    place = Enum.find_index(elem(state(), 10), &(&1 == node))
+    index = Enum.find_index(elem(state(), 10), &(&1 == node))
     click = {:wxCommand, :command_menu_selected, [], 0, 0}
-    place && send(:observer, {:wx, 1001 + place, frame(), [], click})
+    index && send(:observer, {:wx, 1001 + index, frame(), [], click})
     shown()
   end
 
-  # The node that is looked at, and what stands in the title and at the bottom.
+  # Returns the selected node, the window title and the status bar text.
   def shown, do: {elem(state(), 9), List.to_string(:wxFrame.getTitle(frame())), status()}
   def status, do: List.to_string(:wxStatusBar.getStatusText(elem(state(), 4)))
 
   def open(title) do
-    {place, _panel} = find(title)
-    :wxNotebook.setSelection(elem(state(), 5), place)
+    {index, _panel} = find(title)
+    :wxNotebook.setSelection(elem(state(), 5), index)
     title
   end
 
-  # All texts of a page, and all that its process knows, which is what it paints.
-  def texts(title), do: title |> find() |> elem(1) |> below()
-  def knows(title), do: title |> find() |> elem(1) |> elem(3) |> knowledge()
+  # Return the labels of a tab, and the process state that the tab is painted from.
+  def texts(title), do: title |> find() |> elem(1) |> labels()
+  def tab_state(title), do: title |> find() |> elem(1) |> elem(3) |> inspect_state()
 
-  # The rows of the page of processes: the last process that it knows holds them.
+  # Returns the rows of the Processes tab. The last element of the tab's state is the process that holds them.
   def processes do
-    {_place, panel} = find("Processes")
-    state = panel |> elem(3) |> inside()
+    {_index, panel} = find("Processes")
+    state = panel |> elem(3) |> wx_state()
     holder = elem(state, tuple_size(state) - 1)
     for row <- 0..(:wxListCtrl.getItemCount(elem(state, 2)) - 1)//1, do: cell(holder, row, 1)
   end
 
-  # The rows of the table of allocators, which come with the second sample.
+  # Returns the rows of the allocator table, which appear with the second sample.
   def allocators do
-    {_place, panel} = find("Memory Allocators")
-    table = panel |> elem(3) |> inside() |> elem(5)
+    {_index, panel} = find("Memory Allocators")
+    table = panel |> elem(3) |> wx_state() |> elem(5)
     count = :wxListCtrl.getItemCount(table)
     for row <- 0..(count - 1)//1, do: List.to_string(:wxListCtrl.getItemText(table, row))
   end
 
-  # The window of one process; all its pages must be made for it to open.
+  # Opens the window of a process. This only succeeds if all of its pages can be built.
   def open_process(pid) do
     send(:observer, {:open_link, pid})
     pid
   end
 
   def process_window(pid) do
-    {_place, panel} = find("Processes")
-    opened = panel |> elem(3) |> inside() |> elem(7)
+    {_index, panel} = find("Processes")
+    opened = panel |> elem(3) |> wx_state() |> elem(7)
 
     case List.keyfind(opened, pid, 0) do
-      {_, window} -> window |> window_pid() |> inside() |> elem(3) |> below()
+      {_, window} -> window |> window_pid() |> wx_state() |> elem(3) |> labels()
       nil -> []
     end
   end
@@ -77,20 +77,20 @@ defmodule Gui do
     end
   end
 
-  defp state, do: inside(:observer)
-  defp inside(process), do: process |> :sys.get_state() |> Enum.at(1)
+  defp state, do: wx_state(:observer)
+  defp wx_state(process), do: process |> :sys.get_state() |> Enum.at(1)
   defp frame, do: elem(state(), 1)
-  defp knowledge(pid), do: inspect(:sys.get_state(pid), limit: :infinity)
+  defp inspect_state(pid), do: inspect(:sys.get_state(pid), limit: :infinity)
 
   defp find(title) do
     wanted = String.to_charlist(title)
     panels = Enum.with_index(elem(state(), 7))
-    {{_, panel, _}, place} = Enum.find(panels, fn {{_, _, other}, _} -> other == wanted end)
-    {place, panel}
+    {{_, panel, _}, index} = Enum.find(panels, fn {{_, _, other}, _} -> other == wanted end)
+    {index, panel}
   end
 
-  defp below(window) do
+  defp labels(window) do
     own = List.to_string(:wxWindow.getLabel(window))
-    Enum.reject([own | Enum.flat_map(:wxWindow.getChildren(window), &below/1)], &(&1 == ""))
+    Enum.reject([own | Enum.flat_map(:wxWindow.getChildren(window), &labels/1)], &(&1 == ""))
   end
 end

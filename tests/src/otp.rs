@@ -1,4 +1,4 @@
-//! Which Erlang a test runs with, and the rule for a test that cannot run.
+//! Selects the Erlang installation for a test, and records skipped tests.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -8,16 +8,16 @@ use std::process::{Command, Stdio};
 /// An Erlang and Elixir installation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Otp {
-    /// The one on the PATH; OTP 25 on Debian 12.
+    /// The installation on the PATH: OTP 25 on Debian 12.
     Host,
-    /// OTP 27, in a tree of Debian 13.
+    /// OTP 27, in a Debian 13 chroot.
     Trixie,
-    /// OTP 29, in a tree of Debian unstable.
+    /// OTP 29, in a Debian unstable chroot.
     Sid,
 }
 
 impl Otp {
-    /// Runs a test with this installation, or writes down why it is skipped.
+    /// Runs a test with this installation, or records a skip if it is unavailable.
     pub fn run(self, name: &str, test: impl FnOnce(Self)) {
         if self
             .command("erl")
@@ -31,23 +31,23 @@ impl Otp {
         skip(name, self.tool());
     }
 
-    /// A program of this installation.
+    /// Returns a command that runs one of this installation's programs.
     pub fn command(self, program: &str) -> Command {
         let mut command = match self.tree() {
             None => Command::new(program),
             Some(tree) => {
-                // Not on every user's PATH, and of use to root only anyway.
+                // Use the full path, because this root-only tool is not on every user's PATH.
                 let mut command = Command::new("/usr/sbin/chroot");
                 command.arg(tree).arg(program);
                 command
             }
         };
-        // A tree has only root's home; the cookie is always given.
+        // A chroot has no user home directories. Tests always pass the cookie explicitly.
         command.env("HOME", "/").env("LC_ALL", "C.UTF-8");
         command
     }
 
-    /// Its root, if it is not that of this machine.
+    /// Returns the chroot directory, or `None` for the host installation.
     pub fn tree(self) -> Option<&'static Path> {
         match self {
             Self::Host => None,
@@ -59,14 +59,14 @@ impl Otp {
     fn tool(self) -> &'static str {
         match self {
             Self::Host => "erl",
-            Self::Trixie => "otp27 (the tree of `cargo xtask tools`, entered by chroot as root)",
-            Self::Sid => "otp29 (the tree of `cargo xtask tools`, entered by chroot as root)",
+            Self::Trixie => "otp27 (the chroot that `cargo xtask tools` creates; requires root)",
+            Self::Sid => "otp29 (the chroot that `cargo xtask tools` creates; requires root)",
         }
     }
 }
 
-/// Writes down that a test could not run: on stderr, and in the file that
-/// `BEAMLINE_SKIP_LOG` names, from which `cargo xtask test` makes its list.
+/// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds
+/// its list of skipped tests from that file.
 pub fn skip(test: &str, needs: &str) {
     let line = format!("skipped: {test}: needs {needs}\n");
     eprint!("{line}");
@@ -74,5 +74,5 @@ pub fn skip(test: &str, needs: &str) {
         return;
     };
     let file = OpenOptions::new().create(true).append(true).open(path);
-    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log can be written");
+    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log should be written");
 }

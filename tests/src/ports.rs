@@ -1,4 +1,4 @@
-//! Ports that no other test uses, and an epmd on one of them.
+//! Free ports and private epmd instances.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::{HOST, Otp, wait_until};
 
-/// A port that was free a moment ago, below those that the system hands out to nodes that listen anywhere, and where other
-/// tests, which are other processes, do not look first.
+/// Returns a port that was free a moment ago. It is below the system's ephemeral range, and each test process starts
+/// its search at a different offset to avoid collisions.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let start = std::process::id().wrapping_mul(7919);
@@ -20,19 +20,19 @@ pub fn free_port() -> u16 {
     panic!("no port from 20000 to 32000 is free");
 }
 
-/// An epmd of this test alone, ended when dropped.
+/// A private epmd for one test. It is killed when dropped.
 pub struct Epmd {
     port: u16,
     child: Child,
 }
 
 impl Epmd {
-    /// Erlang's own epmd of that installation.
+    /// Starts the epmd of an Erlang installation.
     pub fn erlang(otp: Otp) -> Self {
         Self::start(otp.command("epmd"), free_port())
     }
 
-    /// The epmd of the `beamline` program.
+    /// Starts `beamline epmd`.
     pub fn beamline() -> Self {
         let mut command = Command::new(crate::program::path("beamline"));
         command.arg("epmd");
@@ -42,32 +42,32 @@ impl Epmd {
     fn start(mut command: Command, port: u16) -> Self {
         command.args(["-port", &port.to_string(), "-address", HOST]);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let mut epmd = Self { port, child: child.expect("epmd starts") };
+        let mut epmd = Self { port, child: child.expect("epmd should start") };
         wait_until("epmd listens", crate::DEADLINE, || {
             if let Ok(Some(status)) = epmd.child.try_wait() {
-                panic!("epmd ended by itself: {status}");
+                panic!("epmd exited unexpectedly: {status}");
             }
             TcpStream::connect((HOST, port)).map(drop)
         });
         epmd
     }
 
-    /// Ends it, and starts our own on its port, which knows nobody.
+    /// Replaces this epmd with a new `beamline epmd` on the same port. All registrations are lost.
     pub fn replace(&mut self) {
-        self.end();
+        self.stop();
         let mut command = Command::new(crate::program::path("beamline"));
         command.arg("epmd");
         *self = Self::start(command, self.port);
     }
 
-    /// Ends it.
-    pub fn end(&mut self) {
-        // It may be gone already, which is as good.
+    /// Stops this epmd.
+    pub fn stop(&mut self) {
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Its port, for `ERL_EPMD_PORT`.
+    /// Returns the port, for `ERL_EPMD_PORT`.
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -75,6 +75,6 @@ impl Epmd {
 
 impl Drop for Epmd {
     fn drop(&mut self) {
-        self.end();
+        self.stop();
     }
 }

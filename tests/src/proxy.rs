@@ -1,5 +1,5 @@
-//! A relay that keeps one side's connection open when the other side's is gone, as a network does that loses a host; or that
-//! is slow, or holds all bytes back for a while.
+//! A TCP proxy that simulates network faults. It can keep one side open after the other has closed, as when a host
+//! disappears. It can also limit bandwidth or pause all traffic.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,113 +9,113 @@ use std::time::Duration;
 
 use crate::HOST;
 
-/// Relays connections to a port; all are cut when it is dropped.
+/// A proxy to a local port. Dropping it closes all of its connections.
 pub struct Proxy {
     port: u16,
-    held: Arc<Mutex<Vec<TcpStream>>>,
+    sockets: Arc<Mutex<Vec<TcpStream>>>,
     open: Arc<AtomicBool>,
 }
 
-/// How a line carries bytes.
+/// The settings for relaying bytes.
 #[derive(Clone)]
-struct Line {
-    /// So many a second at most.
+struct RelaySettings {
+    /// The maximum number of bytes per second.
     rate: Option<u32>,
-    /// Only while this is set.
+    /// Bytes are only relayed while this is set.
     open: Arc<AtomicBool>,
-    /// Whether it tells one side that the other has ended.
-    ends: bool,
+    /// Whether closing one side also closes the other.
+    forward_close: bool,
 }
 
 impl Proxy {
-    /// Relays to that port.
+    /// Starts a proxy that keeps each side open when the other closes.
     pub fn to(target: u16) -> Self {
         Self::start(target, None, false)
     }
 
-    /// The same with a gate, and with ends passed on.
-    pub fn gate(target: u16) -> Self {
+    /// Starts a proxy that forwards closes, for use with [`Proxy::pause`].
+    pub fn pausable(target: u16) -> Self {
         Self::start(target, None, true)
     }
 
-    /// The same with a line that carries so many bytes a second, in each direction.
+    /// Starts a proxy that forwards closes and limits the bandwidth in each direction.
     pub fn slow(target: u16, bytes_per_second: u32) -> Self {
         Self::start(target, Some(bytes_per_second), true)
     }
 
-    /// From now on nothing passes, until it is opened.
-    pub fn shut(&self) {
+    /// Holds back all traffic until [`Proxy::resume`] is called.
+    pub fn pause(&self) {
         self.open.store(false, Ordering::Relaxed);
     }
 
-    /// The end of [`Proxy::shut`].
-    pub fn open(&self) {
+    /// Resumes traffic after [`Proxy::pause`].
+    pub fn resume(&self) {
         self.open.store(true, Ordering::Relaxed);
     }
 
-    /// How many have called so far.
-    pub fn callers(&self) -> usize {
-        // Each has two ends.
-        lock(&self.held).len() / 2
+    /// Returns the number of connections accepted so far.
+    pub fn connection_count(&self) -> usize {
+        // Each connection has two sockets.
+        lock(&self.sockets).len() / 2
     }
 
-    fn start(target: u16, rate: Option<u32>, ends: bool) -> Self {
+    fn start(target: u16, rate: Option<u32>, forward_close: bool) -> Self {
         let listener = TcpListener::bind((HOST, crate::free_port())).expect("a free port");
         let port = listener.local_addr().expect("an address").port();
-        let held = Arc::new(Mutex::new(Vec::new()));
-        let holding = Arc::clone(&held);
+        let sockets = Arc::new(Mutex::new(Vec::new()));
+        let shared_sockets = Arc::clone(&sockets);
         let open = Arc::new(AtomicBool::new(true));
-        let line = Line { rate, open: Arc::clone(&open), ends };
-        // It ends with the test's process: nobody connects to it any more.
+        let settings = RelaySettings { rate, open: Arc::clone(&open), forward_close };
+        // This thread runs until the test process exits.
         std::thread::spawn(move || {
-            for near in listener.incoming().map_while(Result::ok) {
-                let Ok(far) = TcpStream::connect((HOST, target)) else { continue };
-                for socket in [&near, &far] {
+            for client in listener.incoming().map_while(Result::ok) {
+                let Ok(server) = TcpStream::connect((HOST, target)) else { continue };
+                for socket in [&client, &server] {
                     let _ = socket.set_nodelay(true);
-                    lock(&holding).push(socket.try_clone().expect("a descriptor"));
+                    lock(&shared_sockets).push(socket.try_clone().expect("a descriptor"));
                 }
-                relay(near.try_clone().expect("a descriptor"), far.try_clone().expect("a descriptor"), line.clone());
-                relay(far, near, line.clone());
+                relay(client.try_clone().expect("a descriptor"), server.try_clone().expect("a descriptor"), settings.clone());
+                relay(server, client, settings.clone());
             }
         });
-        Self { port, held, open }
+        Self { port, sockets, open }
     }
 
-    /// Where it listens.
+    /// Returns the port that the proxy listens on.
     pub fn port(&self) -> u16 {
         self.port
     }
 }
 
-/// Passes bytes on in one direction.
-fn relay(mut from: TcpStream, mut to: TcpStream, line: Line) {
+/// Copies bytes in one direction.
+fn relay(mut from: TcpStream, mut to: TcpStream, settings: RelaySettings) {
     std::thread::spawn(move || {
         let mut buffer = vec![0; 64 << 10];
         while let Ok(count) = from.read(&mut buffer) {
-            while !line.open.load(Ordering::Relaxed) {
+            while !settings.open.load(Ordering::Relaxed) {
                 std::thread::sleep(Duration::from_millis(1));
             }
             if count == 0 || to.write_all(&buffer[..count]).is_err() {
                 break;
             }
-            if let Some(rate) = line.rate {
+            if let Some(rate) = settings.rate {
                 std::thread::sleep(Duration::from_secs_f64(count as f64 / f64::from(rate)));
             }
         }
-        if line.ends {
+        if settings.forward_close {
             let _ = to.shutdown(Shutdown::Write);
         }
     });
 }
 
-fn lock(held: &Mutex<Vec<TcpStream>>) -> std::sync::MutexGuard<'_, Vec<TcpStream>> {
-    held.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(sockets: &Mutex<Vec<TcpStream>>) -> std::sync::MutexGuard<'_, Vec<TcpStream>> {
+    sockets.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        for socket in lock(&self.held).iter() {
-            // It may be closed already, which is as good.
+        for socket in lock(&self.sockets).iter() {
+            // The socket may be closed already.
             let _ = socket.shutdown(Shutdown::Both);
         }
     }

@@ -1,4 +1,4 @@
-//! A program in a terminal, with somebody who types and reads.
+//! Runs a program in a pseudo-terminal, so that a test can type and read the screen.
 
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
@@ -8,7 +8,7 @@ use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system}
 
 use crate::{DEADLINE, Otp, path, unique, wait_until};
 
-/// A terminal of 100 columns with a program in it; the program is killed when this is dropped.
+/// A 100-column terminal that runs a program. The program is killed when this is dropped.
 pub struct Terminal {
     child: Box<dyn Child + Send + Sync>,
     writer: Box<dyn Write + Send>,
@@ -17,7 +17,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Starts a program in it with these variables beside those of this process.
+    /// Starts a program, adding `variables` to the inherited environment.
     pub fn start(program: &str, arguments: &[String], variables: &[(&str, String)]) -> Self {
         let size = PtySize { rows: 50, cols: 100, pixel_width: 0, pixel_height: 0 };
         let pair = native_pty_system().openpty(size).expect("a pty");
@@ -26,7 +26,7 @@ impl Terminal {
         command.env("TERM", "xterm-256color");
         command.env("LC_ALL", "C.UTF-8");
         variables.iter().for_each(|(name, value)| command.env(name, value));
-        let child = pair.slave.spawn_command(command).expect("the program starts");
+        let child = pair.slave.spawn_command(command).expect("the program should start");
         drop(pair.slave);
         let mut reader = pair.master.try_clone_reader().expect("a reader");
         let writer = Arc::new(Mutex::new(pair.master.take_writer().expect("a writer")));
@@ -35,44 +35,44 @@ impl Terminal {
             NonZeroU16::new(100).expect("columns"),
             0,
         )));
-        let (screen, answers) = (Arc::clone(&parser), Arc::clone(&writer));
+        let (screen, reply_writer) = (Arc::clone(&parser), Arc::clone(&writer));
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(length @ 1..) = reader.read(&mut bytes) {
                 let mut screen = screen.lock().unwrap_or_else(PoisonError::into_inner);
                 screen.process(&bytes[..length]);
-                // A line editor asks where the cursor is, and waits for the terminal's answer.
+                // Line editors query the cursor position and wait for the terminal to reply.
                 if bytes[..length].windows(4).any(|part| part == b"\x1b[6n") {
                     let (row, column) = screen.screen().cursor_position();
-                    let answer = format!("\x1b[{};{}R", row + 1, column + 1);
-                    let _ = answers.lock().unwrap_or_else(PoisonError::into_inner).write_all(answer.as_bytes());
+                    let reply = format!("\x1b[{};{}R", row + 1, column + 1);
+                    let _ = reply_writer.lock().unwrap_or_else(PoisonError::into_inner).write_all(reply.as_bytes());
                 }
             }
         });
-        let writer = Box::new(Shared(writer));
+        let writer = Box::new(SharedWriter(writer));
         Self { child, writer, parser, _master: pair.master }
     }
 
-    /// `beamline` with these arguments around that epmd, its history in a folder of its own.
+    /// Starts `beamline` with the given epmd port and a new history folder.
     pub fn beamline(epmd_port: u16, arguments: &[&str]) -> Self {
         Self::beamline_with(arguments, &Self::variables(epmd_port))
     }
 
-    /// The same with other [variables](Self::variables).
+    /// Starts `beamline` with custom [variables](Self::variables).
     pub fn beamline_with(arguments: &[&str], variables: &[(&str, String)]) -> Self {
         let arguments: Vec<String> = arguments.iter().map(|argument| (*argument).to_owned()).collect();
         Self::start(&path("beamline").to_string_lossy(), &arguments, variables)
     }
 
-    /// What a shell around that epmd needs, its history in a new folder.
+    /// Returns the environment for a shell: the epmd port and a new history folder.
     pub fn variables(epmd_port: u16) -> Vec<(&'static str, String)> {
         let programs = path("beamline");
-        let target = programs.ancestors().nth(2).expect("the target's folder");
+        let target = programs.ancestors().nth(2).expect("the target folder");
         let state = target.join("tmp").join(unique("state"));
         vec![("ERL_EPMD_PORT", epmd_port.to_string()), ("XDG_STATE_HOME", state.to_string_lossy().into_owned())]
     }
 
-    /// A shell of a real installation in a terminal.
+    /// Starts `iex` or `erl` from an Erlang installation.
     pub fn remote(otp: Otp, program: &str, epmd_port: u16, arguments: &[&str]) -> Self {
         let mut all: Vec<String> = Vec::new();
         let program = match otp.tree() {
@@ -87,17 +87,17 @@ impl Terminal {
         Self::start(&program, &all, &variables)
     }
 
-    /// The text on the screen.
+    /// Returns the text on the screen.
     pub fn shows(&self) -> String {
         self.parser.lock().unwrap_or_else(PoisonError::into_inner).screen().contents()
     }
 
-    /// Types.
+    /// Types `keys`.
     pub fn press(&mut self, keys: &str) {
-        self.writer.write_all(keys.as_bytes()).and_then(|()| self.writer.flush()).expect("it reads");
+        self.writer.write_all(keys.as_bytes()).and_then(|()| self.writer.flush()).expect("the write should succeed");
     }
 
-    /// Waits until the screen shows a text.
+    /// Waits until the screen shows `text`.
     #[track_caller]
     pub fn sees(&self, text: &str) {
         wait_until(&format!("the screen shows {text:?}"), DEADLINE, || {
@@ -106,19 +106,19 @@ impl Terminal {
         });
     }
 
-    /// Enters a line at that prompt and waits for a line that is this answer.
+    /// Enters `line` at `prompt` and waits for an output line equal to `expected`.
     #[track_caller]
-    pub fn answers(&mut self, prompt: &str, line: &str, answer: &str) {
+    pub fn answers(&mut self, prompt: &str, line: &str, expected: &str) {
         self.sees(prompt);
         self.press(&format!("{line}\r"));
-        wait_until(&format!("{line} gives {answer}"), DEADLINE, || {
+        wait_until(&format!("{line} prints {expected}"), DEADLINE, || {
             let shows = self.shows();
             let after = shows.rsplit_once(prompt).map_or("", |(_, after)| after);
-            if after.lines().skip(1).any(|shown| shown.trim_end() == answer) { Ok(()) } else { Err(shows) }
+            if after.lines().skip(1).any(|shown| shown.trim_end() == expected) { Ok(()) } else { Err(shows) }
         });
     }
 
-    /// Leaves by Ctrl-D at that prompt.
+    /// Presses Ctrl-D at `prompt` and waits for the program to exit.
     #[track_caller]
     pub fn leaves(&mut self, prompt: &str) {
         self.sees(prompt);
@@ -126,30 +126,30 @@ impl Terminal {
         self.ends();
     }
 
-    /// Gives up what is typed or what runs, and waits for another prompt.
+    /// Presses Ctrl-C to cancel the current input or evaluation, and waits for a new prompt.
     #[track_caller]
     pub fn gives_up(&mut self, prompt: &str) {
         let before = self.shows().matches(prompt).count();
         self.press("\u{3}");
-        wait_until("another prompt", DEADLINE, || {
+        wait_until("a new prompt appears", DEADLINE, || {
             let shows = self.shows();
             if shows.matches(prompt).count() > before { Ok(()) } else { Err(shows) }
         });
     }
 
-    /// Waits until the program has ended.
+    /// Waits for the program to exit.
     #[track_caller]
     pub fn ends(&mut self) {
-        wait_until("the program ends", DEADLINE, || match self.child.try_wait() {
+        wait_until("the program exits", DEADLINE, || match self.child.try_wait() {
             Ok(Some(_)) => Ok(()),
             _ => Err(self.shows()),
         });
     }
 }
 
-struct Shared(Arc<Mutex<Box<dyn Write + Send>>>);
+struct SharedWriter(Arc<Mutex<Box<dyn Write + Send>>>);
 
-impl Write for Shared {
+impl Write for SharedWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write(bytes)
     }
@@ -161,7 +161,7 @@ impl Write for Shared {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // It may be gone already, which is as good.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {

@@ -1,12 +1,12 @@
-//! Waiting for a condition with a deadline.
+//! Polls a condition with a deadline.
 
 use std::time::{Duration, Instant};
 
-/// How long a test waits for what should happen in far less. Long enough for a machine that does ten other things.
+/// The default time limit for waits. It is generous so that tests also pass on a heavily loaded machine.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Asks again and again until the answer is `Ok`; panics with the last `Err`
-/// when the deadline has passed. Gives the time it took.
+/// Polls `condition` until it returns `Ok`, and returns the time taken. Panics with the last `Err` once `limit` has
+/// passed.
 #[track_caller]
 pub fn wait_until<E: std::fmt::Display>(
     what: &str,
@@ -18,7 +18,7 @@ pub fn wait_until<E: std::fmt::Display>(
         match condition() {
             Ok(()) => return begin.elapsed(),
             Err(state) if begin.elapsed() > limit => {
-                panic!("not within {limit:?}: {what}; at last: {state}")
+                panic!("timed out after {limit:?} waiting for: {what}; last state: {state}")
             }
             Err(_) => std::thread::sleep(Duration::from_millis(10)),
         }

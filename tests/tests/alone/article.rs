@@ -1,8 +1,8 @@
-//! `docs/article.md` as its reader types it: the commands are run, and what they print is held against the page.
+//! Runs the commands in `docs/article.md` and compares their output with the page.
 //!
-//! A block that begins with `console` has commands behind `$ `, each followed by what it prints. `console terminal` stays open
-//! until the next section; `console hosts` has app-a1.docker in its /etc/hosts; `console cluster` needs Kubernetes and is not
-//! run, as cargo's own commands are not.
+//! In a `console` block, each command starts with `$ ` and is followed by its output. A `console terminal` block keeps
+//! running until the next section. A `console hosts` block has app-a1.docker in its /etc/hosts. Cargo commands are
+//! skipped, and so are `console cluster` blocks, which need Kubernetes.
 
 use std::fs;
 use std::io::Write;
@@ -14,13 +14,13 @@ use whole_clusters::{DEADLINE, compose_program, free_port, path, skip, wait_unti
 struct Block {
     section: String,
     kind: String,
-    commands: Vec<Typed>,
+    commands: Vec<Step>,
 }
 
-/// A command, and what it prints; or for `iex`, what is typed there and what comes back.
-struct Typed {
+/// A command and its expected output. For `iex`, the output is a transcript that includes the input.
+struct Step {
     command: String,
-    prints: String,
+    expected_output: String,
 }
 
 fn blocks() -> Vec<Block> {
@@ -38,8 +38,8 @@ fn blocks() -> Vec<Block> {
         } else if open {
             let commands = &mut blocks.last_mut().expect("a block").commands;
             match (line.strip_prefix("$ "), commands.last_mut()) {
-                (Some(command), _) => commands.push(Typed { command: command.to_owned(), prints: String::new() }),
-                (None, Some(typed)) => typed.prints.push_str(&format!("{line}\n")),
+                (Some(command), _) => commands.push(Step { command: command.to_owned(), expected_output: String::new() }),
+                (None, Some(step)) => step.expected_output.push_str(&format!("{line}\n")),
                 (None, None) => panic!("a block without a command: {line}"),
             }
         }
@@ -47,7 +47,7 @@ fn blocks() -> Vec<Block> {
     blocks
 }
 
-/// A reader with a shell: a folder with `deploy` in it, our programs on the path, an epmd of their own.
+/// The reader's environment: a folder that contains `deploy`, Beamline's programs on the PATH, and a private epmd.
 struct Reader {
     folder: PathBuf,
     epmd_port: u16,
@@ -60,13 +60,13 @@ impl Reader {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::create_dir_all(&folder).expect("a folder");
         let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
-        // It may be there from the last run.
+        // The link may exist from an earlier run.
         let _ = std::os::unix::fs::symlink(deploy, folder.join("deploy"));
         fs::write(folder.join("hosts"), "127.0.0.1 localhost app-a1.docker\n").expect("a file");
         Self { folder, epmd_port: free_port(), compose, terminals: Vec::new() }
     }
 
-    /// A shell that runs this line.
+    /// Returns a shell command that runs `line`.
     fn shell(&self, kind: &str, line: &str) -> Command {
         let line = line.replace("docker compose", &self.compose);
         let mut shell = match kind {
@@ -84,29 +84,29 @@ impl Reader {
         shell
     }
 
-    fn types(&mut self, block: &Block) {
-        for typed in &block.commands {
-            if block.kind == "cluster" || typed.command.starts_with("cargo ") || typed.command.starts_with("export ") {
+    fn run_block(&mut self, block: &Block) {
+        for step in &block.commands {
+            if block.kind == "cluster" || step.command.starts_with("cargo ") || step.command.starts_with("export ") {
                 continue;
             }
             if block.kind == "terminal" {
-                // In place of the shell, so that it ends with it.
-                let mut shell = self.shell("", &format!("exec env {}", typed.command));
+                // Use `exec`, so that killing the child stops the command itself.
+                let mut shell = self.shell("", &format!("exec env {}", step.command));
                 let child = shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a shell");
                 self.terminals.push(child);
-            } else if typed.command.starts_with("iex ") {
-                self.iex(&block.kind, typed);
-            } else if typed.prints.is_empty() {
-                let output = self.shell(&block.kind, &typed.command).output().expect("a shell");
-                let said = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned();
-                assert!(output.status.success() && output.stdout.is_empty(), "$ {}\n{said}", typed.command);
+            } else if step.command.starts_with("iex ") {
+                self.iex(&block.kind, step);
+            } else if step.expected_output.is_empty() {
+                let output = self.shell(&block.kind, &step.command).output().expect("a shell");
+                let printed = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned();
+                assert!(output.status.success() && output.stdout.is_empty(), "$ {}\n{printed}", step.command);
             } else {
-                // Nodes take a moment to start and to meet.
-                wait_until(&format!("$ {}", typed.command), DEADLINE, || {
-                    let output = self.shell(&block.kind, &typed.command).output().expect("a shell");
+                // Nodes take a moment to start and connect.
+                wait_until(&format!("$ {}", step.command), DEADLINE, || {
+                    let output = self.shell(&block.kind, &step.command).output().expect("a shell");
                     let printed = String::from_utf8_lossy(&output.stdout);
-                    // `curl` prints pages that end without a line's end.
-                    if printed.trim_end() == typed.prints.trim_end() {
+                    // Pages printed by `curl` have no trailing newline.
+                    if printed.trim_end() == step.expected_output.trim_end() {
                         return Ok(());
                     }
                     Err(format!("{printed}{}", String::from_utf8_lossy(&output.stderr)))
@@ -115,33 +115,33 @@ impl Reader {
         }
     }
 
-    fn iex(&self, kind: &str, typed: &Typed) {
-        let there = Command::new("iex").arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).status();
-        if !there.is_ok_and(|status| status.success()) {
+    fn iex(&self, kind: &str, step: &Step) {
+        let version = Command::new("iex").arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).status();
+        if !version.is_ok_and(|status| status.success()) {
             return skip("the iex of docs/article.md", "iex");
         }
         let (mut input, mut expected) = (String::new(), Vec::new());
-        for line in typed.prints.lines() {
+        for line in step.expected_output.lines() {
             match line.strip_prefix("iex(").and_then(|rest| rest.split_once("> ")) {
-                Some((_, typed)) => input.push_str(&format!("{typed}\n")),
+                Some((_, line)) => input.push_str(&format!("{line}\n")),
                 None => expected.push(line),
             }
         }
         input.push_str("System.halt()\n");
-        let mut shell = self.shell(kind, &typed.command);
+        let mut shell = self.shell(kind, &step.command);
         let mut iex = shell.stdin(Stdio::piped()).spawn().expect("a shell");
-        iex.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("iex reads");
-        let output = iex.wait_with_output().expect("iex ends");
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let answers = said.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> "));
-        let answers: Vec<&str> = answers.map(|(_, answer)| answer).filter(|answer| !answer.is_empty()).collect();
-        assert_eq!(answers, expected, "{said}{}", String::from_utf8_lossy(&output.stderr));
+        iex.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("iex should accept input");
+        let output = iex.wait_with_output().expect("iex should exit");
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        let results = printed.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> "));
+        let results: Vec<&str> = results.map(|(_, result)| result).filter(|result| !result.is_empty()).collect();
+        assert_eq!(results, expected, "{printed}{}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Ctrl-C in all of them.
+    /// Kills all commands that are still running.
     fn close_terminals(&mut self) {
         for mut terminal in self.terminals.drain(..) {
-            // It may have ended, which is as good.
+            // The process may have exited already.
             let _ = terminal.kill();
             let _ = terminal.wait();
         }
@@ -154,8 +154,8 @@ impl Drop for Reader {
     }
 }
 
-fn walk(reader: &mut Reader, is_ours: impl Fn(&str) -> bool) {
-    let blocks: Vec<Block> = blocks().into_iter().filter(|block| is_ours(&block.section)).collect();
+fn run_sections(reader: &mut Reader, is_selected: impl Fn(&str) -> bool) {
+    let blocks: Vec<Block> = blocks().into_iter().filter(|block| is_selected(&block.section)).collect();
     assert!(!blocks.is_empty());
     let mut section = String::new();
     for block in &blocks {
@@ -163,30 +163,30 @@ fn walk(reader: &mut Reader, is_ours: impl Fn(&str) -> bool) {
             reader.close_terminals();
             section = block.section.clone();
         }
-        reader.types(block);
+        reader.run_block(block);
     }
     reader.close_terminals();
 }
 
 #[test]
-fn the_local_sections() {
-    walk(&mut Reader::new("article", String::new()), |section| section != "Docker-compose");
+fn local_sections_match_their_output() {
+    run_sections(&mut Reader::new("article", String::new()), |section| section != "Docker-compose");
 }
 
 #[test]
-fn long_the_section_on_compose() {
-    let test = "long_the_section_on_compose";
+fn long_compose_section_matches_its_output() {
+    let test = "long_compose_section_matches_its_output";
     let compose = match compose_program() {
         Ok(program) => program.join(" "),
         Err(needs) => return skip(test, needs),
     };
     let mut reader = Reader::new("article-compose", compose);
-    // What a killed run has left, and what a failed one leaves.
+    // Clean up before the test, in case an earlier run was killed, and afterwards, even if this one fails.
     let down =
         |reader: &Reader| reader.shell("", "docker compose -f deploy/compose.yaml down --timeout 2 --volumes").output();
     let _ = down(&reader);
     let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-        walk(&mut reader, |section| section == "Docker-compose");
+        run_sections(&mut reader, |section| section == "Docker-compose");
     }));
     let _ = down(&reader);
     if let Err(panic) = result {

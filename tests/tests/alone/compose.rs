@@ -1,5 +1,6 @@
-//! The compose file on a real Docker engine: six nodes meet, and the page and the published ports answer. The long test, for
-//! images as they are shipped, also pauses, parts, kills and restarts nodes, which are missed and come back.
+//! Runs the compose file on a real Docker engine: six nodes connect, and the pages and published ports respond. The
+//! long test uses the release images. It also pauses, disconnects, kills and restarts nodes, and checks that the
+//! cluster notices and recovers.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,7 +21,7 @@ fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
-/// The compose file's command lines with a tick time of 8 s, so that a paused node is missed in a test's time.
+/// Returns a compose override with a tick time of 8 s, so that a paused node is detected quickly.
 fn quick_ticks(compose: &str) -> String {
     let mut text = "services:\n".to_owned();
     for (service, command) in APPS.iter().zip(compose.lines().filter(|line| line.contains("--erl '-kernel "))) {
@@ -30,14 +31,14 @@ fn quick_ticks(compose: &str) -> String {
     text
 }
 
-/// Whom the page on that port of this machine lists; `None` if it does not answer.
+/// Returns the nodes listed by the page on a local port, or `None` if it does not respond.
 fn listed(port: u16) -> Option<BTreeSet<String>> {
     let (_, body) = Program::get(port, "/").ok()?;
     let (_, list) = body.split_once("Node.list: ")?;
     Some(list.split('"').filter_map(|part| part.split_once('@')).map(|(name, _)| name.to_owned()).collect())
 }
 
-/// Waits until app-a1 lists all of the others but these.
+/// Waits until app-a1 lists all other nodes except `missing`.
 #[track_caller]
 fn wait_until_all_but(missing: &[&str], limit: Duration) -> Duration {
     let expected = APPS[1..].iter().filter(|app| !missing.contains(app)).map(|app| (*app).to_owned()).collect();
@@ -48,7 +49,7 @@ fn wait_until_all_but(missing: &[&str], limit: Duration) -> Duration {
     })
 }
 
-/// Waits until both pages list the other five.
+/// Waits until both pages list the other five nodes.
 #[track_caller]
 fn wait_until_whole(limit: Duration) -> Duration {
     let time = wait_until_all_but(&[], limit);
@@ -62,28 +63,28 @@ fn wait_until_whole(limit: Duration) -> Duration {
 #[test]
 fn six_containers_form_one_healthy_cluster() {
     let Some(compose) = start("six_containers_form_one_healthy_cluster") else { return };
-    pages();
-    the_published_ports();
+    check_pages();
+    check_published_ports();
     wait_until_healthy(&compose);
-    the_notebook(&compose);
+    check_notebook(&compose);
 }
 
 #[test]
-fn long_the_articles_cluster_on_docker() {
-    let Some(compose) = start("long_the_articles_cluster_on_docker") else { return };
-    images();
-    pages();
-    the_published_ports();
+fn long_docker_cluster_recovers_from_failures() {
+    let Some(compose) = start("long_docker_cluster_recovers_from_failures") else { return };
+    check_images();
+    check_pages();
+    check_published_ports();
     wait_until_healthy(&compose);
-    the_notebook(&compose);
-    a_visitor_of_the_notebook();
-    a_shell_in_a_container(&compose);
-    missed_and_back(&compose);
-    a_rolling_restart(&compose);
-    an_elixir_node_in_a_container(&compose);
+    check_notebook(&compose);
+    check_notebook_forms();
+    check_shell(&compose);
+    check_failure_recovery(&compose);
+    check_rolling_restart(&compose);
+    check_elixir_container(&compose);
 }
 
-/// The six nodes of the compose file, connected with each other.
+/// Starts the six nodes of the compose file and waits until they are connected.
 fn start(test: &str) -> Option<Compose> {
     let compose = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/compose.yaml");
     let ticks = file("ticks.yaml");
@@ -95,23 +96,23 @@ fn start(test: &str) -> Option<Compose> {
 }
 
 fn wait_until_healthy(compose: &Compose) {
-    wait_until("all are healthy", PATIENCE, || {
+    wait_until("all containers are healthy", PATIENCE, || {
         let state = |app: &&str| docker(&["inspect", "--format", "{{.State.Health.Status}}", &compose.container(app)]);
         let states: Vec<String> = APPS.iter().map(state).collect();
         if states.iter().all(|state| state.trim() == "healthy") { Ok(()) } else { Err(states.concat()) }
     });
 }
 
-fn images() {
+fn check_images() {
     for image in ["app-a", "app-b", "beamline", "notebook"] {
         let size: u64 = docker(&["inspect", "--format", "{{.Size}}", image]).trim().parse().expect("a size");
-        assert!(size < 25 * MEGABYTE, "{image} has {size} bytes; is it built by `cargo xtask image` without --debug?");
+        assert!(size < 25 * MEGABYTE, "{image} is {size} bytes; build it with `cargo xtask image`, without --debug");
         assert_eq!(docker(&["inspect", "--format", "{{.Config.User}}", image]).trim(), "65532:65532");
     }
 }
 
-fn pages() {
-    wait_until("all are registered", PATIENCE, || {
+fn check_pages() {
+    wait_until("all nodes are registered", PATIENCE, || {
         let (_, registry) = Program::get(4001, "/registry").map_err(|error| error.to_string())?;
         let names = ["app_a_1", "app_a_2", "app_a_3", "app_b_1", "app_b_2", "app_b_3"];
         let all = names.iter().all(|name| registry.contains(&format!("\"{name}\" => :\"")));
@@ -121,53 +122,53 @@ fn pages() {
     assert!(page.starts_with("Hey from AppB :\"app-b1@app-b1.docker\"! Node.list: ["), "{page}");
 }
 
-/// It lets in who has the password, and its notebook runs at a node of the cluster.
-fn the_notebook(compose: &Compose) {
-    let (status, health) = Program::get(8080, "/public/health").expect("the notebook answers");
+/// Checks that the notebook requires the password and runs on a node of the cluster.
+fn check_notebook(compose: &Compose) {
+    let (status, health) = Program::get(8080, "/public/health").expect("the notebook should respond");
     assert!(status.contains("200") && health.contains("beamline"), "{status} {health}");
-    let enter = |password: &str| {
+    let sign_in = |password: &str| {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--output", "-", "--write-out", "\n%{http_code}", "--cookie", "", "--location"]);
         curl.args(["--data-urlencode", &format!("secret={password}"), "--data-urlencode", "next=/notebooks"]);
         curl.arg("http://localhost:8080/login");
-        String::from_utf8_lossy(&curl.output().expect("curl runs").stdout).into_owned()
+        String::from_utf8_lossy(&curl.output().expect("curl should run").stdout).into_owned()
     };
-    let page = enter("securesecret");
+    let page = sign_in("securesecret");
     assert!(page.ends_with("\n200") && page.contains("cluster.livemd"), "{page}");
-    let refused = enter("insecuresecret");
+    let refused = sign_in("insecuresecret");
     assert!(!refused.contains("cluster.livemd") && !refused.ends_with("\n200"), "{refused}");
     let run = ["beamline", "notebook", "run", "/notebooks/cluster.livemd", "--node", "app-a1@app-a1.docker"];
-    let ran = compose.compose(&[&["exec", "-T", "notebook"][..], &run, &["-o", "livemd"]].concat());
+    let report = compose.compose(&[&["exec", "-T", "notebook"][..], &run, &["-o", "livemd"]].concat());
     for output in [":\"app-a1@app-a1.docker\"", ":world", "\"app-b3@app-b3.docker\": :world", "\"app_b_2\" => "] {
-        assert!(ran.contains(output), "no {output} in {ran}");
+        assert!(report.contains(output), "no {output} in {report}");
     }
 }
 
-/// Who attaches it to a node in the browser, and runs a cell: all that the page's forms send.
-fn a_visitor_of_the_notebook() {
+/// Attaches the notebook to a node and runs a cell, by posting the same forms as a browser.
+fn check_notebook_forms() {
     let (node, page) = ("app-a1@app-a1.docker", "notebook/cluster.livemd");
-    let jar = file("a_visitor_of_the_notebook");
-    // Of the last run.
+    let jar = file("notebook-cookies");
+    // Remove the cookies of an earlier run.
     let _ = fs::remove_file(&jar);
-    let ask = |path: &str, accept: &str, form: &[(&str, &str)]| {
+    let request = |path: &str, accept: &str, form: &[(&str, &str)]| {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--fail", "--location", "--header", &format!("Accept: {accept}")]);
         curl.arg("--cookie").arg(&jar).arg("--cookie-jar").arg(&jar);
         for (name, value) in form {
             curl.args(["--data-urlencode", &format!("{name}={value}")]);
         }
-        let output = curl.arg(format!("http://localhost:8080/{path}")).output().expect("curl runs");
+        let output = curl.arg(format!("http://localhost:8080/{path}")).output().expect("curl should run");
         assert!(output.status.success(), "{path}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    ask("login", "text/html", &[("secret", "securesecret"), ("next", &format!("/{page}"))]);
-    let html = ask(page, "text/html", &[]);
+    request("login", "text/html", &[("secret", "securesecret"), ("next", &format!("/{page}"))]);
+    let html = request(page, "text/html", &[]);
     let token = html.split_once("name=\"form_token\" value=\"").and_then(|(_, rest)| rest.split_once('"'));
     let token = ("form_token", token.unwrap_or_else(|| panic!("no form in {html}")).0);
-    let shown = || serde_json::from_str::<Value>(&ask(page, "application/json", &[])).expect("JSON");
+    let fetch_view = || serde_json::from_str::<Value>(&request(page, "application/json", &[])).expect("JSON");
 
-    ask("notebooks/runtime/cluster.livemd", "text/html", &[("do", "attach"), ("node", node), token]);
-    wait_until("the notebook is attached", PATIENCE, || match shown() {
+    request("notebooks/runtime/cluster.livemd", "text/html", &[("do", "attach"), ("node", node), token]);
+    wait_until("the notebook is attached", PATIENCE, || match fetch_view() {
         view if view["runtime"]["state"] == "ready" => Ok(()),
         view => Err(view["runtime"].to_string()),
     });
@@ -176,16 +177,16 @@ fn a_visitor_of_the_notebook() {
         let mut cells = sections.flat_map(|section| section["cells"].as_array().expect("cells").clone());
         cells.find(|cell| cell["source"] == "AppA.hello()").expect("the cell")
     };
-    let id = cell(&shown())["id"].to_string();
-    ask("notebooks/run/cluster.livemd", "text/html", &[("do", "run"), ("cell", &id), token]);
-    wait_until("the cell has a value", PATIENCE, || match cell(&shown()) {
+    let id = cell(&fetch_view())["id"].to_string();
+    request("notebooks/run/cluster.livemd", "text/html", &[("do", "run"), ("cell", &id), token]);
+    wait_until("the cell has a value", PATIENCE, || match cell(&fetch_view()) {
         cell if cell["state"]["output"]["result"]["value"]["text"] == ":world" => Ok(()),
         cell => Err(cell.to_string()),
     });
 }
 
-/// The article's line at a terminal of a container, that of the node and that of another. The node outlives each shell.
-fn a_shell_in_a_container(compose: &Compose) {
+/// Runs the article's shell command in the node's container and in another one. The node must outlive each shell.
+fn check_shell(compose: &Compose) {
     let node = "app-a1@app-a1.docker";
     let line = ["beamline", "shell", "--name", "local@app-a1.docker", "--cookie", "secret"];
     let line = [&line[..], &["--erl", "-dist_listen false -erl_epmd_port 9000", "--remsh", node]].concat();
@@ -210,14 +211,14 @@ fn a_shell_in_a_container(compose: &Compose) {
     assert_eq!(started(), before);
 }
 
-/// From this host, as the article does it: no epmd, no listening, the published port.
-fn the_published_ports() {
+/// Connects from this host as the article does: through the published port, without epmd and without listening.
+fn check_published_ports() {
     let hosts = file("hosts");
     fs::write(&hosts, "127.0.0.1 localhost app-a1.docker app-b1.docker\n").expect("a file");
     for (node, call, port) in [("app-a1", "AppA.hello()", "9000"), ("app-b1", "AppB.hello()", "10000")] {
         let mut rpc = with_hosts(&hosts, &path("beamline"));
         rpc.args(["rpc", &format!("{node}@{node}.docker"), call, "--cookie", "secret", "--peer-port", port]);
-        let output = rpc.output().expect("unshare runs");
+        let output = rpc.output().expect("unshare should run");
         assert_eq!(String::from_utf8_lossy(&output.stdout), ":world\n", "{}", String::from_utf8_lossy(&output.stderr));
     }
     let mut iex = with_hosts(&hosts, Path::new("iex"));
@@ -227,17 +228,17 @@ fn the_published_ports() {
     let Ok(mut iex) = iex.spawn() else { return skip("iex through the published port", "iex") };
     let typed = "Node.connect(:\"app-a1@app-a1.docker\")\n\
                  :rpc.call(:\"app-a1@app-a1.docker\", AppA, :hello, [])\nSystem.halt()\n";
-    iex.stdin.take().expect("a pipe").write_all(typed.as_bytes()).expect("iex reads");
-    let output = iex.wait_with_output().expect("iex ends");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    let answers: Vec<&str> =
-        said.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> ")).map(|(_, answer)| answer).collect();
-    assert_eq!(answers[..2], ["true", ":world"], "{said}{}", String::from_utf8_lossy(&output.stderr));
+    iex.stdin.take().expect("a pipe").write_all(typed.as_bytes()).expect("iex should accept input");
+    let output = iex.wait_with_output().expect("iex should exit");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let results: Vec<&str> =
+        stdout.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> ")).map(|(_, result)| result).collect();
+    assert_eq!(results[..2], ["true", ":world"], "{stdout}{}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn missed_and_back(compose: &Compose) {
+fn check_failure_recovery(compose: &Compose) {
     let container = |service| compose.container(service);
-    // Nothing closes its connections: the ticks are missed.
+    // Pausing closes no connections, so only missed ticks reveal the failure.
     docker(&["pause", &container("app-b2")]);
     let gone = wait_until_all_but(&["app-b2"], Duration::from_secs(15));
     docker(&["unpause", &container("app-b2")]);
@@ -257,20 +258,20 @@ fn missed_and_back(compose: &Compose) {
     let begin = Instant::now();
     docker(&["stop", "--time", "10", &container("app-a3")]);
     let stopped = begin.elapsed();
-    assert!(stopped < Duration::from_secs(2), "it took {stopped:?} to end");
+    assert!(stopped < Duration::from_secs(2), "stopping took {stopped:?}");
     let gone = wait_until_all_but(&["app-a3"], Duration::from_secs(1));
     assert_eq!(docker(&["inspect", "--format", "{{.State.ExitCode}}", &container("app-a3")]).trim(), "0");
     docker(&["start", &container("app-a3")]);
     println!("stopped in {stopped:?}: gone {gone:?} later, back after {:?}", wait_until_whole(PATIENCE));
 }
 
-/// Whoever is asked meanwhile sees five of six, itself among them, but for moments.
-fn a_rolling_restart(compose: &Compose) {
-    let over = AtomicBool::new(false);
+/// Checks that at least five of the six nodes stay connected during a rolling restart, apart from brief gaps.
+fn check_rolling_restart(compose: &Compose) {
+    let finished = AtomicBool::new(false);
     let longest = std::thread::scope(|scope| {
         let watch = scope.spawn(|| {
             let (mut longest, mut since) = (Duration::ZERO, None);
-            while !over.load(Ordering::Relaxed) {
+            while !finished.load(Ordering::Relaxed) {
                 let most = [4001, 5001].into_iter().filter_map(listed).map(|others| others.len() + 1).max();
                 if most.is_some_and(|most| most >= 5) {
                     since = None;
@@ -285,25 +286,25 @@ fn a_rolling_restart(compose: &Compose) {
             compose.compose(&["restart", "--timeout", "2", app]);
             wait_until_whole(PATIENCE);
         }
-        over.store(true, Ordering::Relaxed);
-        watch.join().expect("it watches to the end")
+        finished.store(true, Ordering::Relaxed);
+        watch.join().expect("the watcher should not panic")
     });
-    println!("rolling restart: fewer than five for {longest:?} at the longest");
+    println!("rolling restart: fewer than five nodes for at most {longest:?}");
     assert!(longest < Duration::from_secs(5), "fewer than five for {longest:?}");
 }
 
-/// From the tree of a Debian release, without an image of its own: the tree is mounted.
-fn an_elixir_node_in_a_container(compose: &Compose) {
-    let name = "an_elixir_node_in_a_container";
+/// Checks that an Elixir node can join. It runs from a mounted Debian chroot, so no Elixir image is needed.
+fn check_elixir_container(compose: &Compose) {
+    let name = "check_elixir_container";
     Otp::Trixie.run(name, |otp| {
         let Some(tree) = otp.tree() else { return };
-        // An image with nothing but the links that a Debian tree has at its top, and places to mount the rest.
+        // Build an image that only has Debian's top-level symlinks and mount points for the rest.
         let root = file("root");
         for folder in ["usr", "etc", "proc", "sys", "dev", "tmp", "var"] {
             fs::create_dir_all(root.join(folder)).expect("a folder");
         }
         for folder in ["bin", "lib", "lib64", "sbin"] {
-            // It may be there from the last run.
+            // The link may exist from an earlier run.
             let _ = std::os::unix::fs::symlink(format!("usr/{folder}"), root.join(folder));
         }
         let mut tar =
@@ -311,8 +312,8 @@ fn an_elixir_node_in_a_container(compose: &Compose) {
         let image = "beamline-debian-tree";
         let mut import = Command::new("docker");
         import.args(["import", "-", image]).stdin(tar.stdout.take().expect("a pipe")).stdout(Stdio::null());
-        assert!(import.status().expect("docker runs").success());
-        tar.wait().expect("tar ends");
+        assert!(import.status().expect("docker should run").success());
+        tar.wait().expect("tar should exit");
 
         let mut run = Command::new("docker");
         run.args(["run", "--rm", "--interactive", "--network", &compose.network()]);
@@ -324,7 +325,7 @@ fn an_elixir_node_in_a_container(compose: &Compose) {
         let mut beam = Beam::start_by(run, "elixir@elixir.docker", "secret", "-kernel net_ticktime 8");
         beam.eval("is_pid(Gossip.start())");
         beam.eval_until_within(PATIENCE, "length(Node.list())", "6");
-        wait_until("the page lists it", PATIENCE, || match listed(4001) {
+        wait_until("the page lists the Elixir node", PATIENCE, || match listed(4001) {
             Some(listed) if listed.contains("elixir") => Ok(()),
             other => Err(format!("{other:?}")),
         });

@@ -1,4 +1,4 @@
-//! `cargo xtask demo` on a machine without Erlang: the six find each other, and nothing is left behind.
+//! Runs `cargo xtask demo` without Erlang: the six nodes connect, and no process is left behind.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -7,13 +7,13 @@ use std::process::{Child, Command, Stdio};
 
 use whole_clusters::{DEADLINE, free_port, wait_until};
 
-/// The demo with nothing but a shell on its PATH, its nodes around an epmd of their own.
+/// Returns a command that runs the demo with a private epmd and only a shell on its PATH.
 fn demo(path: &Path, epmd_port: u16) -> Command {
     fs::create_dir_all(path).expect("a folder");
-    // A link that is there already is as good.
+    // The link may exist already.
     let _ = std::os::unix::fs::symlink("/bin/sh", path.join("sh"));
     let test = std::env::current_exe().expect("the path of this test");
-    let program = test.ancestors().nth(2).expect("deps has a parent").join("xtask");
+    let program = test.ancestors().nth(2).expect("the profile folder").join("xtask");
     let mut command = Command::new(program);
     command.args(["demo", "--no-build"]).env("PATH", path).env("ERL_EPMD_PORT", epmd_port.to_string());
     command
@@ -23,8 +23,8 @@ fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
-/// The processes around that epmd.
-fn left(epmd_port: u16) -> Vec<String> {
+/// Returns the command lines of the processes that use this epmd port.
+fn demo_processes(epmd_port: u16) -> Vec<String> {
     let mark = format!("ERL_EPMD_PORT={epmd_port}");
     let processes = fs::read_dir("/proc").expect("/proc").flatten();
     processes
@@ -38,58 +38,58 @@ fn left(epmd_port: u16) -> Vec<String> {
         .collect()
 }
 
-fn wait_until_none_is_left(epmd_port: u16) {
+fn wait_for_cleanup(epmd_port: u16) {
     wait_until("no process is left", DEADLINE, || {
-        let left = left(epmd_port);
-        if left.is_empty() { Ok(()) } else { Err(left.join("\n")) }
+        let demo_processes = demo_processes(epmd_port);
+        if demo_processes.is_empty() { Ok(()) } else { Err(demo_processes.join("\n")) }
     });
 }
 
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        // It may have been killed by the test.
+        // The test may have killed the process already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Both parts in one test, since the demo's ports are fixed.
+/// Covers a normal exit and a kill in one test, because the demo's ports are fixed.
 #[test]
-fn six_nodes_without_erlang_and_nothing_left_behind() {
+fn runs_six_nodes_without_erlang_and_cleans_up() {
     let port = free_port();
-    let output = demo(&folder("demo"), port).arg("--once").stdin(Stdio::null()).output().expect("the demo runs");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
-    let page = said.lines().find(|line| line.starts_with("Hey from AppA")).expect("the page");
+    let output = demo(&folder("demo"), port).arg("--once").stdin(Stdio::null()).output().expect("the demo should run");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stderr));
+    let page = printed.lines().find(|line| line.starts_with("Hey from AppA")).expect("the page");
     let (greeting, list) = page.split_once(" Node.list: ").expect("the list");
     assert_eq!(greeting, "Hey from AppA :\"app_a1@127.0.0.1\"!");
     let mut names: Vec<&str> = list.trim_matches(['[', ']']).split(", ").collect();
     names.sort_unstable();
     let five = ["app_a2", "app_a3", "app_b1", "app_b2", "app_b3"].map(|name| format!(":\"{name}@127.0.0.1\""));
     assert_eq!(names, five);
-    let (_, after) = said.split_once("lists the other five, ").expect("the time");
+    let (_, after) = printed.split_once("lists the other five, ").expect("the time");
     let milliseconds: u32 = after.split(' ').next().and_then(|number| number.parse().ok()).expect("a number");
     assert!(milliseconds <= 500, "it took {milliseconds} ms");
-    wait_until_none_is_left(port);
+    wait_for_cleanup(port);
 
-    // Even when it is killed itself.
-    let mut running = Killed(demo(&folder("demo"), port).stdout(Stdio::piped()).spawn().expect("the demo runs"));
+    // No process is left even if the demo itself is killed.
+    let mut running = KillOnDrop(demo(&folder("demo"), port).stdout(Stdio::piped()).spawn().expect("the demo should run"));
     let lines = BufReader::new(running.0.stdout.take().expect("a pipe")).lines();
-    let whole = lines.map_while(Result::ok).any(|line| line.contains("Ctrl-C ends the demo"));
-    assert!(whole, "it ended by itself");
-    assert!(left(port).len() >= 7, "{:?}", left(port));
-    running.0.kill().expect("it can be killed");
-    wait_until_none_is_left(port);
+    let is_ready = lines.map_while(Result::ok).any(|line| line.contains("Ctrl-C ends the demo"));
+    assert!(is_ready, "the demo exited early");
+    assert!(demo_processes(port).len() >= 7, "{:?}", demo_processes(port));
+    running.0.kill().expect("the process should be killed");
+    wait_for_cleanup(port);
 }
 
 #[test]
-fn a_stranger_on_epmds_port_is_named() {
-    let stranger = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a port");
-    let port = stranger.local_addr().expect("an address").port();
-    let output = demo(&folder("stranger"), port).output().expect("the demo runs");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+fn reports_another_program_on_the_epmd_port() {
+    let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a port");
+    let port = listener.local_addr().expect("an address").port();
+    let output = demo(&folder("stranger"), port).output().expect("the demo should run");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success());
-    assert!(said.contains(&format!("port {port} is taken by something that is not epmd")), "{said}");
+    assert!(printed.contains(&format!("port {port} is taken by something that is not epmd")), "{printed}");
 }

@@ -1,5 +1,5 @@
-//! A Phoenix application on Fly.io, as far as clusters go: real Elixir nodes with the real `dns_cluster`, whose names change with
-//! every deployment, and a Rust node that has nothing but their environment variables.
+//! Simulates the clustering of a Phoenix application on Fly.io. The Elixir nodes run the real `dns_cluster` and get new
+//! names with every deployment. The Rust node is configured only by the same environment variables.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,17 +12,18 @@ const ELIXIR: [usize; 2] = [1, 2];
 const RUST: usize = 3;
 const DNS: usize = 4;
 
-/// How long the first cluster may take to form. Nothing is promised about that.
+/// The time limit for forming the first cluster. Beamline makes no guarantee about this time.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long after the last node of a deployment has started the Rust node is connected to all of them.
+/// The time limit for the Rust node to connect to a new deployment, counted from the start of its last node.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// What `rel/env.sh.eex` of `fly launch` makes the name of a node: `${FLY_APP_NAME}-${FLY_IMAGE_REF##*-}@${FLY_PRIVATE_IP}`.
+/// Returns a node name like the `rel/env.sh.eex` of `fly launch` does:
+/// `${FLY_APP_NAME}-${FLY_IMAGE_REF##*-}@${FLY_PRIVATE_IP}`.
 fn node_name(image: &str, address: &str) -> String {
     format!("shop-{image}@{address}")
 }
 
-/// The compiled `dns_cluster`.
+/// Returns the folder that holds the compiled `dns_cluster`.
 fn libraries(test: &str) -> Option<PathBuf> {
     let folder =
         std::env::var_os("BEAMLINE_ELIXIR_LIBS").map_or_else(|| "/var/cache/beamline/elixir".into(), PathBuf::from);
@@ -33,14 +34,14 @@ fn libraries(test: &str) -> Option<PathBuf> {
     Some(folder)
 }
 
-/// `flags` is the value of `ERL_AFLAGS`.
+/// Checks that the Rust node joins two successive deployments. `flags` is the value of `ERL_AFLAGS`.
 fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network, usize) -> String) {
     let Some(libraries) = libraries(test) else { return };
     let Some(network) = Network::new(test, net, 4) else { return };
     network.add_ipv6();
     let hosts: Vec<_> = (1..=RUST).map(|host| format!("{} {QUERY}", address(&network, host))).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
-    // It refuses queries for the other family, since it knows nothing of them and has no other server to ask.
+    // dnsmasq refuses queries for the other address family, because it has no such records and no upstream server.
     let Some(dns) = DnsServer::dnsmasq_on((&network, DNS), test, &hosts) else { return };
     let resolv_conf = dns.file("resolv.conf", &format!("nameserver {}\n", network.address(DNS)));
     let deploy = |host: usize, image: &str| {
@@ -54,7 +55,7 @@ fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network
 
     let name = node_name("01HQRUST", &address(&network, RUST));
     let port = PORT.to_string();
-    // What Fly.io's template exports, and the application's own page.
+    // The variables that Fly.io's template exports, plus those that enable the application's page.
     let variables = [
         ("ERL_AFLAGS", flags),
         ("RELEASE_DISTRIBUTION", "name"),
@@ -76,7 +77,7 @@ fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network
     let mut nodes: Vec<_> = ELIXIR.iter().map(|host| deploy(*host, "01HQAAAA")).collect();
     println!("one cluster after {:?}", wait_for(&nodes, PATIENCE));
 
-    // One machine after the other is replaced.
+    // Replace the machines one at a time.
     for (node, host) in nodes.iter_mut().zip(ELIXIR) {
         node.eval_until("length(Node.list())", "2");
         node.kill();
@@ -90,15 +91,15 @@ fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network
 }
 
 #[test]
-fn a_rust_node_joins_every_deployment_over_ipv6() {
-    let test = "a_rust_node_joins_every_deployment_over_ipv6";
+fn joins_every_deployment_over_ipv6() {
+    let test = "joins_every_deployment_over_ipv6";
     joins_every_deployment(test, 73, "-proto_dist inet6_tcp", Network::ipv6_address);
 }
 
 #[test]
-fn a_rust_node_joins_every_deployment_over_ipv4() {
+fn joins_every_deployment_over_ipv4() {
     joins_every_deployment(
-        "a_rust_node_joins_every_deployment_over_ipv4",
+        "joins_every_deployment_over_ipv4",
         74,
         "-proto_dist inet_tcp",
         Network::address,
@@ -106,8 +107,8 @@ fn a_rust_node_joins_every_deployment_over_ipv4() {
 }
 
 #[test]
-fn nodes_that_are_no_members_are_logged_once() {
-    let test = "nodes_that_are_no_members_are_logged_once";
+fn logs_non_members_once() {
+    let test = "logs_non_members_once";
     let Some(network) = Network::new(test, 75, 2) else { return };
     let (address, own) = (network.address(1), network.address(2));
     let Some(dns) = DnsServer::dnsmasq_on((&network, 2), test, &[&format!("{address} {QUERY}")]) else { return };
@@ -126,24 +127,24 @@ fn nodes_that_are_no_members_are_logged_once() {
         ),
     );
     let (name, port) = (format!("prices@{own}"), PORT.to_string());
-    let arguments = ["--name", &name, "--cookie", "secret", "--config", config.to_str().expect("a path of this test")];
+    let arguments = ["--name", &name, "--cookie", "secret", "--config", config.to_str().expect("a UTF-8 path")];
     let rust = Program::start_on((&network, 2), "app_a", &arguments, &[("START_SERVER", "true"), ("PORT", &port)]);
     let lines = |node: &str| rust.said().lines().filter(|line| line.contains(node)).count();
     wait_until("both have been dialed", PATIENCE, || {
         let counts = (lines("short@"), lines("foreign@"));
         if counts.0 > 0 && counts.1 > 0 { Ok(()) } else { Err(format!("{counts:?}")) }
     });
-    // A member that comes later is joined all the same.
+    // A member that starts later is still connected.
     let _member = erl(&["-name", &format!("member@{address}"), "-setcookie", "secret"]);
     wait_until("the member is connected", PATIENCE, || {
         let listed = Program::listed_nodes(&own, PORT);
         if listed == [format!("member@{address}")] { Ok(()) } else { Err(format!("{listed:?}")) }
     });
     println!("{}", rust.said());
-    // Many polls later.
-    let asked = dns.questions("A", QUERY);
-    wait_until("DNS has been asked 50 more times", PATIENCE, || {
-        let more = dns.questions("A", QUERY) - asked;
+    // Further polls must not repeat the log lines.
+    let before = dns.questions("A", QUERY);
+    wait_until("DNS has received 50 more queries", PATIENCE, || {
+        let more = dns.questions("A", QUERY) - before;
         if more >= 50 { Ok(()) } else { Err(more) }
     });
     assert_eq!((lines("short@"), lines("foreign@")), (1, 1), "{}", rust.said());

@@ -1,5 +1,5 @@
-//! Tests that need the machine for themselves: they use fixed ports, or hold the product to times. One program, run with one
-//! thread.
+//! Tests that need the machine to themselves, because they use fixed ports or assert on timing. They form one binary,
+//! which runs on a single thread.
 
 mod article;
 mod compose;

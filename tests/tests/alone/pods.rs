@@ -1,5 +1,5 @@
-//! The four Kubernetes folders on a real cluster: their pods find each other, and a rolling restart loses no request and no
-//! connection between two pods that are ready.
+//! Deploys the four Kubernetes folders to a real cluster. The pods must find each other, and a rolling restart must not
+//! lose a request or a connection between two ready pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use whole_clusters::{Kubernetes, Program, wait_until};
 
-/// Each with the kind of its workloads.
+/// The folders, each with its workload kind.
 const FOLDERS: [(&str, &str); 4] = [
     ("k8s_gossip_deployment", "deployment"),
     ("k8s_gossip_statefulset", "statefulset"),
@@ -25,7 +25,7 @@ fn long_rolling_restarts_lose_nothing() {
     restart_all_folders("long_rolling_restarts_lose_nothing", None);
 }
 
-/// As in clusters that were set up by older releases of kubeadm.
+/// Uses DNS caching, like clusters set up by older kubeadm releases.
 #[test]
 fn long_rolling_restarts_with_cached_names_lose_nothing() {
     restart_all_folders("long_rolling_restarts_with_cached_names_lose_nothing", Some(30));
@@ -36,7 +36,7 @@ fn restart_all_folders(test: &str, dns_cache: Option<u32>) {
     cluster.import_images(&["app-a", "app-b", "notebook"]);
     for (folder, kind) in FOLDERS {
         let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(folder);
-        let manifests = manifests.to_str().expect("a path of this test");
+        let manifests = manifests.to_str().expect("a UTF-8 path");
         cluster.kubectl(&["apply", "-f", manifests]);
         wait_until_connected(&cluster, folder);
         restart(&cluster, folder, kind);
@@ -66,7 +66,7 @@ fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
         }
     };
     thread::scope(|scope| {
-        // Also if the restart fails, as the threads would otherwise run for ever.
+        // Stop the threads even if the restart fails, or they would run forever.
         let _stop = StopOnDrop(&stop);
         (0..4).for_each(|_| drop(scope.spawn(send_requests)));
         let disconnected = scope.spawn(|| watch_connections(cluster, &stop));
@@ -82,7 +82,7 @@ fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
         });
         wait_until_connected(cluster, folder);
         stop.store(true, Ordering::Relaxed);
-        let disconnected = disconnected.join().expect("it watches to the end");
+        let disconnected = disconnected.join().expect("the watcher should not panic");
         assert!(disconnected.is_empty(), "{folder}: ready pods were disconnected: {disconnected:#?}");
     });
     let (answered, lost) = (answered.into_inner(), lost.into_inner().unwrap_or_else(PoisonError::into_inner));
@@ -91,14 +91,14 @@ fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
     assert!(answered > 100, "{folder}: {answered} requests answered");
 }
 
-/// Returns the pairs of pods that were connected and are not any more, though both are ready and were not told to stop.
+/// Returns the pairs of pods that lost their connection while both were ready and not terminating.
 fn watch_connections(cluster: &Kubernetes, stop: &AtomicBool) -> BTreeSet<(String, String)> {
     let (mut connected, mut disconnected) = (BTreeSet::new(), BTreeSet::new());
     while !stop.load(Ordering::Relaxed) {
         for (pair, is_connected) in connections(cluster) {
             if is_connected {
                 connected.insert(pair);
-            // One of them may have been told to stop since.
+            // Check again, because one of the pods may have started terminating.
             } else if connected.contains(&pair) && connections(cluster).get(&pair) == Some(&false) {
                 disconnected.insert(pair);
             }
@@ -108,14 +108,15 @@ fn watch_connections(cluster: &Kubernetes, stop: &AtomicBool) -> BTreeSet<(Strin
     disconnected
 }
 
-/// Whether the first pod of each pair lists the second. Only pods that are ready, were not told to stop, and answer.
+/// Returns whether the first pod of each pair lists the second. Only covers pods that are ready, are not terminating,
+/// and respond.
 fn connections(cluster: &Kubernetes) -> BTreeMap<(String, String), bool> {
     let is_ready = |pod: &Value| {
         let conditions = pod["status"]["conditions"].as_array().cloned().unwrap_or_default();
         let ready = conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
         ready && pod["metadata"]["deletionTimestamp"].is_null()
     };
-    // With the address, since a pod of a StatefulSet has the name of the one before.
+    // Include the address, because a StatefulSet pod reuses its predecessor's name.
     let pods: Vec<(String, String)> = pods(cluster)
         .iter()
         .filter(|pod| is_ready(pod))
@@ -134,7 +135,7 @@ fn connections(cluster: &Kubernetes) -> BTreeMap<(String, String), bool> {
     connections
 }
 
-/// The nodes that a pod is connected to, as its page shows them.
+/// Returns the node list from a pod's page.
 fn node_list(name: &str, address: &str) -> std::io::Result<String> {
     let port = if name.starts_with("app-a") { 4001 } else { 4002 };
     let (_, page) = Program::get_from(address, port, "/")?;

@@ -1,5 +1,5 @@
-//! A visible Rust node that connects to nobody by itself, beside a cluster of real nodes: it has names of its own, and nobody
-//! waits for it.
+//! A visible Rust node with `connect_all` off, connected to a BEAM cluster. It keeps separate global names and does not
+//! block `global` on the other nodes.
 
 use std::time::{Duration, Instant};
 
@@ -10,16 +10,16 @@ use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
 const COOKIE: &str = "secret";
-/// Two real nodes that meet take up to three seconds to agree.
-const SOON: Duration = Duration::from_secs(6);
+/// The time limit for `global`. Two BEAM nodes can take up to three seconds to synchronise.
+const SYNC_LIMIT: Duration = Duration::from_secs(6);
 
 fn start(runtime: &Runtime, builder: NodeBuilder, epmd: &Epmd) -> Node {
     let builder = builder.cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    runtime.block_on(builder.start()).expect("the node starts")
+    runtime.block_on(builder.start()).expect("the node should start")
 }
 
-/// All that `global` does works at this node, under this name, without delay.
-fn assert_works(beam: &mut Beam, name: &str) {
+/// Asserts that `global` can sync, register `name` and take locks on this node without delay.
+fn assert_global_works(beam: &mut Beam, name: &str) {
     let begun = Instant::now();
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     assert_eq!(
@@ -30,53 +30,53 @@ fn assert_works(beam: &mut Beam, name: &str) {
     assert_eq!(beam.eval(lock), "true");
     assert_eq!(beam.eval(":global.del_lock(lock, nodes)"), "true");
     assert_eq!(beam.eval(":global.trans({:job, self()}, fn -> :done end)"), ":done");
-    assert!(begun.elapsed() < SOON, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < SYNC_LIMIT, "{:?}", begun.elapsed());
 }
 
-fn nobody_waits_for_a_node_that_connects_to_nobody(otp: Otp) {
+fn node_without_connect_all_does_not_block_global(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let mut beams: Vec<Beam> = (0..2).map(|_| Beam::start(otp, &unique("e"), epmd.port(), COOKIE)).collect();
-    let apart = start(&runtime, Node::builder(unique("apart")).connect_all(false), &epmd);
-    let whole = start(&runtime, Node::builder(unique("rust")), &epmd);
+    let standalone = start(&runtime, Node::builder(unique("apart")).connect_all(false), &epmd);
+    let regular = start(&runtime, Node::builder(unique("rust")), &epmd);
     let other = beams[1].atom();
     assert_eq!(beams[0].eval(&format!("Node.connect({other})")), "true");
-    for peer in [beams[0].name().parse().expect("a name"), whole.name().clone()] {
-        runtime.block_on(apart.connect(&peer)).expect("they connect");
+    for peer in [beams[0].name().parse().expect("a name"), regular.name().clone()] {
+        runtime.block_on(standalone.connect(&peer)).expect("the nodes should connect");
     }
-    // They have met, and each waits for all that it sees.
-    assert_eq!(beams[0].eval(&format!(":{:?} in Node.list()", apart.name().as_str())), "true");
-    assert_works(&mut beams[0], "first");
-    assert_works(&mut beams[1], "second");
-    let sync = async { timeout(SOON, whole.global().sync()).await };
-    runtime.block_on(sync).expect("the other Rust node is in sync");
-    // One that comes later finds it there.
+    // The node is visible, and `global` normally waits for every visible node.
+    assert_eq!(beams[0].eval(&format!(":{:?} in Node.list()", standalone.name().as_str())), "true");
+    assert_global_works(&mut beams[0], "first");
+    assert_global_works(&mut beams[1], "second");
+    let sync = async { timeout(SYNC_LIMIT, regular.global().sync()).await };
+    runtime.block_on(sync).expect("the other Rust node should sync");
+    // A node that joins later is not blocked either.
     beams.push(Beam::start(otp, &unique("e"), epmd.port(), COOKIE));
-    runtime.block_on(apart.connect(&beams[2].name().parse().expect("a name"))).expect("they connect");
-    assert_works(&mut beams[2], "third");
+    runtime.block_on(standalone.connect(&beams[2].name().parse().expect("a name"))).expect("the nodes should connect");
+    assert_global_works(&mut beams[2], "third");
     let other = beams[0].atom();
     assert_eq!(beams[2].eval(&format!("Node.connect({other})")), "true");
-    assert_works(&mut beams[2], "fourth");
+    assert_global_works(&mut beams[2], "fourth");
     assert_eq!(beams[1].eval("Enum.sort(:global.registered_names())"), "[:first, :fourth, :second, :third]");
     beams[1].eval_until("length(Node.list())", "2");
 
-    // It knows only whom it was told to meet, and has its own names.
-    assert_eq!(apart.list().len(), 3);
-    let pid = apart.spawn(|mut me| async move { while me.receive().await.is_some() {} });
-    let global = apart.global();
-    runtime.block_on(async { timeout(SOON, global.sync()).await }).expect("it waits for nobody");
-    runtime.block_on(async { timeout(SOON, global.register(atom("own"), &pid)).await }).expect("soon").expect("free");
+    // The node only has its explicit connections, and keeps separate names.
+    assert_eq!(standalone.list().len(), 3);
+    let pid = standalone.spawn(|mut me| async move { while me.receive().await.is_some() {} });
+    let global = standalone.global();
+    runtime.block_on(async { timeout(SYNC_LIMIT, global.sync()).await }).expect("sync should not block");
+    runtime.block_on(async { timeout(SYNC_LIMIT, global.register(atom("own"), &pid)).await }).expect("should not time out").expect("should be available");
     let names: Vec<Term> = global.names().into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, [Term::atom("own")]);
     assert_eq!(beams[0].eval(":global.whereis_name(:own)"), ":undefined");
 
-    // Its end is nobody's loss.
+    // Stopping the node does not affect the other connections.
     let first = beams[0].atom();
     beams[1].eval(":net_kernel.monitor_nodes(true)");
-    runtime.block_on(apart.stop());
+    runtime.block_on(standalone.stop());
     beams[0].eval_until_within(DEADLINE, "length(Node.list())", "2");
     assert_eq!(beams[1].eval(&format!("{first} in Node.list()")), "true");
     assert_eq!(beams[1].eval("receive do other -> other after 100 -> :silence end"), ":silence");
-    assert_works(&mut beams[0], "fifth");
+    assert_global_works(&mut beams[0], "fifth");
 }
 
-for_each_otp!(nobody_waits_for_a_node_that_connects_to_nobody);
+for_each_otp!(node_without_connect_all_does_not_block_global);

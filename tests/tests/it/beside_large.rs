@@ -1,5 +1,5 @@
-//! 200 MB between a Rust node and a real one, in both directions: small calls of both sides pass beside them, what arrives is
-//! what was sent, and the ticks that keep a connection alive are not stuck behind them.
+//! Sends 200 MB between a Rust node and a BEAM node, in both directions. The data must arrive intact, and must not
+//! block small calls from either side or the ticks that keep the connection alive.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,31 +14,31 @@ use tokio::time::timeout;
 use whole_clusters::{Beam, Epmd, Otp, Proxy, for_each_otp, unique};
 
 const COOKIE: &str = "secret";
-const LONG: Duration = Duration::from_secs(180);
-/// No part of a message of 64 KiB is like another one near it.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(180);
+/// The length of the repeated pattern, chosen so that nearby 64 KiB fragments all differ.
 const CHUNK: usize = 1_000_003;
 const CHUNKS: usize = 200;
 const LARGE: usize = CHUNK * CHUNKS;
-/// What 99 of 100 small calls beside a large message do not exceed.
-const SHORT: Duration = Duration::from_millis(50);
+/// The limit for the 99th percentile of small calls during a transfer.
+const P99_LIMIT: Duration = Duration::from_millis(50);
 
-/// A Rust node and a real one, connected, each with a process `large` that takes large messages.
+/// A Rust node connected to a BEAM node. Each has a process named `large` that receives the large messages.
 struct Pair {
     runtime: Runtime,
     node: Node,
     beam: Beam,
     peer: NodeName,
     content: Binary,
-    /// Told by the one that gets a large message: it is there.
+    /// Set as soon as a large message has arrived.
     arrived: Arc<AtomicBool>,
-    /// Told later: it was what was sent.
-    same: mpsc::UnboundedReceiver<bool>,
+    /// Reports afterwards whether the message was intact.
+    intact: mpsc::UnboundedReceiver<bool>,
     _epmd: Epmd,
     _proxy: Option<Proxy>,
 }
 
 impl Pair {
-    /// With a line that carries so many bytes a second, if not as many as it can.
+    /// Starts both nodes. `rate` limits the connection's bandwidth, in bytes per second.
     fn start(otp: Otp, tick_time: Duration, rate: Option<u32>) -> Pair {
         let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
         let flags = format!("-start_epmd false -kernel net_ticktime {}", tick_time.as_secs());
@@ -54,71 +54,71 @@ impl Pair {
             builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) });
             proxy = Some(slow);
         }
-        let node = runtime.block_on(builder.start()).expect("the node starts");
+        let node = runtime.block_on(builder.start()).expect("the node should start");
         let chunk = noise();
-        let (arrived, (tell, same)) = (Arc::new(AtomicBool::new(false)), mpsc::unbounded_channel());
+        let (arrived, (tell, intact)) = (Arc::new(AtomicBool::new(false)), mpsc::unbounded_channel());
         let sink = node.spawn(|me| sink(me, chunk.clone(), Arc::clone(&arrived), tell));
-        node.register("large", &sink).expect("the name is free");
-        runtime.block_on(node.ping(&peer)).expect("pong");
+        node.register("large", &sink).expect("the name should be free");
+        runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
         beam.eval(&format!("peer = :{:?}; Process.register(self(), :driver)", node.name().as_str()));
-        runtime.block_on(node.send(("driver", &peer), &Binary::from(chunk.clone()))).expect("sent");
+        runtime.block_on(node.send(("driver", &peer), &Binary::from(chunk.clone()))).expect("the send should succeed");
         beam.eval(
-            "chunk = receive do chunk -> chunk end; Process.register(spawn_link(Beside, :sink, [chunk]), :large)",
+            "chunk = receive do chunk -> chunk end; Process.register(spawn_link(Transfer, :sink, [chunk]), :large)",
         );
         beam.eval(&format!("content = :binary.copy(chunk, {CHUNKS}); byte_size(content)"));
         let content = Binary::from(chunk.repeat(CHUNKS));
-        Pair { runtime, node, beam, peer, content, arrived, same, _epmd: epmd, _proxy: proxy }
+        Pair { runtime, node, beam, peer, content, arrived, intact, _epmd: epmd, _proxy: proxy }
     }
 
-    /// The real node sends it; how long that took.
-    fn real_sends(&mut self) -> Duration {
-        let sent = self.beam.eval("Beside.send_large(peer, content)");
-        let (took, same) = sent.trim_matches(['{', '}']).split_once(", ").expect("a pair");
-        assert_eq!(same, "true");
-        assert_eq!(self.runtime.block_on(self.same.recv()), Some(true));
+    /// Sends the large message from the BEAM node and returns the transfer time.
+    fn send_from_beam(&mut self) -> Duration {
+        let sent = self.beam.eval("Transfer.send_large(peer, content)");
+        let (took, intact) = sent.trim_matches(['{', '}']).split_once(", ").expect("a pair");
+        assert_eq!(intact, "true");
+        assert_eq!(self.runtime.block_on(self.intact.recv()), Some(true));
         Duration::from_millis(took.parse().expect("a number"))
     }
 
-    /// The Rust node sends it; how long that took.
-    fn rust_sends(&mut self) -> Duration {
+    /// Sends the large message from the Rust node and returns the transfer time.
+    fn send_from_rust(&mut self) -> Duration {
         self.arrived.store(false, Ordering::Relaxed);
         let begun = Instant::now();
-        let from = self.node.whereis("large").expect("it lives");
+        let from = self.node.whereis("large").expect("the process should be alive");
         let message = (from, &self.content);
-        // On this thread, not one of the runtime: writing so much down takes a while, in which it would do nothing else.
-        self.runtime.block_on(self.node.send(("large", &self.peer), &message)).expect("sent");
+        // Encode on this thread, because encoding 200 MB would block a runtime worker.
+        self.runtime.block_on(self.node.send(("large", &self.peer), &message)).expect("the send should succeed");
         self.runtime.block_on(async {
             let wait = async {
                 while !self.arrived.load(Ordering::Relaxed) {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             };
-            timeout(LONG, wait).await.expect("it arrives in time");
+            timeout(TRANSFER_TIMEOUT, wait).await.expect("the message should arrive in time");
             let took = begun.elapsed();
-            assert_eq!(timeout(LONG, self.same.recv()).await.expect("in time"), Some(true));
+            assert_eq!(timeout(TRANSFER_TIMEOUT, self.intact.recv()).await.expect("should not time out"), Some(true));
             took
         })
     }
 }
 
-/// Takes large messages, and what the process of the same name at the real node says of those that it got.
+/// Receives large messages, and the acknowledgements from its counterpart on the BEAM node.
 async fn sink(mut me: Process, chunk: Vec<u8>, arrived: Arc<AtomicBool>, tell: mpsc::UnboundedSender<bool>) {
     me.set_mailbox_limit(2 * LARGE);
     while let Some(message) = me.receive().await {
         let term = message.term().expect("a term");
         match term.as_tuple() {
-            Some([tag, same]) if tag.is_atom("same") => drop(tell.send(same.is_atom("true"))),
+            Some([tag, intact]) if tag.is_atom("same") => drop(tell.send(intact.is_atom("true"))),
             Some([Term::Pid(from), content]) => {
                 arrived.store(true, Ordering::Relaxed);
-                me.send(from, &atom("arrived")).await.expect("sent");
+                me.send(from, &atom("arrived")).await.expect("the send should succeed");
                 let content = content.as_binary().expect("a binary");
-                let same = content.len() == LARGE && content.chunks(CHUNK).all(|part| part == chunk);
-                tell.send(same).expect("the test waits");
-                me.send(from, &(atom("same"), same)).await.expect("sent");
+                let intact = content.len() == LARGE && content.chunks(CHUNK).all(|part| part == chunk);
+                tell.send(intact).expect("the receiver should be open");
+                me.send(from, &(atom("same"), intact)).await.expect("the send should succeed");
             }
             _ if term.is_atom("arrived") => arrived.store(true, Ordering::Relaxed),
-            _ => panic!("another message"),
+            _ => panic!("unexpected message"),
         }
     }
 }
@@ -132,78 +132,78 @@ fn noise() -> Vec<u8> {
     std::iter::repeat_with(next).take(CHUNK).collect()
 }
 
-/// Calls of the Rust node until the large message is there; the time of each.
+/// Makes calls from the Rust node until the large message arrives, and returns their durations.
 async fn calls(node: Node, peer: NodeName, arrived: Arc<AtomicBool>) -> Vec<Duration> {
     let mut times = Vec::new();
     while !arrived.load(Ordering::Relaxed) {
         let begun = Instant::now();
-        let answer: i64 = node.call(&peer, ("erlang", "abs"), (-7,)).timeout(LONG).await.expect("an answer");
-        assert_eq!(answer, 7);
+        let reply: i64 = node.call(&peer, ("erlang", "abs"), (-7,)).timeout(TRANSFER_TIMEOUT).await.expect("a reply");
+        assert_eq!(reply, 7);
         times.push(begun.elapsed());
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    // The last one met the arrival: a real node puts the parts of a message together in one go, and does nothing else meanwhile.
+    // Drop the last call, which overlapped with the arrival: a BEAM node blocks while it reassembles a message.
     times.pop();
     times
 }
 
-/// The time that 99 of 100 did not exceed; the longest there is if that says nothing.
-fn ninety_ninth(who: &str, mut times: Vec<Duration>, took: Duration) -> Duration {
+/// Returns the 99th percentile, or `Duration::MAX` if the calls did not run concurrently with the transfer.
+fn p99(caller: &str, mut times: Vec<Duration>, took: Duration) -> Duration {
     times.sort();
     let (count, worst) = (times.len(), times.last().copied().unwrap_or_default());
-    let found = times.get(count * 99 / 100).copied().unwrap_or_default();
-    eprintln!("{count} calls of {who} beside 200 MB in {took:?}: p99 {found:?}, at worst {worst:?}");
-    // So few went before or behind it, not beside; so did one that waited for most of the time.
-    if count > 20 && worst < took / 2 { found } else { Duration::MAX }
+    let percentile = times.get(count * 99 / 100).copied().unwrap_or_default();
+    eprintln!("{count} calls from {caller} during a 200 MB transfer of {took:?}: p99 {percentile:?}, max {worst:?}");
+    // Very few calls, or one call that took most of the time, mean that the transfer blocked them.
+    if count > 20 && worst < took / 2 { percentile } else { Duration::MAX }
 }
 
-fn small_calls_of_both_sides_pass_beside_200_megabytes(otp: Otp) {
+fn small_calls_stay_fast_during_large_transfer(otp: Otp) {
     let mut pair = Pair::start(otp, Duration::from_secs(60), None);
-    // Of each direction the calls of either side.
+    // The results by transfer direction, then by calling side.
     let mut rounds = [[Vec::new(), Vec::new()], [Vec::new(), Vec::new()]];
-    // What else runs on the machine may hold some rounds up, but not most.
+    // Other load on the machine may slow down some rounds, but not most of them.
     for round in 1..=7 {
         for (direction, rounds) in rounds.iter_mut().enumerate() {
             pair.arrived.store(false, Ordering::Relaxed);
-            pair.beam.eval("Beside.calls(peer)");
+            pair.beam.eval("Transfer.calls(peer)");
             let calls = (0..4).map(|_| calls(pair.node.clone(), pair.peer.clone(), Arc::clone(&pair.arrived)));
             let calls: Vec<_> = calls.map(|calls| pair.runtime.spawn(calls)).collect();
-            let took = if direction == 0 { pair.real_sends() } else { pair.rust_sends() };
+            let took = if direction == 0 { pair.send_from_beam() } else { pair.send_from_rust() };
             let mut ours = Vec::new();
             for task in calls {
-                ours.extend(pair.runtime.block_on(task).expect("it runs to its end"));
+                ours.extend(pair.runtime.block_on(task).expect("the task should finish"));
             }
-            let theirs = pair.beam.eval("Beside.times()");
+            let theirs = pair.beam.eval("Transfer.times()");
             let theirs = theirs.trim_matches('"').split_whitespace();
             let theirs = theirs.map(|time| Duration::from_micros(time.parse().expect("a number"))).collect();
-            let sender = if direction == 0 { "the real node" } else { "the Rust node" };
+            let sender = if direction == 0 { "the BEAM node" } else { "the Rust node" };
             eprintln!("{sender} sends:");
-            rounds[0].push(ninety_ninth("the Rust node", ours, took));
-            rounds[1].push(ninety_ninth("the real node", theirs, took));
+            rounds[0].push(p99("the Rust node", ours, took));
+            rounds[1].push(p99("the BEAM node", theirs, took));
             rounds.iter_mut().for_each(|times| times.sort());
-            // Its name is free when it has ended.
+            // Wait for the caller process to exit, which frees its name.
             pair.beam.eval("receive do {:DOWN, _, _, _, reason} -> reason end");
         }
-        if round >= 3 && rounds.iter().flatten().all(|times| times[round / 2] < SHORT) {
+        if round >= 3 && rounds.iter().flatten().all(|times| times[round / 2] < P99_LIMIT) {
             return;
         }
     }
-    panic!("of the calls while a real and a Rust node sent, the 99th of a hundred took {rounds:?}");
+    panic!("small calls were too slow; p99 while the BEAM node and the Rust node were sending: {rounds:?}");
 }
 
-/// The line is so slow that a large message takes more than twice the tick time.
-fn ticks_pass_beside_200_megabytes(otp: Otp) {
+/// Throttles the connection so that the transfer takes more than twice the tick time.
+fn ticks_continue_during_large_transfer(otp: Otp) {
     let tick_time = Duration::from_secs(2);
     let mut pair = Pair::start(otp, tick_time, Some(40 << 20));
     let mut events = pair.node.events();
     pair.beam.eval(":net_kernel.monitor_nodes(true, node_type: :all)");
-    for took in [pair.real_sends(), pair.rust_sends()] {
+    for took in [pair.send_from_beam(), pair.send_from_rust()] {
         assert!(took > 2 * tick_time, "{took:?}");
     }
-    pair.runtime.block_on(pair.node.ping(&pair.peer)).expect("pong");
-    let heard = pair.runtime.block_on(async { timeout(Duration::ZERO, events.next()).await });
-    assert!(heard.is_err(), "{heard:?}");
+    pair.runtime.block_on(pair.node.ping(&pair.peer)).expect("the ping should succeed");
+    let event = pair.runtime.block_on(async { timeout(Duration::ZERO, events.next()).await });
+    assert!(event.is_err(), "{event:?}");
     assert_eq!(pair.beam.eval("receive do other -> other after 0 -> :silence end"), ":silence");
 }
 
-for_each_otp!(; long: small_calls_of_both_sides_pass_beside_200_megabytes, ticks_pass_beside_200_megabytes);
+for_each_otp!(; long: small_calls_stay_fast_during_large_transfer, ticks_continue_during_large_transfer);

@@ -1,12 +1,11 @@
-//! The pages as somebody sees them who sits at a browser: Chromium, driven over WebDriver. Pictures go to
-//! `target/screenshots`.
+//! Tests the pages in Chromium, driven over WebDriver. Screenshots are saved in `target/screenshots`.
 
 use std::time::Duration;
 
 use whole_clusters::chrome::{ENTER, ESCAPE, TAB};
 use whole_clusters::{Beam, Chrome, DEADLINE, Epmd, Otp, Program, Site, skip, unique, wait_until};
 
-/// Three Rust nodes and two of Elixir, all connected with each other.
+/// Three Rust nodes and two Elixir nodes, fully connected.
 struct Cluster {
     epmd: Epmd,
     rust: Vec<(String, Program)>,
@@ -33,7 +32,7 @@ impl Cluster {
         Self { epmd, rust, elixir }
     }
 
-    /// A dashboard that looks from the first Rust node.
+    /// Starts a dashboard attached to the first Rust node.
     fn dashboard(&self) -> Site {
         Site::start(self.epmd.port(), &["dashboard", &self.rust[0].0, "--cookie", "c"])
     }
@@ -44,13 +43,13 @@ impl Cluster {
     }
 }
 
-/// A browser that has entered by the login's form.
-fn enter(site: &Site) -> Option<Chrome> {
+/// Starts a browser and signs in through the login form.
+fn sign_in(site: &Site) -> Option<Chrome> {
     let chrome = Chrome::start()?;
     chrome.open(&site.at("/"));
     chrome.wait_for("Token");
     chrome.type_into("#secret", &format!("{}{ENTER}", site.token()));
-    chrome.wait_until("it has entered", || chrome.count("header.site") == 1);
+    chrome.wait_until("the browser is signed in", || chrome.count("header.site") == 1);
     assert_eq!(chrome.address(), site.at("/"));
     Some(chrome)
 }
@@ -58,22 +57,22 @@ fn enter(site: &Site) -> Option<Chrome> {
 const NEEDS: &str = "chromium, chromedriver";
 
 #[test]
-fn a_cluster_is_seen_and_a_node_that_stops_goes_from_the_page() {
-    if !has_erlang("a_cluster_is_seen_and_a_node_that_stops_goes_from_the_page") {
+fn shows_cluster_and_removes_stopped_node() {
+    if !has_erlang("shows_cluster_and_removes_stopped_node") {
         return;
     }
     let mut cluster = Cluster::start();
     let site = cluster.dashboard();
-    let Some(chrome) = enter(&site) else {
-        return skip("a_cluster_is_seen_and_a_node_that_stops_goes_from_the_page", NEEDS);
+    let Some(chrome) = sign_in(&site) else {
+        return skip("shows_cluster_and_removes_stopped_node", NEEDS);
     };
     let missing = "#mesh .link[data-state=missing]";
-    chrome.wait_until("five nodes in a whole mesh", || {
+    chrome.wait_until("five nodes are fully connected", || {
         chrome.count("#nodes-table tbody tr") == 5 && chrome.count("#mesh .link") == 10 && chrome.count(missing) == 0
     });
     let text = chrome.text();
     cluster.names().for_each(|name| assert!(text.contains(name), "{name}: {text}"));
-    chrome.wait_until("all figures are there", || chrome.count("#nodes-table .chip[data-state=ok]") >= 5);
+    chrome.wait_until("all metrics have loaded", || chrome.count("#nodes-table .chip[data-state=ok]") >= 5);
     chrome.resize(1280, 1010);
     chrome.picture("cluster");
     chrome.prefer("dark");
@@ -81,27 +80,27 @@ fn a_cluster_is_seen_and_a_node_that_stops_goes_from_the_page() {
     chrome.prefer("light");
 
     chrome.script("window.isTheSamePage = true");
-    let mut gone = cluster.elixir.pop().expect("two of them");
+    let mut gone = cluster.elixir.pop().expect("two Elixir nodes");
     let name = gone.name().to_owned();
     gone.kill();
     let row = format!("#nodes-table [id=\"node-{name}\"]");
     let took = chrome.wait_until("the node that was killed is gone", || chrome.count(&row) == 0);
-    println!("a node that is killed goes from the page within {took:?}");
+    println!("the killed node left the page after {took:?}");
     assert!(took < Duration::from_secs(2), "{took:?}");
-    assert_eq!(chrome.script("return window.isTheSamePage"), true, "without loading it again");
-    chrome.wait_until("the mesh of four", || chrome.count("#mesh .link") == 6);
+    assert_eq!(chrome.script("return window.isTheSamePage"), true, "the page should not reload");
+    chrome.wait_until("four nodes are fully connected", || chrome.count("#mesh .link") == 6);
     assert_eq!(chrome.complaints(), Vec::<String>::new());
 }
 
 #[test]
-fn the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed() {
-    if !has_erlang("the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed") {
+fn keyboard_navigation_survives_page_updates() {
+    if !has_erlang("keyboard_navigation_survives_page_updates") {
         return;
     }
     let cluster = Cluster::start();
     let site = cluster.dashboard();
-    let Some(chrome) = enter(&site) else {
-        return skip("the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed", NEEDS);
+    let Some(chrome) = sign_in(&site) else {
+        return skip("keyboard_navigation_survives_page_updates", NEEDS);
     };
     chrome.open(&site.at("/?refresh=1"));
     chrome.wait_until("five nodes", || chrome.count("#nodes-table tbody tr") == 5);
@@ -112,7 +111,7 @@ fn the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed() {
     chrome.press(ENTER);
     chrome.wait_until("the content has the focus", || chrome.script("return document.activeElement.id") == "main");
 
-    // What is typed stays while the page below it changes.
+    // Typed text survives page updates.
     chrome.press("/");
     chrome.wait_until("the search has the focus", || focus() == "q");
     chrome.press("orde");
@@ -126,17 +125,17 @@ fn the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed() {
     chrome.wait_until("one node is found", || chrome.count("#nodes-table tbody tr") == 1);
     assert!(chrome.address().contains("q=orders"), "{}", chrome.address());
 
-    // Menus open by Enter and close by Escape.
+    // Enter opens a menu and Escape closes it.
     chrome.script("document.querySelector('#refresh summary').focus()");
     chrome.press(ENTER);
     chrome.wait_until("the menu is open", || chrome.count("#refresh[open]") == 1);
     let before = version();
     chrome.wait_until("the page is refreshed", || version() != before);
-    assert_eq!(chrome.count("#refresh[open]"), 1, "it stays open");
+    assert_eq!(chrome.count("#refresh[open]"), 1, "the menu should stay open");
     chrome.press(ESCAPE);
     chrome.wait_until("the menu is closed", || chrome.count("#refresh[open]") == 0);
 
-    // To a node's page, by Tab and Enter alone.
+    // Navigate to a node's page with only Tab and Enter.
     let orders = &cluster.rust[1].0;
     chrome.script("document.getElementById('main').focus()");
     for _ in 0..40 {
@@ -152,14 +151,14 @@ fn the_keyboard_does_and_nothing_is_lost_when_the_page_is_refreshed() {
 }
 
 #[test]
-fn a_process_is_seen_in_detail_and_pages_fit_a_phone() {
-    if !has_erlang("a_process_is_seen_in_detail_and_pages_fit_a_phone") {
+fn shows_process_details_and_fits_a_phone() {
+    if !has_erlang("shows_process_details_and_fits_a_phone") {
         return;
     }
     let cluster = Cluster::start();
     let site = cluster.dashboard();
-    let Some(chrome) = enter(&site) else {
-        return skip("a_process_is_seen_in_detail_and_pages_fit_a_phone", NEEDS);
+    let Some(chrome) = sign_in(&site) else {
+        return skip("shows_process_details_and_fits_a_phone", NEEDS);
     };
     chrome.wait_until("five nodes", || chrome.count("#nodes-table tbody tr") == 5);
     let (rust, elixir) = (cluster.rust[1].0.clone(), cluster.elixir[0].name().to_owned());
@@ -169,25 +168,25 @@ fn a_process_is_seen_in_detail_and_pages_fit_a_phone() {
         chrome.picture(picture);
     }
     chrome.open(&site.at(&format!("/n/{elixir}/processes?q=code_server:loop")));
-    chrome.wait_until("it is found", || {
+    chrome.wait_until("the process is found", || {
         let rows = chrome.count("#processes tbody tr");
         rows > 0 && rows < 5 && chrome.text().contains("code_server:loop")
     });
     chrome.click("#processes tbody a");
     chrome.wait_for("code_server");
     assert!(chrome.address().contains("/processes/"), "{}", chrome.address());
-    chrome.wait_until("its figures", || chrome.text().to_lowercase().contains("reductions"));
+    chrome.wait_until("the process statistics are shown", || chrome.text().to_lowercase().contains("reductions"));
     chrome.picture("process");
 
     let mut wide = Vec::new();
     chrome.resize(360, 740);
-    let below =
+    let subpath =
         ["", "/charts", "/processes", "/applications", "/ports", "/ets", "/memory", "/distribution", "/functions"];
-    let of_nodes = below.iter().map(|path| format!("/n/{elixir}{path}"));
-    let of_cluster = ["/", "/names", "/events", "/doctor"].map(str::to_owned);
-    for path in of_cluster.into_iter().chain(of_nodes) {
+    let node_paths = subpath.iter().map(|path| format!("/n/{elixir}{path}"));
+    let cluster_paths = ["/", "/names", "/events", "/doctor"].map(str::to_owned);
+    for path in cluster_paths.into_iter().chain(node_paths) {
         chrome.open(&site.at(&path));
-        chrome.wait_until("the page is there", || chrome.count("main h1") > 0 || chrome.count("main .problem") > 0);
+        chrome.wait_until("the page has loaded", || chrome.count("main h1") > 0 || chrome.count("main .problem") > 0);
         let width = chrome.script("return document.documentElement.scrollWidth").as_u64().expect("a number");
         if width > 360 {
             wide.push(format!("{path}: {width}"));
@@ -201,7 +200,7 @@ fn a_process_is_seen_in_detail_and_pages_fit_a_phone() {
 }
 
 #[test]
-fn who_leaves_is_out_everywhere() {
+fn signing_out_affects_all_open_pages() {
     let epmd = Epmd::beamline();
     let name = unique("alone");
     let _node = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", "c"], &[]);
@@ -210,8 +209,8 @@ fn who_leaves_is_out_everywhere() {
         if output.status.success() { Ok(()) } else { Err("no pong") }
     });
     let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
-    let Some(chrome) = enter(&site) else {
-        return skip("who_leaves_is_out_everywhere", NEEDS);
+    let Some(chrome) = sign_in(&site) else {
+        return skip("signing_out_affects_all_open_pages", NEEDS);
     };
     chrome.click("form[action='/logout'] button");
     chrome.wait_for("Token");
@@ -219,16 +218,16 @@ fn who_leaves_is_out_everywhere() {
     chrome.open(&site.at("/"));
     chrome.wait_for("Token");
     assert!(chrome.address().contains("/login"), "{}", chrome.address());
-    // The address as it is printed enters again, and does not keep its token.
+    // The printed link signs in again, and the token is removed from the URL.
     chrome.open(site.address());
-    chrome.wait_until("it has entered", || chrome.count("header.site") == 1);
+    chrome.wait_until("the browser is signed in", || chrome.count("header.site") == 1);
     assert_eq!(chrome.address(), site.at("/"));
     assert_eq!(chrome.complaints(), Vec::<String>::new());
 
-    // A page that is open when its session ends elsewhere leads to the login, too, and does not wait for ever.
+    // An open page redirects to the login page when its session is closed elsewhere, instead of waiting forever.
     chrome.open(&site.at("/?refresh=30"));
     let is_live = || chrome.script("return document.getElementById('live').dataset.state") == "on";
-    chrome.wait_until("it is kept up to date", is_live);
+    chrome.wait_until("live updates are on", is_live);
     chrome.script(
         "return fetch('/logout', { method: 'POST', headers: { 'x-form-token': \
          document.querySelector('input[name=form_token]').value } }).then(() => true)",
@@ -238,44 +237,44 @@ fn who_leaves_is_out_everywhere() {
     assert!(chrome.address().contains("/login"), "{}", chrome.address());
 }
 
-/// A notebook whose cells give all that there is to be seen of cells.
+/// A notebook that produces every kind of cell output.
 const NOTEBOOK: &str = "# Everything\n\nText with `code`, a [link](https://example.com) and a picture: ![of a tree](tree.png)\n\n\
 ## One\n\n```elixir\nfor n <- 1..300, do: IO.puts(\"\\e[3#{rem(n, 8)}mline #{n}\\e[0m\")\n[%{name: \"a\", size: 1}, %{name: \"b\", size: 2}]\n```\n\n\
 ```elixir\nMap.new([{:a, \"text\"}, {2.5, nil}])\n```\n\n<!-- livebook:{\"branch_parent_index\":0} -->\n\n\
 ## Two\n\n```elixir\nIO.gets(\"who? \") # asks\n```\n\n## Three\n\n```elixir\nraise \"no\"\n```\n\n```erlang\nok.\n```\n";
 
 #[test]
-fn nothing_keeps_anybody_from_a_page() {
-    let test = "nothing_keeps_anybody_from_a_page";
+fn all_pages_are_accessible() {
+    let test = "all_pages_are_accessible";
     Otp::Host.run(test, |otp| {
         let epmd = Epmd::beamline();
         let beam = Beam::start(otp, &unique("shop"), epmd.port(), "c");
         let rust = unique("app_a");
         let _rust = Program::app(epmd.port(), "app_a", &rust);
         let Some(chrome) = Chrome::start() else { return skip(test, NEEDS) };
-        let mut found = Vec::new();
-        let mut look = |address: String| {
+        let mut problems = Vec::new();
+        let mut audit = |address: String| {
             for scheme in ["light", "dark"] {
                 chrome.prefer(scheme);
                 chrome.open(&address);
-                chrome.wait_until("the page is there", || chrome.count("h1") > 0);
+                chrome.wait_until("the page has loaded", || chrome.count("h1") > 0);
                 let path = address.split('/').skip(3).collect::<Vec<_>>().join("/");
-                found.extend(chrome.hindrances().into_iter().map(|what| format!("/{path} ({scheme}): {what}")));
+                problems.extend(chrome.hindrances().into_iter().map(|what| format!("/{path} ({scheme}): {what}")));
             }
         };
         let name = beam.name();
         let all = ["--cookie", "c", "--reveal", "--allow-destructive"];
         let site = Site::start(epmd.port(), &[&["dashboard", name, &rust], &all[..]].concat());
-        look(site.at("/login"));
+        audit(site.at("/login"));
         chrome.open(site.address());
-        chrome.wait_until("it has entered", || chrome.count("header.site") == 1);
+        chrome.wait_until("the browser is signed in", || chrome.count("header.site") == 1);
         let listed = site.json(&format!("/n/{name}/processes?sort=name")).1;
         let pid = listed["rows"][0]["pid"].as_str().expect("a pid").trim_matches(['<', '>']).to_owned();
         for path in ["/", "/names", "/events", "/doctor", "/snapshot", "/nothing"] {
-            look(site.at(path));
+            audit(site.at(path));
         }
-        look(site.at(&format!("/doctor?node={name}&peer={rust}")));
-        for below in [
+        audit(site.at(&format!("/doctor?node={name}&peer={rust}")));
+        for subpath in [
             "",
             "/charts",
             "/processes",
@@ -288,16 +287,16 @@ fn nothing_keeps_anybody_from_a_page() {
             &format!("/processes/{pid}"),
             &format!("/processes/{pid}?reveal=dictionary"),
         ] {
-            look(site.at(&format!("/n/{name}{below}")));
+            audit(site.at(&format!("/n/{name}{subpath}")));
         }
-        for below in ["", "/processes", "/distribution"] {
-            look(site.at(&format!("/n/{rust}{below}")));
+        for subpath in ["", "/processes", "/distribution"] {
+            audit(site.at(&format!("/n/{rust}{subpath}")));
         }
 
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("all.livemd");
-        std::fs::write(&file, NOTEBOOK).expect("it is written");
-        let path = file.to_str().expect("it is text");
+        std::fs::write(&file, NOTEBOOK).expect("the file should be written");
+        let path = file.to_str().expect("a UTF-8 path");
         let site = Site::start(epmd.port(), &["notebook", path, "--node", name, "--cookie", "c"]);
         chrome.open(site.address());
         let state = || site.json("/notebook/all.livemd").1;
@@ -309,25 +308,25 @@ fn nothing_keeps_anybody_from_a_page() {
         };
         wait("the node is attached", &["\"ready\""]);
         assert_eq!(site.post("/notebooks/run/all.livemd", "do=all"), 303);
-        wait("a cell asks, and another has failed", &["who? ", "\"mark\":\"failed\""]);
-        look(site.at("/notebook/all.livemd"));
+        wait("one cell waits for input and another has failed", &["who? ", "\"mark\":\"failed\""]);
+        audit(site.at("/notebook/all.livemd"));
         assert_eq!(site.post("/notebooks/edit/all.livemd", "do=setup"), 303);
-        wait("what the cells gave is stale", &["\"mark\":\"stale\""]);
-        look(site.at("/notebook/all.livemd"));
-        look(site.at("/notebooks"));
+        wait("the outputs are outdated", &["\"mark\":\"stale\""]);
+        audit(site.at("/notebook/all.livemd"));
+        audit(site.at("/notebooks"));
         let cell = state()["sections"][0]["cells"][0]["id"].to_string();
-        look(site.at(&format!("/notebooks/output/all.livemd?cell={cell}")));
+        audit(site.at(&format!("/notebooks/output/all.livemd?cell={cell}")));
         assert_eq!(site.post("/notebooks/edit/all.livemd", "do=rename&text=Mine"), 303);
-        std::fs::write(&file, NOTEBOOK.replace("Everything", "Theirs")).expect("it is written");
-        wait("the change is seen", &["\"changed_outside\":true"]);
-        look(site.at("/notebook/all.livemd"));
-        look(site.at("/notebooks/differences/all.livemd"));
-        assert!(found.is_empty(), "{}", found.join("\n"));
+        std::fs::write(&file, NOTEBOOK.replace("Everything", "Theirs")).expect("the file should be written");
+        wait("the external change is detected", &["\"changed_outside\":true"]);
+        audit(site.at("/notebook/all.livemd"));
+        audit(site.at("/notebooks/differences/all.livemd"));
+        assert!(problems.is_empty(), "{}", problems.join("\n"));
     });
 }
 
 fn has_erlang(test: &str) -> bool {
-    let mut has = false;
-    Otp::Host.run(test, |_| has = true);
-    has
+    let mut available = false;
+    Otp::Host.run(test, |_| available = true);
+    available
 }

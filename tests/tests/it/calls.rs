@@ -1,5 +1,5 @@
-//! The rarer ways in which real nodes call and start functions of a Rust node, and the other way round: `rpc` and `erpc` in all
-//! their forms, broadcasts, processes that are both linked and watched, exits and group leaders.
+//! The less common ways to call and spawn functions between BEAM and Rust nodes: every form of `rpc` and `erpc`,
+//! broadcasts, processes that are both linked and monitored, exit signals and group leaders.
 
 use std::sync::Mutex;
 
@@ -20,7 +20,7 @@ struct Pair {
     node: Node,
     beam: Beam,
     peer: NodeName,
-    /// What the functions `Test.note/1` was called with, and what the process `ear` has heard.
+    /// The arguments passed to `Test.note/1` and the messages sent to the `collector` process.
     told: Mutex<mpsc::UnboundedReceiver<Term>>,
     _epmd: Epmd,
 }
@@ -38,13 +38,13 @@ impl Pair {
             .function("echo", |value: Term| async move { Ok(value) })
             .function("exit", |reason: Term| async { Err::<(), _>(Raise::exit(reason)) });
         let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
-        let node = runtime.block_on(builder.start()).expect("the node starts");
-        let ear = node.spawn(|mut me| async move {
+        let node = runtime.block_on(builder.start()).expect("the node should start");
+        let collector = node.spawn(|mut me| async move {
             while let Some(message) = me.receive().await {
                 let _ = tell.send(message.term().expect("a term"));
             }
         });
-        node.register("ear", &ear).expect("the name is free");
+        node.register("collector", &collector).expect("the name should be free");
         let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
         let peer = beam.name().parse().expect("a name");
         beam.eval(&format!("rust = :{:?}; nobody = :\"nobody@127.0.0.1\"", node.name().as_str()));
@@ -53,12 +53,12 @@ impl Pair {
     }
 
     #[track_caller]
-    fn told(&self) -> Term {
-        let mut told = self.told.lock().expect("no test has failed");
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("in time").expect("it is open")
+    fn receive(&self) -> Term {
+        let mut told = self.told.lock().expect("the lock should not be poisoned");
+        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the channel should be open")
     }
 
-    /// Runs this in a Rust process.
+    /// Runs `work` in a Rust process.
     fn run<T, F, Fut>(&self, work: F) -> T
     where
         T: Send + 'static,
@@ -68,7 +68,7 @@ impl Pair {
         run_in_process(&self.runtime, &self.node, work)
     }
 
-    /// The pid that a variable of the real node is bound to.
+    /// Returns the pid bound to `variable` on the BEAM node.
     fn pid(&mut self, variable: &str) -> Pid {
         pid_in(&mut self.beam, variable, &self.runtime, &self.node)
     }
@@ -91,33 +91,33 @@ fn every_form_of_rpc_reaches_a_rust_node(otp: Otp) {
     for (call, wanted) in calls {
         assert_eq!(pair.beam.eval(call), wanted, "{call}");
     }
-    // Nobody waits for these.
+    // These forms do not wait for a result.
     let casts = [
         (":rpc.cast(rust, Test, :note, [1])", "true"),
         (":erpc.cast(rust, Test, :note, [1])", ":ok"),
         (":erpc.multicast([rust, node()], Test, :note, [1])", ":ok"),
         (":rpc.eval_everywhere([rust], Test, :note, [1])", ":abcast"),
-        (":rpc.abcast([rust], :ear, 1)", ":abcast"),
-        (":rpc.sbcast([rust], :ear, 1) == {[rust], []}", "true"),
-        (":gen_server.abcast([rust], :ear, 1)", ":abcast"),
+        (":rpc.abcast([rust], :collector, 1)", ":abcast"),
+        (":rpc.sbcast([rust], :collector, 1) == {[rust], []}", "true"),
+        (":gen_server.abcast([rust], :collector, 1)", ":abcast"),
     ];
     for (cast, wanted) in casts {
         assert_eq!(pair.beam.eval(cast), wanted, "{cast}");
-        let said = pair.told();
-        let cast_to_server = said == (atom("$gen_cast"), 1).into();
-        assert!(said.as_i64() == Some(1) || cast_to_server && cast.contains("gen_server"), "{cast}: {said}");
+        let message = pair.receive();
+        let cast_to_server = message == (atom("$gen_cast"), 1).into();
+        assert!(message.as_i64() == Some(1) || cast_to_server && cast.contains("gen_server"), "{cast}: {message}");
     }
     assert_eq!(pair.beam.eval(":rpc.sbcast([rust], :no_such_name, 1) == {[], [rust]}"), "true");
-    assert_eq!(pair.beam.eval(":rpc.sbcast([rust, nobody], :ear, 2) == {[rust], [nobody]}"), "true");
-    assert_eq!(pair.told().as_i64(), Some(2));
-    // What fails does so where it is waited for.
+    assert_eq!(pair.beam.eval(":rpc.sbcast([rust, nobody], :collector, 2) == {[rust], [nobody]}"), "true");
+    assert_eq!(pair.receive().as_i64(), Some(2));
+    // Failures are reported to the caller.
     let failed = pair.beam.eval(":rpc.multicall([rust], Test, :exit, [:oops])");
     assert_eq!(failed, "{[badrpc: {:EXIT, :oops}], []}");
     assert_eq!(pair.beam.eval(":erpc.multicall([rust], Test, :exit, [:oops])"), "[exit: {:exception, :oops}]");
     assert_eq!(pair.beam.eval("receive do other -> other after 50 -> :silence end"), ":silence");
 }
 
-fn processes_are_linked_and_watched_at_once(otp: Otp) {
+fn spawns_with_both_link_and_monitor(otp: Otp) {
     let mut pair = Pair::start(otp);
     let both = "{receive(do: ({:EXIT, ^pid, reason} -> reason), after: (5000 -> 0)),
                  receive(do: ({:DOWN, ^ref, :process, ^pid, reason} -> reason), after: (5000 -> 0))}";
@@ -132,11 +132,11 @@ fn processes_are_linked_and_watched_at_once(otp: Otp) {
                 pid = receive do {:begun, ^ref, :ok, pid} -> pid after 5000 -> 0 end; is_pid(pid)";
     assert_eq!(pair.beam.eval(tags), "true");
     assert_eq!(pair.beam.eval(&both.replace(":DOWN", ":gone")), "{:oops, :oops}");
-    // Without ties, and without a reply to a success.
+    // No link, no monitor, and no reply on success.
     let plain = "ref = :erlang.spawn_request(rust, Test, :note, [:plain], [{:reply, :error_only}]); is_reference(ref)";
     assert_eq!(pair.beam.eval(plain), "true");
-    assert_eq!(pair.told(), Term::atom("plain"));
-    // The end of a function that returns is `normal`, for both.
+    assert_eq!(pair.receive(), Term::atom("plain"));
+    // When the function returns, both the link and the monitor report `normal`.
     pair.beam.eval("{pid, ref} = :erlang.spawn_opt(rust, Test, :echo, [1], [:link, :monitor]); is_pid(pid)");
     assert_eq!(pair.beam.eval(both), "{:normal, :normal}");
     assert_eq!(pair.beam.eval("receive do other -> other after 50 -> :silence end"), ":silence");
@@ -148,14 +148,14 @@ fn processes_are_linked_and_watched_at_once(otp: Otp) {
             [(&peer, "erlang", "exit", "oops"), (&own, "Elixir.Test", "exit", "oops")]
         {
             let started = me.spawn_link_monitor_on(node, (module, function), (atom(argument),));
-            let Spawned { pid, monitor, .. } = started.await.expect("it starts");
+            let Spawned { pid, monitor, .. } = started.await.expect("should start");
             let down = me.receive_down(&monitor.expect("a monitor")).await.expect("a DOWN");
             assert_eq!((down.object, down.reason), (pid.clone().into(), atom("oops").into()));
             let exit = me.receive().await.expect("a message").as_exit().expect("an EXIT");
             assert_eq!((exit.from, exit.reason), (pid, atom("oops").into()));
         }
         let started =
-            me.spawn_link_monitor_on(&peer, ("timer", "sleep"), (atom("infinity"),)).await.expect("it starts");
+            me.spawn_link_monitor_on(&peer, ("timer", "sleep"), (atom("infinity"),)).await.expect("should start");
         me.send_exit(&started.pid, atom("kill"));
         let down = me.receive_down(&started.monitor.expect("a monitor")).await.expect("a DOWN");
         let exit = me.receive().await.expect("a message").as_exit().expect("an EXIT");
@@ -163,7 +163,7 @@ fn processes_are_linked_and_watched_at_once(otp: Otp) {
     });
 }
 
-fn exits_and_group_leaders_come_from_rust(otp: Otp) {
+fn rust_sends_exits_and_sets_group_leaders(otp: Otp) {
     let mut pair = Pair::start(otp);
     pair.beam.eval(
         "test = self(); trapping = spawn(fn -> Process.flag(:trap_exit, true);
@@ -178,16 +178,16 @@ fn exits_and_group_leaders_come_from_rust(otp: Otp) {
         me.send_exit(&target, (atom("reason"), 7));
         me.send_exit(&target, atom("normal"));
         me.set_group_leader(me.pid(), &target);
-        me.send(&target, &atom("print")).await.expect("sent");
+        me.send(&target, &atom("print")).await.expect("the send should succeed");
         let request: Message =
             me.receive_matching(|message| message.is_tagged("io_request", 4)).await.expect("a request");
         let (_, from, reference, chars): (Atom, Pid, Reference, Term) = request.decode().expect("a request");
-        me.send(&from, &(atom("io_reply"), reference, atom("ok"))).await.expect("sent");
+        me.send(&from, &(atom("io_reply"), reference, atom("ok"))).await.expect("the send should succeed");
         (me.pid().clone(), (from, chars.to_string()))
     });
     assert!(request.0 == trapping && request.1.contains("printed"), "{request:?}");
-    let heard = "{from, reason} = receive do {:EXIT, from, reason} -> {from, reason} after 5000 -> {0, 0} end; reason";
-    assert_eq!(pair.beam.eval(heard), "{:reason, 7}");
+    let receive_exit = "{from, reason} = receive do {:EXIT, from, reason} -> {from, reason} after 5000 -> {0, 0} end; reason";
+    assert_eq!(pair.beam.eval(receive_exit), "{:reason, 7}");
     assert_eq!(pair.beam.eval("receive do {:EXIT, from, reason} -> reason after 5000 -> :silence end"), ":normal");
     assert_eq!(pair.pid("from"), sender);
     assert_eq!(pair.beam.eval("elem(Process.info(trapping, :group_leader), 1) == from"), "true");
@@ -196,6 +196,6 @@ fn exits_and_group_leaders_come_from_rust(otp: Otp) {
 
 for_each_otp!(
     every_form_of_rpc_reaches_a_rust_node,
-    processes_are_linked_and_watched_at_once,
-    exits_and_group_leaders_come_from_rust,
+    spawns_with_both_link_and_monitor,
+    rust_sends_exits_and_sets_group_leaders,
 );

@@ -1,5 +1,5 @@
-//! Setting up connections between a Rust node and a real node: names that are given, restarts that the other side has not
-//! noticed, IPv6, cookies for single peers.
+//! Connection setup between a Rust node and a BEAM node: dynamic names, restarts that the peer has not noticed, IPv6
+//! and per-peer cookies.
 
 use beamline::node::{AutoConnect, CallError, Cause, DownReason, Epmd as UsedEpmd, Listen, NodeBuilder, Route, Side};
 use beamline::prelude::*;
@@ -18,34 +18,34 @@ fn name_of(beam: &Beam) -> NodeName {
 }
 
 fn start(runtime: &Runtime, builder: NodeBuilder) -> Node {
-    runtime.block_on(builder.cookie(COOKIE).start()).expect("the node starts")
+    runtime.block_on(builder.cookie(COOKIE).start()).expect("the node should start")
 }
 
-fn a_real_node_without_a_name_is_given_one_and_it_again(otp: Otp) {
+fn assigns_and_reuses_dynamic_name(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let node = start(&runtime, Node::builder(unique("rust")).epmd(UsedEpmd::on_port(epmd.port())));
     let peer = format!(":{:?}", node.name().as_str());
     let mut beam = Beam::start(otp, &format!("undefined@{HOST}"), epmd.port(), COOKIE);
     assert_eq!(beam.eval("node()"), ":nonode@nohost");
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");
-    let (given, creation) = (beam.eval("node()"), beam.eval(":erlang.system_info(:creation)"));
-    let guest: NodeName = given.trim_start_matches(':').trim_matches('"').parse().expect("a name");
+    let (assigned, creation) = (beam.eval("node()"), beam.eval(":erlang.system_info(:creation)"));
+    let guest: NodeName = assigned.trim_start_matches(':').trim_matches('"').parse().expect("a name");
     assert_eq!(guest.host(), HOST);
     assert_eq!((node.list(), node.nodes(NodeSet::Hidden)), (vec![], vec![guest.clone()]));
-    let seen: Atom = runtime.block_on(node.call(&guest, ("erlang", "node"), ()).into_future()).expect("an answer");
-    assert_eq!(seen, *guest.as_atom());
+    let reported: Atom = runtime.block_on(node.call(&guest, ("erlang", "node"), ()).into_future()).expect("a reply");
+    assert_eq!(reported, *guest.as_atom());
     assert_eq!(beam.eval(&format!(":rpc.call({peer}, :erlang, :node, [])")), peer);
 
     assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
     beam.eval_until("node()", ":nonode@nohost");
-    wait_until("the guest is gone", DEADLINE, || if node.is_connected(&guest) { Err("it is there") } else { Ok(()) });
+    wait_until("the guest is gone", DEADLINE, || if node.is_connected(&guest) { Err("still connected") } else { Ok(()) });
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");
-    assert_eq!(beam.eval("node()"), given);
+    assert_eq!(beam.eval("node()"), assigned);
     let creation: u32 = creation.parse().expect("a number");
     assert_eq!(beam.eval(":erlang.system_info(:creation)"), (creation + 1).to_string());
 }
 
-fn a_guest_of_a_real_node_calls_is_called_and_stops_with_it(otp: Otp) {
+fn guest_exchanges_calls_and_stops_on_disconnect(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let host = name_of(&beam);
@@ -55,23 +55,23 @@ fn a_guest_of_a_real_node_calls_is_called_and_stops_with_it(otp: Otp) {
     assert_eq!((node.list(), node.nodes(NodeSet::Hidden)), (vec![], vec![host.clone()]));
     let name = format!(":{:?}", node.name().as_str());
     assert_eq!(beam.eval("{Node.list(), Node.list(:hidden)}"), format!("{{[], [{name}]}}"));
-    let sum: i64 = runtime.block_on(node.call(&host, ("Elixir.AppB", "add"), (1, 2)).into_future()).expect("an answer");
+    let sum: i64 = runtime.block_on(node.call(&host, ("Elixir.AppB", "add"), (1, 2)).into_future()).expect("a reply");
     assert_eq!(sum, 3);
     assert_eq!(beam.eval(&format!(":rpc.call({name}, :erlang, :node, [])")), name);
 
     beam.eval(&format!("Node.disconnect({name})"));
-    runtime.block_on(async { timeout(DEADLINE, node.stopped()).await }).expect("it stops");
-    let error = runtime.block_on(node.connect(&host)).expect_err("its name is gone");
+    runtime.block_on(async { timeout(DEADLINE, node.stopped()).await }).expect("the node should stop");
+    let error = runtime.block_on(node.connect(&host)).expect_err("a stopped guest should not connect");
     assert!(matches!(error.cause(), Cause::Stopped), "{error}");
     let again = guest();
     assert_eq!((again.name(), again.creation().get()), (node.name(), node.creation().get() + 1));
-    let strangers = Node::guest(&host).epmd(UsedEpmd::on_port(epmd.port())).cookie("other");
-    let error = runtime.block_on(strangers.start()).expect_err("the cookies differ");
+    let wrong_cookie = Node::guest(&host).epmd(UsedEpmd::on_port(epmd.port())).cookie("other");
+    let error = runtime.block_on(wrong_cookie.start()).expect_err("the wrong cookie should be refused");
     assert!(error.to_string().contains("cookie"), "{error}");
 }
 
-/// A Rust node dials as from a host that was cut off and comes back: the real node still holds the earlier connection.
-fn a_restarted_rust_node_takes_the_place_of_its_earlier_self(otp: Otp) {
+/// Simulates a host that was cut off and comes back: the BEAM node still holds the Rust node's old connection.
+fn restarted_rust_node_replaces_stale_connection(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     beam.eval(":net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])");
@@ -83,26 +83,26 @@ fn a_restarted_rust_node_takes_the_place_of_its_earlier_self(otp: Otp) {
         start(&runtime, builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) }))
     };
     let first = node();
-    runtime.block_on(first.ping(&name_of(&beam))).expect("pong");
+    runtime.block_on(first.ping(&name_of(&beam))).expect("the ping should succeed");
     runtime.block_on(first.stop());
-    assert_eq!(beam.eval("Node.list(:hidden)"), format!("[:{name:?}]"), "the earlier connection looks alive");
+    assert_eq!(beam.eval("Node.list(:hidden)"), format!("[:{name:?}]"), "the earlier connection should still appear open");
     let second = node();
-    runtime.block_on(second.ping(&name_of(&beam))).expect("pong");
+    runtime.block_on(second.ping(&name_of(&beam))).expect("the ping should succeed");
     let down = "receive do {:nodedown, _, info} -> info[:nodedown_reason] after 5000 -> :silence end";
     assert_eq!(beam.eval(down), ":wait_pending");
     assert_eq!(beam.eval(&format!(":rpc.call(:{name:?}, :erlang, :node, [])")), format!(":{name:?}"));
 }
 
 fn epmd_port_of(otp: Otp, epmd: &Epmd, name: &str) -> u16 {
-    let output = otp.command("epmd").args(["-port", &epmd.port().to_string(), "-names"]).output().expect("epmd runs");
+    let output = otp.command("epmd").args(["-port", &epmd.port().to_string(), "-names"]).output().expect("epmd should run");
     let names = String::from_utf8_lossy(&output.stdout).into_owned();
     let alive = name.split('@').next().unwrap_or_default();
-    let line = names.lines().find(|line| line.starts_with(&format!("name {alive} at"))).expect("it is registered");
+    let line = names.lines().find(|line| line.starts_with(&format!("name {alive} at"))).expect("the node should be registered");
     line.rsplit(' ').next().and_then(|port| port.parse().ok()).expect("a port")
 }
 
-/// The same the other way round, after `kill -9`.
-fn a_killed_real_node_takes_the_place_of_its_earlier_self(otp: Otp) {
+/// The Rust node still holds the old connection of a BEAM node that was restarted after `kill -9`.
+fn restarted_beam_node_replaces_stale_connection(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let port = free_port();
     let node = start(&runtime, Node::builder(unique("rust")).epmd(UsedEpmd::None).listen(Listen::Ports(port, port)));
@@ -115,20 +115,20 @@ fn a_killed_real_node_takes_the_place_of_its_earlier_self(otp: Otp) {
     assert_eq!(first.eval(&format!("Node.connect({peer})")), "true");
     first.kill();
     let name: NodeName = name.parse().expect("a name");
-    assert!(node.is_connected(&name), "the earlier connection looks alive");
+    assert!(node.is_connected(&name), "the earlier connection should still appear open");
     let mut second = beam();
     assert_eq!(second.eval(&format!("Node.connect({peer})")), "true");
     let mut next =
-        || runtime.block_on(async { timeout(DEADLINE, events.next()).await.expect("in time").expect("lives") });
+        || runtime.block_on(async { timeout(DEADLINE, events.next()).await.expect("should not time out").expect("the node should be running") });
     let up = NodeEvent::Up { node: name.clone(), hidden: true };
     assert_eq!(next(), up);
     assert_eq!(next(), NodeEvent::Down { node: name.clone(), hidden: true, reason: DownReason::WaitPending });
     assert_eq!(next(), up);
-    let seen: Atom = runtime.block_on(node.call(&name, ("erlang", "node"), ()).into_future()).expect("an answer");
-    assert_eq!(seen, *name.as_atom());
+    let reported: Atom = runtime.block_on(node.call(&name, ("erlang", "node"), ()).into_future()).expect("a reply");
+    assert_eq!(reported, *name.as_atom());
 }
 
-fn nodes_meet_over_ipv6(otp: Otp) {
+fn connects_over_ipv6(otp: Otp) {
     for epmd in [Epmd::erlang(otp), Epmd::beamline()] {
         let runtime = runtime();
         let v6 = |alive| unique(alive).replace(HOST, "::1");
@@ -138,22 +138,22 @@ fn nodes_meet_over_ipv6(otp: Otp) {
         let peer = format!(":{:?}", node.name().as_str());
         assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");
         assert_eq!(node.list(), [name_of(&beam)]);
-        // A session of `global` that still runs would connect them again.
+        // An unfinished `global` sync would reconnect the nodes.
         assert_eq!(beam.eval(":global.sync()"), ":ok");
         runtime.block_on(node.global().sync());
         assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
-        wait_until("both know", DEADLINE, || if node.list().is_empty() { Ok(()) } else { Err("not yet") });
-        runtime.block_on(node.ping(&name_of(&beam))).expect("pong");
+        wait_until("the Rust node notices the disconnect", DEADLINE, || if node.list().is_empty() { Ok(()) } else { Err("not yet") });
+        runtime.block_on(node.ping(&name_of(&beam))).expect("the ping should succeed");
         let output = Program::run("beamline", epmd.port(), &["ping", beam.name(), "--cookie", COOKIE]);
         assert_eq!(String::from_utf8_lossy(&output.stdout), "pong\n");
     }
 }
 
-fn a_peer_has_a_cookie_of_its_own(otp: Otp) {
+fn uses_per_peer_cookie(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "theirs");
     let host = name_of(&beam);
-    // Hidden: nothing but this test makes connections.
+    // Use a hidden node, so that only this test opens connections.
     let builder = Node::builder(unique("rust")).hidden(true).epmd(UsedEpmd::on_port(epmd.port()));
     let node = start(&runtime, builder.cookie_for(&host, "shared"));
     let peer = format!(":{:?}", node.name().as_str());
@@ -162,110 +162,110 @@ fn a_peer_has_a_cookie_of_its_own(otp: Otp) {
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");
     assert!(node.disconnect(&host));
     beam.eval_until("Node.list(:hidden)", "[]");
-    runtime.block_on(node.ping(&host)).expect("pong, the other way too");
+    runtime.block_on(node.ping(&host)).expect("the reverse ping should succeed");
     assert!(node.disconnect(&host));
     beam.eval_until("Node.list(:hidden)", "[]");
     node.set_cookie(&host, "wrong");
-    let error = runtime.block_on(node.connect(&host)).expect_err("the cookies differ");
+    let error = runtime.block_on(node.connect(&host)).expect_err("the wrong cookie should be refused");
     assert!(matches!(error.cause(), Cause::Cookie { side: Side::Theirs }), "{error}");
 }
 
-/// A node with `dist_auto_connect once`, of either kind.
-enum Once<'a> {
-    Real(Beam),
+/// A BEAM or Rust node with `dist_auto_connect once`.
+enum OnceNode<'a> {
+    Beam(Beam),
     Rust(Node, &'a Runtime),
 }
 
-impl Once<'_> {
+impl OnceNode<'_> {
     fn atom(&self) -> String {
         match self {
-            Once::Real(beam) => beam.atom(),
-            Once::Rust(node, _) => format!(":{:?}", node.name().as_str()),
+            OnceNode::Beam(beam) => beam.atom(),
+            OnceNode::Rust(node, _) => format!(":{:?}", node.name().as_str()),
         }
     }
 
     fn pings(&mut self, peer: &Beam) -> bool {
         match self {
-            Once::Real(beam) => beam.eval(&format!("Node.ping({})", peer.atom())) == ":pong",
-            Once::Rust(node, runtime) => match runtime.block_on(node.ping(&name_of(peer))) {
+            OnceNode::Beam(beam) => beam.eval(&format!("Node.ping({})", peer.atom())) == ":pong",
+            OnceNode::Rust(node, runtime) => match runtime.block_on(node.ping(&name_of(peer))) {
                 Ok(()) => true,
                 Err(CallError::Connect(error)) if matches!(error.cause(), Cause::Barred) => false,
-                Err(error) => panic!("another reason: {error}"),
+                Err(error) => panic!("unexpected error: {error}"),
             },
         }
     }
 
     fn connects(&mut self, peer: &Beam) -> bool {
         match self {
-            Once::Real(beam) => beam.eval(&format!("Node.connect({})", peer.atom())) == "true",
-            Once::Rust(node, runtime) => runtime.block_on(node.connect(&name_of(peer))).is_ok(),
+            OnceNode::Beam(beam) => beam.eval(&format!("Node.connect({})", peer.atom())) == "true",
+            OnceNode::Rust(node, runtime) => runtime.block_on(node.connect(&name_of(peer))).is_ok(),
         }
     }
 
     fn disconnect(&mut self, peer: &Beam) {
         match self {
-            Once::Real(beam) => assert_eq!(beam.eval(&format!("Node.disconnect({})", peer.atom())), "true"),
-            Once::Rust(node, _) => assert!(node.disconnect(&name_of(peer))),
+            OnceNode::Beam(beam) => assert_eq!(beam.eval(&format!("Node.disconnect({})", peer.atom())), "true"),
+            OnceNode::Rust(node, _) => assert!(node.disconnect(&name_of(peer))),
         }
     }
 
     fn set_cookie(&mut self, peer: &Beam, cookie: &str) {
         match self {
-            Once::Real(beam) => drop(beam.eval(&format!("Node.set_cookie({}, :{cookie})", peer.atom()))),
-            Once::Rust(node, _) => node.set_cookie(&name_of(peer), cookie),
+            OnceNode::Beam(beam) => drop(beam.eval(&format!("Node.set_cookie({}, :{cookie})", peer.atom()))),
+            OnceNode::Rust(node, _) => node.set_cookie(&name_of(peer), cookie),
         }
     }
 
-    /// Waits until both sides know that they are apart.
-    fn until_apart(&mut self, peer: &mut Beam) {
+    /// Waits until both sides have noticed the disconnect.
+    fn wait_until_disconnected(&mut self, peer: &mut Beam) {
         peer.eval_until("Node.list(:connected)", "[]");
         match self {
-            Once::Real(beam) => drop(beam.eval_until("Node.list(:connected)", "[]")),
-            Once::Rust(node, _) => {
-                let is_apart = || if node.is_connected(&name_of(peer)) { Err("it is connected") } else { Ok(()) };
-                wait_until("it is apart", DEADLINE, is_apart);
+            OnceNode::Beam(beam) => drop(beam.eval_until("Node.list(:connected)", "[]")),
+            OnceNode::Rust(node, _) => {
+                let is_disconnected = || if node.is_connected(&name_of(peer)) { Err("still connected") } else { Ok(()) };
+                wait_until("the nodes are disconnected", DEADLINE, is_disconnected);
             }
         }
     }
 }
 
-/// The same story with a real node that has the setting, and with a Rust node.
-fn with_once_a_lost_connection_comes_again_as_with_a_real_node(otp: Otp) {
+/// Runs the same scenario with a BEAM node and with a Rust node.
+fn auto_connect_with_once_matches_otp(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let flags = "-start_epmd false -hidden -kernel dist_auto_connect once";
-    let real = Once::Real(Beam::start_with(otp, &unique("once"), epmd.port(), COOKIE, flags));
+    let real = OnceNode::Beam(Beam::start_with(otp, &unique("once"), epmd.port(), COOKIE, flags));
     let builder = Node::builder(unique("rust")).hidden(true).epmd(UsedEpmd::on_port(epmd.port()));
-    let rust = Once::Rust(start(&runtime, builder.auto_connect(AutoConnect::Once)), &runtime);
+    let rust = OnceNode::Rust(start(&runtime, builder.auto_connect(AutoConnect::OnceNode)), &runtime);
     for mut node in [real, rust] {
         let mut peer = Beam::start(otp, &unique("peer"), epmd.port(), COOKIE);
         let to_node = format!("(:{:?})", node.atom().trim_matches([':', '"']));
-        assert!(node.pings(&peer), "the first time by itself");
+        assert!(node.pings(&peer), "the first connection should be automatic");
         assert_eq!(peer.eval(&format!("Node.disconnect{to_node}")), "true");
-        node.until_apart(&mut peer);
-        assert!(!node.pings(&peer), "not after the peer gave it up");
-        assert!(node.connects(&peer) && node.pings(&peer), "but when it is asked for");
+        node.wait_until_disconnected(&mut peer);
+        assert!(!node.pings(&peer), "should not reconnect after the peer disconnected");
+        assert!(node.connects(&peer) && node.pings(&peer), "an explicit connect should succeed");
 
         node.disconnect(&peer);
-        node.until_apart(&mut peer);
-        assert!(!node.pings(&peer), "nor after it gave it up itself");
-        assert_eq!(peer.eval(&format!("Node.ping{to_node}")), ":pong", "the peer may come");
-        assert!(node.pings(&peer), "and has come");
+        node.wait_until_disconnected(&mut peer);
+        assert!(!node.pings(&peer), "should not reconnect after a local disconnect");
+        assert_eq!(peer.eval(&format!("Node.ping{to_node}")), ":pong", "the peer should be able to connect");
+        assert!(node.pings(&peer), "the peer's connection should be usable");
 
         node.disconnect(&peer);
-        node.until_apart(&mut peer);
+        node.wait_until_disconnected(&mut peer);
         node.set_cookie(&peer, "wrong");
-        assert!(!node.connects(&peer), "asked for in vain");
+        assert!(!node.connects(&peer), "connecting with the wrong cookie should fail");
         node.set_cookie(&peer, COOKIE);
-        assert!(node.pings(&peer), "which lifts the bar all the same");
+        assert!(node.pings(&peer), "even a failed explicit connect should lift the block");
     }
 }
 
 for_each_otp!(
-    a_real_node_without_a_name_is_given_one_and_it_again,
-    a_guest_of_a_real_node_calls_is_called_and_stops_with_it,
-    a_restarted_rust_node_takes_the_place_of_its_earlier_self,
-    a_killed_real_node_takes_the_place_of_its_earlier_self,
-    nodes_meet_over_ipv6,
-    a_peer_has_a_cookie_of_its_own,
-    with_once_a_lost_connection_comes_again_as_with_a_real_node,
+    assigns_and_reuses_dynamic_name,
+    guest_exchanges_calls_and_stops_on_disconnect,
+    restarted_rust_node_replaces_stale_connection,
+    restarted_beam_node_replaces_stale_connection,
+    connects_over_ipv6,
+    uses_per_peer_cookie,
+    auto_connect_with_once_matches_otp,
 );

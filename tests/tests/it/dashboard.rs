@@ -1,15 +1,15 @@
-//! The dashboard as a browser and a script meet it: `beamline dashboard` at clusters of Rust and real Elixir nodes.
+//! Requests HTML and JSON from `beamline dashboard`, attached to clusters of Rust and Elixir nodes.
 
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, for_each_otp, unique, wait_until};
 
-/// A dashboard that runs.
+/// A running dashboard.
 struct Dashboard(Site);
 
 impl Dashboard {
-    fn of(target: &str, epmd: &Epmd, flags: &[&str]) -> Dashboard {
+    fn start(target: &str, epmd: &Epmd, flags: &[&str]) -> Dashboard {
         let fixed = ["dashboard", target, "--cookie", "c"];
         let arguments: Vec<&str> = fixed.into_iter().chain(flags.iter().copied()).collect();
         Dashboard(Site::start(epmd.port(), &arguments))
@@ -26,22 +26,22 @@ impl Dashboard {
     fn html(&self, path: &str) -> String {
         let (status, body) = self.0.get(path, "text/html");
         assert_eq!(status, 200, "{path}: {body}");
-        // The policy of the site allows neither.
+        // The content security policy forbids inline styles and scripts.
         assert!(!body.contains(" style=") && !body.contains("<script>"), "{path}");
         body
     }
 
-    /// How a path is answered.
+    /// Returns the HTTP status of `path`.
     fn status(&self, path: &str) -> u16 {
         self.0.json(path).0
     }
 
-    /// The cluster once it is as it should be.
+    /// Waits until the cluster overview satisfies `condition`, and returns it.
     #[track_caller]
-    fn cluster(&self, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+    fn cluster(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
         wait_until(what, DEADLINE, || {
             let now = self.json("/");
-            if wanted(&now) { Ok(()) } else { Err(now.to_string()) }
+            if condition(&now) { Ok(()) } else { Err(now.to_string()) }
         });
         self.json("/")
     }
@@ -55,13 +55,13 @@ fn names(cluster: &Value) -> Vec<&str> {
     array(cluster, "nodes").iter().filter_map(|node| node["node"].as_str()).collect()
 }
 
-/// All that many nodes answer, and see each other.
-fn is_whole(cluster: &Value, count: usize) -> bool {
+/// Returns whether exactly `count` nodes are up and connected to each other.
+fn is_fully_connected(cluster: &Value, count: usize) -> bool {
     let sees_all = |node: &Value| node["state"] == "up" && node["peers"] == count - 1;
     names(cluster).len() == count && array(cluster, "nodes").iter().all(sees_all)
 }
 
-fn three_rust_and_two_elixir_nodes(otp: Otp) {
+fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let rust = [unique("app_a"), unique("app_a"), unique("app_b")];
     let mut apps: Vec<Program> = rust
@@ -73,8 +73,8 @@ fn three_rust_and_two_elixir_nodes(otp: Otp) {
     for name in rust.iter().map(String::as_str).chain([two.name()]) {
         assert_eq!(one.eval(&format!("Node.connect(:{name:?})")), "true");
     }
-    let dashboard = Dashboard::of(one.name(), &epmd, &[]);
-    let cluster = dashboard.cluster("five nodes see each other", |cluster| is_whole(cluster, 5));
+    let dashboard = Dashboard::start(one.name(), &epmd, &[]);
+    let cluster = dashboard.cluster("five nodes see each other", |cluster| is_fully_connected(cluster, 5));
     let kinds = |kind: &str| array(&cluster, "nodes").iter().filter(|node| node["kind"] == kind).count();
     assert_eq!((kinds("rust"), kinds("elixir")), (3, 2));
     assert_eq!((array(&cluster, "links").len(), array(&cluster, "missing").len()), (10, 0));
@@ -82,11 +82,11 @@ fn three_rust_and_two_elixir_nodes(otp: Otp) {
         assert!(node["memory_bytes"].as_u64() > Some(100_000) && node["processes"].as_u64() > Some(0), "{node}");
         assert!(node["uptime_ms"].as_u64() < Some(600_000), "{node}");
     }
-    // Rust nodes tell how they find peers.
+    // Only Rust nodes report their discovery strategies.
     let strategies = array(&cluster, "nodes").iter().map(|node| array(node, "strategies").len()).sum::<usize>();
     assert!(strategies <= 3);
 
-    // Every page of every kind of node.
+    // Every page loads for both kinds of node.
     for name in [rust[0].as_str(), one.name()] {
         for page in
             ["", "/charts", "/processes", "/applications", "/ports", "/ets", "/memory", "/distribution", "/functions"]
@@ -111,35 +111,35 @@ fn three_rust_and_two_elixir_nodes(otp: Otp) {
     let peer = array(&peers, "connections").iter().find(|peer| peer["peer"] == one.name()).expect("a peer");
     assert!(peer["bytes_in"].as_u64() > Some(100) && peer["frames_out"].as_u64() > Some(0), "{peer}");
 
-    // What is not there, or not this cluster's business.
+    // Unknown resources and nodes outside the cluster are rejected.
     assert_eq!(dashboard.status("/n/nobody@nowhere/processes"), 404);
     assert_eq!(dashboard.status("/doctor?node=nobody@nowhere"), 409);
     assert_eq!(dashboard.status(&format!("/n/{}/applications?app=no_such_app", one.name())), 404);
 
-    // A process by search, and in detail; it ends, and its page stays.
+    // Search for a process and open its page. The page remains after the process exits.
     one.eval("{:ok, _} = Agent.start(fn -> :secret_state end, name: :keeper)");
     let found = dashboard.json(&format!("/n/{}/processes?q=KEEPER", one.name()));
     assert_eq!((found["matched"].as_u64(), &found["rows"][0]["name"]), (Some(1), &"keeper".into()));
     let pid = found["rows"][0]["pid"].as_str().expect("a pid").trim_matches(['<', '>']).to_owned();
     let path = format!("/n/{}/processes/{pid}", one.name());
     assert_eq!(dashboard.json(&path)["is_alive"], true);
-    assert_eq!(dashboard.status(&format!("{path}?reveal=state")), 403, "a view reveals nothing");
+    assert_eq!(dashboard.status(&format!("{path}?reveal=state")), 403, "state should be hidden by default");
     let killed = dashboard.0.post(&format!("{path}/kill"), "sure=yes");
-    assert!(matches!(killed, 404 | 405), "there is no such address: {killed}");
+    assert!(matches!(killed, 404 | 405), "the route should not exist: {killed}");
     assert_eq!(one.eval("Agent.get(:keeper, & &1)"), ":secret_state");
     one.eval("Agent.stop(:keeper)");
-    wait_until("it is known to have ended", DEADLINE, || {
+    wait_until("the page shows that the process exited", DEADLINE, || {
         let now = dashboard.json(&path);
         if now["is_alive"] == false { Ok(()) } else { Err(now.to_string()) }
     });
     assert_eq!(dashboard.json(&path)["process"]["name"], "keeper");
 
-    // A node that stops leaves an open page without being asked for.
+    // A stopped node disappears from an open page without a reload.
     let mut page = dashboard.0.open("/?refresh=30");
     let shown = |main: &str, name: &str| main.contains(&format!("id=\"node-{name}\""));
     assert!(shown(&page.next_main(), &rust[2]));
     let begun = Instant::now();
-    apps.pop().expect("three").kill();
+    apps.pop().expect("three nodes").kill();
     while shown(&page.next_main(), &rust[2]) {}
     println!("a node that was killed left the open page after {:?}", begun.elapsed());
     assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
@@ -149,14 +149,14 @@ fn three_rust_and_two_elixir_nodes(otp: Otp) {
     assert_eq!(array(&events, "events")[0]["node"], rust[2].as_str());
 }
 
-fn a_hundred_thousand_processes_in_a_second(otp: Otp) {
+fn lists_a_hundred_thousand_processes_in_a_second(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), "c");
     beam.eval("Enum.each(1..100_000, fn _ -> spawn(fn -> Process.sleep(:infinity) end) end)");
     let limit = beam.time_to_list();
-    let dashboard = Dashboard::of(beam.name(), &epmd, &[]);
-    dashboard.cluster("it answers", |cluster| is_whole(cluster, 1));
-    // Each asks something that nobody has asked before.
+    let dashboard = Dashboard::start(beam.name(), &epmd, &[]);
+    dashboard.cluster("the node is up", |cluster| is_fully_connected(cluster, 1));
+    // Use a different query each time to avoid the cache.
     let mut times: Vec<Duration> = ["memory", "reductions", "queue", "memory&dir=asc", "queue&dir=asc"]
         .into_iter()
         .map(|sort| {
@@ -169,11 +169,11 @@ fn a_hundred_thousand_processes_in_a_second(otp: Otp) {
         .collect();
     times.sort();
     println!("100 000 processes: median {:?} of {times:?}", times[2]);
-    // The programs under test are not optimized, and other tests run beside them: one of five is on a free machine.
-    assert!(times[0] < limit, "{times:?} of {limit:?}");
+    // These are debug builds and other tests run concurrently, so only the fastest of the five counts.
+    assert!(times[0] < limit, "{times:?}, limit {limit:?}");
 }
 
-fn a_missing_link_is_marked_and_the_doctor_asked(otp: Otp) {
+fn marks_and_diagnoses_missing_connection(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let flags = "-start_epmd false -connect_all false -kernel prevent_overlapping_partitions false";
     let start = |name: &str| Beam::start_with(otp, &unique(name), epmd.port(), "c", flags);
@@ -181,8 +181,8 @@ fn a_missing_link_is_marked_and_the_doctor_asked(otp: Otp) {
     for other in [&b, &c] {
         assert_eq!(a.eval(&format!("Node.connect({})", other.atom())), "true");
     }
-    let dashboard = Dashboard::of(a.name(), &epmd, &["--reveal", "--allow-destructive"]);
-    let cluster = dashboard.cluster("a link is missing", |cluster| array(cluster, "missing").len() == 1);
+    let dashboard = Dashboard::start(a.name(), &epmd, &["--reveal", "--allow-destructive"]);
+    let cluster = dashboard.cluster("a connection is missing", |cluster| array(cluster, "missing").len() == 1);
     let gap = &array(&cluster, "missing")[0];
     assert_eq!((&gap["from"], &gap["to"], &gap["state"]), (&b.name().into(), &c.name().into(), &"missing".into()));
     let page = dashboard.html("/");
@@ -196,7 +196,7 @@ fn a_missing_link_is_marked_and_the_doctor_asked(otp: Otp) {
     assert!(text.contains("handshake"), "{text}");
     assert!(!text.contains("sha256") && !text.contains("erlang.cookie"), "{text}");
 
-    // Who may reveal and end processes can.
+    // With these flags, the viewer can reveal state and kill processes.
     a.eval("{:ok, _} = Agent.start(fn -> :secret_state end, name: :keeper)");
     a.eval("Process.register(spawn(fn -> Process.sleep(:infinity) end), :keeper_of_many)");
     let list = dashboard.json(&format!("/n/{}/processes?q=keeper&sort=name", a.name()));
@@ -205,13 +205,13 @@ fn a_missing_link_is_marked_and_the_doctor_asked(otp: Otp) {
     let revealed = dashboard.json(&format!("{path}?reveal=state"));
     assert!(revealed["revealed"].as_str().expect("text").contains(":secret_state"), "{revealed}");
     assert!(dashboard.html(&path).contains("Kill"));
-    // Why something is not revealed stands in the page.
+    // The page explains why the messages are not shown.
     a.eval("for n <- 1..300, do: send(:keeper_of_many, n)");
     let many = dashboard.json(&format!("/n/{}/processes?q=keeper_of_many", a.name()));
     let many = many["rows"][0]["pid"].as_str().expect("a pid").trim_matches(['<', '>']).to_owned();
     let page = dashboard.html(&format!("/n/{}/processes/{many}?reveal=messages", a.name()));
     assert!(page.contains("300 messages wait"), "{page}");
-    // A form says of which run of the node its process is.
+    // The form includes the creation, which identifies the node incarnation that the process belongs to.
     let creation = dashboard.json(&path)["creation"].as_u64().expect("a number");
     let kill = |form: &str| dashboard.0.post(&format!("{path}/kill"), form);
     assert_eq!(kill(&format!("sure=no&creation={creation}")), 400);
@@ -223,8 +223,8 @@ fn a_missing_link_is_marked_and_the_doctor_asked(otp: Otp) {
 }
 
 for_each_otp!(
-    three_rust_and_two_elixir_nodes;
+    serves_every_page_for_a_mixed_cluster;
     long:
-    a_hundred_thousand_processes_in_a_second,
-    a_missing_link_is_marked_and_the_doctor_asked,
+    lists_a_hundred_thousand_processes_in_a_second,
+    marks_and_diagnoses_missing_connection,
 );

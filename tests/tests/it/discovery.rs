@@ -1,4 +1,5 @@
-//! Discovery with real nodes: gossip with a secret both ways, and nodes that a real or our own epmd knows.
+//! Discovery with BEAM nodes: encrypted gossip in both directions, and nodes registered with Erlang's or Beamline's
+//! epmd.
 
 use std::fs;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -10,19 +11,19 @@ use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, for_each_otp, fre
 
 const COOKIE: &str = "secret";
 
-/// A configuration in a file of this test alone, removed with it.
+/// A temporary configuration file. It is removed when dropped.
 struct Config(PathBuf);
 
 impl Config {
     fn new(text: &str) -> Self {
         let path = std::env::temp_dir().join(format!("{}.toml", unique("beamline").replace('@', "_")));
-        fs::write(&path, text).expect("a file can be written");
+        fs::write(&path, text).expect("the file should be written");
         Self(path)
     }
 
-    /// `beamline node` with this configuration.
+    /// Starts `beamline node` with this configuration.
     fn node(&self, name: &str, epmd: &Epmd) -> Program {
-        let config = self.0.to_str().expect("a path of this test");
+        let config = self.0.to_str().expect("a UTF-8 path");
         let arguments = ["node", "--name", name, "--cookie", COOKIE, "--config", config];
         Program::start("beamline", epmd.port(), &arguments, &[("RUST_LOG", "info")])
     }
@@ -30,7 +31,7 @@ impl Config {
 
 impl Drop for Config {
     fn drop(&mut self) {
-        // It may be gone already, which is as good.
+        // The file may be gone already.
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -41,14 +42,14 @@ fn status(epmd: &Epmd, name: &str) -> String {
 }
 
 fn wait_for_status(epmd: &Epmd, name: &str, parts: &[&str]) {
-    wait_until("the status is so", DEADLINE, || {
+    wait_until("the status matches", DEADLINE, || {
         let status = status(epmd, name);
         let missing = parts.iter().find(|part| !status.contains(**part));
         missing.map_or(Ok(()), |part| Err(format!("{part:?} is missing in: {status}")))
     });
 }
 
-/// Stays on loopback, in a group and on a port of its own.
+/// Returns a gossip configuration that stays on loopback, with a private group and port.
 fn gossip(port: u16, secret: &str) -> String {
     format!(
         "[topologies.lan]\nstrategy = \"Cluster.Strategy.Gossip\"\n[topologies.lan.config]\nport = {port}\n\
@@ -56,19 +57,19 @@ fn gossip(port: u16, secret: &str) -> String {
     )
 }
 
-fn gossip_with_a_secret_is_understood_both_ways(otp: Otp) {
+fn encrypted_gossip_works_in_both_directions(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     let port = free_port();
     let config = Config::new(&gossip(port, "secret = \"somepassword\""));
     let name = unique("ours");
-    let _ours = config.node(&name, &epmd);
+    let _rust = config.node(&name, &epmd);
     wait_for_status(&epmd, &name, &["lan (Cluster.Strategy.Gossip): nothing heard yet"]);
-    // It reads ours and dials; and ours reads it, which the status shows.
+    // The BEAM node decodes our heartbeat and connects. The status shows that we decode its heartbeat too.
     beam.eval(&format!("is_pid(Gossip.start({port}, \"somepassword\", {{239, 255, 77, 3}}, {{127, 0, 0, 1}}))"));
     beam.eval_until("Node.list()", &format!("[:{name:?}]"));
     wait_for_status(&epmd, &name, &["last heard of a node", &format!("{} connected", beam.name())]);
-    // Ours dials by itself too: a real node that only speaks is connected.
+    // The Rust node also initiates connections: this BEAM node only sends a heartbeat.
     let mut speaker = Beam::start(otp, &unique("s"), epmd.port(), COOKIE);
     speaker.eval(&format!(
         "{{:ok, socket}} = :gen_udp.open(0, [:binary, multicast_if: {{127, 0, 0, 1}}]); \
@@ -77,12 +78,12 @@ fn gossip_with_a_secret_is_understood_both_ways(otp: Otp) {
     speaker.eval_until(&format!(":{name:?} in Node.list()"), "true");
 }
 
-fn another_secret_and_none_are_told_once(otp: Otp) {
+fn logs_wrong_or_missing_secret_once(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let port = free_port();
     let config = Config::new(&gossip(port, "secret = \"somepassword\""));
     let name = unique("ours");
-    let ours = config.node(&name, &epmd);
+    let rust = config.node(&name, &epmd);
     wait_for_status(&epmd, &name, &["nothing heard yet"]);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     beam.eval("{:ok, socket} = :gen_udp.open(0, [:binary, multicast_if: {127, 0, 0, 1}]); is_port(socket)");
@@ -92,23 +93,23 @@ fn another_secret_and_none_are_told_once(otp: Otp) {
             assert_eq!(beam.eval(&send), ":ok");
         }
     }
-    wait_until("both are told", DEADLINE, || {
-        let said = ours.said();
-        if said.contains("decryption failed") && said.contains("without encryption") { Ok(()) } else { Err(said) }
+    wait_until("both mismatches are logged", DEADLINE, || {
+        let log = rust.log();
+        if log.contains("decryption failed") && log.contains("without encryption") { Ok(()) } else { Err(log) }
     });
-    assert_eq!(ours.said().matches("decryption failed").count(), 1, "{}", ours.said());
-    assert_eq!(ours.said().matches("without encryption").count(), 1, "{}", ours.said());
+    assert_eq!(rust.log().matches("decryption failed").count(), 1, "{}", rust.log());
+    assert_eq!(rust.log().matches("without encryption").count(), 1, "{}", rust.log());
     assert_eq!(beam.eval("Node.list()"), "[]");
 }
 
-fn encrypted_heartbeats_are_told_once_where_there_is_no_secret(otp: Otp) {
+fn logs_unexpected_encryption_once(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let port = free_port();
     let config = Config::new(&gossip(port, ""));
     let name = unique("ours");
-    let ours = config.node(&name, &epmd);
+    let rust = config.node(&name, &epmd);
     wait_for_status(&epmd, &name, &["nothing heard yet"]);
-    // A whole cluster of others, whose nodes do not read us either.
+    // Simulate another cluster, which cannot decode our heartbeats either.
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     beam.eval(&format!("is_pid(Gossip.start({port}, \"somepassword\", {{239, 255, 77, 3}}, {{127, 0, 0, 1}}))"));
     beam.eval("{:ok, socket} = :gen_udp.open(0, [:binary, multicast_if: {127, 0, 0, 1}]); is_port(socket)");
@@ -116,30 +117,30 @@ fn encrypted_heartbeats_are_told_once_where_there_is_no_secret(otp: Otp) {
         let send = format!(":gen_udp.send(socket, {{239, 255, 77, 3}}, {port}, Gossip.encode(node(), \"another\"))");
         assert_eq!(beam.eval(&send), ":ok");
     }
-    wait_until("it is told", DEADLINE, || {
-        let said = ours.said();
-        if said.contains("looks encrypted") { Ok(()) } else { Err(said) }
+    wait_until("the encrypted heartbeat is logged", DEADLINE, || {
+        let log = rust.log();
+        if log.contains("looks encrypted") { Ok(()) } else { Err(log) }
     });
-    // One that is understood comes after all of them.
+    // A valid heartbeat, sent last, proves that the earlier ones were processed.
     beam.eval(&format!(":gen_udp.send(socket, {{239, 255, 77, 3}}, {port}, Gossip.encode(node(), nil))"));
     beam.eval_until("Node.list()", &format!("[:{name:?}]"));
-    assert_eq!(ours.said().matches("looks encrypted").count(), 1, "{}", ours.said());
+    assert_eq!(rust.log().matches("looks encrypted").count(), 1, "{}", rust.log());
 }
 
 #[test]
-fn the_apps_take_a_configuration() {
+fn apps_read_a_config_file() {
     let epmd = Epmd::beamline();
     let (a, b) = (unique("app_a"), unique("app_b"));
-    let of =
+    let config_for =
         |other: &str| Config::new(&format!("[topologies.fixed]\nstrategy = \"epmd\"\nconfig.hosts = [{other:?}]\n"));
-    let (to_a, to_b) = (of(&a), of(&b));
+    let (to_a, to_b) = (config_for(&a), config_for(&b));
     let arguments = |name, config: &Config| {
         ["--name", name, "--cookie", COOKIE, "--config", config.0.to_str().expect("a path")].map(str::to_owned)
     };
     let given = arguments(&a, &to_b);
     let _a = Program::start("app_a", epmd.port(), &given.each_ref().map(String::as_str), &[]);
-    let variable = to_a.0.to_str().expect("a path of this test");
-    // The file wins over the strategy.
+    let variable = to_a.0.to_str().expect("a UTF-8 path");
+    // The file takes precedence over `LIBCLUSTER_STRATEGY`.
     let variables = [("BEAMLINE_CONFIG", variable), ("LIBCLUSTER_STRATEGY", "nonsense")];
     let _b = Program::start("app_b", epmd.port(), &["--name", &b, "--cookie", COOKIE], &variables);
     wait_for_status(&epmd, &a, &["fixed (Cluster.Strategy.Epmd)", &format!("{b} connected")]);
@@ -149,9 +150,9 @@ fn the_apps_take_a_configuration() {
     for app in ["app_a", "app_b"] {
         let given = arguments(&a, &wrong);
         let output = Program::run(app, epmd.port(), &given.each_ref().map(String::as_str));
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        let log = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(!output.status.success());
-        assert!(said.contains(".toml:3:8: unknown key `host`; did you mean `hosts`?"), "{said}");
+        assert!(log.contains(".toml:3:8: unknown key `host`; did you mean `hosts`?"), "{log}");
     }
 }
 
@@ -161,60 +162,60 @@ fn local_epmd(otp: Otp, epmd: &Epmd) {
     let hidden = Beam::start_with(otp, &unique("hidden"), epmd.port(), COOKIE, "-hidden -start_epmd false");
     let config = Config::new("[topologies.here]\nstrategy = \"local_epmd\"\nconfig.polling_interval = 100\n");
     let name = unique("ours");
-    let ours = config.node(&name, epmd);
+    let rust = config.node(&name, epmd);
     wait_for_status(epmd, &name, &[&format!("{} connected", early.name())]);
     let mut late = Beam::start(otp, &unique("late"), epmd.port(), COOKIE);
     late.eval_until(&format!(":{name:?} in Node.list()"), "true");
-    // A lost connection is made anew.
+    // A lost connection is restored.
     late.eval(&format!("Node.disconnect(:{name:?})"));
     late.eval_until(&format!(":{name:?} in Node.list()"), "true");
     let (hidden, waiting) = (format!("{} connected, hidden\n", hidden.name()), format!("{} waiting", foreign.name()));
     wait_for_status(epmd, &name, &[&hidden, &waiting, "cookies differ"]);
     assert_eq!(
-        ours.said().matches(&format!("unable to connect to :{:?}", foreign.name())).count(),
+        rust.log().matches(&format!("unable to connect to :{:?}", foreign.name())).count(),
         1,
         "{}",
-        ours.said()
+        rust.log()
     );
     assert_eq!(foreign.eval("Node.list()"), "[]");
 }
 
-fn an_epmd_that_ends_parts_nobody(otp: Otp) {
+fn connections_survive_epmd_restart(otp: Otp) {
     let mut epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     let config = Config::new("[topologies.here]\nstrategy = \"local_epmd\"\nconfig.polling_interval = 100\n");
     let (name, late) = (unique("ours"), unique("late"));
-    let ours = config.node(&name, &epmd);
+    let rust = config.node(&name, &epmd);
     beam.eval_until("Node.list()", &format!("[:{name:?}]"));
-    epmd.end();
-    wait_until("it is told", DEADLINE, || {
-        let said = ours.said();
-        if said.contains("[libcluster:here]") && said.contains("epmd") { Ok(()) } else { Err(said) }
+    epmd.stop();
+    wait_until("the epmd failure is logged", DEADLINE, || {
+        let log = rust.log();
+        if log.contains("[libcluster:here]") && log.contains("epmd") { Ok(()) } else { Err(log) }
     });
-    // The new daemon knows nobody at first; who has registered anew is found by those who come later.
+    // The new epmd starts empty. Once the nodes have registered again, later nodes can find them.
     epmd.replace();
-    wait_until("both have registered anew", DEADLINE, || {
+    wait_until("both nodes have registered again", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["epmd", "-port", &epmd.port().to_string(), "-names"]);
         let names = String::from_utf8_lossy(&output.stdout).into_owned();
-        let is_there = |name: &str| names.contains(name.split('@').next().unwrap_or(name));
-        if is_there(&name) && is_there(beam.name()) { Ok(()) } else { Err(names) }
+        let is_registered = |name: &str| names.contains(name.split('@').next().unwrap_or(name));
+        if is_registered(&name) && is_registered(beam.name()) { Ok(()) } else { Err(names) }
     });
     let _late = config.node(&late, &epmd);
     wait_for_status(&epmd, &late, &[&format!("{name} connected")]);
     beam.eval_until(&format!(":{name:?} in Node.list()"), "true");
     let down = format!("{} is down", beam.name());
-    assert!(!ours.said().contains(&down), "{}", ours.said());
+    assert!(!rust.log().contains(&down), "{}", rust.log());
 }
 
-fn local_epmd_with_the_systems_epmd(otp: Otp) {
+fn discovers_nodes_through_erlang_epmd(otp: Otp) {
     local_epmd(otp, &Epmd::erlang(otp));
 }
 
-fn local_epmd_with_our_epmd(otp: Otp) {
+fn discovers_nodes_through_beamline_epmd(otp: Otp) {
     local_epmd(otp, &Epmd::beamline());
 }
 
-fn a_fixed_list_and_hosts_of_a_file(otp: Otp) {
+fn discovers_nodes_from_fixed_list_and_hosts_file(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (first, second) = (unique("first"), unique("second"));
     let hosts = Config::new("'127.0.0.1'.\n");
@@ -224,7 +225,7 @@ fn a_fixed_list_and_hosts_of_a_file(otp: Otp) {
         hosts.0
     ));
     let name = unique("ours");
-    let _ours = config.node(&name, &epmd);
+    let _rust = config.node(&name, &epmd);
     wait_for_status(&epmd, &name, &["fixed (Cluster.Strategy.Epmd): 1 node,", &format!("{first} waiting")]);
     let mut beams = [first, second].map(|name| Beam::start(otp, &name, epmd.port(), COOKIE));
     for beam in &mut beams {
@@ -232,7 +233,7 @@ fn a_fixed_list_and_hosts_of_a_file(otp: Otp) {
     }
 }
 
-/// What memory may grow by under a flood: allocators keep some of what they had.
+/// The allowed memory growth under a flood. Allocators keep some freed memory.
 const GROWTH_KIB: u64 = 8 * 1024;
 
 fn nodes(epmd: &Epmd, name: &str) -> String {
@@ -241,7 +242,7 @@ fn nodes(epmd: &Epmd, name: &str) -> String {
 }
 
 #[test]
-fn long_ten_million_junk_datagrams() {
+fn long_survives_ten_million_junk_datagrams() {
     const COUNT: u32 = 10_000_000;
     let epmd = Epmd::beamline();
     let port = free_port();
@@ -249,13 +250,13 @@ fn long_ten_million_junk_datagrams() {
     let (a, b, c) = (unique("a"), unique("b"), unique("c"));
     let first = config.node(&a, &epmd);
     let second = config.node(&b, &epmd);
-    let sees = |node: &str, other: &str| {
-        wait_until("the mesh is whole", DEADLINE, || {
+    let wait_until_connected = |node: &str, other: &str| {
+        wait_until("the nodes are fully connected", DEADLINE, || {
             let nodes = nodes(&epmd, node);
             if nodes.contains(other) { Ok(()) } else { Err(nodes) }
         });
     };
-    sees(&a, &b);
+    wait_until_connected(&a, &b);
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).expect("a socket");
     let begin = Instant::now();
     let send = |numbers: Range<u32>| {
@@ -271,12 +272,12 @@ fn long_ten_million_junk_datagrams() {
                     [b"heartbeat::\x83t\0\0\0\x01w\x04nodew\x13".as_slice(), name.as_bytes()].concat()
                 }
             };
-            // A full buffer loses datagrams, as the network would.
+            // A full buffer drops datagrams, like a real network.
             let _ = socket.send_to(&datagram, (HOST, port));
         }
     };
     let resident = || (first.resident_kib(), second.resident_kib());
-    // The first part brings every buffer to its size.
+    // Warm up, so that every buffer reaches its full size.
     send(0..COUNT / 10);
     let before = resident();
     for part in 1..10 {
@@ -285,28 +286,28 @@ fn long_ten_million_junk_datagrams() {
         assert!(nodes.contains(&a), "after part {part}: {nodes}");
     }
     let after = resident();
-    // It did hear them.
-    assert!([&first, &second].iter().any(|node| node.said().contains("unable to connect to :\"x0")));
+    // Check that the datagrams were received.
+    assert!([&first, &second].iter().any(|node| node.log().contains("unable to connect to :\"x0")));
     assert!(
         after.0 < before.0 + GROWTH_KIB && after.1 < before.1 + GROWTH_KIB,
         "grew from {before:?} to {after:?} KiB"
     );
     println!("{COUNT} datagrams in {:?}, resident {before:?} to {after:?} KiB", begin.elapsed());
-    // It is open to real ones.
+    // A real node can still join.
     let _third = config.node(&c, &epmd);
-    sees(&a, &c);
-    sees(&b, &c);
-    assert!(!first.said().contains("panicked") && !second.said().contains("panicked"));
+    wait_until_connected(&a, &c);
+    wait_until_connected(&b, &c);
+    assert!(!first.log().contains("panicked") && !second.log().contains("panicked"));
 }
 
 for_each_otp!(
     ;
     long:
-    gossip_with_a_secret_is_understood_both_ways,
-    another_secret_and_none_are_told_once,
-    encrypted_heartbeats_are_told_once_where_there_is_no_secret,
-    local_epmd_with_the_systems_epmd,
-    local_epmd_with_our_epmd,
-    an_epmd_that_ends_parts_nobody,
-    a_fixed_list_and_hosts_of_a_file,
+    encrypted_gossip_works_in_both_directions,
+    logs_wrong_or_missing_secret_once,
+    logs_unexpected_encryption_once,
+    discovers_nodes_through_erlang_epmd,
+    discovers_nodes_through_beamline_epmd,
+    connections_survive_epmd_restart,
+    discovers_nodes_from_fixed_list_and_hosts_file,
 );

@@ -1,4 +1,4 @@
-//! The client of DNS and the resolver of hosts, against dnsmasq and Knot.
+//! Tests the DNS client and the host resolver against dnsmasq and Knot.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
@@ -10,8 +10,8 @@ use whole_clusters::{DnsServer, HOST, unique};
 
 const SERVICE: &str = "beam-cluster.default.svc.cluster.local";
 
-/// As in a pod, but for the server.
-const POD: &str =
+/// A pod's `resolv.conf`, with a different name server.
+const POD_RESOLV_CONF: &str =
     "search default.svc.cluster.local svc.cluster.local cluster.local\nnameserver 127.0.0.1\noptions ndots:5\n";
 
 const ZONE: &str = r#"
@@ -59,32 +59,32 @@ fn addresses(dns: &Dns, name: &str, family: Option<Family>) -> Result<Vec<String
 }
 
 #[test]
-fn records_of_every_kind() {
-    let Some(server) = DnsServer::knot("records_of_every_kind", ZONE) else { return };
+fn resolves_every_record_type() {
+    let Some(server) = DnsServer::knot("resolves_every_record_type", ZONE) else { return };
     let dns = Dns::new(options(&server, &["default.svc.cluster.local"]));
     let both = ["127.0.0.11", "127.0.0.12", "::1"].map(str::to_owned);
-    // By the whole name, under the search list, through one CNAME and two.
+    // Look up the full name, a name under the search list, and names behind one and two CNAMEs.
     for name in [SERVICE, "beam-cluster", "middle", "alias"] {
         assert_eq!(addresses(&dns, name, None).as_deref(), Ok(&both[..]), "{name}");
     }
     assert_eq!(addresses(&dns, "beam-cluster", Some(Family::V4)).as_deref(), Ok(&both[..2]));
     assert_eq!(addresses(&dns, "beam-cluster", Some(Family::V6)).as_deref(), Ok(&both[2..]));
-    // One family alone is a whole answer.
+    // A name with only one address family resolves successfully.
     assert_eq!(addresses(&dns, "v4", None).as_deref(), Ok(&["127.0.0.11".to_owned()][..]));
     assert_eq!(addresses(&dns, "v6", None).as_deref(), Ok(&["2a09:8280:1::3".to_owned()][..]));
     assert_eq!(addresses(&dns, "v6.default.svc.cluster.local.", Some(Family::V4)), Err(DnsReason::NoRecords));
     assert_eq!(addresses(&dns, "empty.default.svc.cluster.local.", None), Err(DnsReason::NoRecords));
     assert_eq!(addresses(&dns, "nope.cluster.local.", None), Err(DnsReason::NxDomain));
-    // One name of the list is unknown, and about the other the server has nothing to say.
+    // One candidate name is unknown, and the server refuses the query for the other.
     assert_eq!(addresses(&dns, "nope", Some(Family::V4)), Err(DnsReason::Response { code: "refused".into() }));
     assert_eq!(addresses(&dns, "example.org", None), Err(DnsReason::Response { code: "refused".into() }));
     assert_eq!(addresses(&dns, "a..b", None), Err(DnsReason::InvalidName));
 
-    let targets = runtime().block_on(dns.targets(&format!("{SERVICE}."))).expect("there are targets");
+    let targets = runtime().block_on(dns.targets(&format!("{SERVICE}."))).expect("SRV targets");
     let mut hosts = targets.records;
     hosts.sort();
     assert_eq!(hosts, [format!("app-a-0.{SERVICE}"), format!("app-a-1.{SERVICE}")]);
-    let through_alias = runtime().block_on(dns.targets("alias")).expect("there are targets");
+    let through_alias = runtime().block_on(dns.targets("alias")).expect("SRV targets");
     assert_eq!(through_alias.records.len(), 2);
     assert_eq!(
         runtime().block_on(dns.targets("v4.default.svc.cluster.local.")).unwrap_err().reason,
@@ -96,8 +96,8 @@ fn records_of_every_kind() {
 }
 
 #[test]
-fn an_answer_holds_for_its_shortest_ttl() {
-    let Some(server) = DnsServer::knot("an_answer_holds_for_its_shortest_ttl", ZONE) else { return };
+fn answer_expires_with_shortest_ttl() {
+    let Some(server) = DnsServer::knot("answer_expires_with_shortest_ttl", ZONE) else { return };
     let mut options = options(&server, &["default.svc.cluster.local"]);
     options.cache = true;
     let dns = Dns::new(options);
@@ -105,121 +105,121 @@ fn an_answer_holds_for_its_shortest_ttl() {
     for (name, family, ttl) in [
         ("beam-cluster", Some(Family::V4), 30),
         ("beam-cluster", None, 7),
-        // Its own, not that of what it stands for.
+        // The CNAME's TTL applies, not its target's.
         ("alias", Some(Family::V4), 3),
     ] {
         let before = Instant::now();
-        let answer = runtime.block_on(dns.addresses(name, family)).expect("there are addresses");
+        let answer = runtime.block_on(dns.addresses(name, family)).expect("the name should resolve");
         let ttl = Duration::from_secs(ttl);
         assert!(answer.expires <= Instant::now() + ttl, "{name}");
-        // What is left of a cached one is told in whole seconds.
+        // The remaining TTL of a cached record is rounded to whole seconds.
         assert!(answer.expires + Duration::from_secs(2) >= before + ttl, "{name}: {:?}", answer.expires - before);
     }
 }
 
 #[test]
-fn the_search_list_and_ndots_of_a_pod() {
+fn follows_search_list_and_ndots() {
     let hosts = [
         "127.0.0.11 beam-cluster.default.svc.cluster.local",
         "127.0.0.12 other.cluster.local",
         "127.0.0.13 third.cluster.local",
     ];
-    let Some(server) = DnsServer::dnsmasq("the_search_list_and_ndots_of_a_pod", &hosts, &[]) else { return };
+    let Some(server) = DnsServer::dnsmasq("follows_search_list_and_ndots", &hosts, &[]) else { return };
     let mut options = options(&server, &[]);
     options.search = None;
-    options.resolv_conf = server.file("resolv.conf", POD);
+    options.resolv_conf = server.file("resolv.conf", POD_RESOLV_CONF);
     let dns = Dns::new(options);
     let found = |name: &str| addresses(&dns, name, Some(Family::V4));
     assert_eq!(found("beam-cluster").as_deref(), Ok(&["127.0.0.11".to_owned()][..]));
     assert_eq!(server.asked("A"), [SERVICE]);
-    // The third domain.
+    // This name is in the third search domain.
     assert_eq!(found("other").as_deref(), Ok(&["127.0.0.12".to_owned()][..]));
     let other = ["other.default.svc.cluster.local", "other.svc.cluster.local", "other.cluster.local"];
     assert_eq!(server.asked("A")[1..], other);
-    // Four dots are too few to ask for the name itself first.
+    // With only four dots, the search list is tried before the name itself.
     assert_eq!(found(SERVICE).as_deref(), Ok(&["127.0.0.11".to_owned()][..]));
     let domains = ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
-    let mut whole: Vec<_> = domains.iter().map(|domain| format!("{SERVICE}.{domain}")).collect();
-    whole.push(SERVICE.to_owned());
-    assert_eq!(server.asked("A")[4..], whole);
-    // The file is read anew: with fewer dots asked for, the name itself goes first.
-    server.file("resolv.conf", &POD.replace("ndots:5", "ndots:1"));
+    let mut expected: Vec<_> = domains.iter().map(|domain| format!("{SERVICE}.{domain}")).collect();
+    expected.push(SERVICE.to_owned());
+    assert_eq!(server.asked("A")[4..], expected);
+    // The file is reloaded. With a lower `ndots`, the name itself is tried first.
+    server.file("resolv.conf", &POD_RESOLV_CONF.replace("ndots:5", "ndots:1"));
     assert_eq!(found("third.cluster.local").as_deref(), Ok(&["127.0.0.13".to_owned()][..]));
     assert_eq!(server.asked("A")[8..], ["third.cluster.local"]);
-    // A dot at the end leaves no choice.
+    // A trailing dot disables the search list.
     assert_eq!(found("other."), Err(DnsReason::Response { code: "refused".into() }));
     assert_eq!(server.asked("A")[9..], ["other"]);
 }
 
 #[test]
-fn what_is_cached_is_not_asked_for() {
+fn cache_avoids_repeated_queries() {
     let hosts = [&*format!("127.0.0.11 {SERVICE}")];
-    let Some(server) = DnsServer::dnsmasq("what_is_cached_is_not_asked_for", &hosts, &["--local-ttl=60"]) else {
+    let Some(server) = DnsServer::dnsmasq("cache_avoids_repeated_queries", &hosts, &["--local-ttl=60"]) else {
         return;
     };
     let (runtime, name) = (runtime(), format!("{SERVICE}."));
     let mut cached = options(&server, &[]);
     cached.cache = true;
-    // A question may go out again where an answer is late.
+    // A query may be retried if the reply is late.
     for (options, times) in [(cached, 1..=5), (options(&server, &[]), 20..=100)] {
         let (dns, before) = (Dns::new(options), server.questions("A", SERVICE));
         for _ in 0..20 {
-            runtime.block_on(dns.addresses(&name, Some(Family::V4))).expect("there is an address");
+            runtime.block_on(dns.addresses(&name, Some(Family::V4))).expect("the name should resolve");
         }
-        let asked = server.questions("A", SERVICE) - before;
-        assert!(times.contains(&asked), "{asked}");
+        let queries = server.questions("A", SERVICE) - before;
+        assert!(times.contains(&queries), "{queries}");
     }
 }
 
 #[test]
-fn two_hundred_addresses_come_by_tcp() {
+fn fetches_large_answers_over_tcp() {
     let hosts: Vec<_> = (1..=200).map(|i| format!("10.0.0.{i} {SERVICE}")).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
-    let Some(server) = DnsServer::dnsmasq("two_hundred_addresses_come_by_tcp", &hosts, &[]) else { return };
+    let Some(server) = DnsServer::dnsmasq("fetches_large_answers_over_tcp", &hosts, &[]) else { return };
     let dns = Dns::new(options(&server, &[]));
     assert_eq!(addresses(&dns, SERVICE, None).map(|addresses| addresses.len()), Ok(200));
 }
 
 #[test]
-fn a_server_that_is_away_and_one_that_says_nothing() {
+fn handles_stopped_and_silent_servers() {
     let hosts = [&*format!("127.0.0.11 {SERVICE}")];
-    let Some(mut server) = DnsServer::dnsmasq("a_server_that_is_away_and_one_that_says_nothing", &hosts, &[]) else {
+    let Some(mut server) = DnsServer::dnsmasq("handles_stopped_and_silent_servers", &hosts, &[]) else {
         return;
     };
     let runtime = runtime();
     let mut only = options(&server, &[]);
     only.deadline = Duration::from_secs(2);
     let silent = UdpSocket::bind((HOST, 0)).expect("a socket");
-    let silent = silent.local_addr().expect("its address");
+    let silent = silent.local_addr().expect("the local address");
     let mut both = only.clone();
     both.nameservers.insert(0, silent);
-    let mut dumb = only.clone();
-    dumb.nameservers = vec![silent];
-    let ask = |dns: &Dns| runtime.block_on(dns.addresses(SERVICE, None)).map_err(|error| error.reason);
+    let mut silent_only = only.clone();
+    silent_only.nameservers = vec![silent];
+    let lookup = |dns: &Dns| runtime.block_on(dns.addresses(SERVICE, None)).map_err(|error| error.reason);
 
-    // The second one answers though the first does not.
-    assert!(ask(&Dns::new(both)).is_ok());
+    // The second server replies although the first is silent.
+    assert!(lookup(&Dns::new(both)).is_ok());
     let begin = Instant::now();
-    assert_eq!(ask(&Dns::new(dumb)), Err(DnsReason::Timeout));
+    assert_eq!(lookup(&Dns::new(silent_only)), Err(DnsReason::Timeout));
     assert!(begin.elapsed() >= Duration::from_secs(2), "{:?}", begin.elapsed());
 
     let dns = Dns::new(only);
-    assert!(ask(&dns).is_ok());
+    assert!(lookup(&dns).is_ok());
     server.stop();
     for _ in 0..2 {
-        assert_eq!(ask(&dns), Err(DnsReason::Timeout));
+        assert_eq!(lookup(&dns), Err(DnsReason::Timeout));
     }
     server.start();
-    assert!(ask(&dns).is_ok());
+    assert!(lookup(&dns).is_ok());
 }
 
 #[test]
-fn a_host_is_what_its_file_says_and_else_what_dns_says() {
+fn prefers_hosts_file_to_dns() {
     let hosts = ["10.0.0.1 app-a1.docker", "10.0.0.2 app_a2.docker", "fd00::2 app_a2.docker", "10.0.0.3 app-a1.lan"];
-    let name = "a_host_is_what_its_file_says_and_else_what_dns_says";
+    let name = "prefers_hosts_file_to_dns";
     let Some(server) = DnsServer::dnsmasq(name, &hosts, &["--local=/docker/", "--local=/lan/"]) else { return };
     let mut resolver = DnsResolver::default();
-    // As Docker writes it.
+    // Use a `resolv.conf` like Docker's.
     let mut options = options(&server, &[]);
     options.search = None;
     options.resolv_conf = server.file("resolv.conf", "nameserver 127.0.0.11\nsearch lan\noptions ndots:0\n");
@@ -230,25 +230,25 @@ fn a_host_is_what_its_file_says_and_else_what_dns_says() {
         let addresses = runtime.block_on(resolver.addresses(host));
         addresses.map(|addresses| addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>())
     };
-    let is = |host: &str, expected: &[&str]| {
+    let assert_resolves = |host: &str, expected: &[&str]| {
         let found = found(&resolver, host).unwrap_or_else(|error| panic!("{host}: {error}"));
         assert_eq!(found, expected, "{host}");
     };
-    is("app-a1.docker", &["10.0.0.1"]);
-    is("app_a2.docker", &["10.0.0.2", "fd00::2"]);
-    is("app-a1", &["10.0.0.3"]);
-    is("mine.docker", &["10.9.9.9"]);
-    is("localhost", &["127.0.0.1"]);
-    is("10.1.2.3", &["10.1.2.3"]);
-    is("fd00::9", &["fd00::9"]);
-    // A name in the file wins, and is read anew.
-    let asked = server.questions("A", "app-a1.docker");
+    assert_resolves("app-a1.docker", &["10.0.0.1"]);
+    assert_resolves("app_a2.docker", &["10.0.0.2", "fd00::2"]);
+    assert_resolves("app-a1", &["10.0.0.3"]);
+    assert_resolves("mine.docker", &["10.9.9.9"]);
+    assert_resolves("localhost", &["127.0.0.1"]);
+    assert_resolves("10.1.2.3", &["10.1.2.3"]);
+    assert_resolves("fd00::9", &["fd00::9"]);
+    // The hosts file is reloaded and takes precedence over DNS.
+    let queries = server.questions("A", "app-a1.docker");
     server.file("etc-hosts", "10.8.8.8 app-a1.docker\n");
-    is("app-a1.docker", &["10.8.8.8"]);
-    assert_eq!(server.questions("A", "app-a1.docker"), asked);
-    // Without a line it is still here.
-    is("localhost", &["127.0.0.1", "::1"]);
-    is("node.localhost", &["127.0.0.1", "::1"]);
+    assert_resolves("app-a1.docker", &["10.8.8.8"]);
+    assert_eq!(server.questions("A", "app-a1.docker"), queries);
+    // `localhost` resolves even without an entry.
+    assert_resolves("localhost", &["127.0.0.1", "::1"]);
+    assert_resolves("node.localhost", &["127.0.0.1", "::1"]);
     assert_eq!((server.questions("A", "localhost"), server.questions("A", "node.localhost")), (0, 0));
     let mut v6 = resolver.clone();
     v6.family = Family::V6;
@@ -259,8 +259,8 @@ fn a_host_is_what_its_file_says_and_else_what_dns_says() {
 }
 
 #[test]
-fn a_node_connects_to_a_name_that_only_dns_knows() {
-    let name = "a_node_connects_to_a_name_that_only_dns_knows";
+fn connects_to_host_resolved_by_dns() {
+    let name = "connects_to_host_resolved_by_dns";
     let Some(server) = DnsServer::dnsmasq(name, &["127.0.0.1 app-b1.docker"], &["--local=/docker/"]) else { return };
     let mut resolver = DnsResolver::default();
     resolver.dns = Dns::new(options(&server, &[]));
@@ -271,14 +271,14 @@ fn a_node_connects_to_a_name_that_only_dns_knows() {
     };
     let alive = unique("b");
     let alive = alive.split('@').next().unwrap_or_default();
-    let b = runtime.block_on(on_epmd(Node::builder(format!("{alive}@app-b1.docker"))).start()).expect("b starts");
+    let b = runtime.block_on(on_epmd(Node::builder(format!("{alive}@app-b1.docker"))).start()).expect("b should start");
     let a = on_epmd(Node::builder(unique("a"))).resolver(resolver.clone());
-    let a = runtime.block_on(a.start()).expect("a starts");
-    runtime.block_on(a.connect(b.name())).expect("a connects to b");
+    let a = runtime.block_on(a.start()).expect("a should start");
+    runtime.block_on(a.connect(b.name())).expect("a should connect to b");
     assert_eq!(a.list(), [b.name().clone()]);
-    // What the resolver says is what the error of a node says.
-    let nobody = "b@nobody.docker".parse().expect("a name");
-    let error = runtime.block_on(a.connect(&nobody)).unwrap_err().to_string();
+    // The connection error includes the resolver's error.
+    let unknown = "b@nobody.docker".parse().expect("a name");
+    let error = runtime.block_on(a.connect(&unknown)).unwrap_err().to_string();
     assert!(error.contains("no such name; asked 127.0.0.1:"), "{error}");
     let route = runtime.block_on(resolver.resolve(b.name())).expect("a route");
     assert_eq!(route.addresses, ["127.0.0.1".parse::<IpAddr>().expect("an address")]);

@@ -1,5 +1,5 @@
-//! The article's applications as they stand in pods: `LIBCLUSTER_STRATEGY=kubernetes.dns`, one node a host, each host with an
-//! address of its own, an epmd of its own, and a resolv.conf as Kubernetes writes it.
+//! Runs the article's applications as if in pods, with `LIBCLUSTER_STRATEGY=kubernetes.dns`. Each node has a separate
+//! host, address and epmd, and a resolv.conf like the one that Kubernetes writes.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use whole_clusters::{DEADLINE, DnsServer, Network, Program, wait_until};
 
 const PORT: u16 = 4001;
 const SERVICE: &str = "beam-cluster.default.svc.cluster.local";
-/// The host that has the DNS server.
+/// The host that runs the DNS server.
 const DNS: usize = 4;
 
 fn name(network: &Network, host: usize) -> String {
@@ -16,7 +16,7 @@ fn name(network: &Network, host: usize) -> String {
 
 #[track_caller]
 fn wait_for_mesh(network: &Network, hosts: &[usize]) -> Duration {
-    wait_until("each lists exactly the others", DEADLINE, || {
+    wait_until("each node lists exactly the others", DEADLINE, || {
         for host in hosts {
             let others = hosts.iter().filter(|other| *other != host);
             let expected: Vec<_> = others.map(|other| name(network, *other)).collect();
@@ -30,8 +30,8 @@ fn wait_for_mesh(network: &Network, hosts: &[usize]) -> Duration {
 }
 
 #[test]
-fn pods_behind_a_headless_service_are_one_cluster() {
-    let test = "pods_behind_a_headless_service_are_one_cluster";
+fn pods_behind_headless_service_form_a_cluster() {
+    let test = "pods_behind_headless_service_form_a_cluster";
     let Some(network) = Network::new(test, 72, 4) else { return };
     let line = |host| format!("{} {SERVICE}", network.address(host));
     let (first, second, third) = (line(1), line(2), line(3));
@@ -49,13 +49,13 @@ fn pods_behind_a_headless_service_are_one_cluster() {
     };
     let mut pods = vec![pod("app_a", 1), pod("app_b", 2)];
     println!("two pods are one cluster after {:?}", wait_for_mesh(&network, &[1, 2]));
-    assert!(dns.asked("A").iter().all(|name| name == SERVICE), "the first domain of the search list has it");
+    assert!(dns.asked("A").iter().all(|name| name == SERVICE), "the first search domain should match");
 
     dns.set_hosts(&[&first, &second, &third]);
     pods.push(pod("app_a", 3));
-    println!("the third is in after {:?}", wait_for_mesh(&network, &[1, 2, 3]));
+    println!("the third pod joined after {:?}", wait_for_mesh(&network, &[1, 2, 3]));
 
-    // Without DNS nobody parts, and a pod that is killed and comes back is let in by the list that was kept.
+    // While DNS is down, the nodes stay connected, and a restarted pod rejoins through the last known list.
     dns.stop();
     pods[1].kill();
     wait_for_mesh(&network, &[1, 3]);

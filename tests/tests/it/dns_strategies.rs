@@ -1,5 +1,5 @@
-//! Discovery by DNS against dnsmasq and Knot: who appears, who leaves, and what is no answer. The nodes are real ones on
-//! addresses of the loopback network.
+//! Tests DNS discovery against dnsmasq and Knot: nodes that join, nodes that leave, and failed lookups. The nodes are
+//! real and run on loopback addresses.
 
 use std::collections::HashMap;
 use std::io;
@@ -29,15 +29,15 @@ fn options(server: &DnsServer) -> DnsOptions {
     options
 }
 
-fn by_service(server: &DnsServer, alive: &str) -> KubernetesDns {
+fn service_strategy(server: &DnsServer, alive: &str) -> KubernetesDns {
     let mut strategy = KubernetesDns::new(alive, "beam-cluster");
     strategy.options = options(server);
     strategy.polling_interval = POLL;
     strategy
 }
 
-/// Nodes with one name before the `@`, each on a host of its own, which epmd could not tell apart: each listens on a port that
-/// the others know.
+/// Nodes that share a basename but have different hosts. One epmd could not distinguish them, so each listens on a port
+/// that the others look up in a shared map.
 struct Nodes {
     runtime: Runtime,
     alive: String,
@@ -57,17 +57,17 @@ impl Nodes {
         format!("{}@{host}", self.alive)
     }
 
-    /// Starts a node that disconnects the others when they leave DNS.
+    /// Starts a node that disconnects from peers when they are removed from DNS.
     fn start(&self, host: &str, strategy: impl Strategy) -> Member {
         self.start_with(host, Topology::new("dns", strategy).prune(true))
     }
 
     fn start_with(&self, host: &str, topology: Topology) -> Member {
         let port = free_port();
-        self.ports.lock().expect("no panic").insert(host.to_owned(), port);
+        self.ports.lock().expect("should not panic").insert(host.to_owned(), port);
         let (ports, hosts) = (Arc::clone(&self.ports), self.hosts.clone());
         let resolver = move |peer: NodeName| {
-            let (port, hosts) = (ports.lock().expect("no panic").get(peer.host()).copied(), hosts.clone());
+            let (port, hosts) = (ports.lock().expect("should not panic").get(peer.host()).copied(), hosts.clone());
             async move {
                 let mut route = hosts.resolve(&peer).await?;
                 route.port = Some(port.ok_or(io::ErrorKind::NotFound)?);
@@ -75,13 +75,13 @@ impl Nodes {
             }
         };
         let builder = Node::builder(self.name(host)).cookie("secret").listen(Listen::Ports(port, port));
-        // Without `connect_all` nobody is connected but by the strategy.
+        // With `connect_all` off, only the strategy opens connections.
         let builder = builder.epmd(beamline::node::Epmd::None).resolver(resolver).connect_all(false);
         self.runtime.block_on(async {
-            let node = builder.start().await.expect("the node starts");
+            let node = builder.start().await.expect("the node should start");
             let builder = Cluster::builder(&node, Topologies::new()).topology(topology.grace(GRACE));
             let events = builder.events();
-            let cluster = builder.start().await.expect("the topology starts");
+            let cluster = builder.start().await.expect("the topology should start");
             Member { node, cluster, events }
         })
     }
@@ -92,9 +92,9 @@ impl Nodes {
         names
     }
 
-    /// Waits until the node is connected with those on these hosts, and no others.
+    /// Waits until `member` is connected to exactly the nodes on `hosts`.
     #[track_caller]
-    fn until_connected(&self, member: &Member, hosts: &[&str]) {
+    fn wait_until_connected(&self, member: &Member, hosts: &[&str]) {
         let expected = self.list(hosts);
         wait_until("the nodes are connected", DEADLINE, || {
             let nodes = member.connected();
@@ -126,78 +126,78 @@ impl Member {
     }
 
     #[track_caller]
-    fn until_answer(&self, expected: &[String]) {
-        wait_until("the answer is so", DEADLINE, || {
+    fn wait_for_answer(&self, expected: &[String]) {
+        wait_until("the discovered nodes match", DEADLINE, || {
             let answer = self.answer();
             if answer == expected { Ok(()) } else { Err(format!("{answer:?}, {:?}", self.status().last_error)) }
         });
     }
 
-    /// The next reason for which an answer was kept.
-    fn kept(&mut self, runtime: &Runtime) -> String {
-        let kept = async {
+    /// Waits for the next `AnswerKept` event and returns its reason.
+    fn next_failure(&mut self, runtime: &Runtime) -> String {
+        let next_failure = async {
             loop {
                 if let ClusterEvent::AnswerKept { reason, .. } = self.events.next().await.expect("an event") {
                     return reason.to_string();
                 }
             }
         };
-        runtime.block_on(async { tokio::time::timeout(DEADLINE, kept).await.expect("in time") })
+        runtime.block_on(async { tokio::time::timeout(DEADLINE, next_failure).await.expect("should not time out") })
     }
 }
 
-/// A line of a hosts file.
-fn at(host: &str, name: &str) -> String {
+/// Returns a hosts file line.
+fn hosts_line(host: &str, name: &str) -> String {
     format!("{host} {name}")
 }
 
 #[test]
-fn nodes_come_and_go_with_their_addresses() {
-    let all = [at("127.0.0.11", SERVICE), at("127.0.0.12", SERVICE)];
+fn follows_added_and_removed_addresses() {
+    let all = [hosts_line("127.0.0.11", SERVICE), hosts_line("127.0.0.12", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
-    let Some(server) = DnsServer::dnsmasq("nodes_come_and_go_with_their_addresses", &all, &[]) else { return };
+    let Some(server) = DnsServer::dnsmasq("follows_added_and_removed_addresses", &all, &[]) else { return };
     let nodes = Nodes::new(&server);
-    let start = |host| nodes.start(host, by_service(&server, &nodes.alive));
+    let start = |host| nodes.start(host, service_strategy(&server, &nodes.alive));
     let (a, b) = (start("127.0.0.11"), start("127.0.0.12"));
-    nodes.until_connected(&a, &["127.0.0.12"]);
-    nodes.until_connected(&b, &["127.0.0.11"]);
-    // Our own name is in libcluster's answer too.
-    a.until_answer(&nodes.list(&["127.0.0.11", "127.0.0.12"]));
+    nodes.wait_until_connected(&a, &["127.0.0.12"]);
+    nodes.wait_until_connected(&b, &["127.0.0.11"]);
+    // As in libcluster, the result includes the local node.
+    a.wait_for_answer(&nodes.list(&["127.0.0.11", "127.0.0.12"]));
 
-    // An address is added.
+    // Add an address.
     let c = start("127.0.0.13");
-    let more = at("127.0.0.13", SERVICE);
+    let more = hosts_line("127.0.0.13", SERVICE);
     server.set_hosts(&[all.as_slice(), &[&more]].concat());
     for (member, others) in
         [(&a, ["127.0.0.12", "127.0.0.13"]), (&b, ["127.0.0.11", "127.0.0.13"]), (&c, ["127.0.0.11", "127.0.0.12"])]
     {
-        nodes.until_connected(member, &others);
-        // However it was connected, each must have seen it in an answer, so as to see it leave.
-        member.until_answer(&nodes.list(&["127.0.0.11", "127.0.0.12", "127.0.0.13"]));
+        nodes.wait_until_connected(member, &others);
+        // Each member must have discovered the new node itself, or it would not notice the removal.
+        member.wait_for_answer(&nodes.list(&["127.0.0.11", "127.0.0.12", "127.0.0.13"]));
     }
 
-    // One is taken away, and its node goes with it, but not before the grace period is over.
+    // Remove an address. Its node is disconnected, but only after the grace period.
     drop(c.cluster);
     let begin = Instant::now();
     server.set_hosts(&all);
-    nodes.until_connected(&a, &["127.0.0.12"]);
+    nodes.wait_until_connected(&a, &["127.0.0.12"]);
     assert!(begin.elapsed() >= GRACE, "{:?}", begin.elapsed());
-    nodes.until_connected(&b, &["127.0.0.11"]);
+    nodes.wait_until_connected(&b, &["127.0.0.11"]);
 }
 
 #[test]
-fn nodes_that_are_missing_from_an_answer_stay_connected() {
-    let all = [at("127.0.0.14", SERVICE), at("127.0.0.15", SERVICE)];
+fn removed_nodes_stay_connected_by_default() {
+    let all = [hosts_line("127.0.0.14", SERVICE), hosts_line("127.0.0.15", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
-    let name = "nodes_that_are_missing_from_an_answer_stay_connected";
+    let name = "removed_nodes_stay_connected_by_default";
     let Some(server) = DnsServer::dnsmasq(name, &all, &[]) else { return };
     let nodes = Nodes::new(&server);
-    let start = |host| nodes.start_with(host, Topology::new("dns", by_service(&server, &nodes.alive)));
+    let start = |host| nodes.start_with(host, Topology::new("dns", service_strategy(&server, &nodes.alive)));
     let (a, _b) = (start("127.0.0.14"), start("127.0.0.15"));
-    nodes.until_connected(&a, &["127.0.0.15"]);
+    nodes.wait_until_connected(&a, &["127.0.0.15"]);
     server.set_hosts(&all[..1]);
-    a.until_answer(&nodes.list(&["127.0.0.14"]));
-    // Longer than the grace period and several intervals.
+    a.wait_for_answer(&nodes.list(&["127.0.0.14"]));
+    // Keep checking for longer than the grace period and several polling intervals.
     let begin = Instant::now();
     while begin.elapsed() < GRACE * 2 {
         assert_eq!(a.connected(), nodes.list(&["127.0.0.15"]));
@@ -206,96 +206,96 @@ fn nodes_that_are_missing_from_an_answer_stay_connected() {
 }
 
 #[test]
-fn what_is_no_answer_keeps_the_last_list() {
-    let all = [at("127.0.0.21", SERVICE), at("127.0.0.22", SERVICE)];
+fn failed_lookup_keeps_the_last_list() {
+    let all = [hosts_line("127.0.0.21", SERVICE), hosts_line("127.0.0.22", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
-    let name = "what_is_no_answer_keeps_the_last_list";
+    let name = "failed_lookup_keeps_the_last_list";
     let Some(mut server) = DnsServer::dnsmasq(name, &all, &["--txt-record=beam-cluster.default.svc.cluster.local,x"])
     else {
         return;
     };
     let nodes = Nodes::new(&server);
-    let mut a = nodes.start("127.0.0.21", by_service(&server, &nodes.alive));
-    let b = nodes.start("127.0.0.22", by_service(&server, &nodes.alive));
-    nodes.until_connected(&a, &["127.0.0.22"]);
+    let mut a = nodes.start("127.0.0.21", service_strategy(&server, &nodes.alive));
+    let b = nodes.start("127.0.0.22", service_strategy(&server, &nodes.alive));
+    nodes.wait_until_connected(&a, &["127.0.0.22"]);
     let answer = nodes.list(&["127.0.0.21", "127.0.0.22"]);
-    a.until_answer(&answer);
+    a.wait_for_answer(&answer);
 
-    let whole = |a: &Member, begin: Instant| {
-        // Longer than the grace period and several intervals.
+    let assert_unchanged = |a: &Member, begin: Instant| {
+        // Keep checking for longer than the grace period and several polling intervals.
         while begin.elapsed() < GRACE * 2 {
             assert_eq!(a.connected(), nodes.list(&["127.0.0.22"]));
             assert_eq!(a.answer(), answer);
             std::thread::sleep(Duration::from_millis(20));
         }
     };
-    // No such addresses.
+    // The name has no addresses.
     server.set_hosts(&[]);
-    let reason = a.kept(&nodes.runtime);
+    let reason = a.next_failure(&nodes.runtime);
     assert!(reason.starts_with("lookup against beam-cluster failed: :"), "{reason}");
     assert!(reason.contains(&format!("for A and AAAA of {SERVICE}.")), "{reason}");
-    whole(&a, Instant::now());
-    // It was told once, though it was asked many times: the next reason is another one.
+    assert_unchanged(&a, Instant::now());
+    // A repeated failure is reported once, so the next event has a different reason.
     server.stop();
-    let reason = a.kept(&nodes.runtime);
+    let reason = a.next_failure(&nodes.runtime);
     assert!(reason.starts_with("lookup against beam-cluster failed: :timeout (no answer in time"), "{reason}");
-    whole(&a, Instant::now());
-    // A lost connection comes back by the list that was kept.
+    assert_unchanged(&a, Instant::now());
+    // A lost connection is restored from the last known list.
     assert!(a.node.disconnect(b.node.name()));
-    nodes.until_connected(&a, &["127.0.0.22"]);
+    nodes.wait_until_connected(&a, &["127.0.0.22"]);
     server.set_hosts_and_start(&all);
-    wait_until("there is an answer again", DEADLINE, || a.status().last_error.map_or(Ok(()), |(why, _)| Err(why)));
+    wait_until("the lookup succeeds again", DEADLINE, || a.status().last_error.map_or(Ok(()), |(why, _)| Err(why)));
 }
 
 #[test]
-fn the_ttl_is_waited_for() {
-    let hosts = [at("127.0.0.31", SERVICE)];
+fn polling_respects_the_ttl() {
+    let hosts = [hosts_line("127.0.0.31", SERVICE)];
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
-    let Some(server) = DnsServer::dnsmasq("the_ttl_is_waited_for", &hosts, &["--local-ttl=2"]) else { return };
+    let Some(server) = DnsServer::dnsmasq("polling_respects_the_ttl", &hosts, &["--local-ttl=2"]) else { return };
     let nodes = Nodes::new(&server);
-    let mut strategy = by_service(&server, &nodes.alive);
+    let mut strategy = service_strategy(&server, &nodes.alive);
     strategy.family = Some(beamline::node::Family::V4);
     let begin = Instant::now();
     let _a = nodes.start("127.0.0.31", strategy);
-    wait_until("it has been asked three times", DEADLINE, || {
+    wait_until("the server has received three queries", DEADLINE, || {
         let times = server.questions("A", SERVICE);
         if times >= 3 { Ok(()) } else { Err(times) }
     });
-    // At once, and after 2 and 4 seconds, or one of them twice, if an answer was late; by intervals alone it would have been
-    // after 200 ms.
+    // Queries are sent at 0, 2 and 4 s, and one may be retried if its reply is late. With the polling interval alone,
+    // the third would come after 200 ms.
     assert!(begin.elapsed() >= Duration::from_secs(2), "{:?}", begin.elapsed());
     assert_eq!(server.questions("AAAA", SERVICE), 0);
 }
 
 #[test]
-fn addresses_of_both_families_behind_an_alias() {
-    let hosts = [at("127.0.0.41", SERVICE), at("::1", SERVICE)];
+fn discovers_ipv4_and_ipv6_behind_cname() {
+    let hosts = [hosts_line("127.0.0.41", SERVICE), hosts_line("::1", SERVICE)];
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
     let cname = format!("--cname=alias.{DOMAIN},{SERVICE}");
-    let name = "addresses_of_both_families_behind_an_alias";
+    let name = "discovers_ipv4_and_ipv6_behind_cname";
     let Some(server) = DnsServer::dnsmasq(name, &hosts, &[&cname]) else { return };
     let nodes = Nodes::new(&server);
-    let mut strategy = by_service(&server, &nodes.alive);
+    let mut strategy = service_strategy(&server, &nodes.alive);
     strategy.service = "alias".into();
     let four = nodes.start("127.0.0.41", strategy.clone());
     let six = nodes.start("::1", strategy.clone());
-    nodes.until_connected(&four, &["::1"]);
-    nodes.until_connected(&six, &["127.0.0.41"]);
-    four.until_answer(&nodes.list(&["127.0.0.41", "::1"]));
+    nodes.wait_until_connected(&four, &["::1"]);
+    nodes.wait_until_connected(&six, &["127.0.0.41"]);
+    four.wait_for_answer(&nodes.list(&["127.0.0.41", "::1"]));
     drop(four);
     strategy.family = Some(beamline::node::Family::V6);
     let one_family = nodes.start("127.0.0.42", strategy);
-    one_family.until_answer(&nodes.list(&["::1"]));
+    one_family.wait_for_answer(&nodes.list(&["::1"]));
 }
 
 #[test]
-fn pods_of_a_stateful_set_by_their_names() {
+fn discovers_stateful_set_pods_by_name() {
     let pod = |i: usize| format!("app-a-{i}.{SERVICE}");
-    let hosts: Vec<_> = (0..3).map(|i| at(&format!("127.0.0.5{i}"), &pod(i))).collect();
+    let hosts: Vec<_> = (0..3).map(|i| hosts_line(&format!("127.0.0.5{i}"), &pod(i))).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
     let records: Vec<_> = (0..3).map(|i| format!("--srv-host={SERVICE},{},0,0,33", pod(i))).collect();
     let records: Vec<_> = records.iter().map(String::as_str).collect();
-    let Some(server) = DnsServer::dnsmasq("pods_of_a_stateful_set_by_their_names", &hosts, &records) else { return };
+    let Some(server) = DnsServer::dnsmasq("discovers_stateful_set_pods_by_name", &hosts, &records) else { return };
     let nodes = Nodes::new(&server);
     let mut strategy = KubernetesDnsSrv::new(&*nodes.alive, "beam-cluster", "default");
     strategy.cluster_domain = "cluster.local".into();
@@ -305,7 +305,7 @@ fn pods_of_a_stateful_set_by_their_names() {
     for (i, member) in members.iter().enumerate() {
         let others: Vec<_> = (0..3).filter(|j| *j != i).map(pod).collect();
         let others: Vec<_> = others.iter().map(String::as_str).collect();
-        nodes.until_connected(member, &others);
+        nodes.wait_until_connected(member, &others);
     }
     assert!(server.asked("SRV").iter().all(|name| name == SERVICE));
 }
@@ -325,10 +325,10 @@ empty IN TXT \"no addresses\"
 ";
 
 #[test]
-fn zones_of_knot() {
-    let Some(mut server) = DnsServer::knot("zones_of_knot", ZONE) else { return };
+fn configured_strategies_read_a_knot_zone() {
+    let Some(mut server) = DnsServer::knot("configured_strategies_read_a_knot_zone", ZONE) else { return };
     let nodes = Nodes::new(&server);
-    // libcluster's keys, from a file, with the server's port.
+    // Use libcluster's configuration keys, plus the server's address.
     let both = nodes.list(&["127.0.0.61", "127.0.0.62"]);
     let pod = nodes.list(&[&format!("app-a-0.{SERVICE}")]);
     let text = format!(
@@ -349,37 +349,37 @@ fn zones_of_knot() {
     );
     let topologies = Topologies::from_toml(&text, "beamline.toml").expect("a configuration");
     let builder = Node::builder(nodes.name("127.0.0.61")).cookie("secret").epmd(beamline::node::Epmd::None);
-    let node = nodes.runtime.block_on(builder.start()).expect("the node starts");
-    let cluster = nodes.runtime.block_on(Cluster::builder(&node, topologies).start()).expect("the topologies start");
+    let node = nodes.runtime.block_on(builder.start()).expect("the node should start");
+    let cluster = nodes.runtime.block_on(Cluster::builder(&node, topologies).start()).expect("the topologies should start");
     let status = |name: &str| {
         let mut all = cluster.status().topologies.into_iter();
-        all.find(|topology| &*topology.name == name).expect("it is there")
+        all.find(|topology| &*topology.name == name).expect("should exist")
     };
-    let is = |name: &str, expected: &[String]| {
-        wait_until("the answer is so", DEADLINE, || {
+    let wait_for_nodes = |name: &str, expected: &[String]| {
+        wait_until("the discovered nodes match", DEADLINE, || {
             let status = status(name);
             let answer = status.last_answer.clone().map(|(nodes, _)| nodes).unwrap_or_default();
             let answer: Vec<_> = answer.iter().map(ToString::to_string).collect();
             if answer == expected { Ok(()) } else { Err(format!("{name}: {status:?}")) }
         });
     };
-    let is_not = |name: &str, reason: &str| {
-        wait_until("it is told", DEADLINE, || {
+    let wait_for_error = |name: &str, reason: &str| {
+        wait_until("the error is reported", DEADLINE, || {
             let status = status(name);
             let error = status.last_error.clone().map(|(why, _)| why.to_string()).unwrap_or_default();
             if error.contains(reason) && status.last_answer.is_none() { Ok(()) } else { Err(format!("{status:?}")) }
         });
     };
-    is("service", &both);
-    is("set", &pod);
-    // Without our own.
-    is("poll", &both[1..]);
-    is_not("empty", &format!("lookup against empty.{DOMAIN} failed: :nxdomain (the name has no such records; asked "));
-    is_not("nobody", &format!("lookup against nobody.{DOMAIN}. failed: :nxdomain (no such name; asked "));
+    wait_for_nodes("service", &both);
+    wait_for_nodes("set", &pod);
+    // DNSPoll excludes the local node.
+    wait_for_nodes("poll", &both[1..]);
+    wait_for_error("empty", &format!("lookup against empty.{DOMAIN} failed: :nxdomain (the name has no such records; asked "));
+    wait_for_error("nobody", &format!("lookup against nobody.{DOMAIN}. failed: :nxdomain (no such name; asked "));
 
-    // A node behind the service is gone from the zone, and the others stay.
+    // Remove one of the service's nodes from the zone. The others remain.
     server.set_zone(&ZONE.replace("beam-cluster IN A 127.0.0.62\n", ""));
-    is("service", &both[..1]);
-    is("poll", &[]);
-    is("set", &pod);
+    wait_for_nodes("service", &both[..1]);
+    wait_for_nodes("poll", &[]);
+    wait_for_nodes("set", &pod);
 }

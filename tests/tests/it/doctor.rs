@@ -1,5 +1,5 @@
-//! `beamline doctor` on faults made for real: the right code at once, no other error, and never a cookie. And on clusters
-//! that are well: nothing.
+//! Runs `beamline doctor` against real faults. It must promptly report the right code and no other, and never print a
+//! cookie. On a healthy cluster it must report no problems.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -13,24 +13,24 @@ use whole_clusters::{
     Beam, DEADLINE, Epmd, HOST, Network, Otp, Program, for_each_otp, free_port, path, skip, unique, wait_until,
 };
 
-/// Long enough not to be in a report by chance.
+/// A cookie that is too long to appear in a report by chance.
 const COOKIE: &str = "hush_nobody_may_read_this";
 
-/// A folder of the test's own.
+/// A temporary folder. It is removed when dropped.
 struct Folder(PathBuf);
 
 impl Folder {
     fn new() -> Self {
         let folder = std::env::temp_dir().join(unique("doctor"));
-        std::fs::create_dir_all(&folder).expect("a folder can be made");
+        std::fs::create_dir_all(&folder).expect("the folder should be created");
         Self(folder)
     }
 
     fn file(&self, name: &str, text: &str) -> String {
         let path = self.0.join(name);
-        std::fs::write(&path, text).expect("a file can be written");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).expect("a mode can be set");
-        path.to_str().expect("a path of this test").to_owned()
+        std::fs::write(&path, text).expect("the file should be written");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).expect("the mode should be set");
+        path.to_str().expect("a UTF-8 path").to_owned()
     }
 }
 
@@ -40,28 +40,28 @@ impl Drop for Folder {
     }
 }
 
-/// What the doctor said.
+/// The result of one doctor run.
 struct Report {
     exit: i32,
-    said: String,
+    printed: String,
     took: Duration,
 }
 
 impl Report {
-    fn of(mut command: Command) -> Self {
+    fn run(mut command: Command) -> Self {
         let begin = Instant::now();
-        let output = command.stdin(Stdio::null()).output().expect("the doctor starts");
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said).into_owned();
-        assert!(!said.contains("hush"), "a cookie: {said}");
-        Self { exit: output.status.code().unwrap_or(-1), said, took: begin.elapsed() }
+        let output = command.stdin(Stdio::null()).output().expect("the doctor should start");
+        let printed = [output.stdout, output.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed).into_owned();
+        assert!(!printed.contains("hush"), "the cookie leaked: {printed}");
+        Self { exit: output.status.code().unwrap_or(-1), printed, took: begin.elapsed() }
     }
 
     fn json(&self) -> Value {
-        serde_json::from_str(&self.said).unwrap_or_else(|error| panic!("{error}: {}", self.said))
+        serde_json::from_str(&self.printed).unwrap_or_else(|error| panic!("{error}: {}", self.printed))
     }
 
-    /// The codes of all that is wrong, warnings too.
+    /// Returns the codes of all errors and warnings.
     fn codes(&self) -> Vec<String> {
         let json = self.json();
         let categories = json["categories"].as_array().expect("categories").iter();
@@ -70,7 +70,7 @@ impl Report {
     }
 }
 
-/// The doctor, with a home that has no cookie.
+/// Returns a doctor command whose home directory has no cookie.
 fn doctor(epmd_port: u16, arguments: &[&str]) -> Command {
     let mut command = Command::new(path("beamline"));
     command.arg("doctor").args(arguments).env_clear().env("HOME", "/nonexistent");
@@ -78,19 +78,19 @@ fn doctor(epmd_port: u16, arguments: &[&str]) -> Command {
     command
 }
 
-/// Examines, with the cookie in a file.
-fn examine(epmd_port: u16, node: &str, arguments: &[&str]) -> Report {
+/// Runs the doctor on `node`, passing the cookie in a file.
+fn diagnose(epmd_port: u16, node: &str, arguments: &[&str]) -> Report {
     let folder = Folder::new();
     let cookie = folder.file("cookie", COOKIE);
-    Report::of(doctor(epmd_port, &[&[node, "--cookie-file", &cookie, "-o", "json"], arguments].concat()))
+    Report::run(doctor(epmd_port, &[&[node, "--cookie-file", &cookie, "-o", "json"], arguments].concat()))
 }
 
-/// That one thing is found, and its evidence or fix says this.
+/// Asserts that `code` is the only finding and that the report contains `words`.
 #[track_caller]
 fn assert_finds(report: &Report, code: &str, words: &str) {
-    assert_eq!(report.codes(), [code], "{}", report.said);
-    assert_eq!(report.exit, 1, "{}", report.said);
-    assert!(report.said.contains(words), "{words:?} is not in {}", report.said);
+    assert_eq!(report.codes(), [code], "{}", report.printed);
+    assert_eq!(report.exit, 1, "{}", report.printed);
+    assert!(report.printed.contains(words), "{words:?} is not in {}", report.printed);
 }
 
 fn app_b(name: &str, epmd: &Epmd, arguments: &[&str]) -> Program {
@@ -100,33 +100,33 @@ fn app_b(name: &str, epmd: &Epmd, arguments: &[&str]) -> Program {
     wait_until("app_b is registered", DEADLINE, || {
         app.assert_running();
         let output = Program::run("beamline", epmd.port(), &["epmd", "-names", "-port", &epmd.port().to_string()]);
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        if said.contains(&format!("name {alive} at")) { Ok(()) } else { Err(said) }
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        if printed.contains(&format!("name {alive} at")) { Ok(()) } else { Err(printed) }
     });
     app
 }
 
-/// Registers a name, for as long as the connection is held.
+/// Registers a name with epmd until the returned connection is closed.
 fn register(epmd: &Epmd, name: &str, port: u16) -> TcpStream {
     let alive = name.split('@').next().expect("a name");
     let mut body = vec![120];
     body.extend(port.to_be_bytes());
     body.extend([77, 0, 0, 6, 0, 5]);
-    body.extend(u16::try_from(alive.len()).expect("short").to_be_bytes());
+    body.extend(u16::try_from(alive.len()).expect("the length should fit").to_be_bytes());
     body.extend(alive.as_bytes());
     body.extend([0, 0]);
-    let mut stream = TcpStream::connect((HOST, epmd.port())).expect("epmd listens");
-    stream.write_all(&u16::try_from(body.len()).expect("short").to_be_bytes()).expect("epmd reads");
-    stream.write_all(&body).expect("epmd reads");
-    let mut answer = [0; 6];
-    stream.read_exact(&mut answer).expect("epmd answers");
-    assert_eq!(answer[1], 0, "registered");
+    let mut stream = TcpStream::connect((HOST, epmd.port())).expect("epmd should be listening");
+    stream.write_all(&u16::try_from(body.len()).expect("the length should fit").to_be_bytes()).expect("epmd should accept input");
+    stream.write_all(&body).expect("epmd should accept input");
+    let mut reply = [0; 6];
+    stream.read_exact(&mut reply).expect("epmd should respond");
+    assert_eq!(reply[1], 0, "registration should succeed");
     stream
 }
 
 #[test]
-fn a_wrong_cookie() {
-    Otp::Host.run("a_wrong_cookie", |otp| {
+fn reports_wrong_cookie() {
+    Otp::Host.run("reports_wrong_cookie", |otp| {
         let epmd = Epmd::beamline();
         let folder = Folder::new();
         let wrong = folder.file("cookie", "hush_another");
@@ -134,108 +134,108 @@ fn a_wrong_cookie() {
         let _app = app_b(&app, &epmd, &[]);
         let _beam = Beam::start(otp, &beam, epmd.port(), COOKIE);
         for node in [&app, &beam] {
-            let report = Report::of(doctor(epmd.port(), &[node, "--cookie-file", &wrong, "-o", "json"]));
+            let report = Report::run(doctor(epmd.port(), &[node, "--cookie-file", &wrong, "-o", "json"]));
             assert_finds(&report, "BL501", "12 bytes, sha256 ");
-            let text = Report::of(doctor(epmd.port(), &[node, "--cookie-file", &wrong]));
-            assert!(text.said.contains("× BL501 cookie: ") && text.exit == 1, "{}", text.said);
+            let text = Report::run(doctor(epmd.port(), &[node, "--cookie-file", &wrong]));
+            assert!(text.printed.contains("× BL501 cookie: ") && text.exit == 1, "{}", text.printed);
         }
     });
 }
 
 #[test]
-fn a_cookie_file_with_a_newline() {
-    Otp::Host.run("a_cookie_file_with_a_newline", |otp| {
+fn reports_newline_in_cookie() {
+    Otp::Host.run("reports_newline_in_cookie", |otp| {
         let epmd = Epmd::beamline();
         let folder = Folder::new();
         let file = folder.file("cookie", &format!("{COOKIE}\n"));
-        // The node takes the file as it stands; Erlang, and the doctor, leave the end of the line out.
+        // This node uses the file verbatim, whereas Erlang and the doctor strip the newline.
         let name = unique("beam");
         let mut beam = Beam::start(otp, &name, epmd.port(), "other");
         beam.eval(&format!("Node.set_cookie(String.to_atom(File.read!({file:?})))"));
-        let report = Report::of(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
+        let report = Report::run(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
         assert_finds(&report, "BL106", "String.trim");
-        // The other way round: it got into a variable of ours.
+        // Now the newline is on our side, in an environment variable.
         beam.eval(&format!("Node.set_cookie(:{COOKIE})"));
         let mut command = doctor(epmd.port(), &[&name, "-o", "json"]);
         command.env("BEAMLINE_COOKIE", format!("{COOKIE}\n"));
-        assert_finds(&Report::of(command), "BL106", "the variable BEAMLINE_COOKIE");
-        let report = Report::of(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
-        assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.said);
+        assert_finds(&Report::run(command), "BL106", "the variable BEAMLINE_COOKIE");
+        let report = Report::run(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
+        assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.printed);
     });
 }
 
 #[test]
-fn no_cookie_and_one_that_others_can_read() {
+fn reports_missing_or_world_readable_cookie() {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let _app = app_b(&name, &epmd, &[]);
-    assert_finds(&Report::of(doctor(epmd.port(), &[&name, "-o", "json"])), "BL103", "~/.erlang.cookie");
+    assert_finds(&Report::run(doctor(epmd.port(), &[&name, "-o", "json"])), "BL103", "~/.erlang.cookie");
     let folder = Folder::new();
     let file = folder.file("cookie", COOKIE);
-    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).expect("a mode can be set");
-    let report = Report::of(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).expect("the mode should be set");
+    let report = Report::run(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
     assert_finds(&report, "BL104", "chmod 400");
 }
 
 #[test]
-fn a_host_without_an_address() {
-    let report = examine(free_port(), "app@no-such-host.invalid", &[]);
+fn reports_unresolvable_host() {
+    let report = diagnose(free_port(), "app@no-such-host.invalid", &[]);
     assert_finds(&report, "BL201", "no-such-host.invalid");
 }
 
 #[test]
-fn no_epmd() {
+fn reports_missing_epmd() {
     let port = free_port();
-    assert_finds(&examine(port, &unique("app"), &[]), "BL301", &port.to_string());
+    assert_finds(&diagnose(port, &unique("app"), &[]), "BL301", &port.to_string());
 }
 
 #[test]
-fn a_name_that_epmd_does_not_know() {
+fn reports_unregistered_name() {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let _app = app_b(&name, &epmd, &[]);
     let misspelt = name.replacen("app_b", "app-b", 1);
-    assert_finds(&examine(epmd.port(), &misspelt, &[]), "BL302", &format!("did you mean {name}?"));
+    assert_finds(&diagnose(epmd.port(), &misspelt, &[]), "BL302", &format!("did you mean {name}?"));
 }
 
-/// An address of this machine that is not that of epmd.
+/// Returns a local address that epmd does not listen on.
 fn own_address() -> IpAddr {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).expect("a socket");
-    // Sends nothing. A machine without a network has more than one address of loopback.
-    let way = socket.connect(("198.51.100.1", 9)).and_then(|()| socket.local_addr());
-    way.map_or(Ipv4Addr::new(127, 0, 0, 2).into(), |address: SocketAddr| address.ip())
+    // Connecting a UDP socket sends nothing. Without a network, fall back to another loopback address.
+    let local_address = socket.connect(("198.51.100.1", 9)).and_then(|()| socket.local_addr());
+    local_address.map_or(Ipv4Addr::new(127, 0, 0, 2).into(), |address: SocketAddr| address.ip())
 }
 
 #[test]
-fn epmd_on_loopback_only() {
-    // It listens on 127.0.0.1.
+fn reports_epmd_on_loopback_only() {
+    // This epmd listens on 127.0.0.1.
     let epmd = Epmd::beamline();
     let name = unique("app_b").replace(HOST, &own_address().to_string());
     let _app = app_b(&name, &epmd, &[]);
-    assert_finds(&examine(epmd.port(), &name, &[]), "BL303", &format!("127.0.0.1:{} answers", epmd.port()));
+    assert_finds(&diagnose(epmd.port(), &name, &[]), "BL303", &format!("127.0.0.1:{} answers", epmd.port()));
 }
 
 #[test]
-fn a_stale_registration() {
-    Otp::Host.run("a_stale_registration", |otp| {
+fn reports_stale_registration() {
+    Otp::Host.run("reports_stale_registration", |otp| {
         for epmd in [Epmd::beamline(), Epmd::erlang(otp)] {
             let name = unique("app");
             let _held = register(&epmd, &name, free_port());
-            assert_finds(&examine(epmd.port(), &name, &[]), "BL304", "stale");
+            assert_finds(&diagnose(epmd.port(), &name, &[]), "BL304", "stale");
         }
     });
 }
 
 #[test]
-fn a_port_that_refuses() {
+fn reports_refused_connection() {
     let port = free_port();
-    let report = examine(free_port(), &unique("app"), &["--peer-port", &port.to_string()]);
+    let report = diagnose(free_port(), &unique("app"), &["--peer-port", &port.to_string()]);
     assert_finds(&report, "BL401", &format!("{HOST}:{port}"));
 }
 
 #[test]
-fn ports_behind_a_firewall() {
-    let test = "ports_behind_a_firewall";
+fn reports_firewalled_ports() {
+    let test = "reports_firewalled_ports";
     let nft = Path::new("/usr/sbin/nft");
     if !nft.is_file() {
         return skip(test, "nft");
@@ -246,20 +246,20 @@ fn ports_behind_a_firewall() {
     let _app = Program::start_on((&network, 1), "app_b", &["--name", &name, "--cookie", COOKIE, "--erl", ports], &[]);
     let folder = Folder::new();
     let cookie = folder.file("cookie", COOKIE);
-    let examine = || {
+    let diagnose = || {
         let mut command = network.program(2, "beamline");
         command.args(["doctor", &name, "--cookie-file", &cookie, "-o", "json", "--timeout", "8s"]);
-        Report::of(command)
+        Report::run(command)
     };
-    wait_until("the node is met", DEADLINE, || {
-        let report = examine();
-        if report.exit == 0 { Ok(()) } else { Err(report.said) }
+    wait_until("the node is reachable", DEADLINE, || {
+        let report = diagnose();
+        if report.exit == 0 { Ok(()) } else { Err(report.printed) }
     });
     let rules = |lines: &str| {
         let mut command = network.command(1, nft);
-        let mut child = command.args(["-f", "-"]).stdin(Stdio::piped()).spawn().expect("nft starts");
-        child.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("nft reads");
-        assert!(child.wait().expect("nft ends").success());
+        let mut child = command.args(["-f", "-"]).stdin(Stdio::piped()).spawn().expect("nft should start");
+        child.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("nft should accept input");
+        assert!(child.wait().expect("nft should exit").success());
     };
     let rule = |rule: &str| {
         rules(&format!(
@@ -267,22 +267,22 @@ fn ports_behind_a_firewall() {
         ));
     };
     rule("tcp dport 9000 drop");
-    assert_finds(&examine(), "BL402", "firewall");
-    // The other tools say the same cause, within the time that they are given.
+    assert_finds(&diagnose(), "BL402", "firewall");
+    // The other commands report the same cause within their timeout.
     let mut ping = network.program(2, "beamline");
     ping.args(["ping", &name, "--cookie-file", &cookie, "--timeout", "2s"]);
-    let ping = Report::of(ping);
-    assert!(ping.exit == 75 && ping.said.contains(&format!("(BL402); run: beamline doctor {name}")), "{}", ping.said);
+    let ping = Report::run(ping);
+    assert!(ping.exit == 75 && ping.printed.contains(&format!("(BL402); run: beamline doctor {name}")), "{}", ping.printed);
     rule("tcp dport 9000 reject with tcp reset");
-    assert_finds(&examine(), "BL401", "9000");
+    assert_finds(&diagnose(), "BL401", "9000");
     rule("tcp dport 4369 drop");
-    assert_finds(&examine(), "BL305", "4369");
+    assert_finds(&diagnose(), "BL305", "4369");
     rules("flush ruleset\n");
-    assert_eq!(examine().exit, 0);
+    assert_eq!(diagnose().exit, 0);
 }
 
 #[test]
-fn a_port_of_another_program() {
+fn reports_another_program_on_the_port() {
     let epmd = Epmd::beamline();
     let listener = TcpListener::bind((HOST, 0)).expect("a port");
     let port = listener.local_addr().expect("an address").port();
@@ -295,20 +295,20 @@ fn a_port_of_another_program() {
     });
     let name = unique("app");
     let _held = register(&epmd, &name, port);
-    assert_finds(&examine(epmd.port(), &name, &[]), "BL505", "a web server");
+    assert_finds(&diagnose(epmd.port(), &name, &[]), "BL505", "a web server");
 }
 
 #[test]
-fn a_port_that_says_nothing() {
+fn reports_silent_port() {
     let listener = TcpListener::bind((HOST, 0)).expect("a port");
     let port = listener.local_addr().expect("an address").port().to_string();
-    let report = examine(free_port(), &unique("app"), &["--peer-port", &port, "--timeout", "2s"]);
+    let report = diagnose(free_port(), &unique("app"), &["--peer-port", &port, "--timeout", "2s"]);
     assert_finds(&report, "BL507", "says nothing");
 }
 
 #[test]
-fn two_nodes_of_one_name() {
-    Otp::Host.run("two_nodes_of_one_name", |otp| {
+fn reports_duplicate_name() {
+    Otp::Host.run("reports_duplicate_name", |otp| {
         let epmd = Epmd::beamline();
         let (app, other) = (unique("app_b"), unique("other"));
         let _app = app_b(&app, &epmd, &[]);
@@ -316,30 +316,30 @@ fn two_nodes_of_one_name() {
         let _peer = Beam::start(otp, &other, epmd.port(), COOKIE);
         for node in [&app, &other] {
             assert_eq!(beam.eval(&format!("Node.connect(:{node:?})")), "true");
-            assert_finds(&examine(epmd.port(), node, &["--name", beam.name()]), "BL503", beam.name());
+            assert_finds(&diagnose(epmd.port(), node, &["--name", beam.name()]), "BL503", beam.name());
         }
-        // It did not disturb the one that was there.
+        // The doctor did not disturb the node that already had the name.
         beam.eval_until("length(Node.list())", "2");
-        assert_eq!(examine(epmd.port(), &app, &["--name", &unique("free")]).exit, 0);
+        assert_eq!(diagnose(epmd.port(), &app, &["--name", &unique("free")]).exit, 0);
     });
 }
 
 #[test]
-fn short_names_against_long_ones() {
-    Otp::Host.run("short_names_against_long_ones", |otp| {
+fn reports_mixed_name_types() {
+    Otp::Host.run("reports_mixed_name_types", |otp| {
         let epmd = Epmd::beamline();
         let name = unique("beam");
         let _beam = Beam::start(otp, &name, epmd.port(), COOKIE);
         let short = name.replace(HOST, "localhost");
-        assert_finds(&examine(epmd.port(), &short, &[]), "BL202", &format!("beamline doctor {name}"));
-        let report = examine(epmd.port(), &name, &["--sname", "me@localhost"]);
+        assert_finds(&diagnose(epmd.port(), &short, &[]), "BL202", &format!("beamline doctor {name}"));
+        let report = diagnose(epmd.port(), &name, &["--sname", "me@localhost"]);
         assert_finds(&report, "BL202", "--name");
     });
 }
 
-/// A node of long ago: it answers the greeting, and offers next to nothing.
+/// Simulates a very old node, which replies to the handshake with almost no capability flags.
 #[test]
-fn missing_flags() {
+fn reports_missing_flags() {
     let epmd = Epmd::beamline();
     let listener = TcpListener::bind((HOST, 0)).expect("a port");
     let port = listener.local_addr().expect("an address").port();
@@ -352,24 +352,24 @@ fn missing_flags() {
             let mut challenge = vec![b'N'];
             challenge.extend(0x0000_0000_0000_0f94_u64.to_be_bytes());
             challenge.extend([0, 0, 0, 1, 0, 0, 0, 5]);
-            challenge.extend(u16::try_from(own.len()).expect("short").to_be_bytes());
+            challenge.extend(u16::try_from(own.len()).expect("the length should fit").to_be_bytes());
             challenge.extend(own.as_bytes());
             for packet in [b"sok".to_vec(), challenge] {
-                let _ = stream.write_all(&u16::try_from(packet.len()).expect("short").to_be_bytes());
+                let _ = stream.write_all(&u16::try_from(packet.len()).expect("the length should fit").to_be_bytes());
                 let _ = stream.write_all(&packet);
             }
             let _ = stream.read(&mut [0; 512]);
         }
     });
     let _held = register(&epmd, &name, port);
-    assert_finds(&examine(epmd.port(), &name, &["--name", &unique("me")]), "BL502", "BIG_CREATION");
+    assert_finds(&diagnose(epmd.port(), &name, &["--name", &unique("me")]), "BL502", "BIG_CREATION");
 }
 
 #[test]
-fn gossip_with_another_secret() {
+fn reports_gossip_secret_mismatch() {
     let epmd = Epmd::beamline();
     let folder = Folder::new();
-    // A port of its own: other tests gossip as well.
+    // Use a private port, because other tests also gossip.
     let port = free_port();
     let config = |name: &str, secret: &str| {
         folder.file(name, &format!("[topologies.lan]\nstrategy = \"gossip\"\nconfig.port = {port}\n{secret}\n"))
@@ -379,21 +379,21 @@ fn gossip_with_another_secret() {
     let _app = app_b(&name, &epmd, &["--config", &theirs]);
     for ours in ["config.secret = \"hush_ours\"", ""] {
         let ours = config("ours.toml", ours);
-        assert_finds(&examine(epmd.port(), &name, &["--config", &ours]), "BL621", "secret");
+        assert_finds(&diagnose(epmd.port(), &name, &["--config", &ours]), "BL621", "secret");
     }
-    let report = examine(epmd.port(), &name, &["--config", &theirs]);
-    assert_eq!((report.codes(), report.exit), (vec!["BL629".to_owned()], 0), "{}", report.said);
+    let report = diagnose(epmd.port(), &name, &["--config", &theirs]);
+    assert_eq!((report.codes(), report.exit), (vec!["BL629".to_owned()], 0), "{}", report.printed);
 
-    // Without any configuration here, the node itself knows why it is alone.
+    // Even without a local configuration, the doctor gets the reason from the node.
     let ours = config("ours.toml", "config.secret = \"hush_ours\"");
-    let _stranger = app_b(&unique("app_b"), &epmd, &["--config", &ours]);
-    wait_until("the node has heard the other one", DEADLINE, || {
-        let report = examine(epmd.port(), &name, &[]);
-        if report.exit == 1 && report.said.contains("decryption failed") { Ok(()) } else { Err(report.said) }
+    let _other = app_b(&unique("app_b"), &epmd, &["--config", &ours]);
+    wait_until("the node has received the other node's heartbeat", DEADLINE, || {
+        let report = diagnose(epmd.port(), &name, &[]);
+        if report.exit == 1 && report.printed.contains("decryption failed") { Ok(()) } else { Err(report.printed) }
     });
 }
 
-/// In the place of the Kubernetes API: it knows the account, and lets it do nothing.
+/// Starts a mock Kubernetes API that authenticates the account but forbids every request. Returns its port.
 fn forbidding_api() -> u16 {
     let listener = TcpListener::bind((HOST, 0)).expect("a port");
     let port = listener.local_addr().expect("an address").port();
@@ -411,7 +411,7 @@ fn forbidding_api() -> u16 {
 }
 
 #[test]
-fn a_role_that_is_missing() {
+fn reports_missing_kubernetes_role() {
     let epmd = Epmd::beamline();
     let folder = Folder::new();
     let name = unique("app_b");
@@ -428,14 +428,14 @@ fn a_role_that_is_missing() {
          config.kubernetes_selector = \"a=b\"\nconfig.kubernetes_ip_lookup_mode = \"pods\"\nconfig.kubeconfig = {kubeconfig:?}\n"
     );
     let config = folder.file("beamline.toml", &config);
-    assert_finds(&examine(epmd.port(), &name, &["--config", &config]), "BL622", "RoleBinding");
+    assert_finds(&diagnose(epmd.port(), &name, &["--config", &config]), "BL622", "RoleBinding");
 }
 
-fn a_healthy_mixed_cluster(otp: Otp) {
+fn passes_healthy_mixed_cluster(otp: Otp) {
     let epmd = Epmd::beamline();
     let names = [unique("app_b"), unique("app_b"), unique("beam"), unique("beam")];
     let _apps = [app_b(&names[0], &epmd, &[]), app_b(&names[1], &epmd, &[])];
-    let mut beams = [2, 3].map(|place| Beam::start(otp, &names[place], epmd.port(), COOKIE));
+    let mut beams = [2, 3].map(|index| Beam::start(otp, &names[index], epmd.port(), COOKIE));
     for name in &names[..3] {
         beams[1].eval(&format!("Node.connect(:{name:?})"));
     }
@@ -447,48 +447,48 @@ fn a_healthy_mixed_cluster(otp: Otp) {
     let config = format!("[topologies.fixed]\nstrategy = \"epmd\"\nconfig.hosts = [{}]\n", hosts.join(", "));
     let config = folder.file("beamline.toml", &config);
     for name in &names {
-        // No program is on its PATH, Erlang least of all.
+        // The doctor must work without Erlang or any other program on the PATH.
         let mut command =
             doctor(epmd.port(), &[name, "--cookie-file", &cookie, "--config", &config, "-o", "json", "-v"]);
         command.env("PATH", "/nonexistent");
-        let report = Report::of(command);
-        assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.said);
-        assert!(report.said.contains("connected with 3 more; 4 of 4 were asked"), "{}", report.said);
-        assert!(report.took < Duration::from_secs(2), "{:?}: {}", report.took, report.said);
+        let report = Report::run(command);
+        assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.printed);
+        assert!(report.printed.contains("connected with 3 more; 4 of 4 were asked"), "{}", report.printed);
+        assert!(report.took < Duration::from_secs(2), "{:?}: {}", report.took, report.printed);
     }
-    // It has visited all of them, and is nobody's node.
+    // The doctor leaves no connections behind.
     beams[0].eval_until("length(Node.list(:connected))", "3");
-    // Without a name it looks at all that epmd knows.
-    let report = Report::of(doctor(epmd.port(), &["--cookie-file", &cookie]));
-    assert_eq!(report.exit, 0, "{}", report.said);
+    // Without a node name, the doctor checks every node registered with epmd.
+    let report = Report::run(doctor(epmd.port(), &["--cookie-file", &cookie]));
+    assert_eq!(report.exit, 0, "{}", report.printed);
     for name in &names {
-        assert!(report.said.contains(&format!("{name} from here")), "{}", report.said);
+        assert!(report.printed.contains(&format!("{name} from here")), "{}", report.printed);
     }
 }
 
-for_each_otp!(; long: a_healthy_mixed_cluster);
+for_each_otp!(; long: passes_healthy_mixed_cluster);
 
 #[test]
-fn a_mesh_that_is_torn() {
+fn reports_incomplete_mesh() {
     let epmd = Epmd::beamline();
     let names = [unique("app_b"), unique("app_b"), unique("app_b")];
-    // The first connects with both; neither makes connections to whom the first knows.
-    let apart = ["--erl", "-connect_all false"];
+    // The first node connects to the other two, which do not connect to each other.
+    let no_connect_all = ["--erl", "-connect_all false"];
     let folder = Folder::new();
     let config = format!("[topologies.fixed]\nstrategy = \"epmd\"\nconfig.hosts = [{:?}, {:?}]\n", names[1], names[2]);
     let config = folder.file("beamline.toml", &config);
-    let _others = [app_b(&names[1], &epmd, &apart), app_b(&names[2], &epmd, &apart)];
-    let _first = app_b(&names[0], &epmd, &[&["--config", &config], &apart[..]].concat());
-    wait_until("the first is connected with both", DEADLINE, || {
+    let _others = [app_b(&names[1], &epmd, &no_connect_all), app_b(&names[2], &epmd, &no_connect_all)];
+    let _first = app_b(&names[0], &epmd, &[&["--config", &config], &no_connect_all[..]].concat());
+    wait_until("the first node is connected to both others", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["nodes", &names[0], "--cookie", COOKIE]);
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        if said.lines().count() == 2 { Ok(()) } else { Err(said) }
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        if printed.lines().count() == 2 { Ok(()) } else { Err(printed) }
     });
-    assert_finds(&examine(epmd.port(), &names[0], &[]), "BL603", &format!("{} does not see {}", names[1], names[2]));
+    assert_finds(&diagnose(epmd.port(), &names[0], &[]), "BL603", &format!("{} does not see {}", names[1], names[2]));
 }
 
 #[test]
-fn every_error_of_a_connection_names_its_cause_and_the_doctor() {
+fn connection_errors_include_code_and_doctor_command() {
     let epmd = Epmd::beamline();
     let absent = unique("absent");
     let folder = Folder::new();
@@ -496,13 +496,13 @@ fn every_error_of_a_connection_names_its_cause_and_the_doctor() {
     let config = folder.file("beamline.toml", &config);
     let name = unique("app_b");
     let app = app_b(&name, &epmd, &["--config", &config]);
-    let end = format!("(BL302); run: beamline doctor {absent}");
-    wait_until("the log says it", DEADLINE, || {
-        let said = app.said();
-        if said.lines().any(|line| line.contains("unable to connect") && line.trim_end().ends_with(&end)) {
+    let suffix = format!("(BL302); run: beamline doctor {absent}");
+    wait_until("the error is logged", DEADLINE, || {
+        let log = app.log();
+        if log.lines().any(|line| line.contains("unable to connect") && line.trim_end().ends_with(&suffix)) {
             Ok(())
         } else {
-            Err(said)
+            Err(log)
         }
     });
     let beamline = |arguments: &[&str]| {
@@ -510,21 +510,21 @@ fn every_error_of_a_connection_names_its_cause_and_the_doctor() {
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
     for arguments in [&["ping", &absent][..], &["nodes", &absent], &["rpc", &absent, "AppB.hello()"]] {
-        let said = beamline(arguments);
-        assert!(said.lines().any(|line| line.ends_with(&end)), "{said}");
+        let printed = beamline(arguments);
+        assert!(printed.lines().any(|line| line.ends_with(&suffix)), "{printed}");
     }
-    wait_until("the status says it", DEADLINE, || {
-        let said = beamline(&["cluster", "status", &name]);
-        if said.lines().any(|line| line.ends_with(&end)) { Ok(()) } else { Err(said) }
+    wait_until("the status shows the error", DEADLINE, || {
+        let printed = beamline(&["cluster", "status", &name]);
+        if printed.lines().any(|line| line.ends_with(&suffix)) { Ok(()) } else { Err(printed) }
     });
-    // The doctor, asked about the node that wants it, passes that on, as a warning.
-    let report = examine(epmd.port(), &name, &[]);
-    assert_eq!((report.codes(), report.exit), (vec!["BL628".to_owned()], 0), "{}", report.said);
-    assert!(report.said.contains(&end), "{}", report.said);
+    // The doctor reports the node's failed connection attempts as a warning.
+    let report = diagnose(epmd.port(), &name, &[]);
+    assert_eq!((report.codes(), report.exit), (vec!["BL628".to_owned()], 0), "{}", report.printed);
+    assert!(report.printed.contains(&suffix), "{}", report.printed);
 }
 
 #[test]
-fn exit_codes_do_not_depend_on_the_form() {
+fn exit_codes_do_not_depend_on_output_format() {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let absent = unique("absent");
@@ -534,7 +534,7 @@ fn exit_codes_do_not_depend_on_the_form() {
     let cookie = folder.file("cookie", COOKIE);
     for form in ["text", "short", "json"] {
         let run = |port: u16, arguments: &[&str]| {
-            Report::of(doctor(port, &[arguments, &["--cookie-file", &cookie, "-o", form]].concat())).exit
+            Report::run(doctor(port, &[arguments, &["--cookie-file", &cookie, "-o", form]].concat())).exit
         };
         assert_eq!(run(epmd.port(), &[&name]), 0);
         assert_eq!(run(epmd.port(), &[&absent]), 1);
@@ -542,33 +542,33 @@ fn exit_codes_do_not_depend_on_the_form() {
         assert_eq!(run(epmd.port(), &["a@b@c"]), 2);
         assert_eq!(run(epmd.port(), &[&name, "--only", "nothing"]), 2);
         assert_eq!(run(empty.port(), &[]), 3);
-        // What is wanted could not be looked at, for want of what is not.
+        // The selected check cannot run, because one of its prerequisites fails.
         assert_eq!(run(epmd.port(), &[&absent, "--only", "cookie"]), 3);
         assert_eq!(run(epmd.port(), &[&absent, "--only", "dns"]), 0);
         assert_eq!(run(epmd.port(), &[&absent, "--only", "BL3"]), 1);
     }
-    // With a cookie that others can see it warns, and that is no error.
-    let report = Report::of(doctor(epmd.port(), &[&name, "--cookie", COOKIE, "-o", "json"]));
-    assert_eq!((report.codes(), report.exit), (vec!["BL108".to_owned()], 0), "{}", report.said);
-    let list = Report::of(doctor(epmd.port(), &["--list"]));
-    assert!(list.exit == 0 && list.said.lines().count() > 30, "{}", list.said);
-    for line in list.said.lines() {
+    // A cookie that other users can see causes a warning, not an error.
+    let report = Report::run(doctor(epmd.port(), &[&name, "--cookie", COOKIE, "-o", "json"]));
+    assert_eq!((report.codes(), report.exit), (vec!["BL108".to_owned()], 0), "{}", report.printed);
+    let list = Report::run(doctor(epmd.port(), &["--list"]));
+    assert!(list.exit == 0 && list.printed.lines().count() > 30, "{}", list.printed);
+    for line in list.printed.lines() {
         let code = line.split(' ').next().expect("a code");
-        let explained = Report::of(doctor(epmd.port(), &["--explain", code]));
-        assert!(explained.exit == 0 && explained.said.starts_with(code), "{}", explained.said);
+        let explained = Report::run(doctor(epmd.port(), &["--explain", code]));
+        assert!(explained.exit == 0 && explained.printed.starts_with(code), "{}", explained.printed);
     }
-    assert_eq!(Report::of(doctor(epmd.port(), &["--explain", "BL999"])).exit, 2);
+    assert_eq!(Report::run(doctor(epmd.port(), &["--explain", "BL999"])).exit, 2);
 }
 
 #[test]
-fn it_waits_for_a_node_that_comes_later() {
+fn waits_for_node_to_start() {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let folder = Folder::new();
     let cookie = folder.file("cookie", COOKIE);
     let command = doctor(epmd.port(), &[&name, "--cookie-file", &cookie, "--wait", "30s"]);
-    let waiting = std::thread::spawn(move || Report::of(command));
+    let waiting = std::thread::spawn(move || Report::run(command));
     let _app = app_b(&name, &epmd, &[]);
-    let report = waiting.join().expect("it ends");
-    assert_eq!(report.exit, 0, "{}", report.said);
+    let report = waiting.join().expect("the thread should not panic");
+    assert_eq!(report.exit, 0, "{}", report.printed);
 }

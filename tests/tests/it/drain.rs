@@ -1,4 +1,4 @@
-//! Rust nodes that drain while real Elixir nodes and Rust nodes call them.
+//! Drains Rust nodes while Elixir and Rust nodes are calling them.
 
 use std::future::IntoFuture;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
-for_each_otp!(elixir_callers_see_the_documented_errors, a_rolling_restart_loses_no_call);
+for_each_otp!(elixir_callers_see_the_documented_errors, rolling_restart_loses_no_calls);
 
 const COOKIE: &str = "secret";
-/// More than a drain takes on a busy machine.
+/// A time limit that is long enough for a drain on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A server that answers after a while.
+/// A server that replies after a delay.
 struct Worker(Duration);
 
 impl GenServer for Worker {
@@ -41,14 +41,14 @@ fn elixir_callers_see_the_documented_errors(otp: Otp) {
         Module::new("Elixir.Work").function("run", || async { Ok(atom("done")) }).function("hold", move || {
             let gate = Arc::clone(&gate);
             async move {
-                gate.acquire().await.expect("the gate stays").forget();
+                gate.acquire().await.expect("the semaphore should be open").forget();
                 Ok(atom("held"))
             }
         });
     let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
-    let node = runtime.block_on(builder.start()).expect("the node starts");
+    let node = runtime.block_on(builder.start()).expect("the node should start");
     let server = runtime.block_on(node.start_server(Worker(Duration::ZERO)).name("worker").into_future());
-    server.expect("the server starts");
+    server.expect("the server should start");
     let mut beam = Beam::start(otp, &unique("elixir"), epmd.port(), COOKIE);
     let rust = format!(":{:?}", node.name().to_string());
     beam.eval(&format!("held = Task.async(fn -> :erpc.call({rust}, Work, :hold, []) end); :ok"));
@@ -63,12 +63,12 @@ fn elixir_callers_see_the_documented_errors(otp: Otp) {
     assert_eq!(beam.eval(&server), ":noproc");
     permits.add_permits(1);
     assert_eq!(beam.eval("Task.await(held)"), ":held");
-    assert!(runtime.block_on(async { timeout(DEADLINE, drained).await }).expect("in time").expect("no panic"));
+    assert!(runtime.block_on(async { timeout(DEADLINE, drained).await }).expect("should not time out").expect("should not panic"));
     beam.eval_until("Node.list()", "[]");
 }
 
-/// Calls functions and servers on nodes whose registered names begin with `work`, and makes a call again only if the error says
-/// that it did not run.
+/// Elixir code that calls functions and servers on nodes whose registered names start with `work`. It retries a call
+/// only if the error shows that the call did not run.
 const CALLERS: &str = r#"
     defmodule Callers do
       def loop(done, lost) do
@@ -104,30 +104,30 @@ const CALLERS: &str = r#"
     callers = for _ <- 1..4, do: spawn(Callers, :loop, [0, []]);
     length(callers)"#;
 
-/// A node that works for others, and its name in the registry.
+/// Starts a worker node and returns it with its registry entry.
 async fn worker(name: &str, epmd: u16, peers: &[&NodeName]) -> (Node, beamline::registry::Entry) {
     let module = Module::new("Elixir.Work").function("run", || async {
         sleep(Duration::from_millis(20)).await;
         Ok(atom("done"))
     });
     let builder = Node::builder(name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd)).module(module);
-    let node = builder.start().await.expect("the node starts");
-    node.start_server(Worker(Duration::from_millis(5))).name("worker").await.expect("the server starts");
+    let node = builder.start().await.expect("the node should start");
+    node.start_server(Worker(Duration::from_millis(5))).name("worker").await.expect("the server should start");
     for peer in peers {
-        node.connect(peer).await.expect("they connect");
+        node.connect(peer).await.expect("the nodes should connect");
     }
     node.global().sync().await;
     let registered = format!("work_{}", name.split('@').next().expect("a name"));
-    let entry = NodeRegistry::new(&node).register(registered).await.expect("the name is free");
+    let entry = NodeRegistry::new(&node).register(registered).await.expect("the name should be free");
     (node, entry)
 }
 
-fn a_rolling_restart_loses_no_call(otp: Otp) {
+fn rolling_restart_loses_no_calls(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let mut beam = Beam::start(otp, &unique("elixir"), epmd.port(), COOKIE);
     let elixir: NodeName = beam.name().parse().expect("a name");
     let builder = Node::builder(unique("caller")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    let caller = runtime.block_on(builder.start()).expect("the node starts");
+    let caller = runtime.block_on(builder.start()).expect("the node should start");
     let peers = [&elixir, caller.name()];
     let names: Vec<String> = (0..3).map(|_| unique("node")).collect();
     let start = |name: &str| runtime.block_on(worker(name, epmd.port(), &peers));
@@ -150,22 +150,22 @@ fn a_rolling_restart_loses_no_call(otp: Otp) {
         })
         .collect();
 
-    for (name, place) in names.iter().zip(0..) {
+    for (name, index) in names.iter().zip(0..) {
         let before = done.load(Ordering::Relaxed);
-        let finished = runtime.block_on(workers[place].0.drain(LIMIT));
+        let finished = runtime.block_on(workers[index].0.drain(LIMIT));
         assert!(finished, "{name} has not finished its calls");
-        workers[place] = start(name);
+        workers[index] = start(name);
         beam.eval_until(registered, "3");
         let more = async {
             while done.load(Ordering::Relaxed) < before + 20 {
                 sleep(Duration::from_millis(5)).await
             }
         };
-        runtime.block_on(async { timeout(DEADLINE, more).await }).expect("calls go on");
+        runtime.block_on(async { timeout(DEADLINE, more).await }).expect("calls should continue");
     }
     stop.store(true, Ordering::Relaxed);
     for caller in callers {
-        runtime.block_on(caller).expect("no panic").expect("no call is lost");
+        runtime.block_on(caller).expect("should not panic").expect("no call should be lost");
     }
     let result = beam.eval(
         "Enum.each(callers, &send(&1, {:stop, self()}));

@@ -1,13 +1,13 @@
-//! What a node takes from its machine and its environment, next to real Elixir nodes: settings, host names and epmd.
+//! Compares how Rust and Elixir nodes use their machine and environment: settings, host names and epmd.
 
 use whole_clusters::{Otp, run_on_machine};
 
-const DEBIAN: &str = "127.0.0.1 localhost\n127.0.1.1 pc\n";
+const DEBIAN_HOSTS: &str = "127.0.0.1 localhost\n127.0.1.1 pc\n";
 
-/// The same variables give an Elixir release and a Rust node the same name and tick time. `elixir` is called as the start script of
-/// a release calls it.
+/// The same variables give an Elixir release and a Rust node the same name and tick time. The test invokes `elixir`
+/// like a release's start script does.
 #[test]
-fn reads_the_variables_of_a_release_as_erl_does() {
+fn reads_release_variables_like_erl() {
     let script = r##"
         compare() {
             echo "$*"
@@ -20,13 +20,13 @@ fn reads_the_variables_of_a_release_as_erl_does() {
         compare RELEASE_NODE=shop ERL_FLAGS='-sname last -kernel net_ticktime 12 net_ticktime 14' ELIXIR_ERL_OPTIONS='-kernel net_ticktime 9'
         compare RELEASE_NODE=shop@127.0.0.1 RELEASE_DISTRIBUTION=name ERL_FLAGS='-sname last'
     "##;
-    Otp::Host.run("reads_the_variables_of_a_release_as_erl_does", |_| {
+    Otp::Host.run("reads_release_variables_like_erl", |_| {
         let hosts = "127.0.0.1 localhost\n127.0.1.1 pc.example.com pc\n";
-        let Some(said) = run_on_machine("reads_the_variables_of_a_release_as_erl_does", "pc", hosts, script) else {
+        let Some(stdout) = run_on_machine("reads_release_variables_like_erl", "pc", hosts, script) else {
             return;
         };
-        let lines: Vec<&str> = said.lines().collect();
-        assert_eq!(lines.len(), 12, "{said}");
+        let lines: Vec<&str> = stdout.lines().collect();
+        assert_eq!(lines.len(), 12, "{stdout}");
         for case in lines.chunks(3) {
             assert_eq!(case[1], case[2], "{}: Erlang, then Beamline", case[0]);
         }
@@ -35,7 +35,7 @@ fn reads_the_variables_of_a_release_as_erl_does() {
 }
 
 #[test]
-fn joins_elixir_with_the_variables_of_a_release_alone() {
+fn joins_elixir_using_only_release_variables() {
     let script = r#"
         export RELEASE_NODE=rust RELEASE_COOKIE=c
         ERL_AFLAGS='+sbwt none -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100' "$beamline" node &
@@ -45,17 +45,17 @@ fn joins_elixir_with_the_variables_of_a_release_alone() {
         ERL_FLAGS='-proto_dist inet_tls' "$beamline" node --name plain@127.0.0.1 2>&1 | grep -o 'asks for TLS'
         epmd -names | grep -c plain
     "#;
-    Otp::Host.run("joins_elixir_with_the_variables_of_a_release_alone", |_| {
-        let said = run_on_machine("joins_elixir_with_the_variables_of_a_release_alone", "pc", DEBIAN, script);
-        let Some(said) = said else { return };
-        assert_eq!(said, "name rust at port 9100\n{true, [:rust@pc]}\nasks for TLS\n0\n");
+    Otp::Host.run("joins_elixir_using_only_release_variables", |_| {
+        let stdout = run_on_machine("joins_elixir_using_only_release_variables", "pc", DEBIAN_HOSTS, script);
+        let Some(stdout) = stdout else { return };
+        assert_eq!(stdout, "name rust at port 9100\n{true, [:rust@pc]}\nasks for TLS\n0\n");
     });
 }
 
-/// Erlang takes the first name on the line of the hosts file, so `one` is `one@localhost` on `pc`. The node itself is asked, so that
-/// one with an address in its name is found too.
+/// Erlang uses the first name on the hosts file line, so `one` becomes `one@localhost` on `pc`. Beamline gets the full
+/// name from the node itself, so it also finds a node that has an address in its name.
 #[test]
-fn finds_a_node_of_this_host_by_its_name_alone() {
+fn finds_local_node_without_host_part() {
     let script = r#"
         elixir --sname one --cookie c --no-halt &
         elixir --name two@127.0.0.1 --cookie c --no-halt &
@@ -67,19 +67,19 @@ fn finds_a_node_of_this_host_by_its_name_alone() {
         "$beamline" doctor one --cookie c --only handshake -o json | grep -o 'one@localhost' | sort -u
         RELEASE_NODE=three "$beamline" env | awk '/^node name/ { print $3 }'
     "#;
-    Otp::Host.run("finds_a_node_of_this_host_by_its_name_alone", |_| {
+    Otp::Host.run("finds_local_node_without_host_part", |_| {
         let hosts = "127.0.0.1 localhost pc\n";
-        let Some(said) = run_on_machine("finds_a_node_of_this_host_by_its_name_alone", "pc", hosts, script) else {
+        let Some(stdout) = run_on_machine("finds_local_node_without_host_part", "pc", hosts, script) else {
             return;
         };
-        assert_eq!(said, "pong\n:one@localhost\n:\"two@127.0.0.1\"\none@localhost\nthree@localhost\n");
+        assert_eq!(stdout, "pong\n:one@localhost\n:\"two@127.0.0.1\"\none@localhost\nthree@localhost\n");
     });
 }
 
-/// The first node on a machine starts epmd, or is epmd itself if there is no such program. Elixir nodes that come later must find
-/// each other by host name, which is not 127.0.0.1 on Debian.
+/// The first node on a machine starts epmd, or acts as epmd if the program is missing. Elixir nodes that start later
+/// must find each other by host name, which does not resolve to 127.0.0.1 on Debian.
 #[test]
-fn epmd_of_a_node_on_loopback_serves_elixir_nodes_by_host_name() {
+fn epmd_started_by_loopback_node_is_reachable_by_host_name() {
     let script = r#"
         "$beamline" node --name a@127.0.0.1 --cookie c & node=$!
         until_true "$beamline" ping a --cookie c
@@ -95,10 +95,10 @@ fn epmd_of_a_node_on_loopback_serves_elixir_nodes_by_host_name() {
         until_true "$beamline" ping x --cookie c
         elixir --sname y --cookie c -e 'IO.inspect(Node.connect(:x@pc))'
     "#;
-    let test = "epmd_of_a_node_on_loopback_serves_elixir_nodes_by_host_name";
+    let test = "epmd_started_by_loopback_node_is_reachable_by_host_name";
     Otp::Host.run(test, |_| {
-        let Some(said) = run_on_machine(test, "pc", DEBIAN, script) else { return };
-        let connected = said.lines().filter(|line| *line == "true").count();
-        assert_eq!(connected, 2, "{said}");
+        let Some(stdout) = run_on_machine(test, "pc", DEBIAN_HOSTS, script) else { return };
+        let connected = stdout.lines().filter(|line| *line == "true").count();
+        assert_eq!(connected, 2, "{stdout}");
     });
 }

@@ -1,5 +1,5 @@
-//! Evaluation at real nodes, as shells and notebooks have it: contexts that build on each other, lanes beside each other, and
-//! what happens when an evaluation, or the node, is ended.
+//! Tests the evaluator behind shells and notebooks on BEAM nodes: inherited contexts, concurrent lanes, interrupted
+//! evaluations and lost nodes.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -11,25 +11,25 @@ use beamline::node::{Epmd, Node};
 use whole_clusters::{Beam, DEADLINE, Otp, Program, for_each_otp, unique, wait_until};
 
 for_each_otp!(
-    contexts_build_on_each_other,
-    what_runs_is_ended,
-    what_is_read_is_asked_of_the_device,
-    what_an_erlang_node_reads_is_too;
+    contexts_inherit_bindings,
+    interrupts_running_evaluations,
+    reads_input_on_elixir_node,
+    reads_input_on_erlang_node;
     long:
-    a_context_is_forgotten,
-    a_flood_waits_for_its_device,
-    who_ends_asks_no_more,
-    a_node_that_dies_is_told,
+    forgets_a_context,
+    device_throttles_output,
+    interrupt_cancels_pending_input,
+    reports_lost_node,
 );
 
-/// Counts what is printed, and lets whoever prints wait.
+/// A device that counts print requests and applies backpressure.
 #[derive(Default)]
-struct Slow {
+struct SlowDevice {
     printed: AtomicUsize,
     pressure: Duration,
 }
 
-impl Device for Slow {
+impl Device for SlowDevice {
     fn print(&self, _text: &str) {
         self.printed.fetch_add(1, Ordering::SeqCst);
     }
@@ -39,23 +39,23 @@ impl Device for Slow {
     }
 }
 
-/// A real node, and an evaluator at it.
-struct Place {
+/// A BEAM node with an attached evaluator.
+struct Fixture {
     beam: Beam,
     node: Node,
     evaluator: Evaluator,
     outlet: Outlet,
 }
 
-impl Place {
-    async fn at(otp: Otp, epmd: &whole_clusters::Epmd, device: Arc<dyn Device>) -> Place {
+impl Fixture {
+    async fn start(otp: Otp, epmd: &whole_clusters::Epmd, device: Arc<dyn Device>) -> Fixture {
         let name = unique("elixir");
         let beam = Beam::start(otp, &name, epmd.port(), "c");
         let target = name.parse().expect("a name");
         let node = Node::guest(&target).cookie("c").epmd(Epmd::on_port(epmd.port())).start().await.expect("a guest");
         let outlet = Outlet::new(&node, device);
         let evaluator = Evaluator::start(&node, &target, Style::default(), &outlet, DEADLINE).await;
-        Place { beam, node, evaluator: evaluator.expect("it answers"), outlet }
+        Fixture { beam, node, evaluator: evaluator.expect("the evaluator should start"), outlet }
     }
 
     async fn run(&self, code: &str, lane: u64, context: u64, above: Option<u64>) -> Evaluated {
@@ -77,11 +77,11 @@ impl Place {
         self.evaluator.evaluate(&text, &self.outlet).await
     }
 
-    /// The value of a text that has one.
+    /// Evaluates `code` and returns its value. Panics on any other outcome.
     async fn value(&self, code: &str, lane: u64, context: u64, above: Option<u64>) -> String {
         match self.run(code, lane, context, above).await {
             Evaluated::Value { text, .. } => text,
-            other => panic!("{code} gave {other:?}"),
+            other => panic!("{code} returned {other:?}"),
         }
     }
 }
@@ -90,26 +90,26 @@ fn block_on<T>(test: impl Future<Output = T>) -> T {
     tokio::runtime::Runtime::new().expect("a runtime").block_on(test)
 }
 
-fn contexts_build_on_each_other(otp: Otp) {
+fn contexts_inherit_bindings(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let place = Place::at(otp, &epmd, Arc::new(Slow::default())).await;
-        assert_eq!(place.value("x = 1\nimport Bitwise", 0, 1, None).await, "Bitwise");
-        assert_eq!(place.value("y = x + 1; {x, y, 6 &&& 3}", 0, 2, Some(1)).await, "{1, 2, 2}");
-        // Beside it, not on it.
-        assert_eq!(place.value("binding()", 1, 3, Some(1)).await, "[x: 1]");
-        // What fails binds nothing, and tells its line.
-        let failed = place.run("z = 1\n\nraise \"no\"", 0, 4, Some(2)).await;
-        let Evaluated::Failed { told, line } = failed else { panic!("{failed:?}") };
-        assert_eq!((told.as_str(), line), ("** (RuntimeError) no", Some(3)));
-        assert_eq!(place.value("binding() |> Enum.sort()", 0, 5, Some(4)).await, "[]");
+        let fixture = Fixture::start(otp, &epmd, Arc::new(SlowDevice::default())).await;
+        assert_eq!(fixture.value("x = 1\nimport Bitwise", 0, 1, None).await, "Bitwise");
+        assert_eq!(fixture.value("y = x + 1; {x, y, 6 &&& 3}", 0, 2, Some(1)).await, "{1, 2, 2}");
+        // A context does not see its sibling's bindings.
+        assert_eq!(fixture.value("binding()", 1, 3, Some(1)).await, "[x: 1]");
+        // A failed evaluation binds nothing and reports its line.
+        let failed = fixture.run("z = 1\n\nraise \"no\"", 0, 4, Some(2)).await;
+        let Evaluated::Failed { told: message, line } = failed else { panic!("{failed:?}") };
+        assert_eq!((message.as_str(), line), ("** (RuntimeError) no", Some(3)));
+        assert_eq!(fixture.value("binding() |> Enum.sort()", 0, 5, Some(4)).await, "[]");
         let inside = "defmodule M do\n  def f(x) do\n    1 / x\n  end\nend\n\nM.f(0)";
-        let failed = place.run(inside, 0, 6, Some(1)).await;
+        let failed = fixture.run(inside, 0, 6, Some(1)).await;
         assert!(matches!(failed, Evaluated::Failed { line: Some(3), .. }), "{failed:?}");
-        let unknown = place.run("a = 1\nunknown + a", 0, 6, Some(1)).await;
+        let unknown = fixture.run("a = 1\nunknown + a", 0, 6, Some(1)).await;
         assert!(matches!(unknown, Evaluated::Failed { line: Some(2), .. }), "{unknown:?}");
-        // A table of like rows.
-        let rows = place.run("for n <- 1..12, do: %{n: n, name: \"row #{n}\"}", 0, 7, None).await;
+        // A list of maps with the same keys becomes a table.
+        let rows = fixture.run("for n <- 1..12, do: %{n: n, name: \"row #{n}\"}", 0, 7, None).await;
         let Evaluated::Value { table: Some(table), .. } = rows else { panic!("{rows:?}") };
         assert_eq!(
             (table.columns.as_slice(), table.rows.len(), table.total),
@@ -119,142 +119,142 @@ fn contexts_build_on_each_other(otp: Otp) {
     });
 }
 
-fn a_context_is_forgotten(otp: Otp) {
+fn forgets_a_context(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let place = Place::at(otp, &epmd, Arc::new(Slow::default())).await;
-        assert_eq!(place.value("x = 1", 0, 1, None).await, "1");
-        place.evaluator.forget(&[Context(1)]).await;
-        assert_eq!(place.value("binding()", 0, 2, Some(1)).await, "[]");
+        let fixture = Fixture::start(otp, &epmd, Arc::new(SlowDevice::default())).await;
+        assert_eq!(fixture.value("x = 1", 0, 1, None).await, "1");
+        fixture.evaluator.forget(&[Context(1)]).await;
+        assert_eq!(fixture.value("binding()", 0, 2, Some(1)).await, "[]");
     });
 }
 
-fn what_runs_is_ended(otp: Otp) {
+fn interrupts_running_evaluations(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let mut place = Place::at(otp, &epmd, Arc::new(Slow::default())).await;
-        assert_eq!(place.value("x = 1", 0, 1, None).await, "1");
+        let mut fixture = Fixture::start(otp, &epmd, Arc::new(SlowDevice::default())).await;
+        assert_eq!(fixture.value("x = 1", 0, 1, None).await, "1");
         let sleeps = "Process.register(self(), :sleeper); Process.sleep(:infinity)";
         let spins = "Process.register(self(), :spinner); f = fn f -> f.(f) end; f.(f)";
         for (code, name) in [(sleeps, "sleeper"), (spins, "spinner")] {
-            let other = place.run("receive do :go -> x end", 1, 3, Some(1));
-            let (mut running, mut other) = (std::pin::pin!(place.run(code, 0, 2, Some(1))), std::pin::pin!(other));
+            let other = fixture.run("receive do :go -> x end", 1, 3, Some(1));
+            let (mut running, mut other) = (std::pin::pin!(fixture.run(code, 0, 2, Some(1))), std::pin::pin!(other));
             let registered = async {
-                while place.value(&format!("Process.whereis(:{name}) != nil"), 2, 9, None).await == "false" {}
+                while fixture.value(&format!("Process.whereis(:{name}) != nil"), 2, 9, None).await == "false" {}
             };
             tokio::select! {
-                ended = &mut running => panic!("{code} gave {ended:?}"),
-                ended = &mut other => panic!("it does not wait: {ended:?}"),
+                outcome = &mut running => panic!("{code} returned {outcome:?}"),
+                outcome = &mut other => panic!("the evaluation finished early: {outcome:?}"),
                 () = registered => {}
             }
-            place.evaluator.interrupt(Lane(0)).await;
-            let ended = tokio::time::timeout(DEADLINE, running).await.expect("it ends in time");
-            assert!(matches!(ended, Evaluated::Ended(_)), "{ended:?}");
-            assert_eq!(place.value(&format!("Process.whereis(:{name})"), 2, 9, None).await, "nil");
-            // The other lane runs on, and its context is there.
-            place.evaluator.interrupt(Lane(1)).await;
+            fixture.evaluator.interrupt(Lane(0)).await;
+            let outcome = tokio::time::timeout(DEADLINE, running).await.expect("the evaluation should stop in time");
+            assert!(matches!(outcome, Evaluated::Ended(_)), "{outcome:?}");
+            assert_eq!(fixture.value(&format!("Process.whereis(:{name})"), 2, 9, None).await, "nil");
+            // The other lane keeps running, and its context is intact.
+            fixture.evaluator.interrupt(Lane(1)).await;
             assert!(matches!(other.await, Evaluated::Ended(_)));
-            assert_eq!(place.value("x", 0, 2, Some(1)).await, "1");
+            assert_eq!(fixture.value("x", 0, 2, Some(1)).await, "1");
         }
-        // With us everything of ours goes.
-        let begins = place.run("Process.register(self(), :sleeper); Process.sleep(:infinity)", 0, 2, None);
-        let registered = async { while place.value("Process.whereis(:sleeper)", 2, 9, None).await == "nil" {} };
+        // Stopping the local node also kills its remote evaluations.
+        let sleeping = fixture.run("Process.register(self(), :sleeper); Process.sleep(:infinity)", 0, 2, None);
+        let registered = async { while fixture.value("Process.whereis(:sleeper)", 2, 9, None).await == "nil" {} };
         tokio::select! {
-            ended = begins => panic!("it does not wait: {ended:?}"),
+            outcome = sleeping => panic!("the evaluation finished early: {outcome:?}"),
             () = registered => {}
         }
-        place.node.stop().await;
-        place.beam.eval_until("Process.whereis(:sleeper)", "nil");
+        fixture.node.stop().await;
+        fixture.beam.eval_until("Process.whereis(:sleeper)", "nil");
     });
 }
 
-fn a_flood_waits_for_its_device(otp: Otp) {
+fn device_throttles_output(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
         let pressure = Duration::from_millis(50);
-        let device = Arc::new(Slow { pressure, ..Slow::default() });
-        let shared: Arc<Slow> = Arc::clone(&device);
-        let place = Place::at(otp, &epmd, shared).await;
+        let device = Arc::new(SlowDevice { pressure, ..SlowDevice::default() });
+        let shared: Arc<SlowDevice> = Arc::clone(&device);
+        let fixture = Fixture::start(otp, &epmd, shared).await;
         let began = Instant::now();
-        let flood = place.run("Stream.repeatedly(fn -> IO.puts(\"flood\") end) |> Stream.run()", 0, 1, None);
+        let flood = fixture.run("Stream.repeatedly(fn -> IO.puts(\"flood\") end) |> Stream.run()", 0, 1, None);
         let others = async {
             while device.printed.load(Ordering::SeqCst) < 10 {
-                assert_eq!(place.value("1 + 1", 1, 2, None).await, "2");
+                assert_eq!(fixture.value("1 + 1", 1, 2, None).await, "2");
             }
         };
         tokio::select! {
-            ended = flood => panic!("it ended: {ended:?}"),
+            outcome = flood => panic!("the evaluation finished early: {outcome:?}"),
             () = others => {}
         }
-        let most = began.elapsed().as_millis() / pressure.as_millis() + 1;
-        assert!(device.printed.load(Ordering::SeqCst) as u128 <= most, "it did not wait");
-        place.evaluator.interrupt(Lane(0)).await;
+        let max_prints = began.elapsed().as_millis() / pressure.as_millis() + 1;
+        assert!(device.printed.load(Ordering::SeqCst) as u128 <= max_prints, "the output was not throttled");
+        fixture.evaluator.interrupt(Lane(0)).await;
     });
 }
 
-/// Has some lines to read, and keeps the prompts.
+/// A device that supplies prepared input lines and records the prompts.
 #[derive(Default)]
-struct Lines {
+struct ScriptedInput {
     lines: Mutex<VecDeque<&'static str>>,
     prompts: Mutex<Vec<String>>,
 }
 
-impl Device for Lines {
+impl Device for ScriptedInput {
     fn print(&self, _text: &str) {}
 
     fn read_line(self: Arc<Self>, prompt: String) -> Reading {
-        self.prompts.lock().expect("no panic").push(prompt);
-        let line = self.lines.lock().expect("no panic").pop_front();
+        self.prompts.lock().expect("should not panic").push(prompt);
+        let line = self.lines.lock().expect("should not panic").pop_front();
         Box::pin(std::future::ready(line.map(|line| format!("{line}\n"))))
     }
 }
 
-fn what_is_read_is_asked_of_the_device(otp: Otp) {
+fn reads_input_on_elixir_node(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let device = Arc::new(Lines::default());
-        let place = Place::at(otp, &epmd, Arc::<Lines>::clone(&device)).await;
-        let say = |lines: &[&'static str]| device.lines.lock().expect("no panic").extend(lines);
-        say(&["Žofie", "yes", "{a,", "1}.", "42"]);
+        let device = Arc::new(ScriptedInput::default());
+        let fixture = Fixture::start(otp, &epmd, Arc::<ScriptedInput>::clone(&device)).await;
+        let queue_input = |lines: &[&'static str]| device.lines.lock().expect("should not panic").extend(lines);
+        queue_input(&["Žofie", "yes", "{a,", "1}.", "42"]);
         let code = "a = IO.gets(\"who? \")
             b = {IO.getn(\"\", 2), IO.read(:line)}
             {:ok, c} = :io.read(:term)
             {:ok, [d]} = :io.fread(\"\", ~c\"~d\")
             {a, b, c, d, IO.gets(\"last? \")}";
         let expected = r#"{"Žofie\n", {"ye", "s\n"}, {:a, 1}, 42, :eof}"#;
-        assert_eq!(place.value(code, 0, 1, None).await, expected);
-        // Who reads a term is asked for each line of it.
+        assert_eq!(fixture.value(code, 0, 1, None).await, expected);
+        // Reading a term prompts once per line.
         let prompts = ["who? ", "", "term", "term", "", "last? "].map(str::to_owned);
-        assert_eq!(*device.prompts.lock().expect("no panic"), prompts);
-        // Erlang reads lists, as in its own shell.
-        say(&["Ann", "yes"]);
-        let read = place.run_as(Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}", 0, 1, None).await;
+        assert_eq!(*device.prompts.lock().expect("should not panic"), prompts);
+        // Erlang code gets charlists, as in the Erlang shell.
+        queue_input(&["Ann", "yes"]);
+        let read = fixture.run_as(Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}", 0, 1, None).await;
         assert!(matches!(&read, Evaluated::Value { text, .. } if text == r#"{"Ann\n","ye"}"#), "{read:?}");
     });
 }
 
-fn what_an_erlang_node_reads_is_too(otp: Otp) {
+fn reads_input_on_erlang_node(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     let name = unique("erlang");
     let mut erl = otp.command("erl");
     erl.args(["-name", &name, "-setcookie", "c", "-noinput", "-start_epmd", "false"]);
     erl.env("ERL_EPMD_PORT", epmd.port().to_string());
     let _erl = Program::spawn(erl);
-    wait_until("the node answers", DEADLINE, || {
+    wait_until("the node responds", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
-        if output.status.success() { Ok(()) } else { Err("it does not") }
+        if output.status.success() { Ok(()) } else { Err("no reply") }
     });
     block_on(async {
         let target = name.parse().expect("a name");
         let node = Node::guest(&target).cookie("c").epmd(Epmd::on_port(epmd.port())).start().await.expect("a guest");
-        let device = Arc::new(Lines::default());
-        let outlet = Outlet::new(&node, Arc::<Lines>::clone(&device));
+        let device = Arc::new(ScriptedInput::default());
+        let outlet = Outlet::new(&node, Arc::<ScriptedInput>::clone(&device));
         let evaluator = Evaluator::start(&node, &target, Style::default(), &outlet, DEADLINE).await;
-        let evaluator = evaluator.expect("it answers");
-        device.lines.lock().expect("no panic").extend(["Ann", "yes", "{a, 1}."]);
+        let evaluator = evaluator.expect("the evaluator should start");
+        device.lines.lock().expect("should not panic").extend(["Ann", "yes", "{a, 1}."]);
         for (language, code, expected) in [
             (Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}.", r#"{"Ann\n","ye"}"#),
-            // What its line has left, by a function that is called there.
+            // A remote function call reads the rest of the line.
             (Language::Elixir, ":file.read_line(:standard_io)", r#"{:ok, "s\n"}"#),
             (Language::Elixir, "{:io.read(~c\"term\"), IO.gets(\"\")}", "{{:ok, {:a, 1}}, :eof}"),
         ] {
@@ -267,71 +267,71 @@ fn what_an_erlang_node_reads_is_too(otp: Otp) {
     });
 }
 
-/// Is asked, and never answers.
+/// A device that never replies to an input request.
 #[derive(Default)]
-struct Deaf {
+struct BlockedInput {
     printed: AtomicUsize,
-    asked: AtomicBool,
+    is_reading: AtomicBool,
 }
 
-/// A question that is open until it is dropped.
-struct Open(Arc<Deaf>);
+/// A guard that marks an input request as pending until it is dropped.
+struct PendingRead(Arc<BlockedInput>);
 
-impl Drop for Open {
+impl Drop for PendingRead {
     fn drop(&mut self) {
-        self.0.asked.store(false, Ordering::SeqCst);
+        self.0.is_reading.store(false, Ordering::SeqCst);
     }
 }
 
-impl Device for Deaf {
+impl Device for BlockedInput {
     fn print(&self, _text: &str) {
         self.printed.fetch_add(1, Ordering::SeqCst);
     }
 
     fn read_line(self: Arc<Self>, _prompt: String) -> Reading {
-        self.asked.store(true, Ordering::SeqCst);
-        let open = Open(self);
+        self.is_reading.store(true, Ordering::SeqCst);
+        let pending = PendingRead(self);
         Box::pin(async move {
-            let _open = open;
+            let _pending = pending;
             std::future::pending().await
         })
     }
 }
 
-fn who_ends_asks_no_more(otp: Otp) {
+fn interrupt_cancels_pending_input(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let device = Arc::new(Deaf::default());
-        let place = Place::at(otp, &epmd, Arc::<Deaf>::clone(&device)).await;
+        let device = Arc::new(BlockedInput::default());
+        let fixture = Fixture::start(otp, &epmd, Arc::<BlockedInput>::clone(&device)).await;
         let prints = "me = self()
-            spawn(fn -> Stream.repeatedly(fn -> IO.puts(\"beside\") end) |> Enum.take(3); send(me, :printed) end)";
+            spawn(fn -> Stream.repeatedly(fn -> IO.puts(\"background\") end) |> Enum.take(3); send(me, :printed) end)";
         let code = format!("{prints}\nIO.gets(\"never? \")");
         let others = async {
-            // Others print while it waits.
-            while device.printed.load(Ordering::SeqCst) < 3 || !device.asked.load(Ordering::SeqCst) {
-                assert_eq!(place.value("1 + 1", 1, 2, None).await, "2");
+            // Other processes can print while the input request is pending.
+            while device.printed.load(Ordering::SeqCst) < 3 || !device.is_reading.load(Ordering::SeqCst) {
+                assert_eq!(fixture.value("1 + 1", 1, 2, None).await, "2");
             }
         };
-        let mut asks = std::pin::pin!(place.run(&code, 0, 1, None));
+        let mut reading = std::pin::pin!(fixture.run(&code, 0, 1, None));
         tokio::select! {
-            ended = &mut asks => panic!("it ended: {ended:?}"),
+            outcome = &mut reading => panic!("the evaluation finished early: {outcome:?}"),
             () = others => {}
         }
-        place.evaluator.interrupt(Lane(0)).await;
-        assert!(matches!(asks.await, Evaluated::Ended(_)));
-        // Its leader serves others again.
-        assert_eq!(place.value("IO.puts(\"after\")", 0, 1, None).await, ":ok");
-        assert!(!device.asked.load(Ordering::SeqCst), "the question was given up");
+        fixture.evaluator.interrupt(Lane(0)).await;
+        assert!(matches!(reading.await, Evaluated::Ended(_)));
+        // The group leader serves further requests.
+        assert_eq!(fixture.value("IO.puts(\"after\")", 0, 1, None).await, ":ok");
+        assert!(!device.is_reading.load(Ordering::SeqCst), "the input request should be cancelled");
     });
 }
 
-fn a_node_that_dies_is_told(otp: Otp) {
+fn reports_lost_node(otp: Otp) {
     let epmd = whole_clusters::Epmd::erlang(otp);
     block_on(async {
-        let mut place = Place::at(otp, &epmd, Arc::new(Slow::default())).await;
-        let evaluator = place.evaluator.clone();
+        let mut fixture = Fixture::start(otp, &epmd, Arc::new(SlowDevice::default())).await;
+        let evaluator = fixture.evaluator.clone();
         let running = tokio::spawn({
-            let (evaluator, outlet) = (evaluator.clone(), Outlet::new(&place.node, Arc::new(Slow::default())));
+            let (evaluator, outlet) = (evaluator.clone(), Outlet::new(&fixture.node, Arc::new(SlowDevice::default())));
             async move {
                 let text = Text {
                     code: "Process.register(self(), :sleeper); Process.sleep(:infinity)",
@@ -347,10 +347,10 @@ fn a_node_that_dies_is_told(otp: Otp) {
                 evaluator.evaluate(&text, &outlet).await
             }
         });
-        place.beam.eval_until("is_pid(Process.whereis(:sleeper))", "true");
-        place.beam.kill();
-        let ended = tokio::time::timeout(DEADLINE, running).await.expect("it is told in time").expect("no panic");
-        assert_eq!(ended, Evaluated::Lost);
-        tokio::time::timeout(DEADLINE, evaluator.lost()).await.expect("it is told in time");
+        fixture.beam.eval_until("is_pid(Process.whereis(:sleeper))", "true");
+        fixture.beam.kill();
+        let outcome = tokio::time::timeout(DEADLINE, running).await.expect("the loss should be reported in time").expect("should not panic");
+        assert_eq!(outcome, Evaluated::Lost);
+        tokio::time::timeout(DEADLINE, evaluator.lost()).await.expect("the loss should be reported in time");
     });
 }

@@ -1,4 +1,4 @@
-//! Whole clusters that leave room for each other: one program, a module for each subject.
+//! Cluster tests that can run in parallel. They form one binary, with a module per topic.
 
 mod apart;
 mod beam_to_beam;

@@ -1,4 +1,4 @@
-//! The Kubernetes folders against the schemas of Kubernetes, and `beamline k8s check` on them as a user runs it.
+//! Validates the Kubernetes folders against the Kubernetes schemas and with `beamline k8s check`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ fn files(name: &str) -> Vec<PathBuf> {
     files.filter(|file| file.extension().is_some_and(|extension| extension == "yaml")).collect()
 }
 
-/// The manifest in `docs/deploy.md`, as a file.
+/// Writes the manifest from `docs/deploy.md` to a file and returns its path.
 fn example() -> PathBuf {
     let page = fs::read_to_string(folder("../docs/deploy.md")).expect("the page");
     let manifest = page.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a manifest");
@@ -28,11 +28,11 @@ fn example() -> PathBuf {
 }
 
 #[test]
-fn the_folders_are_valid_by_strict_schemas() {
+fn manifests_match_strict_schemas() {
     if !Path::new(VALIDATOR).is_file() {
         return skip(
-            "the_folders_are_valid_by_strict_schemas",
-            "kubernetes-validate (from PyPI, by `cargo xtask tools`)",
+            "manifests_match_strict_schemas",
+            "kubernetes-validate (`cargo xtask tools` installs it from PyPI)",
         );
     }
     for version in ["1.34", "1.30"] {
@@ -40,23 +40,23 @@ fn the_folders_are_valid_by_strict_schemas() {
         for (name, files) in FOLDERS.into_iter().map(|name| (name, files(name))).chain([examples]) {
             let mut validate = Command::new(VALIDATOR);
             validate.args(["--strict", "--kubernetes-version", version]).args(files);
-            let output = validate.output().expect("it runs");
-            let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            assert!(output.status.success(), "{name} by {version}: {said}");
-            // An unknown kind is only warned of.
-            assert!(said.lines().all(|line| line.starts_with("INFO ")), "{name} by {version}: {said}");
+            let output = validate.output().expect("should run");
+            let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            assert!(output.status.success(), "{name} on {version}: {printed}");
+            // An unknown kind only causes a warning.
+            assert!(printed.lines().all(|line| line.starts_with("INFO ")), "{name} on {version}: {printed}");
         }
     }
 }
 
 fn check(arguments: &[&Path]) -> (i32, String) {
     let mut check = Command::new(path("beamline"));
-    let output = check.args(["k8s", "check"]).args(arguments).output().expect("it runs");
+    let output = check.args(["k8s", "check"]).args(arguments).output().expect("should run");
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[test]
-fn the_check_is_silent_on_them_and_tells_of_a_mistake() {
+fn check_accepts_valid_manifests_and_reports_errors() {
     for name in FOLDERS {
         assert_eq!(check(&[&folder(name)]), (0, String::new()), "{name}");
     }
@@ -66,13 +66,13 @@ fn the_check_is_silent_on_them_and_tells_of_a_mistake() {
         let text = fs::read_to_string(&file).expect("a manifest").replace("[get, list, watch]", "[get]");
         fs::write(broken.join(file.file_name().expect("a name")), text).expect("a file");
     }
-    let (code, said) = check(&[&broken]);
-    assert_eq!(code, 1, "{said}");
-    let (place, what) = said.split_once(": error K10: ").expect("one error");
-    assert!(place.contains("/account.yaml:"), "{said}");
+    let (code, printed) = check(&[&broken]);
+    assert_eq!(code, 1, "{printed}");
+    let (location, message) = printed.split_once(": error K10: ").expect("one error");
+    assert!(location.contains("/account.yaml:"), "{printed}");
     assert!(
-        what.starts_with("Role read-pods-role does not let the strategy list pods\n    fix: grant get, list"),
-        "{said}"
+        message.starts_with("Role read-pods-role does not let the strategy list pods\n    fix: grant get, list"),
+        "{printed}"
     );
     assert_eq!(check(&[Path::new("/nowhere")]).0, 78);
 }

@@ -1,4 +1,4 @@
-//! `beamline notebook run`: what a notebook's cells give at real nodes, and what CI gets to see of it.
+//! Tests `beamline notebook run`: cell results on real nodes, and the reports for CI.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,9 +7,9 @@ use std::process::{Child, Command, Output, Stdio};
 use serde_json::Value;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, for_each_otp, path, unique, wait_until};
 
-for_each_otp!(cells_at_an_elixir_node, erlang_cells_at_an_erlang_node; long: a_cell_that_never_ends, a_node_that_is_killed);
+for_each_otp!(runs_cells_on_elixir_node, runs_cells_on_erlang_node; long: aborts_cell_on_timeout, exits_when_node_is_killed);
 
-/// A notebook's file in a folder of its own.
+/// Writes a notebook to a new folder and returns its path.
 fn notebook(text: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(unique("notebook"));
     fs::create_dir_all(&folder).expect("a folder");
@@ -27,17 +27,17 @@ fn command(epmd_port: u16, file: &PathBuf, arguments: &[&str]) -> Command {
 }
 
 fn run(epmd_port: u16, file: &PathBuf, arguments: &[&str]) -> Output {
-    command(epmd_port, file, arguments).output().expect("it runs")
+    command(epmd_port, file, arguments).output().expect("should run")
 }
 
 #[track_caller]
 fn json(output: &Output) -> Value {
-    let told = String::from_utf8_lossy(&output.stderr);
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}\n{told}"))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}\n{stderr}"))
 }
 
-/// What each cell has come to, in a line.
-fn told(json: &Value) -> Vec<String> {
+/// Returns a one-line summary of each cell's result.
+fn summaries(json: &Value) -> Vec<String> {
     let cell = |cell: &Value| {
         let result = &cell["output"]["result"];
         let text = result["value"]["text"].as_str().or(result["failed"]["message"].as_str()).unwrap_or("-");
@@ -101,13 +101,13 @@ Enum.map([1], fn _ -> raise "boom" end)
 ```
 "#;
 
-fn cells_at_an_elixir_node(otp: Otp) {
+fn runs_cells_on_elixir_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("elixir");
     let _beam = Beam::start(otp, &name, epmd.port(), "c");
     let file = notebook(NUMBERS);
-    let at = ["--node", &name, "--cookie", "c", "--set", "who=CI"];
-    let output = run(epmd.port(), &file, &[&at[..], &["-o", "json"]].concat());
+    let node_arguments = ["--node", &name, "--cookie", "c", "--set", "who=CI"];
+    let output = run(epmd.port(), &file, &[&node_arguments[..], &["-o", "json"]].concat());
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let json = json(&output);
     assert_eq!(
@@ -121,43 +121,43 @@ fn cells_at_an_elixir_node(otp: Otp) {
         "passed 200",
         "skipped -",
         "passed [%{m: 20, n: 2}]",
-        // The branch is not above it.
+        // Bindings from the branching section are not visible.
         "passed [:base, :who, :x, :y]",
         "failed ** (RuntimeError) boom",
         "skipped -",
     ];
-    assert_eq!(told(&json), expected);
+    assert_eq!(summaries(&json), expected);
     assert_eq!(json["cells"][1]["output"]["printed"]["text"], "hello CI\n");
     assert_eq!(json["cells"][2]["output"]["printed"]["text"], "from erlang 20\n");
     assert_eq!(json["cells"][5]["output"]["result"]["value"]["table"]["columns"], serde_json::json!(["m", "n"]));
     assert_eq!(json["cells"][7]["output"]["result"]["failed"]["line"], 3);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("failed  Second / cell 8: a = 1"), "{said}");
-    assert!(said.contains("on line 3 of the cell:\n        ** (RuntimeError) boom"), "{said}");
-    // As a notebook, which holds the same code; the original is as it was.
-    let output = run(epmd.port(), &file, &[&at[..], &["-o", "livemd"]].concat());
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("failed  Second / cell 8: a = 1"), "{stderr}");
+    assert!(stderr.contains("on line 3 of the cell:\n        ** (RuntimeError) boom"), "{stderr}");
+    // The `livemd` output is a notebook with the same code. The original file is unchanged.
+    let output = run(epmd.port(), &file, &[&node_arguments[..], &["-o", "livemd"]].concat());
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).expect("UTF-8");
     assert!(text.contains("\n<!-- livebook:{\"output\":true} -->\n\n```\nhello CI\n```\n"), "{text}");
     assert!(text.contains("```\n** (RuntimeError) boom"), "{text}");
-    assert_eq!(fs::read_to_string(&file).expect("it is there"), NUMBERS);
+    assert_eq!(fs::read_to_string(&file).expect("should exist"), NUMBERS);
     let again = notebook(&text);
-    let output = run(epmd.port(), &again, &[&at[..], &["-o", "json"]].concat());
+    let output = run(epmd.port(), &again, &[&node_arguments[..], &["-o", "json"]].concat());
     let twice: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(told(&twice), expected);
+    assert_eq!(summaries(&twice), expected);
 }
 
-fn erlang_cells_at_an_erlang_node(otp: Otp) {
+fn runs_cells_on_erlang_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("erlang");
     let mut erl = otp.command("erl");
     erl.args(["-name", &name, "-setcookie", "c", "-noinput", "-start_epmd", "false"]);
     erl.env("ERL_EPMD_PORT", epmd.port().to_string());
     let mut node = Program::spawn(erl);
-    wait_until("the node answers", DEADLINE, || {
+    wait_until("the node responds", DEADLINE, || {
         node.assert_running();
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
-        if output.status.success() { Ok(()) } else { Err("it does not") }
+        if output.status.success() { Ok(()) } else { Err("no reply") }
     });
     let file = notebook(
         "# E\n\n```elixir\nx = 3\n:io.format(\"over there ~p~n\", [x])\n```\n\n```erlang\nF = fun(A) -> A * X end.\n\
@@ -167,16 +167,16 @@ fn erlang_cells_at_an_erlang_node(otp: Otp) {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let json = json(&output);
     assert_eq!(json["kind"], "erlang");
-    assert_eq!(told(&json)[..3], ["passed :ok", "passed 15", "passed 4"]);
+    assert_eq!(summaries(&json)[..3], ["passed :ok", "passed 15", "passed 4"]);
     assert_eq!(json["cells"][0]["output"]["printed"]["text"], "over there 3\n");
     assert_eq!(json["cells"][1]["output"]["printed"]["text"], "ž\n");
     let failed = &json["cells"][3]["output"]["result"]["failed"];
     assert_eq!(failed["line"], 2);
-    assert!(failed["message"].as_str().expect("a text").contains("oops"), "{failed}");
+    assert!(failed["message"].as_str().expect("a string").contains("oops"), "{failed}");
 }
 
-/// A cell that does not end is ended at the node when the time is over; one that spins, too.
-fn a_cell_that_never_ends(otp: Otp) {
+/// A sleeping or spinning cell is killed on the node when the timeout expires.
+fn aborts_cell_on_timeout(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("elixir");
     let mut beam = Beam::start(otp, &name, epmd.port(), "c");
@@ -187,51 +187,51 @@ fn a_cell_that_never_ends(otp: Otp) {
         let file = notebook(&format!("{code}\n```elixir\n2\n```\n"));
         let output = run(epmd.port(), &file, &["--node", &name, "--cookie", "c", "--timeout", "3s", "-o", "json"]);
         assert_eq!(output.status.code(), Some(75), "{output:?}");
-        assert_eq!(told(&json(&output)), ["passed 1", "aborted -", "skipped -"]);
+        assert_eq!(summaries(&json(&output)), ["passed 1", "aborted -", "skipped -"]);
         beam.eval_until("Process.whereis(:cell)", "nil");
     }
 }
 
-fn a_node_that_is_killed(otp: Otp) {
+fn exits_when_node_is_killed(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("elixir");
     let mut beam = Beam::start(otp, &name, epmd.port(), "c");
     let file = notebook("# Ends\n\n```elixir\nProcess.register(self(), :cell)\nProcess.sleep(:infinity)\n```\n");
     let arguments = ["--node", &name, "--cookie", "c", "-o", "json"];
-    let mut running = Ended(command(epmd.port(), &file, &arguments).spawn().expect("it starts"));
+    let mut running = KillOnDrop(command(epmd.port(), &file, &arguments).spawn().expect("should start"));
     beam.eval_until("is_pid(Process.whereis(:cell))", "true");
     beam.kill();
-    wait_until("the program ends", DEADLINE, || match running.0.try_wait() {
+    wait_until("the program exits", DEADLINE, || match running.0.try_wait() {
         Ok(Some(status)) if status.code() == Some(69) => Ok(()),
         other => Err(format!("{other:?}")),
     });
 }
 
-/// Killed with the test.
-struct Ended(Child);
+/// A child process that is killed when dropped.
+struct KillOnDrop(Child);
 
-impl Drop for Ended {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        // It has ended, as a rule.
+        // The process has usually exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
 #[test]
-fn what_was_edited_is_saved_when_the_program_ends() {
+fn saves_edits_on_shutdown() {
     let epmd = Epmd::beamline();
     for signal in ["INT", "TERM"] {
         let file = notebook("# Old\n");
-        let site = Site::start(epmd.port(), &["notebook", file.to_str().expect("it is text")]);
+        let site = Site::start(epmd.port(), &["notebook", file.to_str().expect("a UTF-8 path")]);
         assert_eq!(site.post("/notebooks/edit/test.livemd", &format!("do=rename&text={signal}")), 303);
         assert_eq!(site.end(signal).0, Some(0));
-        assert_eq!(fs::read_to_string(&file).expect("it is there"), format!("# {signal}\n"));
+        assert_eq!(fs::read_to_string(&file).expect("should exist"), format!("# {signal}\n"));
     }
 }
 
 #[test]
-fn at_a_rust_node_and_at_none() {
+fn runs_cells_on_rust_node_and_standalone() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);
@@ -240,17 +240,17 @@ fn at_a_rust_node_and_at_none() {
     );
     let output = run(epmd.port(), &file, &["--node", &name, "--cookie", "c", "--set", "region=eu=1", "-o", "json"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let seen = json(&output);
-    assert_eq!(seen["kind"], "rust");
-    assert_eq!(told(&seen), ["passed :world", "passed {:world, \"eu=1\"}", &format!("passed :{name:?}")]);
-    // Nobody is there to answer, whoever evaluates; at a node of its own, too.
-    let asks = notebook("# Asks\n\n```elixir\nIO.gets(\"who? \")\n```\n");
-    let output = run(epmd.port(), &asks, &["-o", "json"]);
-    let seen = json(&output);
-    assert_eq!(told(&seen), ["passed {:error, :enotsup}"]);
-    let printed = seen["cells"][0]["output"]["printed"]["text"].as_str().expect("a text");
+    let report = json(&output);
+    assert_eq!(report["kind"], "rust");
+    assert_eq!(summaries(&report), ["passed :world", "passed {:world, \"eu=1\"}", &format!("passed :{name:?}")]);
+    // A headless run has no input, even on the notebook's own node.
+    let input_notebook = notebook("# Asks\n\n```elixir\nIO.gets(\"who? \")\n```\n");
+    let output = run(epmd.port(), &input_notebook, &["-o", "json"]);
+    let report = json(&output);
+    assert_eq!(summaries(&report), ["passed {:error, :enotsup}"]);
+    let printed = report["cells"][0]["output"]["printed"]["text"].as_str().expect("a string");
     assert!(printed.contains("nobody is here to answer: put the text into the cell, or give it by --set"), "{printed}");
-    // At a node of its own nobody has that function.
+    // The notebook's own node does not export that function.
     let output = run(epmd.port(), &file, &["-o", "junit", "--set", "region=eu"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let xml = String::from_utf8(output.stdout).expect("UTF-8");
@@ -263,7 +263,7 @@ fn at_a_rust_node_and_at_none() {
 }
 
 #[test]
-fn what_is_wrong_has_an_exit_code_of_its_own() {
+fn failures_have_distinct_exit_codes() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);
@@ -273,16 +273,16 @@ fn what_is_wrong_has_an_exit_code_of_its_own() {
         assert!(output.stdout.is_empty(), "{output:?}");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
-    let at = ["--node", name.as_str(), "--cookie", "c"];
-    assert_eq!(code(&at).0, Some(0));
-    let (exit, told) = code(&["--node", &name, "--cookie", "wrong"]);
-    assert_eq!(exit, Some(77), "{told}");
-    assert!(!told.contains("wrong\""), "{told}");
-    let (exit, told) = code(&["--node", &unique("nobody"), "--cookie", "c"]);
-    assert_eq!(exit, Some(69), "{told}");
-    assert!(told.contains("beamline doctor"), "{told}");
-    assert_eq!(code(&[&at[..], &["--set", "Name=1"]].concat()).0, Some(2));
-    assert_eq!(code(&[&at[..], &["--set", "name"]].concat()).0, Some(2));
+    let node_arguments = ["--node", name.as_str(), "--cookie", "c"];
+    assert_eq!(code(&node_arguments).0, Some(0));
+    let (exit, stderr) = code(&["--node", &name, "--cookie", "wrong"]);
+    assert_eq!(exit, Some(77), "{stderr}");
+    assert!(!stderr.contains("wrong\""), "{stderr}");
+    let (exit, stderr) = code(&["--node", &unique("nobody"), "--cookie", "c"]);
+    assert_eq!(exit, Some(69), "{stderr}");
+    assert!(stderr.contains("beamline doctor"), "{stderr}");
+    assert_eq!(code(&[&node_arguments[..], &["--set", "Name=1"]].concat()).0, Some(2));
+    assert_eq!(code(&[&node_arguments[..], &["--set", "name"]].concat()).0, Some(2));
     let missing = PathBuf::from("/nowhere/test.livemd");
-    assert_eq!(run(epmd.port(), &missing, &at).status.code(), Some(2));
+    assert_eq!(run(epmd.port(), &missing, &node_arguments).status.code(), Some(2));
 }

@@ -1,5 +1,5 @@
-//! Signals that only OTP 28 and later have: `exit/2` to an alias, and messages and exits with priority, in the form
-//! `ALTACT_SIG_SEND`; with and without a trace token.
+//! The `ALTACT_SIG_SEND` signals of OTP 28 and later: `exit/2` to an alias, and priority messages and exits. Each is
+//! tested with and without a trace token.
 
 use beamline::node::{AliasKind, Epmd as UsedEpmd, Message};
 use beamline::prelude::*;
@@ -13,17 +13,17 @@ const COOKIE: &str = "secret";
 
 mod otp29 {
     #[test]
-    fn signals_with_priority_and_exits_to_aliases_are_understood() {
-        let name = "otp29::signals_with_priority_and_exits_to_aliases_are_understood";
-        whole_clusters::Otp::Sid.run(name, super::signals_with_priority_and_exits_to_aliases_are_understood);
+    fn handles_priority_signals_and_exits_to_aliases() {
+        let name = "otp29::handles_priority_signals_and_exits_to_aliases";
+        whole_clusters::Otp::Sid.run(name, super::handles_priority_signals_and_exits_to_aliases);
     }
 }
 
-/// Traps exits, and hands on what it hears; its alias is an order to give that up.
-async fn ear(mut me: Process, peer: NodeName, tell: mpsc::UnboundedSender<Message>) {
+/// Traps exits and forwards every message to the channel. Deactivates its alias on receiving that alias as a message.
+async fn collector(mut me: Process, peer: NodeName, tell: mpsc::UnboundedSender<Message>) {
     me.trap_exit(true);
     let alias = me.alias(AliasKind::Explicit);
-    me.send((atom("driver"), &peer), &(me.pid(), &alias)).await.expect("sent");
+    me.send((atom("driver"), &peer), &(me.pid(), &alias)).await.expect("the send should succeed");
     while let Some(message) = me.receive().await {
         if message.decode::<Reference>().is_ok_and(|reference| reference == alias) {
             me.unalias(&alias);
@@ -32,19 +32,19 @@ async fn ear(mut me: Process, peer: NodeName, tell: mpsc::UnboundedSender<Messag
     }
 }
 
-fn signals_with_priority_and_exits_to_aliases_are_understood(otp: Otp) {
+fn handles_priority_signals_and_exits_to_aliases(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    let node = runtime.block_on(builder.start()).expect("the node starts");
+    let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let peer: NodeName = beam.name().parse().expect("a name");
     beam.eval(&format!("Process.register(self(), :driver); rust = :{:?}", node.name().as_str()));
     let (tell, mut told) = mpsc::unbounded_channel();
-    let pid = node.spawn(|me| ear(me, peer.clone(), tell));
-    node.register("ear", &pid).expect("the name is free");
-    beam.eval("{ear, alias} = receive do pair -> pair end; is_reference(alias)");
+    let pid = node.spawn(|me| collector(me, peer.clone(), tell));
+    node.register("collector", &pid).expect("the name should be free");
+    beam.eval("{collector, alias} = receive do pair -> pair end; is_reference(alias)");
     let mut hear =
-        || runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("in time").expect("it lives");
+        || runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the process should be alive");
 
     let traced = ["", ":seq_trace.set_token(:label, 1); :seq_trace.set_token(:send, true);"];
     let (mut number, own) = (0, beam.eval("self()"));
@@ -52,14 +52,14 @@ fn signals_with_priority_and_exits_to_aliases_are_understood(otp: Otp) {
         for (send, options) in [
             (":erlang.send(alias,", ""),
             (":erlang.send(alias,", ", [:priority]"),
-            (":erlang.send(ear,", ", [:priority]"),
-            (":erlang.send({:ear, rust},", ", [:priority]"),
+            (":erlang.send(collector,", ", [:priority]"),
+            (":erlang.send({:collector, rust},", ", [:priority]"),
         ] {
             number += 1;
             beam.eval(&format!("{token} {send} {number}{options}); :seq_trace.set_token([])"));
             assert_eq!(hear().decode::<i64>().expect("a number"), number, "{token} {send} {options}");
         }
-        for (exit, options) in [("alias", ""), ("alias", ", [:priority]"), ("ear", ", [:priority]"), ("ear", "")] {
+        for (exit, options) in [("alias", ""), ("alias", ", [:priority]"), ("collector", ", [:priority]"), ("collector", "")] {
             number += 1;
             beam.eval(&format!(
                 "{token} :erlang.exit({exit}, {{:reason, {number}}}{options}); :seq_trace.set_token([])"
@@ -69,11 +69,11 @@ fn signals_with_priority_and_exits_to_aliases_are_understood(otp: Otp) {
             assert_eq!(exit.from.node(), peer.as_atom(), "{own}");
         }
     }
-    // An alias that is given up is nobody's; to trap is no help against `kill`, which is told as `killed`.
-    beam.eval("send(ear, alias)");
+    // Signals to a deactivated alias are dropped. `kill` cannot be trapped and is reported as `killed`.
+    beam.eval("send(collector, alias)");
     assert!(hear().decode::<Reference>().is_ok());
     beam.eval(":erlang.exit(alias, :late); :erlang.exit(alias, :late, [:priority]); send(alias, :late)");
-    beam.eval("ref = Process.monitor(ear); send(ear, :last); :erlang.exit(ear, :kill, [:priority])");
+    beam.eval("ref = Process.monitor(collector); send(collector, :last); :erlang.exit(collector, :kill, [:priority])");
     assert_eq!(beam.eval("receive do {:DOWN, ^ref, _, _, reason} -> reason after 5000 -> :silence end"), ":killed");
     let rest: Vec<Term> =
         std::iter::from_fn(|| told.try_recv().ok()).map(|message| message.term().expect("a term")).collect();

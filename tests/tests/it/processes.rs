@@ -1,4 +1,4 @@
-//! Processes of a Rust node and of a real node: calls to servers, monitors, names, in both directions.
+//! Server calls, monitors and names between Rust and BEAM processes, in both directions.
 
 use beamline::node::{CallError, Cause, Epmd as UsedEpmd, Request, Side};
 use beamline::prelude::*;
@@ -11,14 +11,14 @@ const COOKIE: &str = "secret";
 
 fn start(runtime: &Runtime, name: &str, epmd: &Epmd, cookie: &str) -> Node {
     let node = Node::builder(name).cookie(cookie).epmd(UsedEpmd::on_port(epmd.port()));
-    runtime.block_on(node.start()).expect("the node starts")
+    runtime.block_on(node.start()).expect("the node should start")
 }
 
 fn runtime() -> Runtime {
     Runtime::new().expect("a runtime")
 }
 
-/// Answers every call with what was asked, until it is told to stop.
+/// Spawns a server that echoes every call and exits on any other message.
 fn echo(node: &Node) -> Pid {
     let pid = node.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
@@ -29,11 +29,11 @@ fn echo(node: &Node) -> Pid {
             me.reply(&request, request.body.clone());
         }
     });
-    node.register("echo", &pid).expect("the name is free");
+    node.register("echo", &pid).expect("the name should be free");
     pid
 }
 
-fn elixir_calls_and_watches_a_rust_process(otp: Otp) {
+fn elixir_calls_and_monitors_a_rust_process(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::beamline());
     let name = unique("rust");
     let node = start(&runtime, &name, &epmd, COOKIE);
@@ -48,23 +48,23 @@ fn elixir_calls_and_watches_a_rust_process(otp: Otp) {
     beam.eval(&format!("send({server}, :stop)"));
     let down = "receive do {:DOWN, ^ref, :process, {:echo, _}, reason} -> reason after 5000 -> :silence end";
     assert_eq!(beam.eval(down), ":normal");
-    let missing = beam.try_eval(&format!("GenServer.call({server}, :hello)")).expect_err("it has ended");
+    let missing = beam.try_eval(&format!("GenServer.call({server}, :hello)")).expect_err("the process should have exited");
     assert!(missing.contains(":noproc"), "{missing}");
 }
 
-fn rust_calls_and_watches_an_elixir_process(otp: Otp) {
+fn rust_calls_and_monitors_an_elixir_process(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::beamline());
     let node = start(&runtime, &unique("rust"), &epmd, COOKIE);
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let peer: NodeName = beam.name().parse().expect("a name");
     beam.eval("{:ok, agent} = Agent.start(fn -> 41 end, name: :agent); is_pid(agent)");
     runtime.block_on(async {
-        node.connect(&peer).await.expect("they connect");
-        node.ping(&peer).await.expect("pong");
-        let kinds: Vec<Atom> = node.call(&peer, ("erlang", "registered"), ()).await.expect("a list");
-        assert!(kinds.iter().any(|name| *name == "agent"));
-        let nobody = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("nobody is there");
-        assert!(matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{nobody}");
+        node.connect(&peer).await.expect("the nodes should connect");
+        node.ping(&peer).await.expect("the ping should succeed");
+        let registered: Vec<Atom> = node.call(&peer, ("erlang", "registered"), ()).await.expect("a list");
+        assert!(registered.iter().any(|name| *name == "agent"));
+        let error = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
+        assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
 
         let agent: Pid = node.call(&peer, ("erlang", "whereis"), (atom("agent"),)).await.expect("a pid");
         let (tell, told) = tokio::sync::oneshot::channel();
@@ -74,15 +74,15 @@ fn rust_calls_and_watches_an_elixir_process(otp: Otp) {
             let down = me.receive().await.expect("a message");
             let _ = tell.send(down.decode::<(Atom, Reference, Atom, Pid, Atom)>());
         });
-        // The monitor is on its way before this, on the same connection.
-        node.ping(&peer).await.expect("pong");
+        // The monitor request precedes this ping on the same connection.
+        node.ping(&peer).await.expect("the ping should succeed");
         node.exit(&agent, atom("kill"));
-        let (tag, _, _, pid, reason) = timeout(DEADLINE, told).await.expect("in time").expect("told").expect("a DOWN");
+        let (tag, _, _, pid, reason) = timeout(DEADLINE, told).await.expect("should not time out").expect("the process should reply").expect("a DOWN");
         assert_eq!((tag.as_str(), pid, reason.as_str()), ("DOWN", agent, "killed"));
     });
 }
 
-fn names_are_seen_from_both_sides(otp: Otp) {
+fn global_names_are_visible_on_both_sides(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::beamline());
     let name = unique("rust");
     let node = start(&runtime, &name, &epmd, COOKIE);
@@ -92,26 +92,26 @@ fn names_are_seen_from_both_sides(otp: Otp) {
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     runtime
         .block_on(async { timeout(DEADLINE, node.global().register("echo", &pid)).await })
-        .expect("in time")
-        .expect("the name is free");
+        .expect("should not time out")
+        .expect("the name should be free");
     beam.eval_until("GenServer.call({:global, \"echo\"}, 5)", "5");
     assert_eq!(beam.eval(":global.register_name(:theirs, self())"), ":yes");
-    let theirs = node.global().whereis(&Term::atom("theirs")).expect("it was told before `yes`");
+    let theirs = node.global().whereis(&Term::atom("theirs")).expect("the name should propagate before `yes`");
     assert_eq!(theirs.node().as_str(), beam.name());
     node.exit(&pid, atom("kill"));
     beam.eval_until(":global.whereis_name(\"echo\")", ":undefined");
 }
 
-fn a_wrong_cookie_has_its_cause_in_rust(otp: Otp) {
+fn reports_wrong_cookie_as_the_cause(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::beamline());
     let node = start(&runtime, &unique("rust"), &epmd, "other");
     let beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let peer: NodeName = beam.name().parse().expect("a name");
-    let error = runtime.block_on(node.connect(&peer)).expect_err("the cookies differ");
+    let error = runtime.block_on(node.connect(&peer)).expect_err("the wrong cookie should be refused");
     assert!(matches!(error.cause(), Cause::Cookie { side: Side::Theirs }), "{error}");
 }
 
-fn the_pids_of_a_restarted_node_are_dead(otp: Otp) {
+fn old_pids_are_dead_after_restart(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::beamline());
     let name = unique("rust");
     let node = start(&runtime, &name, &epmd, COOKIE);
@@ -125,14 +125,14 @@ fn the_pids_of_a_restarted_node_are_dead(otp: Otp) {
     echo(&node);
     assert_eq!(beam.eval(&format!("new = {whereis}; new != old")), "true");
     assert_eq!(beam.eval("GenServer.call(new, 1)"), "1");
-    let dead = beam.try_eval("GenServer.call(old, 1)").expect_err("it was of an earlier start");
+    let dead = beam.try_eval("GenServer.call(old, 1)").expect_err("the pid should be stale");
     assert!(dead.contains(":noproc"), "{dead}");
 }
 
 for_each_otp!(
-    elixir_calls_and_watches_a_rust_process,
-    rust_calls_and_watches_an_elixir_process,
-    names_are_seen_from_both_sides,
-    a_wrong_cookie_has_its_cause_in_rust,
-    the_pids_of_a_restarted_node_are_dead,
+    elixir_calls_and_monitors_a_rust_process,
+    rust_calls_and_monitors_an_elixir_process,
+    global_names_are_visible_on_both_sides,
+    reports_wrong_cookie_as_the_cause,
+    old_pids_are_dead_after_restart,
 );

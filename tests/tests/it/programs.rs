@@ -1,4 +1,4 @@
-//! The programs as an operator meets them: exit codes, help, the demo.
+//! Tests the programs from an operator's point of view: exit codes, help and the demo.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use whole_clusters::{DEADLINE, Epmd, HOST, Program, Site, free_port, unique, wait_until};
 
-/// Runs `beamline`; its exit code and everything it said.
+/// Runs `beamline` and returns its exit code and combined output.
 fn beamline(epmd_port: u16, arguments: &[&str]) -> (i32, String) {
     let output = Program::run("beamline", epmd_port, arguments);
     let text = [output.stdout, output.stderr].concat();
@@ -14,39 +14,39 @@ fn beamline(epmd_port: u16, arguments: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn exit_codes_tell_what_happened() {
+fn exit_codes_identify_the_failure() {
     let epmd = Epmd::beamline();
     let absent = format!("nobody@{HOST}");
-    let nowhere = free_port();
+    let unused_port = free_port();
     for (port, arguments, code, words) in [
         (epmd.port(), &["ping"][..], 2, "Usage"),
         (epmd.port(), &["rpc", &absent, "AppB.hello(", "--cookie", "c"], 2, "column"),
         (epmd.port(), &["ping", "a@b@c", "--cookie", "c"], 2, "a@b@c"),
         (epmd.port(), &["ping", &absent, "--cookie", "c"], 69, "nobody"),
-        (nowhere, &["nodes", &absent, "--cookie", "c"], 69, "epmd"),
+        (unused_port, &["nodes", &absent, "--cookie", "c"], 69, "epmd"),
         (epmd.port(), &["ping", &absent, "--cookie-file", "/nonexistent/cookie"], 78, "/nonexistent/cookie"),
     ] {
-        let (got, said) = beamline(port, arguments);
-        assert_eq!(got, code, "{arguments:?}: {said}");
-        assert!(said.contains(words), "{arguments:?}: {said}");
+        let (actual, printed) = beamline(port, arguments);
+        assert_eq!(actual, code, "{arguments:?}: {printed}");
+        assert!(printed.contains(words), "{arguments:?}: {printed}");
     }
 }
 
-/// A folder, and in it the file of a notebook whose only cell waits for an answer.
-fn asks() -> (tempfile::TempDir, String) {
+/// Creates a notebook whose only cell waits for input. Returns its temporary folder and its path.
+fn input_notebook() -> (tempfile::TempDir, String) {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("asks.livemd");
-    std::fs::write(&file, "# Asks\n\n## One\n\n```elixir\nIO.gets(\"who? \")\n```\n").expect("it is written");
-    let file = file.to_str().expect("it is text").to_owned();
+    std::fs::write(&file, "# Asks\n\n## One\n\n```elixir\nIO.gets(\"who? \")\n```\n").expect("the file should be written");
+    let file = file.to_str().expect("a UTF-8 path").to_owned();
     (folder, file)
 }
 
 #[test]
-fn a_site_that_does_not_start_tells_why() {
+fn sites_explain_startup_failures() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);
-    let (_folder, file) = asks();
+    let (_folder, file) = input_notebook();
     let taken = TcpListener::bind((HOST, 0)).expect("a port");
     let taken = taken.local_addr().expect("an address").to_string();
     let absent = format!("nobody@{HOST}");
@@ -66,23 +66,23 @@ fn a_site_that_does_not_start_tells_why() {
         ] {
             let command = command(node);
             let arguments: Vec<&str> = command.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
-            let (got, said) = beamline(epmd.port(), &arguments);
-            assert_eq!(got, code, "{arguments:?}: {said}");
-            assert!(said.contains(words), "{arguments:?}: {said}");
+            let (actual, printed) = beamline(epmd.port(), &arguments);
+            assert_eq!(actual, code, "{arguments:?}: {printed}");
+            assert!(printed.contains(words), "{arguments:?}: {printed}");
         }
     }
-    let (code, said) = beamline(epmd.port(), &[&["notebook", "/nonexistent.livemd"], &free[..]].concat());
-    assert!(code == 2 && said.contains("@new"), "{said}");
+    let (code, printed) = beamline(epmd.port(), &[&["notebook", "/nonexistent.livemd"], &free[..]].concat());
+    assert!(code == 2 && printed.contains("@new"), "{printed}");
     let both = ["dashboard", &name, "--readonly", "--allow-destructive", "--cookie", "c"];
     assert_eq!(beamline(epmd.port(), &both).0, 2);
 }
 
 #[test]
-fn a_site_ends_at_once_and_well() {
+fn sites_shut_down_promptly_and_cleanly() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);
-    let (_folder, file) = asks();
+    let (_folder, file) = input_notebook();
     for signal in ["INT", "TERM"] {
         let dashboard = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
         let mut page = dashboard.open("/");
@@ -90,12 +90,12 @@ fn a_site_ends_at_once_and_well() {
         let notebook = Site::start(epmd.port(), &["notebook", &file, "--node", &name, "--cookie", "c"]);
         let address = "/notebook/asks.livemd";
         let state = || notebook.json(address).1;
-        let wait = |what: &str, holds: &dyn Fn() -> bool| {
-            wait_until(what, DEADLINE, || if holds() { Ok(()) } else { Err(state()) });
+        let wait = |what: &str, condition: &dyn Fn() -> bool| {
+            wait_until(what, DEADLINE, || if condition() { Ok(()) } else { Err(state()) });
         };
         wait("the node is attached", &|| state()["runtime"]["state"] == "ready");
         assert_eq!(notebook.post("/notebooks/run/asks.livemd", "do=all"), 303);
-        wait("the cell asks", &|| state()["sections"][0]["cells"][0]["state"]["asks"][0]["prompt"] == "who? ");
+        wait("the cell waits for input", &|| state()["sections"][0]["cells"][0]["state"]["asks"][0]["prompt"] == "who? ");
         let mut cells = notebook.open(address);
         cells.next_main();
         for site in [dashboard, notebook] {
@@ -107,7 +107,7 @@ fn a_site_ends_at_once_and_well() {
 }
 
 #[test]
-fn help_answers_the_first_question_first() {
+fn help_lists_the_main_commands() {
     let (code, help) = beamline(free_port(), &["--help"]);
     assert_eq!(code, 0);
     for word in ["node", "epmd", "nodes", "ping", "rpc", "Usage: beamline"] {
@@ -116,32 +116,32 @@ fn help_answers_the_first_question_first() {
 }
 
 #[test]
-fn nodes_sees_what_a_plain_node_sees() {
+fn commands_work_with_plain_nodes() {
     let epmd = Epmd::beamline();
     let names = [unique("a"), unique("b")];
     let start = |name: &str| Program::start("beamline", epmd.port(), &["node", "--name", name, "--cookie", "c"], &[]);
     let mut nodes = names.each_ref().map(|name| start(name));
     for (node, name) in nodes.iter_mut().zip(&names) {
-        wait_until("the node answers", DEADLINE, || {
+        wait_until("the node responds", DEADLINE, || {
             node.assert_running();
-            let (code, said) = beamline(epmd.port(), &["ping", name, "--cookie", "c"]);
-            if code == 0 && said.contains("pong") { Ok(()) } else { Err(said) }
+            let (code, printed) = beamline(epmd.port(), &["ping", name, "--cookie", "c"]);
+            if code == 0 && printed.contains("pong") { Ok(()) } else { Err(printed) }
         });
     }
-    let (code, said) = beamline(epmd.port(), &["rpc", &names[0], "Node.list()", "--cookie", "c"]);
-    assert_eq!((code, said.trim()), (0, "[]"), "a tool is hidden");
-    let (code, said) = beamline(epmd.port(), &["ping", &names[0], "--cookie", "wrong"]);
-    assert_eq!(code, 77, "{said}");
-    let (code, said) = beamline(epmd.port(), &["epmd", "-port", &epmd.port().to_string(), "-names"]);
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = beamline(epmd.port(), &["rpc", &names[0], "Node.list()", "--cookie", "c"]);
+    assert_eq!((code, printed.trim()), (0, "[]"), "tools should connect as hidden nodes");
+    let (code, printed) = beamline(epmd.port(), &["ping", &names[0], "--cookie", "wrong"]);
+    assert_eq!(code, 77, "{printed}");
+    let (code, printed) = beamline(epmd.port(), &["epmd", "-port", &epmd.port().to_string(), "-names"]);
+    assert_eq!(code, 0, "{printed}");
     for name in &names {
         let alive = name.split('@').next().unwrap_or_default();
-        assert!(said.contains(&format!("name {alive} at port ")), "{said}");
+        assert!(printed.contains(&format!("name {alive} at port ")), "{printed}");
     }
 }
 
 #[test]
-fn the_readme_names_commands_that_exist() {
+fn readme_mentions_demo_and_test_commands() {
     let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md");
     let readme = std::fs::read_to_string(readme).expect("a README");
     for command in ["cargo xtask demo", "cargo xtask test"] {

@@ -1,5 +1,5 @@
-//! A rolling restart of real Elixir nodes with the real libcluster, and a Rust node among them: nobody calls a node whose
-//! application does not run yet.
+//! A rolling restart of Elixir nodes that run the real libcluster, with a Rust node in the cluster. No node must be
+//! called before its application has started.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,10 +12,11 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, free_port, skip, unique, wait_until};
 
-/// The folder with libcluster and what it needs, compiled, for `ERL_LIBS`.
+/// The variable that names the `ERL_LIBS` folder with the compiled libcluster and its dependencies.
 const LIBRARIES: &str = "BEAMLINE_ELIXIR_LIBS";
 
-/// Calls the application on every Elixir node that this one is connected to, again and again, and counts answers and `undef`.
+/// Elixir code that repeatedly calls the application on every connected Elixir node, counting replies and `undef`
+/// errors.
 const CALLER: &str = "defmodule Caller do
   def start do counts = :counters.new(2, []); :persistent_term.put(Caller, counts); spawn(fn -> loop(counts) end); :ok end;
   def counts do counts = :persistent_term.get(Caller); {:counters.get(counts, 1) > 0, :counters.get(counts, 2)} end;
@@ -47,7 +48,7 @@ impl Shop<'_> {
         Beam::start_by(command, name, "secret", "-start_epmd false")
     }
 
-    /// Starts the application, and discovery as the last part of it.
+    /// Starts the application, with discovery as its last step.
     fn start_application(&self, beam: &mut Beam) {
         beam.eval("defmodule Shop do def hello do :world end end; :ok");
         let Gossip { port, multicast_addr, .. } = &self.gossip;
@@ -60,23 +61,24 @@ impl Shop<'_> {
     }
 }
 
-/// The same caller on the Rust node. Ends when `is_over`; gives how many calls were answered, and how many failed with `undef`.
-async fn call_shops(node: Node, is_over: Arc<AtomicBool>, undefined: Arc<AtomicUsize>) -> usize {
-    let mut answered = 0;
-    while !is_over.load(Ordering::Relaxed) {
+/// Makes the same calls from the Rust node until `stop` is set. Returns the number of replies and counts `undef` errors
+/// in `undefined`.
+async fn call_shops(node: Node, stop: Arc<AtomicBool>, undefined: Arc<AtomicUsize>) -> usize {
+    let mut replies = 0;
+    while !stop.load(Ordering::Relaxed) {
         for peer in node.list() {
             match node.call::<Atom>(&peer, ("Elixir.Shop", "hello"), ()).await {
-                Ok(_) => answered += 1,
+                Ok(_) => replies += 1,
                 Err(error) if error.to_string().contains("undef") => {
                     undefined.fetch_add(1, Ordering::Relaxed);
                 }
-                // A node that stops loses its calls.
+                // Calls to a stopping node are expected to fail.
                 Err(_) => {}
             }
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    answered
+    replies
 }
 
 fn wait_until_whole(beams: &mut [Beam], rust: &Node) {
@@ -89,43 +91,43 @@ fn wait_until_whole(beams: &mut [Beam], rust: &Node) {
     });
 }
 
-fn nobody_calls_a_node_that_is_still_starting(libraries: &Path) {
+fn check_rolling_restart(libraries: &Path) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(Otp::Host));
     let mut gossip = Gossip::default();
     gossip.port = free_port();
     gossip.multicast_if = Some([127, 0, 0, 1].into());
     gossip.multicast_addr = [239, 255, 77, 9].into();
     let builder = Node::builder(unique("rust")).cookie("secret").epmd(UsedEpmd::on_port(epmd.port()));
-    let rust = runtime.block_on(builder.start()).expect("the node starts");
+    let rust = runtime.block_on(builder.start()).expect("the node should start");
     let topologies = Topologies::from_iter([Topology::new("shop", gossip.clone())]);
-    let cluster = runtime.block_on(Cluster::builder(&rust, topologies).start()).expect("discovery starts");
+    let cluster = runtime.block_on(Cluster::builder(&rust, topologies).start()).expect("discovery should start");
     let shop = Shop { libraries, epmd, gossip };
     let mut beams: Vec<_> = (1..=3).map(|number| shop.boot(&unique(&format!("shop{number}")))).collect();
     beams.iter_mut().for_each(|beam| shop.start_application(beam));
     wait_until_whole(&mut beams, &rust);
 
-    let (is_over, undefined) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
-    let calls = runtime.spawn(call_shops(rust.clone(), Arc::clone(&is_over), Arc::clone(&undefined)));
+    let (stop, undefined) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
+    let calls = runtime.spawn(call_shops(rust.clone(), Arc::clone(&stop), Arc::clone(&undefined)));
     for index in 0..beams.len() {
         assert_eq!(beams[index].eval("Caller.counts()"), "{true, 0}");
         beams[index].kill();
         let name = beams[index].name().to_owned();
         beams[index] = shop.boot(&name);
-        // The application takes until the Rust node has noticed the new node, and longer than it needs to connect.
-        wait_until("the Rust node has met the restarted one", DEADLINE, || {
+        // Delay the application until the Rust node has noticed the new node and had time to connect.
+        wait_until("the Rust node has noticed the restart", DEADLINE, || {
             let status = cluster.status();
             let mut peers = status.topologies[0].peers.iter();
             let peer = peers.find(|peer| peer.node.as_str() == name);
-            let has_met = peer.and_then(|peer| peer.last_failure.as_ref()).is_some_and(|last| last.contains("BL605"));
-            if has_met || rust.list().len() == 3 { Ok(()) } else { Err(format!("{peer:?}")) }
+            let has_noticed = peer.and_then(|peer| peer.last_failure.as_ref()).is_some_and(|last| last.contains("BL605"));
+            if has_noticed || rust.list().len() == 3 { Ok(()) } else { Err(format!("{peer:?}")) }
         });
         shop.start_application(&mut beams[index]);
         wait_until_whole(&mut beams, &rust);
     }
-    is_over.store(true, Ordering::Relaxed);
-    let answered = runtime.block_on(calls).expect("the caller ends");
-    assert!(answered > 0);
-    assert_eq!(undefined.load(Ordering::Relaxed), 0, "calls of the Rust node that failed with undef");
+    stop.store(true, Ordering::Relaxed);
+    let replies = runtime.block_on(calls).expect("the caller should finish");
+    assert!(replies > 0);
+    assert_eq!(undefined.load(Ordering::Relaxed), 0, "calls from the Rust node that failed with undef");
     for beam in &mut beams {
         beam.eval_until("Caller.counts()", "{true, 0}");
     }
@@ -135,7 +137,7 @@ fn nobody_calls_a_node_that_is_still_starting(libraries: &Path) {
 fn no_call_fails_with_undef_during_a_rolling_restart() {
     let name = "no_call_fails_with_undef_during_a_rolling_restart";
     Otp::Host.run(name, |_| match std::env::var_os(LIBRARIES) {
-        Some(libraries) => nobody_calls_a_node_that_is_still_starting(Path::new(&libraries)),
+        Some(libraries) => check_rolling_restart(Path::new(&libraries)),
         None => skip(name, "libcluster (compiled Elixir libraries in the folder that BEAMLINE_ELIXIR_LIBS names)"),
     });
 }

@@ -1,18 +1,18 @@
-//! `beamline rpc`, as scripts use it: at one node, at all of a cluster, and with an end to its patience.
+//! Tests `beamline rpc` as scripts use it: on one node, on a whole cluster, and with a timeout.
 
 use std::process::Output;
 
 use serde_json::{Value, json};
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, unique, wait_until};
 
-for_each_otp!(; long: all_of_it_has_one_deadline);
+for_each_otp!(; long: timeout_covers_the_whole_command);
 
 fn rpc(epmd_port: u16, arguments: &[&str]) -> Output {
     Program::run("beamline", epmd_port, &[&["rpc", "--cookie", "c"], arguments].concat())
 }
 
 #[test]
-fn single_expressions_for_scripts() {
+fn evaluates_expression_on_one_node() {
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
@@ -23,7 +23,7 @@ fn single_expressions_for_scripts() {
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).trim_end().to_owned())
     };
     for node in [&rust, &elixir] {
-        for (rest, code, said) in [
+        for (rest, code, expected) in [
             (&["Enum.sum(1..4) * 2"][..], 0, "20"),
             (&["x = [a: 1]; x[:a]"], 0, "1"),
             (&["IO.puts(\"hi\")"], 0, "hi\n:ok"),
@@ -31,7 +31,7 @@ fn single_expressions_for_scripts() {
             (&["-o", "json", "[~D[2024-02-29], MapSet.new([1])]"], 0, r#"["2024-02-29",[1]]"#),
             (&["-o", "erlang", "%{a: \"x\"}"], 0, r#"#{a => <<"x">>}"#),
         ] {
-            assert_eq!(run(node, rest), (code, said.to_owned()), "{node} {rest:?}");
+            assert_eq!(run(node, rest), (code, expected.to_owned()), "{node} {rest:?}");
         }
         for (expression, code, part) in [
             ("raise \"no\"", 1, "** (RuntimeError) no"),
@@ -39,35 +39,35 @@ fn single_expressions_for_scripts() {
             ("1 + )", 2, "1:5"),
             ("Enum.map([1], fn x ->", 2, "column"),
         ] {
-            let (got, said) = run(node, &[expression]);
-            assert_eq!(got, code, "{node} {expression}: {said}");
-            assert!(said.contains(part), "{node} {expression}: {said}");
+            let (actual, printed) = run(node, &[expression]);
+            assert_eq!(actual, code, "{node} {expression}: {printed}");
+            assert!(printed.contains(part), "{node} {expression}: {printed}");
         }
     }
 }
 
-/// The time that is given is for connecting and for all that the expression does; the node stops evaluating as well.
-fn all_of_it_has_one_deadline(otp: Otp) {
+/// The timeout covers both connecting and evaluating. When it expires, the node also stops evaluating.
+fn timeout_covers_the_whole_command(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
     let mut beam = Beam::start(otp, &elixir, epmd.port(), "c");
     let forever = "Enum.reduce(1..10_000_000_000, 0, & &1 + &2)";
     let waits = "Process.register(self(), :asked); IO.puts(\"begun\"); :timer.sleep(:infinity)";
-    // A Rust node bounds the steps too, which a fast machine takes within two seconds.
-    let asked = [(&rust, forever, "1s", ""), (&elixir, forever, "3s", ""), (&elixir, waits, "3s", "begun\n")];
-    for (node, expression, time, printed) in asked {
+    // A Rust node also has a step limit, which a fast machine reaches within two seconds.
+    let cases = [(&rust, forever, "1s", ""), (&elixir, forever, "3s", ""), (&elixir, waits, "3s", "begun\n")];
+    for (node, expression, time, printed) in cases {
         let output = rpc(epmd.port(), &[node, expression, "--timeout", time]);
-        let told = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(75), "{node} {expression}: {told}");
-        assert!(told.contains(&format!("no answer from {node} within {time}; --timeout gives it more")), "{told}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(75), "{node} {expression}: {stderr}");
+        assert!(stderr.contains(&format!("no answer from {node} within {time}; --timeout gives it more")), "{stderr}");
         assert_eq!(String::from_utf8_lossy(&output.stdout), printed);
     }
     beam.eval_until("Process.whereis(:asked)", "nil");
 }
 
 #[test]
-fn at_all_nodes_of_a_cluster() {
+fn evaluates_expression_on_all_nodes() {
     let epmd = Epmd::erlang(Otp::Host);
     let (a, b, elixir) = (unique("app_a"), unique("app_b"), unique("elixir"));
     let _nodes = [Program::app(epmd.port(), "app_a", &a), Program::app(epmd.port(), "app_b", &b)];
@@ -75,41 +75,41 @@ fn at_all_nodes_of_a_cluster() {
     for node in [&a, &b] {
         assert_eq!(beam.eval(&format!("Node.connect(:{node:?})")), "true");
     }
-    let within = |time: &str, rest: &[&str]| {
+    let run_within = |time: &str, rest: &[&str]| {
         let output = rpc(epmd.port(), &[&["@all", "--via", &a, "--timeout", time], rest].concat());
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         (output.status.code(), text(output.stdout), text(output.stderr))
     };
-    let ask = |rest: &[&str]| within("20s", rest);
-    // They meet each other by the one that knows both.
-    wait_until("all are asked", DEADLINE, || match ask(&["Node.self()"]) {
-        (Some(0), said, _) if said == format!("{a}: :{a:?}\n{b}: :{b:?}\n{elixir}: :{elixir:?}\n") => Ok(()),
+    let run = |rest: &[&str]| run_within("20s", rest);
+    // The Rust nodes connect to each other through the Elixir node.
+    wait_until("all nodes reply", DEADLINE, || match run(&["Node.self()"]) {
+        (Some(0), stdout, _) if stdout == format!("{a}: :{a:?}\n{b}: :{b:?}\n{elixir}: :{elixir:?}\n") => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    // A long value is one line; what is printed is no data.
-    let (code, said, told) = ask(&["IO.puts(\"one\\ntwo\"); Enum.to_list(1..40)"]);
-    assert_eq!((code, said.lines().count()), (Some(0), 3), "{said}");
+    // A long value stays on one line. Printed text goes to stderr.
+    let (code, stdout, stderr) = run(&["IO.puts(\"one\\ntwo\"); Enum.to_list(1..40)"]);
+    assert_eq!((code, stdout.lines().count()), (Some(0), 3), "{stdout}");
     for name in [&a, &b, &elixir] {
-        assert!(said.contains(&format!("{name}: [1, 2, 3")), "{said}");
-        assert!(told.contains(&format!("{name}: one\n")) && told.contains(&format!("{name}: two\n")), "{told}");
+        assert!(stdout.contains(&format!("{name}: [1, 2, 3")), "{stdout}");
+        assert!(stderr.contains(&format!("{name}: one\n")) && stderr.contains(&format!("{name}: two\n")), "{stderr}");
     }
-    // Where it fails, the others have answered.
-    let (code, said, told) = ask(&["AppA.hello()"]);
-    assert_eq!((code, said), (Some(1), format!("{a}: :world\n")));
+    // A failure on some nodes does not hide the other results.
+    let (code, stdout, stderr) = run(&["AppA.hello()"]);
+    assert_eq!((code, stdout), (Some(1), format!("{a}: :world\n")));
     for name in [&b, &elixir] {
-        assert!(told.contains(&format!("{name}: ** (UndefinedFunctionError)")), "{told}");
+        assert!(stderr.contains(&format!("{name}: ** (UndefinedFunctionError)")), "{stderr}");
     }
-    let (code, said, _) = ask(&["-o", "json", "AppB.hello()"]);
-    let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
-    assert_eq!((code, lines.len()), (Some(1), 3), "{said}");
+    let (code, stdout, _) = run(&["-o", "json", "AppB.hello()"]);
+    let lines: Vec<Value> = stdout.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    assert_eq!((code, lines.len()), (Some(1), 3), "{stdout}");
     assert_eq!(lines[1..], [json!({ "node": b, "value": "world" }), json!({ "node": elixir, "value": "world" })]);
-    assert!(lines[0]["error"].as_str().is_some_and(|error| error.contains("AppB.hello/0 is undefined")), "{said}");
-    // Who is late is told of, after those that have answered.
+    assert!(lines[0]["error"].as_str().is_some_and(|error| error.contains("AppB.hello/0 is undefined")), "{stdout}");
+    // Nodes that time out are reported after those that replied.
     let slow = format!("if Node.self() == :{elixir:?}, do: :timer.sleep(:infinity), else: :quick");
-    let (code, said, told) = within("3s", &[&slow]);
-    assert_eq!((code, said), (Some(75), format!("{a}: :quick\n{b}: :quick\n")), "{told}");
-    assert_eq!(told.trim_end(), format!("{elixir}: no answer from {elixir} within 3s; run: beamline doctor {elixir}"));
+    let (code, stdout, stderr) = run_within("3s", &[&slow]);
+    assert_eq!((code, stdout), (Some(75), format!("{a}: :quick\n{b}: :quick\n")), "{stderr}");
+    assert_eq!(stderr.trim_end(), format!("{elixir}: no answer from {elixir} within 3s; run: beamline doctor {elixir}"));
 
-    let nowhere = rpc(epmd.port(), &["@all", "1"]);
-    assert_eq!(nowhere.status.code(), Some(2), "{nowhere:?}");
+    let without_via = rpc(epmd.port(), &["@all", "1"]);
+    assert_eq!(without_via.status.code(), Some(2), "{without_via:?}");
 }

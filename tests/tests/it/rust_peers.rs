@@ -1,4 +1,4 @@
-//! A Rust node and a real node, each calling the other, for three releases.
+//! Calls between a Rust node and a BEAM node, in both directions, for three OTP releases.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, for_each_otp, fre
 
 const COOKIE: &str = "secret";
 
-/// app_b under a name of its own, answering pings of the `beamline` program.
+/// Starts app_b and waits until it replies to `beamline ping`.
 fn app_b(name: &str, epmd: &Epmd) -> Program {
     let mut program = Program::start("app_b", epmd.port(), &["--name", name, "--cookie", COOKIE], &[]);
     wait_until("app_b is up", DEADLINE, || {
@@ -17,7 +17,7 @@ fn app_b(name: &str, epmd: &Epmd) -> Program {
     program
 }
 
-/// Runs `beamline`; its exit code, stdout and stderr.
+/// Runs `beamline` and returns its exit code, stdout and stderr.
 fn beamline(epmd: &Epmd, arguments: &[&str]) -> (i32, String, String) {
     let arguments = [arguments, &["--cookie", COOKIE]].concat();
     let output = Program::run("beamline", epmd.port(), &arguments);
@@ -25,7 +25,7 @@ fn beamline(epmd: &Epmd, arguments: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
 }
 
-fn a_real_node_connects_and_calls(otp: Otp) {
+fn beam_node_connects_and_calls(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let _app = app_b(&name, &epmd);
@@ -40,11 +40,11 @@ fn a_real_node_connects_and_calls(otp: Otp) {
     let undefined = "{:badrpc, {:EXIT, {:undef, [{AppB, :nothing, [1], []}]}}}";
     assert_eq!(beam.eval(&format!(":rpc.call({peer}, AppB, :nothing, [1])")), undefined);
     assert_eq!(beam.eval(&format!("GenServer.call({{:net_kernel, {peer}}}, {{:is_auth, node()}})")), ":yes");
-    let noproc = beam.try_eval(&format!("GenServer.call({{:nobody, {peer}}}, :hello)")).expect_err("nobody is there");
+    let noproc = beam.try_eval(&format!("GenServer.call({{:nobody, {peer}}}, :hello)")).expect_err("the server should not exist");
     assert!(noproc.contains(":noproc"), "{noproc}");
 }
 
-fn global_is_as_quick_as_without_us(otp: Otp) {
+fn rust_node_does_not_slow_down_global(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let _app = app_b(&name, &epmd);
@@ -53,7 +53,7 @@ fn global_is_as_quick_as_without_us(otp: Otp) {
     a.eval(&format!("Node.connect(:{name:?})"));
     a.eval(&format!("Node.connect({})", b.atom()));
     b.eval_until("length(Node.list())", "2");
-    // The first sync waits for lockers that pause for a second or more; what follows must not.
+    // The first sync waits for lockers, which pause for a second or more. Later operations must be fast.
     assert_eq!(a.eval(":global.sync()"), ":ok");
     assert_eq!(b.eval(":global.sync()"), ":ok");
     let begin = Instant::now();
@@ -66,7 +66,7 @@ fn global_is_as_quick_as_without_us(otp: Otp) {
     assert!(begin.elapsed() < Duration::from_secs(2), "took {:?}", begin.elapsed());
 }
 
-fn a_rust_program_calls_a_real_node(otp: Otp) {
+fn rust_program_calls_beam_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("b"), epmd.port(), COOKIE);
     let name = beam.name().to_owned();
@@ -74,35 +74,35 @@ fn a_rust_program_calls_a_real_node(otp: Otp) {
     assert_eq!(beamline(&epmd, &["rpc", &name, "AppB.hello()"]).1, ":world");
     assert_eq!(beamline(&epmd, &["rpc", &name, "AppB.add(40, 2)"]).1, "42");
     assert_eq!(beamline(&epmd, &["rpc", &name, ":erlang.node()"]).1, beam.atom());
-    // A map of one: from OTP 26 on each node has an order of its own.
+    // Use a single key, because map order differs between nodes since OTP 26.
     let value = "{%{a: [1, 2.5, \"x\"]}, nil, <<1, 2>>}";
     let expression = format!("Function.identity({value})");
     assert_eq!(beamline(&epmd, &["rpc", &name, &expression]).1, value);
-    let (code, _, talk) = beamline(&epmd, &["rpc", &name, "AppB.boom()"]);
-    assert_eq!(code, 1, "{talk}");
-    assert!(talk.contains("boom"), "{talk}");
-    // A tool is hidden and gone when it has its answer.
+    let (code, _, stderr) = beamline(&epmd, &["rpc", &name, "AppB.boom()"]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains("boom"), "{stderr}");
+    // The tool is a hidden node and disconnects once it has the reply.
     beam.eval_until("Node.list(:connected)", "[]");
-    assert!(!beam.said().contains("[error]"), "{}", beam.said());
+    assert!(!beam.log().contains("[error]"), "{}", beam.log());
 }
 
-fn a_wrong_cookie_is_refused_on_both_sides(otp: Otp) {
+fn both_sides_refuse_wrong_cookie(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let app = app_b(&name, &epmd);
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "other");
     assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "false");
-    wait_until("the Rust node says why", DEADLINE, || {
-        let said = app.said();
-        if said.contains("cookie") { Ok(()) } else { Err(said) }
+    wait_until("the Rust node logs the reason", DEADLINE, || {
+        let log = app.log();
+        if log.contains("cookie") { Ok(()) } else { Err(log) }
     });
-    assert!(!app.said().contains(COOKIE), "the cookie is never printed");
-    let (code, _, talk) = beamline(&epmd, &["ping", beam.name()]);
-    assert_eq!(code, 77, "{talk}");
-    assert!(talk.contains("cookie"), "{talk}");
+    assert!(!app.log().contains(COOKIE), "the cookie leaked into the log");
+    let (code, _, stderr) = beamline(&epmd, &["ping", beam.name()]);
+    assert_eq!(code, 77, "{stderr}");
+    assert!(stderr.contains("cookie"), "{stderr}");
 }
 
-fn monitors_fire_when_a_rust_node_is_killed_and_it_comes_back(otp: Otp) {
+fn killed_rust_node_triggers_monitors_and_can_rejoin(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let mut app = app_b(&name, &epmd);
@@ -127,15 +127,15 @@ fn iex_connects_to_a_fixed_port_without_epmd(otp: Otp) {
     let port = free_port();
     let name = unique("app_b");
     let flags = format!("-erl_epmd_port {port} -start_epmd false");
-    // Nothing listens on the port that would be epmd's.
-    let nowhere = free_port();
-    let mut app = Program::start("app_b", nowhere, &["--name", &name, "--cookie", COOKIE, "--erl", &flags], &[]);
+    // Nothing listens on this epmd port.
+    let unused_port = free_port();
+    let mut app = Program::start("app_b", unused_port, &["--name", &name, "--cookie", COOKIE, "--erl", &flags], &[]);
     let flags = format!("-dist_listen false -erl_epmd_port {port}");
-    let mut beam = Beam::start_with(otp, &unique("local"), nowhere, COOKIE, &flags);
+    let mut beam = Beam::start_with(otp, &unique("local"), unused_port, COOKIE, &flags);
     wait_until("iex connects", DEADLINE, || {
         app.assert_running();
-        let answer = beam.eval(&format!("Node.connect(:{name:?})"));
-        if answer == "true" { Ok(()) } else { Err(answer) }
+        let result = beam.eval(&format!("Node.connect(:{name:?})"));
+        if result == "true" { Ok(()) } else { Err(result) }
     });
     assert_eq!(beam.eval(&format!(":rpc.call(:{name:?}, AppB, :hello, [])")), ":world");
     assert_eq!(beam.eval("Node.list()"), "[]", "a node that does not listen is hidden");
@@ -170,15 +170,15 @@ fn six_nodes_form_one_mesh_by_gossip(otp: Otp) {
     for (app, name, port) in &mut apps {
         wait_until("a Rust node lists the other five", DEADLINE, || {
             app.assert_running();
-            let body = Program::get(*port, "/").map(|answer| answer.1).unwrap_or_default();
+            let body = Program::get(*port, "/").map(|result| result.1).unwrap_or_default();
             let missing = names.iter().find(|other| *other != name && !body.contains(&format!(":{other:?}")));
             missing.map_or(Ok(()), |other| Err(format!("{other} is missing in: {body}")))
         });
     }
-    // Names that Rust nodes registered are seen by real ones.
+    // BEAM nodes see the names that Rust nodes registered.
     let registered = "Enum.sort(for {:node_registry, name} <- :global.registered_names(), do: name)";
     beams[0].eval_until(registered, "[\"app_a_1\", \"app_a_2\", \"app_a_3\"]");
-    let (mut app, name, _) = apps.pop().expect("three were started");
+    let (mut app, name, _) = apps.pop().expect("three nodes");
     app.kill();
     let limit = Duration::from_secs(2);
     for beam in &mut beams {
@@ -189,12 +189,12 @@ fn six_nodes_form_one_mesh_by_gossip(otp: Otp) {
 }
 
 for_each_otp!(
-    a_real_node_connects_and_calls,
-    global_is_as_quick_as_without_us,
-    a_rust_program_calls_a_real_node,
-    a_wrong_cookie_is_refused_on_both_sides,
+    beam_node_connects_and_calls,
+    rust_node_does_not_slow_down_global,
+    rust_program_calls_beam_node,
+    both_sides_refuse_wrong_cookie,
     iex_connects_to_a_fixed_port_without_epmd;
     long:
-    monitors_fire_when_a_rust_node_is_killed_and_it_comes_back,
+    killed_rust_node_triggers_monitors_and_can_rejoin,
     six_nodes_form_one_mesh_by_gossip,
 );

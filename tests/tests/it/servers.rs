@@ -1,4 +1,4 @@
-//! Servers and supervisors of a Rust node called from a real one, and the other way round.
+//! Calls to servers and supervisors between a Rust node and a BEAM node, in both directions.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
 
 const COOKIE: &str = "secret";
 
-/// A stack, as Elixir's `GenServer` documentation has it: requests are terms.
+/// The stack from Elixir's `GenServer` documentation, with plain terms as requests.
 #[derive(Default)]
 struct Stack {
     items: Vec<Term>,
@@ -36,8 +36,8 @@ impl GenServer for Stack {
         }
     }
 
-    async fn cast(&mut self, (order, item): (Atom, Term), _: &mut Process) -> Next {
-        if order == "push" {
+    async fn cast(&mut self, (command, item): (Atom, Term), _: &mut Process) -> Next {
+        if command == "push" {
             self.items.push(item);
         }
         Next::Wait
@@ -45,7 +45,7 @@ impl GenServer for Stack {
 
     async fn info(&mut self, message: Term, _: &mut Process) -> Next {
         if let Some(caller) = self.waiting.take() {
-            caller.reply(&message).expect("terms are terms");
+            caller.reply(&message).expect("a term should encode");
         }
         Next::Wait
     }
@@ -58,7 +58,7 @@ impl GenServer for Stack {
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, NodeName) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
     let builder = Node::builder(&name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    let node = runtime.block_on(builder.start()).expect("the node starts");
+    let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "true");
     beam.eval(&format!("stack = {{:stack, :{name:?}}}; rust = :{name:?}"));
@@ -68,7 +68,7 @@ fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, NodeName) {
 
 fn elixir_calls_a_rust_server(otp: Otp) {
     let (runtime, _epmd, node, mut beam, _peer) = start(otp);
-    let stack = runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("it starts");
+    let stack = runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("should start");
     assert_eq!(beam.eval("GenServer.cast(stack, {:push, {:a, %{b: 1}}})"), ":ok");
     assert_eq!(beam.eval("GenServer.cast(stack, {:push, \"two\"})"), ":ok");
     assert_eq!(beam.eval("GenServer.call(stack, :pop)"), "\"two\"");
@@ -79,38 +79,38 @@ fn elixir_calls_a_rust_server(otp: Otp) {
     );
     assert_eq!(beam.eval("GenServer.multi_call([rust], :stack, :hello, 2000) |> elem(1)"), "[]");
     assert_eq!(beam.eval("GenServer.multi_call([rust], :nobody, :hello) == {[], [rust]}"), "true");
-    // A late answer: it comes when another message does. One that is given up is not heard afterwards.
+    // A deferred reply is sent when the next message arrives. The reply to a call that timed out is dropped.
     let late = "task = Task.async(fn -> GenServer.call(stack, :wait) end); Process.sleep(50); send(stack, :now); Task.await(task)";
     assert_eq!(beam.eval(late), ":now");
-    let late = beam.try_eval("GenServer.call(stack, :wait, 50)").expect_err("nobody answers");
+    let late = beam.try_eval("GenServer.call(stack, :wait, 50)").expect_err("the call should time out");
     assert!(late.contains(":timeout"), "{late}");
     beam.eval("send(stack, :too_late); GenServer.call(stack, :hello)");
     assert_eq!(beam.eval("receive do other -> other after 50 -> :silence end"), ":silence");
-    // `sys` looks in, and nothing waits for ever.
+    // `sys` can inspect the server, and no request hangs.
     beam.eval("pid = :rpc.call(rust, :erlang, :whereis, [:stack]); GenServer.cast(pid, {:push, 1})");
     assert_eq!(beam.eval("GenServer.call(pid, :hello); :sys.get_state(pid)"), "[1]");
     assert_eq!(beam.eval("elem(:sys.get_status(pid), 0)"), ":status");
     assert_eq!(beam.eval(":sys.suspend(pid)"), ":ok");
-    let suspended = beam.try_eval("GenServer.call(pid, :hello, 50)").expect_err("it is suspended");
+    let suspended = beam.try_eval("GenServer.call(pid, :hello, 50)").expect_err("the server should be suspended");
     assert!(suspended.contains(":timeout"), "{suspended}");
     assert_eq!(beam.eval(":sys.resume(pid)"), ":ok");
     assert_eq!(beam.eval("GenServer.call(pid, :hello)"), ":hello");
-    beam.try_eval(":sys.replace_state(pid, fn state -> state end)").expect_err("state is not replaced");
-    // How it ends.
+    beam.try_eval(":sys.replace_state(pid, fn state -> state end)").expect_err("replacing the state should fail");
+    // Stop the server in each possible way.
     assert_eq!(beam.eval("ref = Process.monitor(pid); GenServer.call(pid, :stop)"), ":stopped");
     let down = "receive do {:DOWN, ^ref, _, _, reason} -> reason after 5000 -> 0 end";
     assert_eq!(beam.eval(down), ":normal");
-    let gone = beam.try_eval("GenServer.call(pid, :hello)").expect_err("it has stopped");
+    let gone = beam.try_eval("GenServer.call(pid, :hello)").expect_err("the server should have stopped");
     assert!(gone.contains(":noproc"), "{gone}");
-    runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("the name is free");
-    let crash = beam.try_eval("GenServer.call(stack, :crash)").expect_err("it panics");
+    runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("the name should be free");
+    let crash = beam.try_eval("GenServer.call(stack, :crash)").expect_err("the server should panic");
     assert!(crash.contains("{:panic, \"asked to\"}"), "{crash}");
-    runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("the name is free");
+    runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("the name should be free");
     assert_eq!(beam.eval("GenServer.stop(stack)"), ":ok");
     assert!(stack.pid().is_some_and(|pid| !node.is_alive(pid)));
 }
 
-/// A server in Elixir, on one line: it answers, keeps what it is cast, and can be slow or crash.
+/// Elixir code that starts an `Agent` to receive calls and casts.
 const AGENT: &str = "{:ok, agent} = Agent.start(fn -> [] end, name: :agent); is_pid(agent)";
 
 fn rust_calls_elixir_servers(otp: Otp) {
@@ -119,22 +119,22 @@ fn rust_calls_elixir_servers(otp: Otp) {
     beam.eval("{:ok, echo} = GenServer.start(Echo, nil, name: :echo); is_pid(echo)");
     runtime.block_on(async {
         let request = term!({:echo, {:a, 1}});
-        let answer: Term = node.call_server((atom("echo"), &peer), &request).await.expect("an answer");
-        assert_eq!(answer, term!({:a, 1}));
-        let nobody = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("nobody is there");
-        assert!(matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{nobody}");
+        let reply: Term = node.call_server((atom("echo"), &peer), &request).await.expect("a reply");
+        assert_eq!(reply, term!({:a, 1}));
+        let error = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
+        assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
         let nodes = [peer.clone(), node.name().clone()];
         let outcome = node.multi_call::<Term>(&nodes, atom("echo"), &request).await;
         assert_eq!(outcome.replies, [(peer.clone(), term!({:a, 1}))]);
         assert_eq!(outcome.failed.len(), 1, "{outcome:?}");
-        // A cast: the agent runs `erlang:'++'(State, [1])`.
+        // These casts make the agent run `erlang:'++'(State, [N])`.
         let agent = node.server::<Stack>((atom("agent"), &peer));
-        agent.cast(&(atom("cast"), term!({:erlang, :"++", [[1]]}))).await.expect("sent");
-        agent.cast(&(atom("cast"), term!({:erlang, :"++", [[2]]}))).await.expect("sent");
-        let state: Vec<i64> = node.call(&peer, ("sys", "get_state"), (atom("agent"),)).await.expect("an answer");
+        agent.cast(&(atom("cast"), term!({:erlang, :"++", [[1]]}))).await.expect("the send should succeed");
+        agent.cast(&(atom("cast"), term!({:erlang, :"++", [[2]]}))).await.expect("the send should succeed");
+        let state: Vec<i64> = node.call(&peer, ("sys", "get_state"), (atom("agent"),)).await.expect("a reply");
         assert_eq!(state, [1, 2]);
-        // A server that crashes on what it is asked ends the call with its reason.
-        let crash = node.call_server::<Term>((atom("echo"), &peer), atom("nonsense")).await.expect_err("it crashes");
+        // If the server crashes on a request, the call fails with its exit reason.
+        let crash = node.call_server::<Term>((atom("echo"), &peer), atom("nonsense")).await.expect_err("the server should crash");
         assert!(
             matches!(&crash, CallError::Exited { reason, .. } if reason.to_string().contains("function_clause")),
             "{crash}"
@@ -144,18 +144,18 @@ fn rust_calls_elixir_servers(otp: Otp) {
     });
 }
 
-fn elixir_asks_a_rust_supervisor(otp: Otp) {
+fn elixir_manages_a_rust_supervisor(otp: Otp) {
     let (runtime, _epmd, node, mut beam, _peer) = start(otp);
     let supervisor = Supervisor::new(Strategy::OneForOne)
         .child(ChildSpec::named_server("stack", Stack::default))
         .child(ChildSpec::process("idle", |mut me| async move { while me.receive().await.is_some() {} }));
-    let supervisor = runtime.block_on(supervisor.start(&node)).expect("it starts");
-    node.register("supervisor", supervisor.pid()).expect("the name is free");
+    let supervisor = runtime.block_on(supervisor.start(&node)).expect("should start");
+    node.register("supervisor", supervisor.pid()).expect("the name should be free");
     beam.eval("supervisor = {:supervisor, rust}");
     let children = "for {id, pid, kind, []} <- Supervisor.which_children(supervisor), is_pid(pid), do: {id, kind}";
     assert_eq!(beam.eval(children), "[{\"idle\", :worker}, {\"stack\", :worker}]");
     assert_eq!(beam.eval("Supervisor.count_children(supervisor).active"), "2");
-    // It is started again when a peer ends it.
+    // A child that a peer kills is restarted.
     beam.eval("old = :rpc.call(rust, :erlang, :whereis, [:stack]); Process.exit(old, :kill)");
     let new = "new = :rpc.call(rust, :erlang, :whereis, [:stack]); is_pid(new) and new != old";
     beam.eval_until(new, "true");
@@ -168,4 +168,4 @@ fn elixir_asks_a_rust_supervisor(otp: Otp) {
     assert!(supervisor.is_alive());
 }
 
-for_each_otp!(elixir_calls_a_rust_server, rust_calls_elixir_servers, elixir_asks_a_rust_supervisor);
+for_each_otp!(elixir_calls_a_rust_server, rust_calls_elixir_servers, elixir_manages_a_rust_supervisor);

@@ -1,4 +1,4 @@
-//! What becomes of a Rust node whose services a real node has ended.
+//! Tests how a Rust node reacts when a BEAM node kills one of its services.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
-for_each_otp!(a_killed_rex_answers_again, a_killed_global_ends_the_node);
+for_each_otp!(restarts_killed_rex_and_net_kernel, stops_when_global_is_killed);
 
-/// A Rust node that tells the pids of its services, and a real one that is connected with it.
+/// Starts a Rust node that exports the pids of its services, and connects a BEAM node to it.
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, String) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
     let builder = Node::builder(&name).cookie("secret").epmd(UsedEpmd::on_port(epmd.port()));
-    let node = runtime.block_on(builder.start()).expect("the node starts");
-    let pids = ["rex", "net_kernel", "global_name_server"].map(|name| (name, node.whereis(name).expect("it runs")));
+    let node = runtime.block_on(builder.start()).expect("the node should start");
+    let pids = ["rex", "net_kernel", "global_name_server"].map(|name| (name, node.whereis(name).expect("should run")));
     node.export(Module::new("Elixir.Test").function("pid", move |name: Atom| {
         let pid = pids.iter().find(|(known, _)| name == *known).map(|(_, pid)| pid.clone());
         async move { pid.ok_or(Raise::runtime_error("no service")) }
@@ -33,12 +33,12 @@ fn kill(beam: &mut Beam, name: &str, service: &str) {
     assert_eq!(beam.eval(&code), ":killed");
 }
 
-fn a_killed_rex_answers_again(otp: Otp) {
+fn restarts_killed_rex_and_net_kernel(otp: Otp) {
     let (_runtime, _epmd, node, mut beam, name) = start(otp);
     for service in ["rex", "net_kernel"] {
         kill(&mut beam, &name, service);
     }
-    // A call by way of rex itself; while there is none it fails at once.
+    // `block_call` goes through `rex` itself, so it fails immediately until `rex` has restarted.
     beam.eval_until(&format!(":rpc.block_call(:{name:?}, :erlang, :node, [])"), &format!(":{name:?}"));
     assert_eq!(beam.eval(&format!(":rpc.call(:{name:?}, :erlang, :node, [])")), format!(":{name:?}"));
     beam.eval_until(&format!("Node.ping(:{name:?})"), ":pong");
@@ -46,7 +46,7 @@ fn a_killed_rex_answers_again(otp: Otp) {
     drop(node);
 }
 
-fn a_killed_global_ends_the_node(otp: Otp) {
+fn stops_when_global_is_killed(otp: Otp) {
     let (runtime, _epmd, node, mut beam, name) = start(otp);
     let code = format!(
         "pid = :rpc.call(:{name:?}, Test, :pid, [:global_name_server]); Node.monitor(:{name:?}, true); \
@@ -54,7 +54,7 @@ fn a_killed_global_ends_the_node(otp: Otp) {
     );
     assert_eq!(beam.eval(&code), "true");
     let reason = runtime.block_on(async { timeout(DEADLINE.max(Duration::from_secs(10)), node.stopped()).await });
-    let reason = reason.expect("it stops");
+    let reason = reason.expect("the node should stop");
     let is_lost = matches!(&reason, StopReason::ServiceLost { service: "global_name_server", .. });
     assert!(is_lost, "{reason}");
     assert_eq!(beam.eval("Node.list()"), "[]");

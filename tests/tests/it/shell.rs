@@ -1,4 +1,4 @@
-//! The shell as somebody who sits at a terminal meets it: `beamline shell`, and a real `iex --remsh` into a Rust node.
+//! Tests the shell in a terminal: `beamline shell`, and a real `iex --remsh` into a Rust node.
 
 use std::fs;
 use std::path::Path;
@@ -8,9 +8,9 @@ use whole_clusters::{
     with_hosts,
 };
 
-/// The article's lines at the prompt of the application itself.
+/// Enters the article's expressions at the application's own prompt.
 #[test]
-fn an_application_with_a_prompt() {
+fn application_runs_embedded_shell() {
     let epmd = Epmd::beamline();
     let (a, b) = (unique("app_a"), unique("app_b"));
     let _b = Program::app(epmd.port(), "app_b", &b);
@@ -21,7 +21,7 @@ fn an_application_with_a_prompt() {
     shell.answers(&format!("iex({a})2> "), "Node.list()", &format!("[:{b:?}]"));
     shell.answers(&format!("iex({a})3> "), "Node.self()", &format!(":{a:?}"));
     shell.answers(&format!("iex({a})4> "), &format!(":rpc.call(:{b:?}, AppB, :hello, [])"), ":world");
-    // More lines, one entry.
+    // A multi-line expression is one entry.
     shell.answers(&format!("iex({a})5> "), "Enum.map([1, 2], fn x ->\rx * 2\rend)", "[2, 4]");
     shell.answers(&format!("iex({a})6> "), "v()", "[2, 4]");
     shell.sees(&format!("iex({a})7> "));
@@ -35,7 +35,7 @@ fn an_application_with_a_prompt() {
 }
 
 #[test]
-fn at_a_rust_node() {
+fn evaluates_on_rust_node() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let mut node = Program::app(epmd.port(), "app_a", &name);
@@ -47,7 +47,7 @@ fn at_a_rust_node() {
     shell.sees(&format!("iex({name})3> AppA.hello"));
     shell.press("\r");
     shell.sees(&format!("iex({name})4> "));
-    // What runs for ever is given up.
+    // Ctrl-C interrupts a long-running expression.
     shell.press("IO.puts(\"it runs\"); Enum.reduce(1..100_000_000, 0, & &1 + &2)\r");
     shell.sees("\nit runs");
     shell.press("\u{3}");
@@ -57,9 +57,9 @@ fn at_a_rust_node() {
     node.assert_running();
 }
 
-/// The line of the article for clusters in containers: no epmd, one port for all, no listening.
+/// Uses the article's command for container clusters: no epmd, a fixed port, and no listening.
 #[test]
-fn at_a_rust_node_through_a_fixed_port() {
+fn connects_through_a_fixed_port() {
     let (name, port, no_epmd) = (unique("app_a1"), free_port(), free_port());
     let erl = format!("-erl_epmd_port {port}");
     let _node = Program::start("app_a", no_epmd, &["--name", &name, "--cookie", "c", "--erl", &erl], &[]);
@@ -74,22 +74,22 @@ fn at_a_rust_node_through_a_fixed_port() {
     own.answers(&format!("iex({local})2> "), &format!(":rpc.call(:{name:?}, AppA, :hello, [])"), ":world");
 }
 
-/// The same as the article types it: the node on a host of its own, whose name only the hosts file knows.
+/// Uses the article's exact command, with the node on a separate host that only the hosts file resolves.
 #[test]
-fn at_a_node_in_a_container() {
-    let Some(network) = Network::new("at_a_node_in_a_container", 62, 1) else { return };
+fn connects_to_node_in_container() {
+    let Some(network) = Network::new("connects_to_node_in_container", 62, 1) else { return };
     let (name, port) = ("app-a1@app-a1.docker", 9000);
     let hosts = Path::new(env!("CARGO_TARGET_TMPDIR")).join("hosts-of-the-shell");
     fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     fs::write(&hosts, format!("127.0.0.1 localhost\n{} app-a1.docker\n", network.address(1))).expect("a file");
-    let known = |program: &str, rest: &[&str]| {
+    let command_line = |program: &str, rest: &[&str]| {
         let mut command = with_hosts(&hosts, &path(program));
         command.args(rest);
         let all = command.get_args().map(|argument| argument.to_string_lossy().into_owned());
         (command.get_program().to_string_lossy().into_owned(), all.collect::<Vec<_>>())
     };
     let erl = format!("-erl_epmd_port {port}");
-    let (unshare, arguments) = known("app_a", &["--name", name, "--cookie", "secret", "--erl", &erl]);
+    let (unshare, arguments) = command_line("app_a", &["--name", name, "--cookie", "secret", "--erl", &erl]);
     let mut command = network.command(1, Path::new(&unshare));
     command.args(&arguments);
     let mut node = Program::spawn(command);
@@ -99,17 +99,17 @@ fn at_a_node_in_a_container() {
     });
     let line = ["shell", "--name", "local@app-a1.docker", "--cookie", "secret"];
     let line = [&line[..], &["--erl", "-dist_listen false -erl_epmd_port 9000", "--remsh", name]].concat();
-    let (unshare, arguments) = known("beamline", &line);
+    let (unshare, arguments) = command_line("beamline", &line);
     let mut shell = Terminal::start(&unshare, &arguments, &Terminal::variables(free_port()));
     shell.answers(&format!("iex({name})1> "), "AppA.hello()", ":world");
     shell.answers(&format!("iex({name})2> "), "Node.list(:hidden)", "[:\"local@app-a1.docker\"]");
     shell.leaves(&format!("iex({name})3> "));
 }
 
-for_each_otp!(at_an_elixir_node, what_iex_has_is_there, at_an_erlang_node, iex_into_a_rust_node, erl_into_a_rust_node,);
+for_each_otp!(evaluates_on_elixir_node, supports_iex_helpers_and_settings, evaluates_on_erlang_node, rust_node_accepts_iex_remsh, rust_node_rejects_erl_remsh,);
 
-/// The node evaluates by itself, and nobody sees the shell.
-fn at_an_elixir_node(otp: Otp) {
+/// The remote node does the evaluation, and the shell stays hidden.
+fn evaluates_on_elixir_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("elixir");
     let mut beam = Beam::start(otp, &name, epmd.port(), "c");
@@ -121,7 +121,7 @@ fn at_an_elixir_node(otp: Otp) {
     shell.sees(&format!("iex({name})5> "));
     shell.press("raise \"no\"\r");
     shell.sees("** (RuntimeError) no");
-    // Completion is IEx's own, and knows the variables, their fields, what is imported and aliased here.
+    // Completion comes from IEx, and covers the shell's variables, map fields, imports and aliases.
     shell.sees(&format!("iex({name})6> "));
     shell.press("long_name = %{inner: %{deep_field: 1}}; alias Enum, as: Things\r");
     for (counter, typed, completed) in [
@@ -137,7 +137,7 @@ fn at_an_elixir_node(otp: Otp) {
         shell.sees(&format!("iex({name}){counter}> {completed}"));
         shell.gives_up(&format!("iex({name}){counter}> "));
     }
-    // What runs for ever is ended, and the variables are kept.
+    // Ctrl-C kills a blocked expression and keeps the variables.
     shell.press("IO.puts(\"it runs\"); Process.sleep(:infinity)\r");
     shell.sees("\nit runs");
     shell.press("\u{3}");
@@ -150,8 +150,8 @@ fn at_an_elixir_node(otp: Otp) {
     assert_eq!(beam.eval("1 + 1"), "2");
 }
 
-/// Its helpers, its settings, and what it tells of processes that were started here.
-fn what_iex_has_is_there(otp: Otp) {
+/// Covers IEx's helpers, its settings, and exit reports from processes started in the shell.
+fn supports_iex_helpers_and_settings(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("elixir");
     let _beam = Beam::start(otp, &name, epmd.port(), "c");
@@ -171,22 +171,23 @@ fn what_iex_has_is_there(otp: Otp) {
         "\n** (EXIT) the evaluation was ended, and the variables are as they were before: an exception was raised:",
     );
     shell.sees("\n    ** (RuntimeError) oops\n");
-    // Nothing runs when this takes the evaluating process along.
+    // The linked process takes down the evaluator while it is idle.
     shell.answers(&prompt(9), "spawn_link(fn -> Process.sleep(300); exit(:late) end); :begun", ":begun");
     shell.sees("** (EXIT from #PID<");
     shell.sees(">) :late");
     shell.leaves(&prompt(10));
 }
 
-/// A node that has nothing of Elixir: expressions run here, calls there, and what they print and ask comes here.
-fn at_an_erlang_node(otp: Otp) {
+/// On a node without Elixir, expressions are evaluated locally and calls run remotely. Their input and output go
+/// through the shell.
+fn evaluates_on_erlang_node(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let name = unique("erlang");
     let mut erl = otp.command("erl");
     erl.args(["-name", &name, "-setcookie", "c", "-noinput", "-start_epmd", "false"]);
     erl.env("ERL_EPMD_PORT", epmd.port().to_string());
     let mut node = Program::spawn(erl);
-    wait_until("the node answers", DEADLINE, || {
+    wait_until("the node responds", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
         if output.status.success() { Ok(()) } else { Err(node.said()) }
     });
@@ -194,7 +195,7 @@ fn at_an_erlang_node(otp: Otp) {
     shell.sees("an Erlang node");
     let prompt = |counter: usize| format!("iex({name}){counter}> ");
     shell.answers(&prompt(1), ":lists.seq(1, 3) |> Enum.map(& &1 * 2) |> :lists.sum()", "12");
-    // Elixir's functions that are Erlang's by another name.
+    // These Elixir functions map directly to Erlang functions.
     shell.answers(
         &prompt(2),
         "{Node.self(), Node.list(), Process.alive?(pid(0, 0, 0))}",
@@ -226,7 +227,7 @@ fn at_an_erlang_node(otp: Otp) {
     shell.sees(&format!("{}:lists.reverse", prompt(9)));
     shell.press("([1, 2])\r");
     shell.sees("\n[2, 1]\n");
-    // What runs for ever there is given up here.
+    // Ctrl-C interrupts a blocked remote call.
     shell.sees(&prompt(10));
     shell.press("IO.puts(\"it runs\"); :timer.sleep(:infinity)\r");
     shell.sees("\nit runs");
@@ -238,9 +239,9 @@ fn at_an_erlang_node(otp: Otp) {
     node.assert_running();
 }
 
-/// What IEx says of a function that a module does not have, and of one whose module is not there.
+/// The errors for a missing function and a missing module match those of IEx.
 #[test]
-fn a_function_that_there_is_not() {
+fn reports_undefined_functions_like_iex() {
     let epmd = Epmd::beamline();
     let (a, b) = (unique("app_a"), unique("app_b"));
     let _nodes = [Program::app(epmd.port(), "app_a", &a), Program::app(epmd.port(), "app_b", &b)];
@@ -259,8 +260,8 @@ fn a_function_that_there_is_not() {
         "AppB.hello()",
         &format!("{undefined} AppB.hello/0 is undefined (module AppB is not available)"),
     );
-    let there = format!(":erpc.call(:{b:?}, AppB, :hello, [1])");
-    shell.answers(&prompt(4), &there, &format!("{undefined} AppB.hello/1 is undefined or private. Did you mean:"));
+    let remote_call = format!(":erpc.call(:{b:?}, AppB, :hello, [1])");
+    shell.answers(&prompt(4), &remote_call, &format!("{undefined} AppB.hello/1 is undefined or private. Did you mean:"));
     shell.answers(
         &prompt(5),
         "Enum.mapp([])",
@@ -280,15 +281,15 @@ fn a_function_that_there_is_not() {
     shell.answers(&prompt(11), "h Enum.map/2", "* Enum.map(enumerable, fun)");
     shell.sees("    [2, 4]");
     shell.answers(&prompt(12), "h AppA.nothing", &format!("Nothing is known of AppA.nothing: neither here nor on {a}"));
-    // A real node's way to ask for the same.
-    let asked = ":code.get_doc(AppA) |> elem(0)";
-    shell.answers(&prompt(13), asked, ":ok");
+    // Fetch the documentation like a BEAM node would.
+    let get_doc = ":code.get_doc(AppA) |> elem(0)";
+    shell.answers(&prompt(13), get_doc, ":ok");
     shell.leaves(&prompt(14));
 }
 
-/// What a node without Elixir does not do the prompt does itself, or says so.
+/// The shell emulates functions that a node without Elixir lacks, or explains why it cannot.
 #[test]
-fn what_the_prompt_does_itself() {
+fn emulates_functions_that_the_node_lacks() {
     let epmd = Epmd::beamline();
     let (a, b) = (unique("app_a"), unique("app_b"));
     let _nodes = [Program::app(epmd.port(), "app_a", &a), Program::app(epmd.port(), "app_b", &b)];
@@ -298,16 +299,16 @@ fn what_the_prompt_does_itself() {
     shell.answers(&prompt(2), "h", "1");
     shell.answers(&prompt(3), "{Process.alive?(self), Process.info(self(), :links)}", "{true, {:links, []}}");
     shell.answers(&prompt(4), "{is_reference(make_ref()), Enum.random([5])}", "{true, 5}");
-    // A peer may not make the node connect, so it cannot tell.
-    let told = format!("** (RuntimeError) {a} is not connected to {b}, and others may not make it connect");
-    shell.answers(&prompt(5), &format!("Node.ping(:{b:?})"), &told);
+    // Peers are not allowed to make the node connect, so the result of the ping is unknown.
+    let error = format!("** (RuntimeError) {a} is not connected to {b}, and others may not make it connect");
+    shell.answers(&prompt(5), &format!("Node.ping(:{b:?})"), &error);
     shell.answers(&prompt(6), &format!("Node.ping(:{a:?})"), ":pong");
     shell.leaves(&prompt(7));
 }
 
-/// One more guest than the node lets in is told so, and may come in when somebody has left.
+/// A shell over the limit is refused with a message, and can connect once another has exited.
 #[test]
-fn only_so_many_guests() {
+fn limits_concurrent_remote_shells() {
     let epmd = Epmd::erlang(Otp::Host);
     let name = unique("app_a");
     let node = Program::app(epmd.port(), "app_a", &name);
@@ -325,10 +326,10 @@ fn only_so_many_guests() {
     first.sees("(a)bort");
     first.press("\u{3}");
     first.ends();
-    wait_until("there is room again", DEADLINE, || {
+    wait_until("a shell is accepted again", DEADLINE, || {
         let next = iex();
         let shows = || next.shows();
-        wait_until("it is told something", DEADLINE, || {
+        wait_until("the shell is accepted or refused", DEADLINE, || {
             let shows = shows();
             if shows.contains(&prompt) || shows.contains("in use") { Ok(()) } else { Err(shows) }
         });
@@ -336,12 +337,12 @@ fn only_so_many_guests() {
     });
 }
 
-fn iex_into_a_rust_node(otp: Otp) {
+fn rust_node_accepts_iex_remsh(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (name, visitor) = (unique("app_a"), unique("visitor"));
     let mut node = Program::app(epmd.port(), "app_a", &name);
     let mut iex = Terminal::remote(otp, "iex", epmd.port(), &["--name", &visitor, "--cookie", "c", "--remsh", &name]);
-    // Before anything was entered.
+    // Completion works before the first expression.
     iex.sees(&format!("iex({name})1> "));
     iex.press("AppA.he\t");
     iex.sees(&format!("iex({name})1> AppA.hello"));
@@ -365,7 +366,7 @@ fn iex_into_a_rust_node(otp: Otp) {
     assert!(log.contains("evaluates") && log.contains(&visitor) && log.contains("code="), "{log}");
 }
 
-fn erl_into_a_rust_node(otp: Otp) {
+fn rust_node_rejects_erl_remsh(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (name, visitor) = (unique("app_a"), unique("visitor"));
     let mut node = Program::app(epmd.port(), "app_a", &name);

@@ -1,4 +1,4 @@
-//! What is pressed at the shell's prompt: editing, history, pasting, typing ahead, and questions that expressions ask.
+//! Keyboard input in the shell: editing, history, pasting, typing ahead, and input that expressions read.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -6,17 +6,17 @@ use std::path::Path;
 
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Terminal, path, unique, wait_until};
 
-/// A Rust node, and a shell at it.
-fn at_a_rust_node(epmd: &Epmd, variables: &[(&str, String)]) -> (Program, String, Terminal) {
+/// Starts a Rust node and a remote shell on it.
+fn start_shell(epmd: &Epmd, variables: &[(&str, String)]) -> (Program, String, Terminal) {
     let name = unique("app_a");
     let node = Program::app(epmd.port(), "app_a", &name);
     let shell = Terminal::beamline_with(&["shell", "--remsh", &name, "--cookie", "c"], variables);
     (node, name, shell)
 }
 
-/// What is typed while an expression runs is there at the next prompt, whole lines and the beginning of one.
+/// Input typed during an evaluation appears at the next prompt, including an unfinished line.
 #[test]
-fn what_is_typed_ahead_is_kept() {
+fn keeps_input_typed_ahead() {
     let epmd = Epmd::erlang(Otp::Host);
     let name = unique("elixir");
     let _beam = Beam::start(Otp::Host, &name, epmd.port(), "c");
@@ -30,16 +30,16 @@ fn what_is_typed_ahead_is_kept() {
     shell.sees(&format!("iex({name})4> [x, "));
     shell.press(":end]\r");
     shell.sees("\n[40, :end]\n");
-    // It is shown once, where it belongs.
+    // The input is echoed once, at its prompt.
     assert_eq!(shell.shows().matches("x = 40").count(), 1, "{}", shell.shows());
     shell.leaves(&format!("iex({name})5> "));
 }
 
-/// A pasted text is one entry, however many lines it has, and nothing runs before Enter.
+/// Pasted text is one entry, however many lines it has, and only runs after Enter.
 #[test]
-fn what_is_pasted_is_one_entry() {
+fn treats_pasted_text_as_one_entry() {
     let epmd = Epmd::beamline();
-    let (_node, name, mut shell) = at_a_rust_node(&epmd, &Terminal::variables(epmd.port()));
+    let (_node, name, mut shell) = start_shell(&epmd, &Terminal::variables(epmd.port()));
     shell.sees(&format!("iex({name})1> "));
     let lines: Vec<String> = (1..=30).map(|number| format!("  {number},")).collect();
     shell.press(&format!("\u{1b}[200~Enum.sum([\n{}\n  0\n])\u{1b}[201~", lines.join("\n")));
@@ -47,33 +47,33 @@ fn what_is_pasted_is_one_entry() {
     assert!(!shell.shows().contains("465"), "{}", shell.shows());
     shell.press("\r");
     shell.sees("\n465\n");
-    // Two expressions in one text are one entry as well.
+    // Two pasted expressions are also one entry.
     shell.sees(&format!("iex({name})2> "));
     shell.press("\u{1b}[200~y = 5\ny * 2\u{1b}[201~\r");
     shell.sees("\n10\n");
     shell.leaves(&format!("iex({name})3> "));
 }
 
-/// An entry of many lines is found again as a whole by the next shell, by Up and by Ctrl-R; what begins with a blank is not.
+/// The next shell recalls a multi-line entry whole, with Up or Ctrl-R. Entries that start with a space are not saved.
 #[test]
-fn the_history_outlives_the_shell() {
+fn history_persists_between_shells() {
     let epmd = Epmd::beamline();
     let variables = Terminal::variables(epmd.port());
-    let (_node, name, mut shell) = at_a_rust_node(&epmd, &variables);
+    let (_node, name, mut shell) = start_shell(&epmd, &variables);
     shell.answers(&format!("iex({name})1> "), "Enum.map([1, 2], fn x ->\r  x * 21\rend)", "[21, 42]");
     shell.answers(&format!("iex({name})2> "), "1 + 1", "2");
     shell.answers(&format!("iex({name})3> "), "1 + 1", "2");
     shell.answers(&format!("iex({name})4> "), " :not_kept", ":not_kept");
     shell.leaves(&format!("iex({name})5> "));
     let folder = Path::new(&variables[1].1).join("beamline");
-    let mode = |path: &Path| fs::metadata(path).expect("it is there").permissions().mode() & 0o777;
+    let mode = |path: &Path| fs::metadata(path).expect("should exist").permissions().mode() & 0o777;
     assert_eq!((mode(&folder), mode(&folder.join("history"))), (0o700, 0o600));
 
     let mut shell = Terminal::beamline_with(&["shell", "--remsh", &name, "--cookie", "c"], &variables);
     shell.sees(&format!("iex({name})1> "));
     shell.press("\u{1b}[A");
     shell.sees(&format!("iex({name})1> 1 + 1"));
-    // The same entry twice in a row is one.
+    // Consecutive duplicates are stored once.
     shell.press("\u{1b}[A");
     shell.sees("  x * 21");
     shell.press("\r");
@@ -82,32 +82,32 @@ fn the_history_outlives_the_shell() {
     shell.press("\u{12}x * 21");
     shell.sees("(search: x * 21)");
     shell.press("\r");
-    wait_until("what was searched is evaluated", DEADLINE, || {
+    wait_until("the search result is evaluated", DEADLINE, || {
         let shows = shell.shows();
         if shows.matches("[21, 42]").count() == 2 { Ok(()) } else { Err(shows) }
     });
-    // It is in the history as if it had been typed. What is found and then edited runs when it is done.
+    // A search result enters the history as if it had been typed. It can also be edited before it runs.
     shell.sees(&format!("iex({name})3> "));
     shell.press("\u{12}1 +\u{1b}[C + 40\r");
     shell.sees("\n42\n");
     shell.sees(&format!("iex({name})4> "));
     shell.press("\u{1b}[A\u{1b}[A\r");
-    wait_until("what was searched is the last but one", DEADLINE, || {
+    wait_until("the search result is the second most recent entry", DEADLINE, || {
         let shows = shell.shows();
         if shows.matches("[21, 42]").count() == 3 { Ok(()) } else { Err(shows) }
     });
-    // Nothing is found: the line is what it was.
+    // A failed search leaves the line unchanged.
     shell.sees(&format!("iex({name})5> "));
     shell.press(":typed\u{12}nobody typed this\r");
     shell.sees("\n:typed\n");
     shell.leaves(&format!("iex({name})6> "));
 }
 
-/// As in iex; the first one alone only gives up the line, and one that interrupts what runs does not count.
+/// As in IEx, a single Ctrl-C only discards the line. A Ctrl-C that interrupts an evaluation does not count.
 #[test]
-fn ctrl_c_twice_leaves() {
+fn ctrl_c_twice_exits() {
     let epmd = Epmd::beamline();
-    let (mut node, name, mut shell) = at_a_rust_node(&epmd, &Terminal::variables(epmd.port()));
+    let (mut node, name, mut shell) = start_shell(&epmd, &Terminal::variables(epmd.port()));
     let prompt = |counter: usize| format!("iex({name}){counter}> ");
     shell.sees(&prompt(1));
     shell.press("not this");
@@ -126,9 +126,9 @@ fn ctrl_c_twice_leaves() {
     node.assert_running();
 }
 
-/// Ctrl-O and Alt-O give the line to $VISUAL, which may have arguments, and is no program that has to be there.
+/// Ctrl-O and Alt-O open the line in `$VISUAL`, which may include arguments or name a missing program.
 #[test]
-fn the_line_goes_to_an_editor() {
+fn opens_line_in_external_editor() {
     let epmd = Epmd::beamline();
     let mut variables = Terminal::variables(epmd.port());
     let folder = Path::new(&variables[1].1).to_path_buf();
@@ -138,7 +138,7 @@ fn the_line_goes_to_an_editor() {
         .expect("a file");
     fs::set_permissions(&editor, fs::Permissions::from_mode(0o755)).expect("a mode");
     variables.push(("VISUAL", format!("'{}' --now", editor.display())));
-    let (_node, name, mut shell) = at_a_rust_node(&epmd, &variables);
+    let (_node, name, mut shell) = start_shell(&epmd, &variables);
     for (key, counter) in [("\u{f}", 1), ("\u{1b}o", 2)] {
         shell.sees(&format!("iex({name}){counter}> "));
         shell.press("1 ");
@@ -167,27 +167,27 @@ fn the_line_goes_to_an_editor() {
     shell.leaves(&format!("iex({name})2> "));
 }
 
-/// Where expressions run here, and where they run there.
+/// Covers both local and remote evaluation.
 #[test]
-fn an_expression_asks() {
+fn expression_reads_input() {
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir, own) = (unique("app_a"), unique("elixir"), unique("own"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
     let _beam = Beam::start(Otp::Host, &elixir, epmd.port(), "c");
     let remsh = |name: &str| Terminal::beamline(epmd.port(), &["shell", "--remsh", name, "--cookie", "c"]);
-    let at_home = Terminal::beamline(epmd.port(), &["shell", "--name", &own, "--cookie", "c"]);
-    for (name, mut shell) in [(&rust, remsh(&rust)), (&elixir, remsh(&elixir)), (&own, at_home)] {
+    let local = Terminal::beamline(epmd.port(), &["shell", "--name", &own, "--cookie", "c"]);
+    for (name, mut shell) in [(&rust, remsh(&rust)), (&elixir, remsh(&elixir)), (&own, local)] {
         shell.sees(&format!("iex({name})1> "));
         shell.press("name = IO.gets(\"your name? \")\r");
         shell.sees("\nyour name? ");
         shell.press("Joe\r");
         shell.sees("\n\"Joe\\n\"\n");
         shell.answers(&format!("iex({name})2> "), "String.trim(name)", "\"Joe\"");
-        // The answer was typed ahead.
+        // The input can be typed ahead.
         shell.sees(&format!("iex({name})3> "));
         shell.press("IO.gets(\"again? \")\rMike\r");
         shell.sees("\n\"Mike\\n\"\n");
-        // Ctrl-C gives up the whole expression, Ctrl-D the answer.
+        // Ctrl-C aborts the whole expression, while Ctrl-D only ends the input.
         shell.sees(&format!("iex({name})4> "));
         shell.press("{IO.gets(\"and now? \"), :went_on}\r");
         shell.sees("\nand now? ");
@@ -203,9 +203,9 @@ fn an_expression_asks() {
     }
 }
 
-/// The values of `v()`: the last, that of a line, so many back, and no more than twenty.
+/// `v()` returns the last value, or selects one by line number or by negative offset. Only the last 20 are kept.
 #[test]
-fn values_are_kept() {
+fn keeps_recent_values() {
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
@@ -217,7 +217,7 @@ fn values_are_kept() {
             let file = std::env::temp_dir().join(unique("lines"));
             fs::write(&file, lines).expect("a file");
             command.stdin(fs::File::open(&file).expect("a file"));
-            let output = command.output().expect("the shell runs");
+            let output = command.output().expect("the shell should run");
             let _ = fs::remove_file(file);
             String::from_utf8_lossy(&output.stdout).into_owned()
         };
@@ -227,9 +227,9 @@ fn values_are_kept() {
             "{name}"
         );
         let many: String = (1..=25).map(|number| format!("{number}\n")).collect();
-        let said = run(&format!("{many}v(6)\nv(5)\n"));
-        let last: Vec<&str> = said.lines().skip(25).collect();
-        assert_eq!(last[0], "6", "{name}: {said}");
-        assert!(last[1].starts_with("** (RuntimeError) v(5) is out of bounds"), "{name}: {said}");
+        let stdout = run(&format!("{many}v(6)\nv(5)\n"));
+        let last: Vec<&str> = stdout.lines().skip(25).collect();
+        assert_eq!(last[0], "6", "{name}: {stdout}");
+        assert!(last[1].starts_with("** (RuntimeError) v(5) is out of bounds"), "{name}: {stdout}");
     }
 }

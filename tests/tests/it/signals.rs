@@ -1,5 +1,5 @@
-//! Signals between processes of a Rust node and of a real one, in both directions: links, exits, monitors, aliases, spawns,
-//! group leaders, restarts.
+//! Signals between Rust and BEAM processes, in both directions: links, exits, monitors, aliases, spawns, group leaders
+//! and restarts.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::common::{pid_in, run_in_process};
 
 const COOKIE: &str = "secret";
 
-/// A Rust node and a real one, connected.
+/// A Rust node connected to a BEAM node.
 struct Pair {
     runtime: Runtime,
     epmd: Epmd,
@@ -39,7 +39,7 @@ fn builder(name: &str, epmd: &Epmd) -> NodeBuilder {
 impl Pair {
     fn start(otp: Otp) -> Pair {
         let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-        let node = runtime.block_on(builder(&name, &epmd).start()).expect("the node starts");
+        let node = runtime.block_on(builder(&name, &epmd).start()).expect("the node should start");
         let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
         assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "true");
         beam.eval("Process.flag(:trap_exit, true)");
@@ -47,7 +47,7 @@ impl Pair {
         Pair { runtime, epmd, name, node, beam, peer }
     }
 
-    /// Runs this in a Rust process.
+    /// Runs `work` in a Rust process.
     fn run<T, F, Fut>(&self, work: F) -> T
     where
         T: Send + 'static,
@@ -57,22 +57,22 @@ impl Pair {
         run_in_process(&self.runtime, &self.node, work)
     }
 
-    /// A Rust process under a name, which does what it is told; what it hears otherwise comes out of the channel.
+    /// Spawns a registered Rust process that executes commands and forwards all other messages to the returned channel.
     fn puppet(&self, name: &str) -> (Pid, mpsc::UnboundedReceiver<Message>) {
         let (tell, told) = mpsc::unbounded_channel();
         let pid = self.node.spawn(|me| puppet(me, tell));
-        self.node.register(name, &pid).expect("the name is free");
+        self.node.register(name, &pid).expect("the name should be free");
         (pid, told)
     }
 
-    /// A process of the real node that ends with the reason that it is sent, bound to `variable`.
+    /// Spawns a BEAM process that exits with the first message as its reason, and binds it to `variable`.
     fn sleeper(&mut self, variable: &str) -> Pid {
         let code = format!("{variable} = spawn(fn -> receive do reason -> exit(reason) end end); is_pid({variable})");
         self.beam.eval(&code);
         self.pid(variable)
     }
 
-    /// The pid that a variable of the real node is bound to.
+    /// Returns the pid bound to `variable` on the BEAM node.
     fn pid(&mut self, variable: &str) -> Pid {
         pid_in(&mut self.beam, variable, &self.runtime, &self.node)
     }
@@ -82,16 +82,16 @@ impl Pair {
     }
 
     fn hear(&self, told: &mut mpsc::UnboundedReceiver<Message>) -> Message {
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("in time").expect("it lives")
+        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the process should be alive")
     }
 
-    fn until(&self, what: &str, condition: impl Fn() -> bool) {
+    fn wait_until(&self, what: &str, condition: impl Fn() -> bool) {
         wait_until(what, DEADLINE, || if condition() { Ok(()) } else { Err(String::new()) });
     }
 
-    /// Everything that was sent before on this connection has been taken in on both sides when this returns.
+    /// Waits until both sides have processed everything sent on the connection so far.
     fn settle(&self) {
-        self.runtime.block_on(self.node.ping(&self.peer)).expect("pong");
+        self.runtime.block_on(self.node.ping(&self.peer)).expect("the ping should succeed");
     }
 }
 
@@ -99,15 +99,15 @@ async fn puppet(mut me: Process, tell: mpsc::UnboundedSender<Message>) {
     while let Some(message) = me.receive().await {
         let Ok(term) = message.term() else { continue };
         match term.as_tuple() {
-            Some([order, Term::Pid(pid)]) if order.is_atom("link") => me.link(pid),
-            Some([order, Term::Pid(pid)]) if order.is_atom("unlink") => me.unlink(pid),
-            Some([order, trap]) if order.is_atom("trap") => drop(me.trap_exit(trap.is_atom("true"))),
-            Some([order, reason]) if order.is_atom("exit") => {
+            Some([command, Term::Pid(pid)]) if command.is_atom("link") => me.link(pid),
+            Some([command, Term::Pid(pid)]) if command.is_atom("unlink") => me.unlink(pid),
+            Some([command, trap]) if command.is_atom("trap") => drop(me.trap_exit(trap.is_atom("true"))),
+            Some([command, reason]) if command.is_atom("exit") => {
                 let reason = reason.clone();
                 me.exit(reason).await;
                 return;
             }
-            Some([order, limit]) if order.is_atom("fill") => {
+            Some([command, limit]) if command.is_atom("fill") => {
                 me.set_mailbox_limit(limit.as_u64().expect("a size") as usize);
                 std::future::pending::<()>().await;
             }
@@ -119,25 +119,25 @@ async fn puppet(mut me: Process, tell: mpsc::UnboundedSender<Message>) {
 const EXIT: &str = "receive do {:EXIT, _, reason} -> reason after 5000 -> :silence end";
 const SILENCE: &str = "receive do other -> other after 100 -> :silence end";
 
-fn links_bind_elixir_to_rust(otp: Otp) {
+fn links_work_across_nodes(otp: Otp) {
     let mut pair = Pair::start(otp);
-    // What the Rust process is told to end with, and what the linked Elixir process hears.
-    for (order, heard) in
+    // Each case is a command for the Rust process and the exit reason that the linked Elixir process receives.
+    for (command, reason) in
         [("{:exit, :oops}", ":oops"), ("{:exit, :normal}", ":normal"), ("{:exit, {:a, 1}}", "{:a, 1}")]
     {
         let (pid, _told) = pair.puppet("puppet");
         let at = format!("{{:puppet, :{:?}}}", pair.name);
         let find = format!("pid = :rpc.call(:{:?}, :erlang, :whereis, [:puppet]); Process.link(pid)", pair.name);
         assert_eq!(pair.beam.eval(&find), "true");
-        pair.beam.eval(&format!("send({at}, {order}); :sent"));
-        assert_eq!(pair.beam.eval(EXIT), heard);
-        pair.until("it is gone", || pair.info(&pid).is_none());
+        pair.beam.eval(&format!("send({at}, {command}); :sent"));
+        assert_eq!(pair.beam.eval(EXIT), reason);
+        pair.wait_until("the process has exited", || pair.info(&pid).is_none());
     }
-    // A link with the dead is told at once.
+    // Linking to a dead process fails immediately.
     pair.beam.eval("Process.link(pid)");
     assert_eq!(pair.beam.eval(EXIT), ":noproc");
 
-    // The Elixir process ends: the Rust one hears it, or ends too.
+    // When the Elixir process exits, a linked Rust process either traps the exit or exits too.
     let (trapping, mut told) = pair.puppet("trapping");
     let (plain, _told) = pair.puppet("plain");
     let name = pair.name.clone();
@@ -153,20 +153,20 @@ fn links_bind_elixir_to_rust(otp: Otp) {
         let exit: Exit = pair.hear(&mut told).as_exit().expect("an EXIT");
         assert_eq!((exit.from, exit.reason), (sleeper, atom(reason).into()));
         match reason {
-            "oops" => pair.until("the plain one ends", || pair.info(&plain).is_none()),
+            "oops" => pair.wait_until("the non-trapping process exits", || pair.info(&plain).is_none()),
             _ => assert!(pair.info(&trapping).is_some()),
         }
         if reason == "oops" {
             pair.puppet("plain");
         } else if reason == "normal" {
             pair.settle();
-            assert!(pair.node.whereis("plain").is_some(), "`normal` is no failure");
-            pair.node.exit(&pair.node.whereis("plain").expect("it lives"), atom("kill"));
+            assert!(pair.node.whereis("plain").is_some(), "a `normal` exit should not propagate");
+            pair.node.exit(&pair.node.whereis("plain").expect("the process should be alive"), atom("kill"));
         }
     }
 }
 
-fn exit_signals_cross(otp: Otp) {
+fn exit_signals_work_across_nodes(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     let (pid, mut told) = pair.puppet("puppet");
@@ -174,7 +174,7 @@ fn exit_signals_cross(otp: Otp) {
     pair.beam.eval(&find);
     pair.beam.eval("Process.exit(pid, :normal)");
     pair.beam.eval("send(pid, {:trap, true}); :sent");
-    pair.until("it traps exits", || pair.info(&pid).is_some_and(|info| info.trap_exit));
+    pair.wait_until("the process traps exits", || pair.info(&pid).is_some_and(|info| info.trap_exit));
     pair.beam.eval("Process.exit(pid, :trapped)");
     let exit = pair.hear(&mut told).as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("trapped") && exit.from.node() == pair.peer.as_atom());
@@ -195,7 +195,7 @@ fn exit_signals_cross(otp: Otp) {
     );
 }
 
-fn monitors_cross_by_pid_and_by_name(otp: Otp) {
+fn monitors_work_by_pid_and_by_name(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     pair.puppet("puppet");
@@ -222,7 +222,7 @@ fn monitors_cross_by_pid_and_by_name(otp: Otp) {
     assert_eq!(pair.beam.eval(&format!("elem({}, 1)", down("again"))), ":noproc");
     assert_eq!(pair.beam.eval(SILENCE), ":silence");
 
-    // A full mailbox is a reason as well.
+    // A mailbox overflow is reported as an exit reason.
     pair.puppet("full");
     let fill = format!(
         "full = {{:full, :{name:?}}}; by_name = Process.monitor(full); send(full, {{:fill, 20000}});
@@ -237,12 +237,12 @@ fn monitors_cross_by_pid_and_by_name(otp: Otp) {
     pair.run(move |mut me| async move {
         let by_pid = me.monitor(&watched);
         let by_name = me.monitor((atom("sleeper"), &peer));
-        let nobody = me.monitor((atom("nobody"), &peer));
+        let missing = me.monitor((atom("nobody"), &peer));
         let dropped = me.monitor(&watched);
         me.demonitor(&dropped);
-        let down = me.receive_down(&nobody).await.expect("a DOWN");
+        let down = me.receive_down(&missing).await.expect("a DOWN");
         assert_eq!((down.object, down.reason), ((atom("nobody"), peer.to_atom()).into(), atom("noproc").into()));
-        me.send(&watched, &atom("bye")).await.expect("sent");
+        me.send(&watched, &atom("bye")).await.expect("the send should succeed");
         let down = me.receive_down(&by_pid).await.expect("a DOWN");
         assert_eq!((down.object, down.reason), (watched.clone().into(), atom("bye").into()));
         let down = me.receive_down(&by_name).await.expect("a DOWN");
@@ -250,50 +250,50 @@ fn monitors_cross_by_pid_and_by_name(otp: Otp) {
         let again = me.monitor(&watched);
         assert!(me.receive_down(&again).await.expect("a DOWN").reason.is_atom("noproc"));
         assert!(me.receive_within(Duration::from_millis(50)).await.is_none());
-        assert_eq!(node.process_info(me.pid()).expect("it lives").ties, 0);
+        assert_eq!(node.process_info(me.pid()).expect("the process should be alive").ties, 0);
     });
 }
 
-fn aliases_cross(otp: Otp) {
+fn aliases_work_across_nodes(otp: Otp) {
     let mut pair = Pair::start(otp);
-    // Sends twice to each alias that it gets.
+    // This process sends two messages to each alias that it receives.
     pair.beam.eval("twice = spawn(fn -> Enum.each(Stream.repeatedly(fn -> receive do a -> a end end), fn a -> send(a, 1); send(a, 2) end) end); is_pid(twice)");
     let twice = pair.pid("twice");
     pair.run(move |mut me| async move {
-        let ask = async |me: &mut Process, alias: &Reference| {
-            me.send(&twice, alias).await.expect("sent");
-            let mut heard = Vec::new();
+        let request = async |me: &mut Process, alias: &Reference| {
+            me.send(&twice, alias).await.expect("the send should succeed");
+            let mut received = Vec::new();
             while let Some(message) = me.receive_within(Duration::from_millis(300)).await {
-                heard.push(message.decode::<i64>().expect("a number"));
+                received.push(message.decode::<i64>().expect("a number"));
             }
-            heard
+            received
         };
         let explicit = me.alias(AliasKind::Explicit);
-        assert_eq!(ask(&mut me, &explicit).await, [1, 2]);
+        assert_eq!(request(&mut me, &explicit).await, [1, 2]);
         me.unalias(&explicit);
-        assert_eq!(ask(&mut me, &explicit).await, [0; 0]);
+        assert_eq!(request(&mut me, &explicit).await, [0; 0]);
         let once = me.alias(AliasKind::Reply);
-        assert_eq!(ask(&mut me, &once).await, [1]);
+        assert_eq!(request(&mut me, &once).await, [1]);
         let watched = me.monitor_with(&twice, MonitorOptions::new().alias_until_reply());
-        assert_eq!(ask(&mut me, &watched).await, [1]);
+        assert_eq!(request(&mut me, &watched).await, [1]);
         me.send_exit(&twice, atom("kill"));
-        assert!(me.receive_within(Duration::from_millis(100)).await.is_none(), "the monitor went with the reply");
+        assert!(me.receive_within(Duration::from_millis(100)).await.is_none(), "the reply should remove the monitor");
     });
-    // The other way: Elixir's aliases, from Rust.
+    // Now send from Rust to Elixir's aliases.
     pair.beam.eval("kept = :erlang.alias(); once = :erlang.alias([:reply]); :persistent_term.put(:pid, [kept, once])");
     let call = pair.node.call::<Vec<Reference>>(&pair.peer, ("persistent_term", "get"), (atom("pid"),));
     let aliases = pair.runtime.block_on(call.into_future()).expect("two aliases");
     pair.run(move |me| async move {
         for alias in &aliases {
             for number in 1..=2 {
-                me.send(alias, &number).await.expect("sent");
+                me.send(alias, &number).await.expect("the send should succeed");
             }
         }
     });
     pair.beam.eval_until("{:messages, m} = Process.info(self(), :messages); m", "[1, 2, 1]");
 }
 
-fn spawned_functions_are_linked_and_watched(otp: Otp) {
+fn spawns_with_link_or_monitor(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     pair.beam.eval(&format!("pid = Node.spawn_link(:{name:?}, Test, :exit, [:oops]); is_pid(pid)"));
@@ -305,7 +305,7 @@ fn spawned_functions_are_linked_and_watched(otp: Otp) {
     assert_eq!(pair.beam.eval(down), "{:undef, [{Test, :nothing, [1], []}]}");
     pair.beam.eval(&format!("pid = Node.spawn_link(:{name:?}, Test, :sleep, []); Process.exit(pid, :kill)"));
     assert_eq!(pair.beam.eval(EXIT), ":killed");
-    // A linked parent takes its child with it.
+    // A child exits with its linked parent.
     let parent = format!(
         "test = self();
          parent = spawn(fn -> send(test, Node.spawn_link(:{name:?}, Test, :sleep, [])); receive do _ -> exit(:gone) end end);
@@ -319,24 +319,25 @@ fn spawned_functions_are_linked_and_watched(otp: Otp) {
     pair.run(move |mut me| async move {
         me.trap_exit(true);
         let Spawned { pid, monitor, .. } =
-            me.spawn_monitor_on(&peer, ("erlang", "exit"), (atom("oops"),)).await.expect("it starts");
+            me.spawn_monitor_on(&peer, ("erlang", "exit"), (atom("oops"),)).await.expect("should start");
         let down = me.receive_down(&monitor.expect("a monitor")).await.expect("a DOWN");
         assert_eq!((down.object, down.reason), (pid.into(), atom("oops").into()));
-        let spawned = me.spawn_link_on(&peer, ("erlang", "exit"), (atom("oops"),)).await.expect("it starts");
+        let spawned = me.spawn_link_on(&peer, ("erlang", "exit"), (atom("oops"),)).await.expect("should start");
         let exit = me.receive().await.expect("a message").as_exit().expect("an EXIT");
         assert_eq!((exit.from, exit.reason), (spawned.pid, atom("oops").into()));
-        let undefined = me.spawn_monitor_on(&peer, ("m", "nothing"), (1,)).await.expect("it starts");
+        let undefined = me.spawn_monitor_on(&peer, ("m", "nothing"), (1,)).await.expect("should start");
         let down = me.receive_down(&undefined.monitor.expect("a monitor")).await.expect("a DOWN");
         assert_eq!(down.reason.to_string(), "{:undef, [{:m, :nothing, [1], []}]}");
-        let sleeping = me.spawn_link_on(&peer, ("timer", "sleep"), (atom("infinity"),)).await.expect("it starts");
+        let sleeping = me.spawn_link_on(&peer, ("timer", "sleep"), (atom("infinity"),)).await.expect("should start");
         me.send_exit(&sleeping.pid, atom("kill"));
         let exit = me.receive().await.expect("a message").as_exit().expect("an EXIT");
         assert!(exit.from == sleeping.pid && exit.reason.is_atom("killed"));
     });
 }
 
-/// Both sides link and unlink at once, many times; then nothing is left, and neither hears of the other's end.
-fn unlink_races_leave_nothing(otp: Otp) {
+/// Both sides link and unlink concurrently, many times. Afterwards no link remains, and neither is notified when the
+/// other exits.
+fn unlink_races_leave_no_links(otp: Otp) {
     let mut pair = Pair::start(otp);
     for round in 0..5 {
         let churn = "churn = spawn(fn ->
@@ -352,7 +353,7 @@ fn unlink_races_leave_nothing(otp: Otp) {
         let peer = churn.clone();
         let pid = pair.node.spawn(move |mut me| async move {
             me.trap_exit(true);
-            me.send(&peer, &me.pid().clone()).await.expect("sent");
+            me.send(&peer, &me.pid().clone()).await.expect("the send should succeed");
             for step in 0..2000_u32 {
                 if step.wrapping_mul(2_654_435_761) >> 31 == 0 {
                     me.link(&peer)
@@ -365,18 +366,18 @@ fn unlink_races_leave_nothing(otp: Otp) {
             }
             me.unlink(&peer);
             let _ = tell.send(());
-            let heard = me.receive().await;
-            panic!("it hears {heard:?}");
+            let received = me.receive().await;
+            panic!("unexpected message: {received:?}");
         });
-        pair.runtime.block_on(done).expect("it comes to its end");
+        pair.runtime.block_on(done).expect("the process should finish");
         pair.beam.eval_until("Process.info(churn, :status)", "{:status, :waiting}");
         pair.settle();
-        pair.until("no tie is left here", || pair.info(&pid).is_some_and(|info| info.ties == 0));
+        pair.wait_until("no local link remains", || pair.info(&pid).is_some_and(|info| info.ties == 0));
         assert_eq!(pair.beam.eval("Process.info(churn, [:links, :messages])"), "[links: [], messages: []]");
         if round % 2 == 0 {
             pair.beam.eval("Process.exit(churn, :kill)");
             pair.settle();
-            assert!(pair.info(&pid).is_some(), "nobody tells it");
+            assert!(pair.info(&pid).is_some(), "the process should not be notified");
         } else {
             pair.node.exit(&pid, atom("kill"));
             pair.settle();
@@ -385,28 +386,28 @@ fn unlink_races_leave_nothing(otp: Otp) {
     }
 }
 
-fn a_restarted_node_ends_ties_once(otp: Otp) {
+fn restart_triggers_links_and_monitors_once(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     let (old, _told) = pair.puppet("puppet");
-    let tie = format!(
+    let link_and_monitor = format!(
         "old = :rpc.call(:{name:?}, :erlang, :whereis, [:puppet]); Process.link(old);
          ref = Process.monitor(old); named = Process.monitor({{:puppet, :{name:?}}}); :tied"
     );
-    pair.beam.eval(&tie);
+    pair.beam.eval(&link_and_monitor);
     pair.settle();
     pair.runtime.block_on(pair.node.clone().stop());
     let mut again = None;
     // epmd may not have noticed yet that the name is free.
-    wait_until("it starts again", DEADLINE, || {
+    wait_until("the node restarts", DEADLINE, || {
         let started = pair.runtime.block_on(builder(&name, &pair.epmd).start());
         again = Some(started.map_err(|error| error.to_string())?);
         Ok::<(), String>(())
     });
-    // The old one is dropped with this.
-    pair.node = again.expect("it has started");
+    // This drops the old node.
+    pair.node = again.expect("the restarted node");
     pair.puppet("puppet");
-    pair.runtime.block_on(pair.node.connect(&pair.peer)).expect("they connect");
+    pair.runtime.block_on(pair.node.connect(&pair.peer)).expect("the nodes should connect");
     for wanted in [
         "receive do {:DOWN, ^ref, :process, ^old, reason} -> reason after 5000 -> 0 end",
         "receive do {:DOWN, ^named, :process, {:puppet, _}, reason} -> reason after 5000 -> 0 end",
@@ -419,15 +420,16 @@ fn a_restarted_node_ends_ties_once(otp: Otp) {
             .eval("dead = Process.monitor(old); receive do {:DOWN, ^dead, _, _, reason} -> reason after 5000 -> 0 end"),
         ":noproc"
     );
-    // What is sent to the old pid reaches nobody, least of all its successor of the same number.
+    // Signals to the old pid are dropped, even though a new process has the same number.
     pair.beam.eval("send(old, {:exit, :oops}); Process.exit(old, :kill)");
     pair.settle();
     assert!(pair.node.whereis("puppet").is_some_and(|pid| pid != old));
     assert_eq!(pair.beam.eval(SILENCE), ":silence");
 }
 
-/// Real nodes end the connection on some signals to a process of their past: `UNLINK_ID`, and the end of one that is linked.
-fn signals_to_a_process_of_the_past_cut_no_connection(otp: Otp) {
+/// A BEAM node closes the connection if it receives `UNLINK_ID` or a link's exit signal for a pid from an earlier
+/// incarnation.
+fn signals_to_stale_pids_keep_the_connection_open(otp: Otp) {
     let mut pair = Pair::start(otp);
     let living = pair.sleeper("sleeper");
     let earlier = Creation::new(living.creation().get() - 1);
@@ -451,13 +453,13 @@ fn signals_to_a_process_of_the_past_cut_no_connection(otp: Otp) {
         me.demonitor(&me.monitor(&old));
         me.set_group_leader(me.pid(), &old);
         me.send_exit(&old, atom("oops"));
-        me.send(&old, &1).await.expect("sent");
-        node.ping(&peer).await.expect("pong");
-        assert!(me.receive_within(Duration::ZERO).await.is_none(), "the monitor of the living holds");
+        me.send(&old, &1).await.expect("the send should succeed");
+        node.ping(&peer).await.expect("the ping should succeed");
+        assert!(me.receive_within(Duration::ZERO).await.is_none(), "the live process's monitor should not fire");
     });
 }
 
-fn a_lost_connection_is_told_to_both_sides_once(otp: Otp) {
+fn lost_connection_notifies_both_sides_once(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     let (pid, mut told) = pair.puppet("puppet");
@@ -465,53 +467,53 @@ fn a_lost_connection_is_told_to_both_sides_once(otp: Otp) {
     pair.beam.eval(&format!(
         "at = {{:puppet, :{name:?}}}; send(at, {{:trap, true}}); send(at, {{:link, sleeper}}); ref = Process.monitor(at); :ok"
     ));
-    pair.until("they are linked", || {
+    pair.wait_until("the processes are linked", || {
         pair.info(&pid).is_some_and(|info| info.links == [sleeper.clone()] && info.ties == 2)
     });
     pair.beam.eval("gone = Process.monitor(sleeper); :ok");
     assert!(pair.node.disconnect(&pair.peer));
     let exit = pair.hear(&mut told).as_exit().expect("an EXIT");
     assert_eq!((exit.from, exit.reason), (sleeper, atom("noconnection").into()));
-    assert_eq!(pair.info(&pid).expect("it lives").ties, 0);
+    assert_eq!(pair.info(&pid).expect("the process should be alive").ties, 0);
     let down =
         |reference: &str| format!("receive do {{:DOWN, ^{reference}, _, _, reason}} -> reason after 5000 -> 0 end");
     assert_eq!(pair.beam.eval(&down("ref")), ":noconnection");
-    assert_eq!(pair.beam.eval(&down("gone")), ":noconnection", "the link took the sleeper with it");
+    assert_eq!(pair.beam.eval(&down("gone")), ":noconnection", "the broken link should kill the sleeper");
     assert_eq!(pair.beam.eval(&format!("Node.connect(:{name:?})")), "true");
     assert_eq!(pair.beam.eval(SILENCE), ":silence");
     assert!(told.try_recv().is_err());
 }
 
-fn output_appears_where_the_group_leader_is(otp: Otp) {
+fn output_goes_to_the_group_leader(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     let printer = pair.node.spawn(|mut me| async move {
         while me.receive().await.is_some() {
             let line = format!("printed by {}", me.node_name());
-            me.puts(&line).await.expect("it is printed");
+            me.puts(&line).await.expect("the line should be printed");
         }
     });
-    pair.node.register("printer", &printer).expect("the name is free");
+    pair.node.register("printer", &printer).expect("the name should be free");
     pair.beam.eval(&format!(
         "{{:ok, device}} = StringIO.open(\"\"); pid = :rpc.call(:{name:?}, :erlang, :whereis, [:printer]);
          Process.group_leader(pid, device); send(pid, :go); :ok"
     ));
     pair.beam.eval_until("elem(StringIO.contents(device), 1)", &format!("{:?}", format!("printed by {name}\n")));
 
-    // The other way: what a function prints that a Rust process started there comes to that process.
+    // In the other direction, the output of a remotely spawned function goes to the Rust process that leads its group.
     let peer = pair.peer.clone();
     pair.run(move |mut me| async move {
         me.set_group_leader(me.pid(), me.pid());
-        me.spawn_on(&peer, ("Elixir.IO", "puts"), ("hello",)).await.expect("it starts");
+        me.spawn_on(&peer, ("Elixir.IO", "puts"), ("hello",)).await.expect("should start");
         let request = me.receive_matching(|message| message.is_tagged("io_request", 4)).await.expect("a request");
         let (_, from, reference, chars): (Atom, Pid, Reference, Term) = request.decode().expect("a request");
         assert!(chars.to_string().contains("hello"), "{chars}");
-        me.send(&from, &(atom("io_reply"), reference, atom("ok"))).await.expect("sent");
+        me.send(&from, &(atom("io_reply"), reference, atom("ok"))).await.expect("the send should succeed");
     });
 }
 
-/// A thousand messages, some by name and some by pid, between requests: all arrive, in order.
-fn messages_of_a_pair_keep_their_order(otp: Otp) {
+/// Sends a thousand messages, alternating between name and pid. All must arrive in order.
+fn preserves_message_order_between_two_processes(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
     let (pid, mut told) = pair.puppet("puppet");
@@ -529,8 +531,8 @@ fn messages_of_a_pair_keep_their_order(otp: Otp) {
     pair.run(move |me| async move {
         for number in 1..=1000 {
             match number % 2 {
-                0 => me.send(&own, &number).await.expect("sent"),
-                _ => me.send((atom("here"), &peer), &number).await.expect("sent"),
+                0 => me.send(&own, &number).await.expect("the send should succeed"),
+                _ => me.send((atom("here"), &peer), &number).await.expect("the send should succeed"),
             }
         }
     });
@@ -538,15 +540,15 @@ fn messages_of_a_pair_keep_their_order(otp: Otp) {
 }
 
 for_each_otp!(
-    links_bind_elixir_to_rust,
-    exit_signals_cross,
-    monitors_cross_by_pid_and_by_name,
-    aliases_cross,
-    spawned_functions_are_linked_and_watched,
-    unlink_races_leave_nothing,
-    a_restarted_node_ends_ties_once,
-    signals_to_a_process_of_the_past_cut_no_connection,
-    a_lost_connection_is_told_to_both_sides_once,
-    output_appears_where_the_group_leader_is,
-    messages_of_a_pair_keep_their_order,
+    links_work_across_nodes,
+    exit_signals_work_across_nodes,
+    monitors_work_by_pid_and_by_name,
+    aliases_work_across_nodes,
+    spawns_with_link_or_monitor,
+    unlink_races_leave_no_links,
+    restart_triggers_links_and_monitors_once,
+    signals_to_stale_pids_keep_the_connection_open,
+    lost_connection_notifies_both_sides_once,
+    output_goes_to_the_group_leader,
+    preserves_message_order_between_two_processes,
 );

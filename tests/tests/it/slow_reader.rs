@@ -1,5 +1,5 @@
-//! A Rust node and a real one of which one does not read for a while: the other's senders wait, its memory stays as it is, and
-//! in the end all is there, in its order.
+//! Backpressure between a Rust node and a BEAM node. While one side does not read, the other side's senders block and
+//! its memory stays bounded. Afterwards, all messages arrive in order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,12 +14,12 @@ use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Proxy, for_each_otp, unique, wait_until};
 
 const COOKIE: &str = "secret";
-/// 60 MB: more than all buffers on the way hold.
+/// The number of messages. They total 60 MB, more than all buffers along the path can hold.
 const COUNT: usize = 60_000;
 const SIZE: usize = 1000;
 
-/// Waits until a count stands still, and gives it.
-fn stalled(what: &str, mut count: impl FnMut() -> usize) -> usize {
+/// Waits until a counter stops changing, and returns its value.
+fn wait_until_stalled(what: &str, mut count: impl FnMut() -> usize) -> usize {
     let (mut last, mut same) = (usize::MAX, 0);
     wait_until(what, DEADLINE, || {
         let now = count();
@@ -31,14 +31,14 @@ fn stalled(what: &str, mut count: impl FnMut() -> usize) -> usize {
     last
 }
 
-/// How many bytes of memory this program has.
+/// Returns the resident memory of this process in bytes.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
     line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number") << 10
 }
 
-fn who_does_not_read_holds_back_whoever_sends(otp: Otp) {
+fn slow_reader_blocks_senders(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
     let mut beam = Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, "-start_epmd false");
     let peer: NodeName = beam.name().parse().expect("a name");
@@ -46,10 +46,10 @@ fn who_does_not_read_holds_back_whoever_sends(otp: Otp) {
     let through = proxy.port();
     let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
     let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) });
-    let node = runtime.block_on(builder.start()).expect("the node starts");
-    runtime.block_on(node.ping(&peer)).expect("pong");
+    let node = runtime.block_on(builder.start()).expect("the node should start");
+    runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
-    // The real node does not read. Each side counts in the order of the numbers only.
+    // The BEAM node does not read. Each side only counts messages that arrive in order.
     beam.eval(
         "sink = fn sink, next ->
            receive do
@@ -65,15 +65,15 @@ fn who_does_not_read_holds_back_whoever_sends(otp: Otp) {
     let sending = runtime.spawn(async move {
         let content = Binary::from(vec![7; SIZE]);
         for number in 0..COUNT {
-            from.send(("sink", &to), &(number, &content)).await.expect("sent");
+            from.send(("sink", &to), &(number, &content)).await.expect("the send should succeed");
             counter.fetch_add(1, Ordering::Relaxed);
         }
     });
-    let taken = stalled("the Rust sender waits", || sent.load(Ordering::Relaxed));
+    let accepted = wait_until_stalled("the Rust sender waits", || sent.load(Ordering::Relaxed));
     let grown = resident().saturating_sub(before);
-    assert!(taken < COUNT / 2 && grown < 16 << 20, "{taken} messages were taken, {grown} bytes of memory more");
+    assert!(accepted < COUNT / 2 && grown < 16 << 20, "{accepted} messages were accepted, and memory grew by {grown} bytes");
     proxy.open();
-    runtime.block_on(async { timeout(DEADLINE, sending).await }).expect("in time").expect("all are sent");
+    runtime.block_on(async { timeout(DEADLINE, sending).await }).expect("should not time out").expect("all messages should be sent");
     let count = "send(:sink, {:count, self()}); receive do {:count, count} -> count end";
     beam.eval_until(count, &COUNT.to_string());
 
@@ -83,10 +83,10 @@ fn who_does_not_read_holds_back_whoever_sends(otp: Otp) {
         while let Some(message) = me.receive().await {
             let (number, content): (usize, Binary) = message.decode().expect("a number and a binary");
             assert_eq!(content.len(), SIZE);
-            tell.send(number).expect("the test waits");
+            tell.send(number).expect("the receiver should be open");
         }
     });
-    node.register("sink", &sink).expect("the name is free");
+    node.register("sink", &sink).expect("the name should be free");
     proxy.shut();
     beam.eval(&format!("peer = :{:?}; sent = :counters.new(1, [])", node.name().as_str()));
     beam.eval(&format!(
@@ -96,15 +96,15 @@ fn who_does_not_read_holds_back_whoever_sends(otp: Otp) {
          end)",
         COUNT - 1
     ));
-    let taken = stalled("the real sender waits", || beam.eval(":counters.get(sent, 1)").parse().expect("a number"));
-    assert!(taken < COUNT / 2, "{taken} messages were taken");
+    let accepted = wait_until_stalled("the BEAM sender waits", || beam.eval(":counters.get(sent, 1)").parse().expect("a number"));
+    assert!(accepted < COUNT / 2, "{accepted} messages were accepted");
     assert_eq!(beam.eval("Process.info(sender, :status)"), "{:status, :suspended}");
     proxy.open();
     for number in 0..COUNT {
         let next = runtime.block_on(async { timeout(DEADLINE, told.recv()).await });
-        assert_eq!(next.expect("in time"), Some(number));
+        assert_eq!(next.expect("should not time out"), Some(number));
     }
     assert!(node.is_connected(&peer));
 }
 
-for_each_otp!(; long: who_does_not_read_holds_back_whoever_sends);
+for_each_otp!(; long: slow_reader_blocks_senders);

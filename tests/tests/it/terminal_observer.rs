@@ -1,4 +1,4 @@
-//! `beamline observer`: a cluster of a Rust and an Elixir node in a terminal, and one view as a text for scripts.
+//! Tests `beamline observer` on a cluster of a Rust and an Elixir node, both interactively and with `--once`.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Terminal, for_each_otp,
 
 const COOKIE: &str = "c";
 
-/// A Rust node and an Elixir node that see each other, and their names.
+/// Starts a Rust node and an Elixir node, connects them, and returns them with their names.
 fn cluster(otp: Otp) -> (Epmd, Program, Beam, String, String) {
     let epmd = Epmd::beamline();
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
@@ -16,12 +16,12 @@ fn cluster(otp: Otp) -> (Epmd, Program, Beam, String, String) {
     (epmd, node, beam, rust, elixir)
 }
 
-/// From the cluster to a node, to a process, and back; the terminal is as it was when it is left.
-fn somebody_looks_around(otp: Otp) {
+/// Navigates from the cluster to a node, to a process and back. Quitting restores the terminal.
+fn navigates_between_views(otp: Otp) {
     let (epmd, _node, mut beam, rust, elixir) = cluster(otp);
     assert_eq!(beam.eval("Process.register(spawn(fn -> Process.sleep(:infinity) end), :sleeper)"), "true");
     let mut screen = Terminal::beamline(epmd.port(), &["observer", &elixir, "--cookie", COOKIE]);
-    // Both are seen from one of them.
+    // Both nodes are discovered through one of them.
     screen.sees(&rust);
     screen.sees(&elixir);
     screen.sees("Beamline 0.1.0");
@@ -30,7 +30,7 @@ fn somebody_looks_around(otp: Otp) {
     screen.sees("application_controller");
     screen.press("/sleeper\r");
     screen.sees(":sleeper".trim_start_matches(':'));
-    wait_until("only that one is shown", DEADLINE, || {
+    wait_until("only the matching process is shown", DEADLINE, || {
         let shows = screen.shows();
         if shows.contains("application_controller") { Err(shows) } else { Ok(()) }
     });
@@ -38,10 +38,10 @@ fn somebody_looks_around(otp: Otp) {
     screen.sees("Traps exits");
     screen.press("\t\t");
     screen.sees("Function, the innermost first");
-    // What it holds is not shown to who has not asked for it on the command line.
+    // The process's data is only shown with `--reveal`.
     screen.press("\t");
     screen.sees("--reveal");
-    // Nor is it ended.
+    // Killing it requires `--allow-destructive`.
     screen.press("K");
     screen.sees("--allow-destructive");
     for (key, text) in [("3", "kernel"), ("4", "Memory of binaries"), ("5", "tcp_inet"), ("6", "ac_tab"), ("7", &rust)]
@@ -58,11 +58,11 @@ fn somebody_looks_around(otp: Otp) {
     assert!(!screen.shows().contains("Distribution"), "{}", screen.shows());
 }
 
-for_each_otp!(; long: somebody_looks_around);
+for_each_otp!(; long: navigates_between_views);
 
-/// With the flag, and the pid typed once more.
+/// Killing a process requires the flag, and typing the pid to confirm.
 #[test]
-fn a_process_is_ended_by_who_may() {
+fn kills_process_when_allowed() {
     let (epmd, _node, mut beam, _, elixir) = cluster(Otp::Host);
     let pid =
         beam.eval("pid = spawn(fn -> Process.sleep(:infinity) end); Process.register(pid, :victim); inspect(pid)");
@@ -81,14 +81,14 @@ fn a_process_is_ended_by_who_may() {
     assert_eq!(beam.eval("Process.whereis(:victim)"), "nil");
 }
 
-/// What a script reads; how it ends says what went wrong.
+/// Covers the output and exit codes that scripts rely on.
 #[test]
-fn a_view_is_printed_once() {
+fn prints_a_view_once() {
     let (epmd, _node, _beam, rust, elixir) = cluster(Otp::Host);
     let observer = |arguments: &[&str]| {
         let mut command = Command::new(path("beamline"));
         command.env("ERL_EPMD_PORT", epmd.port().to_string()).args(["observer", "--cookie", COOKIE]).args(arguments);
-        let output = command.output().expect("it runs");
+        let output = command.output().expect("should run");
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
         (output.status.code(), text(output.stdout), text(output.stderr))
     };
@@ -101,9 +101,9 @@ fn a_view_is_printed_once() {
     let document: serde_json::Value = serde_json::from_str(&json).expect("JSON");
     assert_eq!((code, document["schema_version"].as_u64()), (Some(0), Some(1)));
     let rows = document["rows"].as_array().expect("rows");
-    let controller = rows.iter().find(|row| row["name"] == "application_controller").expect("it is there");
+    let controller = rows.iter().find(|row| row["name"] == "application_controller").expect("should exist");
     assert!(controller["memory"].as_u64().is_some_and(|bytes| bytes > 1000), "{controller}");
-    assert_eq!(observer(&[&elixir]).0, Some(78), "there is no terminal");
+    assert_eq!(observer(&[&elixir]).0, Some(78), "interactive mode should require a terminal");
     let (code, _, problem) = observer(&["nobody@127.0.0.1", "--once", "nodes"]);
     assert_eq!(code, Some(69), "{problem}");
 }

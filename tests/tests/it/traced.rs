@@ -1,5 +1,5 @@
-//! A real node whose processes are traced (`seq_trace`): signals to a Rust node then carry a token, in forms of their own. All of
-//! them are understood as those without.
+//! Processes traced with `seq_trace` send special forms of signals that carry a token. A Rust node must handle them
+//! like the untraced forms.
 
 use std::future::IntoFuture;
 
@@ -21,18 +21,18 @@ struct Pair {
 }
 
 impl Pair {
-    /// The Rust node has a process `ear` that hands on what it hears; `alias` is one of it.
+    /// Starts both nodes. The Rust process `collector` forwards its messages to a channel, and `alias` refers to it.
     fn start(otp: Otp) -> Pair {
         let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
         let module = Module::new("Elixir.Test")
             .function("echo", |value: Term| async move { Ok(value) })
             .function("exit", |reason: Term| async { Err::<(), _>(Raise::exit(reason)) });
         let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
-        let node = runtime.block_on(builder.start()).expect("the node starts");
+        let node = runtime.block_on(builder.start()).expect("the node should start");
         let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
         let peer: NodeName = beam.name().parse().expect("a name");
         beam.eval(&format!("Process.register(self(), :driver); rust = :{:?}", node.name().as_str()));
-        // What was sent with a token, as the tracer of the node sees it.
+        // The system tracer records the recipient of every signal sent with a token.
         let tracer = "tracer = spawn(fn -> loop = fn loop, seen ->
               receive do
                 {:seq_trace, _, {:send, _, _, to, _}} -> loop.(loop, [to | seen]);
@@ -40,7 +40,8 @@ impl Pair {
               end
             end; loop.(loop, []) end); :seq_trace.set_system_tracer(tracer)";
         beam.eval(tracer);
-        // Work in a traced process; gives what it gave, and to whom on the Rust node something was sent with a token.
+        // Runs a function in a traced process. Returns its result and the number of traced signals sent to the Rust
+        // node.
         let traced = "traced = fn work ->
               test = self();
               pid = spawn(fn ->
@@ -58,57 +59,57 @@ impl Pair {
             end; is_function(traced)";
         beam.eval(traced);
         let (tell, told) = mpsc::unbounded_channel();
-        let ear = node.spawn(|mut me| async move {
+        let collector = node.spawn(|mut me| async move {
             me.trap_exit(true);
             let alias = me.alias(AliasKind::Explicit);
-            me.send((atom("driver"), &peer), &(me.pid(), alias)).await.expect("sent");
+            me.send((atom("driver"), &peer), &(me.pid(), alias)).await.expect("the send should succeed");
             while let Some(message) = me.receive().await {
                 let _ = tell.send(message);
             }
         });
-        node.register("ear", &ear).expect("the name is free");
-        beam.eval("{ear, alias} = receive do pair -> pair end; is_reference(alias)");
+        node.register("collector", &collector).expect("the name should be free");
+        beam.eval("{collector, alias} = receive do pair -> pair end; is_reference(alias)");
         Pair { runtime, node, beam, told, _epmd: epmd }
     }
 
     #[track_caller]
     fn hear(&mut self) -> Message {
         let told = &mut self.told;
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("in time").expect("it lives")
+        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the process should be alive")
     }
 
-    /// Runs this in a traced process, which sends so many signals with a token at least.
+    /// Runs `work` in a traced process and asserts that at least `minimum` signals carried a token.
     #[track_caller]
-    fn traced(&mut self, work: &str, least: usize) -> String {
-        let answer = self.beam.eval(&format!("traced.(fn -> {work} end)"));
-        let (result, count) = answer.trim_matches(['{', '}']).rsplit_once(", ").expect("a pair");
+    fn traced(&mut self, work: &str, minimum: usize) -> String {
+        let reply = self.beam.eval(&format!("traced.(fn -> {work} end)"));
+        let (result, count) = reply.trim_matches(['{', '}']).rsplit_once(", ").expect("a pair");
         let count: usize = count.parse().expect("a number");
-        assert!(count >= least, "{work}: {count} with a token");
+        assert!(count >= minimum, "{work}: {count} with a token");
         result.to_owned()
     }
 }
 
-fn signals_with_a_token_are_understood(otp: Otp) {
+fn handles_signals_with_trace_tokens(otp: Otp) {
     let mut pair = Pair::start(otp);
     let mut events = pair.node.events();
-    for (target, what) in [("ear", "by pid"), ("{:ear, rust}", "by name"), ("alias", "by alias")] {
+    for (target, what) in [("collector", "by pid"), ("{:collector, rust}", "by name"), ("alias", "by alias")] {
         pair.traced(&format!("send({target}, {what:?}); :sent"), 1);
-        assert_eq!(pair.hear().decode::<&str>().expect("a text"), what);
+        assert_eq!(pair.hear().decode::<&str>().expect("a string"), what);
     }
-    // The end of a linked process, and `exit/2`, which has no form with a token from here on.
+    // The exit of a linked process, then `exit/2`, which is not necessarily traced.
     let linked =
-        "{_, ref} = spawn_monitor(fn -> :seq_trace.set_token(:send, true); Process.link(ear); exit(:linked) end);
+        "{_, ref} = spawn_monitor(fn -> :seq_trace.set_token(:send, true); Process.link(collector); exit(:linked) end);
                   receive do {:DOWN, ^ref, _, _, _} -> :ok end";
     pair.traced(linked, 1);
     let exit = pair.hear().as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("linked"), "{}", exit.reason);
-    pair.traced("Process.exit(ear, :signalled)", 0);
+    pair.traced("Process.exit(collector, :signalled)", 0);
     let exit = pair.hear().as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("signalled"), "{}", exit.reason);
-    // Monitors, with what they tell.
+    // Monitors and their `DOWN` messages.
     let watch = "ref = Process.monitor({:nobody, rust}); receive do {:DOWN, ^ref, _, _, reason} -> reason end";
     assert_eq!(pair.traced(watch, 0), ":noproc");
-    // Processes that are started, and calls, which are those too.
+    // Spawn requests, and calls, which are built on them.
     let spawn = "{pid, ref} = Node.spawn_monitor(rust, Test, :exit, [:oops]);
                  receive do {:DOWN, ^ref, _, ^pid, reason} -> reason end";
     assert_eq!(pair.traced(spawn, 1), ":oops");
@@ -121,10 +122,10 @@ fn signals_with_a_token_are_understood(otp: Otp) {
     assert_eq!(pair.traced("Node.ping(rust)", 0), ":pong");
 
     let peer: NodeName = pair.beam.name().parse().expect("a name");
-    pair.runtime.block_on(pair.node.ping(&peer).into_future()).expect("pong");
-    assert!(pair.told.try_recv().is_err(), "nothing else was heard");
+    pair.runtime.block_on(pair.node.ping(&peer).into_future()).expect("the ping should succeed");
+    assert!(pair.told.try_recv().is_err(), "there should be no further messages");
     let more = pair.runtime.block_on(async { timeout(Duration::ZERO, events.next()).await });
     assert!(more.is_err(), "{more:?}");
 }
 
-for_each_otp!(signals_with_a_token_are_understood);
+for_each_otp!(handles_signals_with_trace_tokens);

@@ -1,4 +1,4 @@
-//! What tests do with a Rust node of their own process that is connected with a real one.
+//! Helpers for tests that connect an in-process Rust node to a BEAM node.
 
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use whole_clusters::{Beam, DEADLINE};
 
-/// Runs this in a process of the Rust node, and gives what comes of it.
+/// Runs `work` in a process on the Rust node and returns its result.
 pub(crate) fn run_in_process<T, F, Fut>(runtime: &Runtime, node: &Node, work: F) -> T
 where
     T: Send + 'static,
@@ -19,10 +19,10 @@ where
         let work = work(me);
         async move { drop(tell.send(work.await)) }
     });
-    runtime.block_on(async { timeout(DEADLINE, told).await }).expect("in time").expect("it runs to its end")
+    runtime.block_on(async { timeout(DEADLINE, told).await }).expect("should not time out").expect("the task should finish")
 }
 
-/// The pid that a variable of the real node is bound to.
+/// Returns the pid bound to `variable` on the BEAM node.
 pub(crate) fn pid_in(beam: &mut Beam, variable: &str, runtime: &Runtime, node: &Node) -> Pid {
     beam.eval(&format!(":persistent_term.put(:pid, {variable})"));
     let peer = beam.name().parse().expect("a name");
