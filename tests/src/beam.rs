@@ -6,7 +6,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::program::signal_to;
+use crate::program::send_signal;
 use crate::{DEADLINE, Otp, wait_until};
 
 /// The prefix of each reply from `driver.exs`.
@@ -31,11 +31,11 @@ impl Beam {
     pub fn start_with(otp: Otp, name: &str, epmd_port: u16, cookie: &str, erl: &str) -> Self {
         let mut command = otp.command("elixir");
         command.env("ERL_EPMD_PORT", epmd_port.to_string());
-        Self::start_by(command, name, cookie, erl)
+        Self::from_command(command, name, cookie, erl)
     }
 
     /// Starts a node from a command that runs `elixir`, for example in a container.
-    pub fn start_by(mut command: Command, name: &str, cookie: &str, erl: &str) -> Self {
+    pub fn from_command(mut command: Command, name: &str, cookie: &str, erl: &str) -> Self {
         command.args(["--name", name, "--cookie", cookie, "--erl", erl]);
         command.args(["-e", include_str!("driver.exs")]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -125,7 +125,7 @@ impl Beam {
 
     /// Sends the node an OS signal, such as `STOP`.
     pub fn signal(&self, signal: &str) {
-        signal_to(&self.child, signal);
+        send_signal(&self.child, signal);
     }
 
     fn reply(&self) -> String {

@@ -25,7 +25,8 @@ pub struct Chrome {
 impl Chrome {
     /// Starts the browser. Returns `None` if Chromium or chromedriver is not installed.
     pub fn start() -> Option<Self> {
-        let is_installed = |program: &str| Command::new(program).arg("--version").stdout(Stdio::null()).status().is_ok();
+        let is_installed =
+            |program: &str| Command::new(program).arg("--version").stdout(Stdio::null()).status().is_ok();
         if !is_installed("chromium") || !is_installed("chromedriver") {
             return None;
         }
@@ -90,11 +91,9 @@ impl Chrome {
     /// Waits until the condition is true.
     #[track_caller]
     pub fn wait_until(&self, what: &str, condition: impl Fn() -> bool) -> Duration {
-        wait_until(
-            what,
-            DEADLINE,
-            || if condition() { Ok(()) } else { Err(format!("{}\n{}", self.address(), self.text())) },
-        )
+        wait_until(what, DEADLINE, || {
+            if condition() { Ok(()) } else { Err(format!("{}\n{}", self.address(), self.text())) }
+        })
     }
 
     /// Clicks the first element that matches `selector`.
@@ -129,7 +128,7 @@ impl Chrome {
     }
 
     /// Sets the preferred colour scheme: `dark` or `light`.
-    pub fn prefer(&self, scheme: &str) {
+    pub fn set_colour_scheme(&self, scheme: &str) {
         self.devtools(
             "Emulation.setEmulatedMedia",
             json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] }),
@@ -138,7 +137,7 @@ impl Chrome {
 
     /// Returns the console errors and warnings since the last call: script errors, content security policy violations
     /// and failed loads.
-    pub fn complaints(&self) -> Vec<String> {
+    pub fn console_errors(&self) -> Vec<String> {
         let log = self.send("se/log", json!({ "type": "browser" }));
         let entries = log.as_array().cloned().unwrap_or_default();
         let text = |entry: &Value| format!("{}: {}", entry["level"], entry["message"]);
@@ -146,7 +145,7 @@ impl Chrome {
     }
 
     /// Returns the accessibility problems of the page in the current colour scheme. See `accessibility.js`.
-    pub fn hindrances(&self) -> Vec<String> {
+    pub fn accessibility_problems(&self) -> Vec<String> {
         let found = self.script(include_str!("accessibility.js"));
         let found = found.as_array().expect("a list").iter();
         found.map(|sentence| sentence.as_str().unwrap_or_default().to_owned()).collect()
@@ -171,7 +170,9 @@ impl Chrome {
     }
 
     fn send(&self, path: &'static str, body: Value) -> Value {
-        self.runtime.block_on(self.client.issue_cmd(VendorCommand { path, body })).expect("the chromedriver command should succeed")
+        self.runtime
+            .block_on(self.client.issue_cmd(VendorCommand { path, body }))
+            .expect("the chromedriver command should succeed")
     }
 }
 

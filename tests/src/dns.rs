@@ -164,7 +164,7 @@ impl DnsServer {
     }
 
     /// Returns the number of queries that dnsmasq has received for this record type and name.
-    pub fn questions(&self, record_type: &str, name: &str) -> usize {
+    pub fn query_count(&self, record_type: &str, name: &str) -> usize {
         self.log().matches(&format!("query[{record_type}] {name} ")).count()
     }
 

@@ -12,13 +12,13 @@ use crate::{free_port, skip, unique};
 const DEFAULT_ASSETS: &str = "/var/cache/beamline/kube";
 
 /// A running API server, used with the `default` namespace. It is stopped when dropped.
-pub struct Kube {
+pub struct KubeApiServer {
     assets: PathBuf,
     run: PathBuf,
     ports: [u16; 3],
 }
 
-impl Kube {
+impl KubeApiServer {
     /// Starts the server. Records a skip and returns `None` if a prerequisite is missing.
     pub fn start(test: &str) -> Option<Self> {
         let assets = std::env::var_os("BEAMLINE_KUBE").map_or_else(|| DEFAULT_ASSETS.into(), PathBuf::from);
@@ -41,7 +41,7 @@ impl Kube {
             std::os::unix::fs::symlink(program(name), tools.join(name)).expect("the link should be created");
         }
         let kube = Self { assets, run, ports: [two_free_ports(), free_port(), free_port()] };
-        kube.again();
+        kube.resume();
         Some(kube)
     }
 
@@ -51,7 +51,7 @@ impl Kube {
     }
 
     /// Restarts the server after [`stop`](Self::stop).
-    pub fn again(&self) {
+    pub fn resume(&self) {
         self.script("start.sh", &[]);
     }
 
@@ -84,7 +84,7 @@ impl Kube {
     }
 
     /// Returns a certificate that did not sign the server's certificate.
-    pub fn stranger(&self) -> String {
+    pub fn untrusted_certificate(&self) -> String {
         fs::read_to_string(self.run.join("pki/admin.crt")).expect("the certificate")
     }
 
@@ -96,7 +96,7 @@ impl Kube {
     }
 
     /// Restores the initial accounts and permissions.
-    pub fn rights(&self) {
+    pub fn restore_permissions(&self) {
         let file = self.assets.join("bootstrap.yaml");
         self.kubectl(&["apply", "-f", file.to_str().expect("a UTF-8 path")], "");
     }
@@ -149,7 +149,7 @@ impl Kube {
     }
 }
 
-impl Drop for Kube {
+impl Drop for KubeApiServer {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("-- the API server's log:\n{}", tail(&self.run.join("log/kube-apiserver.log")));

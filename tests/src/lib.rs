@@ -27,7 +27,7 @@ pub use chrome::Chrome;
 pub use compose::{Compose, compose_program, docker, with_hosts};
 pub use display::Display;
 pub use dns::DnsServer;
-pub use kube::Kube;
+pub use kube::KubeApiServer;
 pub use kubernetes::Kubernetes;
 pub use machine::run_on_machine;
 pub use network::Network;
@@ -35,7 +35,7 @@ pub use otp::{Otp, skip};
 pub use ports::{Epmd, free_port};
 pub use program::{Program, path};
 pub use proxy::Proxy;
-pub use site::{OpenPage, Site};
+pub use site::{LivePage, Site};
 pub use terminal::Terminal;
 pub use wait::{DEADLINE, wait_until};
 

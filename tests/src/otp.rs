@@ -33,7 +33,7 @@ impl Otp {
 
     /// Returns a command that runs one of this installation's programs.
     pub fn command(self, program: &str) -> Command {
-        let mut command = match self.tree() {
+        let mut command = match self.chroot() {
             None => Command::new(program),
             Some(tree) => {
                 // Use the full path, because this root-only tool is not on every user's PATH.
@@ -48,7 +48,7 @@ impl Otp {
     }
 
     /// Returns the chroot directory, or `None` for the host installation.
-    pub fn tree(self) -> Option<&'static Path> {
+    pub fn chroot(self) -> Option<&'static Path> {
         match self {
             Self::Host => None,
             Self::Trixie => Some(Path::new("/var/cache/beamline/trixie")),

@@ -118,7 +118,7 @@ impl Program {
 
     /// Sends the program an OS signal, such as `STOP`.
     pub fn signal(&self, signal: &str) {
-        signal_to(&self.child, signal);
+        send_signal(&self.child, signal);
     }
 
     /// Panics with the program's log if it has exited.
@@ -165,7 +165,7 @@ impl Program {
 }
 
 /// Sends an OS signal to a child process.
-pub(crate) fn signal_to(child: &Child, signal: &str) {
+pub(crate) fn send_signal(child: &Child, signal: &str) {
     let sent = Command::new("kill").arg(format!("-{signal}")).arg(child.id().to_string()).status();
     assert!(sent.expect("kill should run").success(), "cannot send the signal");
 }

@@ -74,7 +74,11 @@ impl Proxy {
                     let _ = socket.set_nodelay(true);
                     lock(&shared_sockets).push(socket.try_clone().expect("a descriptor"));
                 }
-                relay(client.try_clone().expect("a descriptor"), server.try_clone().expect("a descriptor"), settings.clone());
+                relay(
+                    client.try_clone().expect("a descriptor"),
+                    server.try_clone().expect("a descriptor"),
+                    settings.clone(),
+                );
                 relay(server, client, settings.clone());
             }
         });

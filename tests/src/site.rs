@@ -69,8 +69,8 @@ impl Site {
     }
 
     /// Subscribes to the live updates of a page.
-    pub fn open(&self, path: &str) -> OpenPage {
-        OpenPage(BufReader::new(self.send_request(&format!("GET {path}"), "text/event-stream", "")))
+    pub fn open(&self, path: &str) -> LivePage {
+        LivePage(BufReader::new(self.send_request(&format!("GET {path}"), "text/event-stream", "")))
     }
 
     /// Sends `INT` or `TERM` and waits for the program to exit. Returns the exit code and the time taken.
@@ -114,9 +114,9 @@ fn read_response(mut stream: TcpStream) -> (u16, String) {
 }
 
 /// The stream of live updates for one page.
-pub struct OpenPage(BufReader<TcpStream>);
+pub struct LivePage(BufReader<TcpStream>);
 
-impl OpenPage {
+impl LivePage {
     /// Waits for the next update and returns the HTML of `<main>`.
     #[track_caller]
     pub fn next_main(&mut self) -> String {

@@ -75,7 +75,7 @@ impl Terminal {
     /// Starts `iex` or `erl` from an Erlang installation.
     pub fn remote(otp: Otp, program: &str, epmd_port: u16, arguments: &[&str]) -> Self {
         let mut all: Vec<String> = Vec::new();
-        let program = match otp.tree() {
+        let program = match otp.chroot() {
             None => program.to_owned(),
             Some(tree) => {
                 all.extend([tree.to_string_lossy().into_owned(), program.to_owned()]);
@@ -88,7 +88,7 @@ impl Terminal {
     }
 
     /// Returns the text on the screen.
-    pub fn shows(&self) -> String {
+    pub fn contents(&self) -> String {
         self.parser.lock().unwrap_or_else(PoisonError::into_inner).screen().contents()
     }
 
@@ -99,50 +99,50 @@ impl Terminal {
 
     /// Waits until the screen shows `text`.
     #[track_caller]
-    pub fn sees(&self, text: &str) {
+    pub fn wait_for(&self, text: &str) {
         wait_until(&format!("the screen shows {text:?}"), DEADLINE, || {
-            let shows = self.shows();
-            if shows.contains(text) { Ok(()) } else { Err(shows) }
+            let contents = self.contents();
+            if contents.contains(text) { Ok(()) } else { Err(contents) }
         });
     }
 
     /// Enters `line` at `prompt` and waits for an output line equal to `expected`.
     #[track_caller]
-    pub fn answers(&mut self, prompt: &str, line: &str, expected: &str) {
-        self.sees(prompt);
+    pub fn assert_eval(&mut self, prompt: &str, line: &str, expected: &str) {
+        self.wait_for(prompt);
         self.press(&format!("{line}\r"));
         wait_until(&format!("{line} prints {expected}"), DEADLINE, || {
-            let shows = self.shows();
-            let after = shows.rsplit_once(prompt).map_or("", |(_, after)| after);
-            if after.lines().skip(1).any(|shown| shown.trim_end() == expected) { Ok(()) } else { Err(shows) }
+            let contents = self.contents();
+            let after = contents.rsplit_once(prompt).map_or("", |(_, after)| after);
+            if after.lines().skip(1).any(|shown| shown.trim_end() == expected) { Ok(()) } else { Err(contents) }
         });
     }
 
     /// Presses Ctrl-D at `prompt` and waits for the program to exit.
     #[track_caller]
-    pub fn leaves(&mut self, prompt: &str) {
-        self.sees(prompt);
+    pub fn quit(&mut self, prompt: &str) {
+        self.wait_for(prompt);
         self.press("\u{4}");
-        self.ends();
+        self.wait_for_exit();
     }
 
     /// Presses Ctrl-C to cancel the current input or evaluation, and waits for a new prompt.
     #[track_caller]
-    pub fn gives_up(&mut self, prompt: &str) {
-        let before = self.shows().matches(prompt).count();
+    pub fn cancel(&mut self, prompt: &str) {
+        let before = self.contents().matches(prompt).count();
         self.press("\u{3}");
         wait_until("a new prompt appears", DEADLINE, || {
-            let shows = self.shows();
-            if shows.matches(prompt).count() > before { Ok(()) } else { Err(shows) }
+            let contents = self.contents();
+            if contents.matches(prompt).count() > before { Ok(()) } else { Err(contents) }
         });
     }
 
     /// Waits for the program to exit.
     #[track_caller]
-    pub fn ends(&mut self) {
+    pub fn wait_for_exit(&mut self) {
         wait_until("the program exits", DEADLINE, || match self.child.try_wait() {
             Ok(Some(_)) => Ok(()),
-            _ => Err(self.shows()),
+            _ => Err(self.contents()),
         });
     }
 }
@@ -165,7 +165,7 @@ impl Drop for Terminal {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            eprintln!("-- the terminal showed:\n{}", self.shows());
+            eprintln!("-- the terminal showed:\n{}", self.contents());
         }
     }
 }

@@ -13,11 +13,11 @@ pub fn wait_until<E: std::fmt::Display>(
     limit: Duration,
     mut condition: impl FnMut() -> Result<(), E>,
 ) -> Duration {
-    let begin = Instant::now();
+    let started = Instant::now();
     loop {
         match condition() {
-            Ok(()) => return begin.elapsed(),
-            Err(state) if begin.elapsed() > limit => {
+            Ok(()) => return started.elapsed(),
+            Err(state) if started.elapsed() > limit => {
                 panic!("timed out after {limit:?} waiting for: {what}; last state: {state}")
             }
             Err(_) => std::thread::sleep(Duration::from_millis(10)),

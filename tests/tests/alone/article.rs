@@ -38,7 +38,9 @@ fn blocks() -> Vec<Block> {
         } else if open {
             let commands = &mut blocks.last_mut().expect("a block").commands;
             match (line.strip_prefix("$ "), commands.last_mut()) {
-                (Some(command), _) => commands.push(Step { command: command.to_owned(), expected_output: String::new() }),
+                (Some(command), _) => {
+                    commands.push(Step { command: command.to_owned(), expected_output: String::new() })
+                }
                 (None, Some(step)) => step.expected_output.push_str(&format!("{line}\n")),
                 (None, None) => panic!("a block without a command: {line}"),
             }
@@ -98,7 +100,8 @@ impl Reader {
                 self.iex(&block.kind, step);
             } else if step.expected_output.is_empty() {
                 let output = self.shell(&block.kind, &step.command).output().expect("a shell");
-                let printed = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned();
+                let printed =
+                    String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned();
                 assert!(output.status.success() && output.stdout.is_empty(), "$ {}\n{printed}", step.command);
             } else {
                 // Nodes take a moment to start and connect.

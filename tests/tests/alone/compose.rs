@@ -14,7 +14,7 @@ use serde_json::Value;
 use whole_clusters::{Beam, Compose, Otp, Program, docker, path, skip, wait_until, with_hosts};
 
 const APPS: [&str; 6] = ["app-a1", "app-a2", "app-a3", "app-b1", "app-b2", "app-b3"];
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const MEGABYTE: u64 = 1_000_000;
 
 fn file(name: &str) -> PathBuf {
@@ -51,7 +51,7 @@ fn wait_until_all_but(missing: &[&str], limit: Duration) -> Duration {
 
 /// Waits until both pages list the other five nodes.
 #[track_caller]
-fn wait_until_whole(limit: Duration) -> Duration {
+fn wait_for_mesh(limit: Duration) -> Duration {
     let time = wait_until_all_but(&[], limit);
     wait_until("the page of app-b1 lists five", limit, || match listed(5001) {
         Some(listed) if listed.len() == 5 => Ok(()),
@@ -91,12 +91,12 @@ fn start(test: &str) -> Option<Compose> {
     fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     fs::write(&ticks, quick_ticks(&fs::read_to_string(&compose).expect("the compose file"))).expect("a file");
     let compose = Compose::up(test, &[&compose, &ticks])?;
-    wait_until_whole(PATIENCE);
+    wait_for_mesh(TIMEOUT);
     Some(compose)
 }
 
 fn wait_until_healthy(compose: &Compose) {
-    wait_until("all containers are healthy", PATIENCE, || {
+    wait_until("all containers are healthy", TIMEOUT, || {
         let state = |app: &&str| docker(&["inspect", "--format", "{{.State.Health.Status}}", &compose.container(app)]);
         let states: Vec<String> = APPS.iter().map(state).collect();
         if states.iter().all(|state| state.trim() == "healthy") { Ok(()) } else { Err(states.concat()) }
@@ -112,7 +112,7 @@ fn check_images() {
 }
 
 fn check_pages() {
-    wait_until("all nodes are registered", PATIENCE, || {
+    wait_until("all nodes are registered", TIMEOUT, || {
         let (_, registry) = Program::get(4001, "/registry").map_err(|error| error.to_string())?;
         let names = ["app_a_1", "app_a_2", "app_a_3", "app_b_1", "app_b_2", "app_b_3"];
         let all = names.iter().all(|name| registry.contains(&format!("\"{name}\" => :\"")));
@@ -168,7 +168,7 @@ fn check_notebook_forms() {
     let fetch_view = || serde_json::from_str::<Value>(&request(page, "application/json", &[])).expect("JSON");
 
     request("notebooks/runtime/cluster.livemd", "text/html", &[("do", "attach"), ("node", node), token]);
-    wait_until("the notebook is attached", PATIENCE, || match fetch_view() {
+    wait_until("the notebook is attached", TIMEOUT, || match fetch_view() {
         view if view["runtime"]["state"] == "ready" => Ok(()),
         view => Err(view["runtime"].to_string()),
     });
@@ -179,7 +179,7 @@ fn check_notebook_forms() {
     };
     let id = cell(&fetch_view())["id"].to_string();
     request("notebooks/run/cluster.livemd", "text/html", &[("do", "run"), ("cell", &id), token]);
-    wait_until("the cell has a value", PATIENCE, || match cell(&fetch_view()) {
+    wait_until("the cell has a value", TIMEOUT, || match cell(&fetch_view()) {
         cell if cell["state"]["output"]["result"]["value"]["text"] == ":world" => Ok(()),
         cell => Err(cell.to_string()),
     });
@@ -195,16 +195,16 @@ fn check_shell(compose: &Compose) {
     let before = started();
     for (service, is_by_ctrl_c) in [("app-a1", false), ("app-b2", true)] {
         let mut shell = compose.terminal(service, &line);
-        shell.answers(&prompt(1), "AppA.hello()", ":world");
-        shell.sees(&prompt(2));
+        shell.assert_eval(&prompt(1), "AppA.hello()", ":world");
+        shell.wait_for(&prompt(2));
         shell.press("Node.list()\r");
-        APPS[1..].iter().for_each(|app| shell.sees(&format!(":\"{app}@{app}.docker\"")));
+        APPS[1..].iter().for_each(|app| shell.wait_for(&format!(":\"{app}@{app}.docker\"")));
         if is_by_ctrl_c {
-            shell.gives_up(&prompt(3));
+            shell.cancel(&prompt(3));
             shell.press("\u{3}");
-            shell.ends();
+            shell.wait_for_exit();
         } else {
-            shell.leaves(&prompt(3));
+            shell.quit(&prompt(3));
         }
         wait_until_all_but(&[], Duration::from_secs(1));
     }
@@ -231,8 +231,11 @@ fn check_published_ports() {
     iex.stdin.take().expect("a pipe").write_all(typed.as_bytes()).expect("iex should accept input");
     let output = iex.wait_with_output().expect("iex should exit");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    let results: Vec<&str> =
-        stdout.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> ")).map(|(_, result)| result).collect();
+    let results: Vec<&str> = stdout
+        .lines()
+        .filter_map(|line| line.strip_prefix("iex(")?.split_once("> "))
+        .map(|(_, result)| result)
+        .collect();
     assert_eq!(results[..2], ["true", ":world"], "{stdout}{}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -242,27 +245,27 @@ fn check_failure_recovery(compose: &Compose) {
     docker(&["pause", &container("app-b2")]);
     let gone = wait_until_all_but(&["app-b2"], Duration::from_secs(15));
     docker(&["unpause", &container("app-b2")]);
-    println!("paused: gone after {gone:?}, back after {:?}", wait_until_whole(PATIENCE));
+    println!("paused: gone after {gone:?}, back after {:?}", wait_for_mesh(TIMEOUT));
 
     let network = compose.network();
     docker(&["network", "disconnect", &network, &container("app-a2")]);
     let gone = wait_until_all_but(&["app-a2"], Duration::from_secs(15));
     docker(&["network", "connect", "--alias", "app-a2.docker", &network, &container("app-a2")]);
-    println!("disconnected: gone after {gone:?}, back after {:?}", wait_until_whole(PATIENCE));
+    println!("disconnected: gone after {gone:?}, back after {:?}", wait_for_mesh(TIMEOUT));
 
     docker(&["kill", &container("app-b3")]);
     let gone = wait_until_all_but(&["app-b3"], Duration::from_secs(1));
     docker(&["start", &container("app-b3")]);
-    println!("killed: gone after {gone:?}, back after {:?}", wait_until_whole(PATIENCE));
+    println!("killed: gone after {gone:?}, back after {:?}", wait_for_mesh(TIMEOUT));
 
-    let begin = Instant::now();
+    let started = Instant::now();
     docker(&["stop", "--time", "10", &container("app-a3")]);
-    let stopped = begin.elapsed();
+    let stopped = started.elapsed();
     assert!(stopped < Duration::from_secs(2), "stopping took {stopped:?}");
     let gone = wait_until_all_but(&["app-a3"], Duration::from_secs(1));
     assert_eq!(docker(&["inspect", "--format", "{{.State.ExitCode}}", &container("app-a3")]).trim(), "0");
     docker(&["start", &container("app-a3")]);
-    println!("stopped in {stopped:?}: gone {gone:?} later, back after {:?}", wait_until_whole(PATIENCE));
+    println!("stopped in {stopped:?}: gone {gone:?} later, back after {:?}", wait_for_mesh(TIMEOUT));
 }
 
 /// Checks that at least five of the six nodes stay connected during a rolling restart, apart from brief gaps.
@@ -284,7 +287,7 @@ fn check_rolling_restart(compose: &Compose) {
         });
         for app in APPS {
             compose.compose(&["restart", "--timeout", "2", app]);
-            wait_until_whole(PATIENCE);
+            wait_for_mesh(TIMEOUT);
         }
         finished.store(true, Ordering::Relaxed);
         watch.join().expect("the watcher should not panic")
@@ -297,7 +300,7 @@ fn check_rolling_restart(compose: &Compose) {
 fn check_elixir_container(compose: &Compose) {
     let name = "check_elixir_container";
     Otp::Trixie.run(name, |otp| {
-        let Some(tree) = otp.tree() else { return };
+        let Some(tree) = otp.chroot() else { return };
         // Build an image that only has Debian's top-level symlinks and mount points for the rest.
         let root = file("root");
         for folder in ["usr", "etc", "proc", "sys", "dev", "tmp", "var"] {
@@ -322,14 +325,14 @@ fn check_elixir_container(compose: &Compose) {
             run.args(["--volume", &format!("{}:{to}:ro", tree.join(from).display())]);
         }
         run.args(["--env", "HOME=/tmp", "--env", "LC_ALL=C.UTF-8", "--env", "PATH=/usr/bin:/bin", image, "elixir"]);
-        let mut beam = Beam::start_by(run, "elixir@elixir.docker", "secret", "-kernel net_ticktime 8");
+        let mut beam = Beam::from_command(run, "elixir@elixir.docker", "secret", "-kernel net_ticktime 8");
         beam.eval("is_pid(Gossip.start())");
-        beam.eval_until_within(PATIENCE, "length(Node.list())", "6");
-        wait_until("the page lists the Elixir node", PATIENCE, || match listed(4001) {
+        beam.eval_until_within(TIMEOUT, "length(Node.list())", "6");
+        wait_until("the page lists the Elixir node", TIMEOUT, || match listed(4001) {
             Some(listed) if listed.contains("elixir") => Ok(()),
             other => Err(format!("{other:?}")),
         });
         assert_eq!(beam.eval(":rpc.call(:\"app-b2@app-b2.docker\", AppB, :hello, [])"), ":world");
-        beam.eval_until_within(PATIENCE, "length(:global.registered_names())", "6");
+        beam.eval_until_within(TIMEOUT, "length(:global.registered_names())", "6");
     });
 }

@@ -75,7 +75,8 @@ fn runs_six_nodes_without_erlang_and_cleans_up() {
     wait_for_cleanup(port);
 
     // No process is left even if the demo itself is killed.
-    let mut running = KillOnDrop(demo(&folder("demo"), port).stdout(Stdio::piped()).spawn().expect("the demo should run"));
+    let mut running =
+        KillOnDrop(demo(&folder("demo"), port).stdout(Stdio::piped()).spawn().expect("the demo should run"));
     let lines = BufReader::new(running.0.stdout.take().expect("a pipe")).lines();
     let is_ready = lines.map_while(Result::ok).any(|line| line.contains("Ctrl-C ends the demo"));
     assert!(is_ready, "the demo exited early");

@@ -13,7 +13,7 @@ const RUST: usize = 3;
 const DNS: usize = 4;
 
 /// The time limit for forming the first cluster. Beamline makes no guarantee about this time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for the Rust node to connect to a new deployment, counted from the start of its last node.
 const LIMIT: Duration = Duration::from_secs(10);
 
@@ -48,7 +48,7 @@ fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network
         let mut command = network.command_with_resolv_conf(host, &resolv_conf, Path::new("elixir"));
         command.envs([("DNS_CLUSTER_QUERY", QUERY), ("ERL_AFLAGS", flags), ("LC_ALL", "C.UTF-8")]);
         command.env("ERL_LIBS", &libraries);
-        let mut node = Beam::start_by(command, &node_name(image, &address(&network, host)), "secret", "");
+        let mut node = Beam::from_command(command, &node_name(image, &address(&network, host)), "secret", "");
         node.eval("{:ok, _} = DNSCluster.start_link(query: System.get_env(\"DNS_CLUSTER_QUERY\")); :ok");
         node
     };
@@ -75,7 +75,7 @@ fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network
         })
     };
     let mut nodes: Vec<_> = ELIXIR.iter().map(|host| deploy(*host, "01HQAAAA")).collect();
-    println!("one cluster after {:?}", wait_for(&nodes, PATIENCE));
+    println!("one cluster after {:?}", wait_for(&nodes, TIMEOUT));
 
     // Replace the machines one at a time.
     for (node, host) in nodes.iter_mut().zip(ELIXIR) {
@@ -98,12 +98,7 @@ fn joins_every_deployment_over_ipv6() {
 
 #[test]
 fn joins_every_deployment_over_ipv4() {
-    joins_every_deployment(
-        "joins_every_deployment_over_ipv4",
-        74,
-        "-proto_dist inet_tcp",
-        Network::address,
-    );
+    joins_every_deployment("joins_every_deployment_over_ipv4", 74, "-proto_dist inet_tcp", Network::address);
 }
 
 #[test]
@@ -129,23 +124,23 @@ fn logs_non_members_once() {
     let (name, port) = (format!("prices@{own}"), PORT.to_string());
     let arguments = ["--name", &name, "--cookie", "secret", "--config", config.to_str().expect("a UTF-8 path")];
     let rust = Program::start_on((&network, 2), "app_a", &arguments, &[("START_SERVER", "true"), ("PORT", &port)]);
-    let lines = |node: &str| rust.said().lines().filter(|line| line.contains(node)).count();
-    wait_until("both have been dialed", PATIENCE, || {
+    let lines = |node: &str| rust.log().lines().filter(|line| line.contains(node)).count();
+    wait_until("both have been dialed", TIMEOUT, || {
         let counts = (lines("short@"), lines("foreign@"));
         if counts.0 > 0 && counts.1 > 0 { Ok(()) } else { Err(format!("{counts:?}")) }
     });
     // A member that starts later is still connected.
     let _member = erl(&["-name", &format!("member@{address}"), "-setcookie", "secret"]);
-    wait_until("the member is connected", PATIENCE, || {
+    wait_until("the member is connected", TIMEOUT, || {
         let listed = Program::listed_nodes(&own, PORT);
         if listed == [format!("member@{address}")] { Ok(()) } else { Err(format!("{listed:?}")) }
     });
-    println!("{}", rust.said());
+    println!("{}", rust.log());
     // Further polls must not repeat the log lines.
-    let before = dns.questions("A", QUERY);
-    wait_until("DNS has received 50 more queries", PATIENCE, || {
-        let more = dns.questions("A", QUERY) - before;
+    let before = dns.query_count("A", QUERY);
+    wait_until("DNS has received 50 more queries", TIMEOUT, || {
+        let more = dns.query_count("A", QUERY) - before;
         if more >= 50 { Ok(()) } else { Err(more) }
     });
-    assert_eq!((lines("short@"), lines("foreign@")), (1, 1), "{}", rust.said());
+    assert_eq!((lines("short@"), lines("foreign@")), (1, 1), "{}", rust.log());
 }

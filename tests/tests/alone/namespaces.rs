@@ -57,7 +57,7 @@ impl<'n> Cluster<'n> {
 }
 
 const ALL: [usize; 6] = [1, 2, 3, 4, 5, 6];
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn six_hosts_recover_from_partitions() {
@@ -65,37 +65,37 @@ fn six_hosts_recover_from_partitions() {
     let mut times = Vec::new();
     for _ in 0..4 {
         let cluster = Cluster::start(&network);
-        times.push(cluster.wait_for_mesh(&ALL, PATIENCE));
+        times.push(cluster.wait_for_mesh(&ALL, TIMEOUT));
     }
     let mut cluster = Cluster::start(&network);
-    times.push(cluster.wait_for_mesh(&ALL, PATIENCE));
+    times.push(cluster.wait_for_mesh(&ALL, TIMEOUT));
     times.sort_unstable();
     println!("fully connected after the last start: {times:?}");
     assert!(times[2] <= Duration::from_millis(700), "{times:?}");
 
     // A broken connection is detected and restored immediately.
     for (one, other) in [(1, 5), (6, 2), (3, 4)] {
-        let begin = Instant::now();
+        let started = Instant::now();
         assert!(network.disconnect(one, other), "there was no connection to close");
         cluster.wait_for_mesh(&ALL, Duration::from_secs(1));
-        println!("a disconnect healed after {:?}", begin.elapsed());
+        println!("a disconnect healed after {:?}", started.elapsed());
     }
 
     // Partition the network for longer than the tick time: first one host, then half of them.
     for isolated in [&[2][..], &[1, 4, 6]] {
         let rest: Vec<usize> = ALL.into_iter().filter(|host| !isolated.contains(host)).collect();
         network.cut(isolated);
-        cluster.wait_for_mesh(&rest, PATIENCE);
+        cluster.wait_for_mesh(&rest, TIMEOUT);
         network.heal(isolated);
         let time = cluster.wait_for_mesh(&ALL, Duration::from_secs(10));
         println!("fully connected {time:?} after a partition of {isolated:?} healed");
     }
 
     // After `kill -9`, the host's kernel closes the connections, which notifies the peers.
-    let begin = Instant::now();
+    let started = Instant::now();
     cluster.nodes[2].1.kill();
     cluster.wait_for_mesh(&[1, 2, 4, 5, 6], Duration::from_millis(200));
-    println!("gone after {:?}", begin.elapsed());
+    println!("gone after {:?}", started.elapsed());
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn warns_when_heartbeats_cannot_leave_the_host() {
     command.args(["-c", "/usr/sbin/ip link set eth0 down && exec \"$@\"", "sh"]).arg(path("app_a"));
     command.args(["--name", "app_a@127.0.0.1", "--cookie", COOKIE]).env("LIBCLUSTER_STRATEGY", "gossip");
     let app = Program::spawn(command);
-    wait_until("the log names the key to set", PATIENCE, || {
+    wait_until("the log names the key to set", TIMEOUT, || {
         let log = app.log();
         let warned = log.lines().any(|line| line.contains("WARN") && line.contains("`multicast_if`"));
         if warned { Ok(()) } else { Err(log) }

@@ -52,13 +52,13 @@ fn restart_all_folders(test: &str, dns_cache: Option<u32>) {
 fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
     let address = cluster.kubectl(&["get", "service", "app-a", "--output", "jsonpath={.spec.clusterIP}"]);
     let (stop, answered, lost) = (AtomicBool::new(false), AtomicUsize::new(0), Mutex::new(Vec::new()));
-    let begin = Instant::now();
+    let started = Instant::now();
     let send_requests = || {
         while !stop.load(Ordering::Relaxed) {
             match Program::get_from(&address, 4001, "/") {
                 Ok((status, _)) if status.starts_with("HTTP/1.1 200") => drop(answered.fetch_add(1, Ordering::Relaxed)),
                 other => {
-                    let failure = format!("after {:?}: {other:?}", begin.elapsed());
+                    let failure = format!("after {:?}: {other:?}", started.elapsed());
                     lost.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
                 }
             }
@@ -86,7 +86,7 @@ fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
         assert!(disconnected.is_empty(), "{folder}: ready pods were disconnected: {disconnected:#?}");
     });
     let (answered, lost) = (answered.into_inner(), lost.into_inner().unwrap_or_else(PoisonError::into_inner));
-    println!("{folder}: {answered} requests answered, {} lost, in {:?}", lost.len(), begin.elapsed());
+    println!("{folder}: {answered} requests answered, {} lost, in {:?}", lost.len(), started.elapsed());
     assert!(lost.is_empty(), "{folder}: {lost:#?}");
     assert!(answered > 100, "{folder}: {answered} requests answered");
 }

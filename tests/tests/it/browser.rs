@@ -74,10 +74,10 @@ fn shows_cluster_and_removes_stopped_node() {
     cluster.names().for_each(|name| assert!(text.contains(name), "{name}: {text}"));
     chrome.wait_until("all metrics have loaded", || chrome.count("#nodes-table .chip[data-state=ok]") >= 5);
     chrome.resize(1280, 1010);
-    chrome.picture("cluster");
-    chrome.prefer("dark");
-    chrome.picture("cluster-dark");
-    chrome.prefer("light");
+    chrome.screenshot("cluster");
+    chrome.set_colour_scheme("dark");
+    chrome.screenshot("cluster-dark");
+    chrome.set_colour_scheme("light");
 
     chrome.script("window.isTheSamePage = true");
     let mut gone = cluster.elixir.pop().expect("two Elixir nodes");
@@ -89,7 +89,7 @@ fn shows_cluster_and_removes_stopped_node() {
     assert!(took < Duration::from_secs(2), "{took:?}");
     assert_eq!(chrome.script("return window.isTheSamePage"), true, "the page should not reload");
     chrome.wait_until("four nodes are fully connected", || chrome.count("#mesh .link") == 6);
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn keyboard_navigation_survives_page_updates() {
     assert_eq!(focus(), orders.as_str());
     chrome.press(ENTER);
     chrome.wait_until("the node's page", || chrome.address().contains("/n/orders"));
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
 }
 
 #[test]
@@ -162,10 +162,10 @@ fn shows_process_details_and_fits_a_phone() {
     };
     chrome.wait_until("five nodes", || chrome.count("#nodes-table tbody tr") == 5);
     let (rust, elixir) = (cluster.rust[1].0.clone(), cluster.elixir[0].name().to_owned());
-    for (name, picture) in [(&elixir, "processes-elixir"), (&rust, "processes-rust")] {
+    for (name, screenshot) in [(&elixir, "processes-elixir"), (&rust, "processes-rust")] {
         chrome.open(&site.at(&format!("/n/{name}/processes?sort=reductions&dir=desc&limit=50")));
         chrome.wait_until("processes are listed", || chrome.count("#processes tbody tr") > 1);
-        chrome.picture(picture);
+        chrome.screenshot(screenshot);
     }
     chrome.open(&site.at(&format!("/n/{elixir}/processes?q=code_server:loop")));
     chrome.wait_until("the process is found", || {
@@ -176,7 +176,7 @@ fn shows_process_details_and_fits_a_phone() {
     chrome.wait_for("code_server");
     assert!(chrome.address().contains("/processes/"), "{}", chrome.address());
     chrome.wait_until("the process statistics are shown", || chrome.text().to_lowercase().contains("reductions"));
-    chrome.picture("process");
+    chrome.screenshot("process");
 
     let mut wide = Vec::new();
     chrome.resize(360, 740);
@@ -192,11 +192,11 @@ fn shows_process_details_and_fits_a_phone() {
             wide.push(format!("{path}: {width}"));
         }
         if path == "/" {
-            chrome.picture("cluster-phone");
+            chrome.screenshot("cluster-phone");
         }
     }
     assert_eq!(wide, Vec::<String>::new(), "pages wider than 360 pixels");
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn signing_out_affects_all_open_pages() {
     };
     chrome.click("form[action='/logout'] button");
     chrome.wait_for("Token");
-    chrome.picture("login");
+    chrome.screenshot("login");
     chrome.open(&site.at("/"));
     chrome.wait_for("Token");
     assert!(chrome.address().contains("/login"), "{}", chrome.address());
@@ -222,7 +222,7 @@ fn signing_out_affects_all_open_pages() {
     chrome.open(site.address());
     chrome.wait_until("the browser is signed in", || chrome.count("header.site") == 1);
     assert_eq!(chrome.address(), site.at("/"));
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
 
     // An open page redirects to the login page when its session is closed elsewhere, instead of waiting forever.
     chrome.open(&site.at("/?refresh=30"));
@@ -255,11 +255,13 @@ fn all_pages_are_accessible() {
         let mut problems = Vec::new();
         let mut audit = |address: String| {
             for scheme in ["light", "dark"] {
-                chrome.prefer(scheme);
+                chrome.set_colour_scheme(scheme);
                 chrome.open(&address);
                 chrome.wait_until("the page has loaded", || chrome.count("h1") > 0);
                 let path = address.split('/').skip(3).collect::<Vec<_>>().join("/");
-                problems.extend(chrome.hindrances().into_iter().map(|what| format!("/{path} ({scheme}): {what}")));
+                problems.extend(
+                    chrome.accessibility_problems().into_iter().map(|what| format!("/{path} ({scheme}): {what}")),
+                );
             }
         };
         let name = beam.name();

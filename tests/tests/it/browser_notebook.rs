@@ -80,7 +80,7 @@ impl OpenNotebook {
 }
 
 /// Checks the workflow that is the same for every kind of node.
-fn check_notebook_workflow(epmd: &Epmd, node: &str, picture: &str, test: &str) {
+fn check_notebook_workflow(epmd: &Epmd, node: &str, screenshot: &str, test: &str) {
     let Some(open) = OpenNotebook::start(epmd, node) else { return skip(test, NEEDS) };
     let chrome = &open.chrome;
     assert_eq!(chrome.count(".state[data-state=new]"), 3, "opening should not run any cell");
@@ -112,7 +112,7 @@ fn check_notebook_workflow(epmd: &Epmd, node: &str, picture: &str, test: &str) {
     let first = chrome.script("return document.querySelector('.data tbody tr').textContent");
     assert!(first.as_str().is_some_and(|row| row.contains("orders")), "the table should be sorted: {first}");
     chrome.script("window.scrollTo(0, 0)");
-    chrome.picture(picture);
+    chrome.screenshot(screenshot);
 
     // Unsaved edits survive a reload.
     chrome.script("document.querySelector('.cell[data-kind=code] textarea').focus()");
@@ -153,9 +153,9 @@ fn check_notebook_workflow(epmd: &Epmd, node: &str, picture: &str, test: &str) {
     chrome.resize(360, 740);
     let width = chrome.script("return document.documentElement.scrollWidth").as_u64().expect("a number");
     assert!(width <= 360, "{width} pixels");
-    chrome.picture(&format!("{picture}-phone"));
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
-    assert_eq!(other.complaints(), Vec::<String>::new());
+    chrome.screenshot(&format!("{screenshot}-phone"));
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
+    assert_eq!(other.console_errors(), Vec::<String>::new());
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn cell_reads_input_from_the_page() {
     wait_for_prompt("your name? ");
     // The spinner of a running cell would block the screenshot forever.
     chrome.script("document.getAnimations().forEach((it) => it.cancel())");
-    chrome.picture("notebook-question");
+    chrome.screenshot("notebook-question");
     chrome.press(&format!("Joe{ENTER}"));
     wait_for_prompt("and more? ");
     chrome.click(".asks button[value=end]");
@@ -208,7 +208,7 @@ fn cell_reads_input_from_the_page() {
     assert_eq!(chrome.count(".asks"), 0);
     let printed = "return document.querySelector('.cell.chosen .printed').textContent";
     assert_eq!(chrome.script(printed), "your name? Joe\nand more? ^D\n");
-    assert_eq!(chrome.complaints(), Vec::<String>::new());
+    assert_eq!(chrome.console_errors(), Vec::<String>::new());
 }
 
 /// Replaces a cell's text, then sends another request before the page can submit the edit.
@@ -231,7 +231,9 @@ fn keeps_typed_text_through_conflicts() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);
-    let Some(open) = OpenNotebook::start(&epmd, &name) else { return skip("keeps_typed_text_through_conflicts", NEEDS) };
+    let Some(open) = OpenNotebook::start(&epmd, &name) else {
+        return skip("keeps_typed_text_through_conflicts", NEEDS);
+    };
     let chrome = &open.chrome;
     let wait_for_source = |text: &str| {
         chrome.wait_until(text, || {
@@ -258,7 +260,7 @@ fn keeps_typed_text_through_conflicts() {
             && chrome.script("return document.querySelector('.conflict pre').textContent") == "theirs"
     });
     assert!(open.site.json("/notebook/incident.livemd").1.to_string().contains("\"theirs\""));
-    chrome.picture("notebook-conflict");
+    chrome.screenshot("notebook-conflict");
     chrome.click(".conflict button");
     wait_for_source("mine");
 
@@ -301,7 +303,7 @@ fn cancels_hung_cell_and_completes_code() {
         chrome.press(ESCAPE);
         chrome.press("?");
         chrome.wait_until("the keyboard help is open", || chrome.count("#help[open]") == 1);
-        chrome.picture("notebook-keys");
-        assert_eq!(chrome.complaints(), Vec::<String>::new());
+        chrome.screenshot("notebook-keys");
+        assert_eq!(chrome.console_errors(), Vec::<String>::new());
     });
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Mutex;
 
-use beamline::node::{Epmd as UsedEpmd, Message, Spawned};
+use beamline::node::{Epmd as EpmdConfig, Message, Spawned};
 use beamline::prelude::*;
 use beamline::term::Reference;
 use tokio::runtime::Runtime;
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
-use crate::common::{pid_in, run_in_process};
+use crate::common::{remote_pid, run_in_process};
 
 const COOKIE: &str = "secret";
 
@@ -21,15 +21,15 @@ struct Pair {
     beam: Beam,
     peer: NodeName,
     /// The arguments passed to `Test.note/1` and the messages sent to the `collector` process.
-    told: Mutex<mpsc::UnboundedReceiver<Term>>,
+    rx: Mutex<mpsc::UnboundedReceiver<Term>>,
     _epmd: Epmd,
 }
 
 impl Pair {
     fn start(otp: Otp) -> Pair {
         let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
-        let (tell, told) = mpsc::unbounded_channel();
-        let note = tell.clone();
+        let (tx, rx) = mpsc::unbounded_channel();
+        let note = tx.clone();
         let module = Module::new("Elixir.Test")
             .function("note", move |value: Term| {
                 let _ = note.send(value);
@@ -37,11 +37,12 @@ impl Pair {
             })
             .function("echo", |value: Term| async move { Ok(value) })
             .function("exit", |reason: Term| async { Err::<(), _>(Raise::exit(reason)) });
-        let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
+        let builder =
+            Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
         let node = runtime.block_on(builder.start()).expect("the node should start");
         let collector = node.spawn(|mut me| async move {
             while let Some(message) = me.receive().await {
-                let _ = tell.send(message.term().expect("a term"));
+                let _ = tx.send(message.term().expect("a term"));
             }
         });
         node.register("collector", &collector).expect("the name should be free");
@@ -49,13 +50,16 @@ impl Pair {
         let peer = beam.name().parse().expect("a name");
         beam.eval(&format!("rust = :{:?}; nobody = :\"nobody@127.0.0.1\"", node.name().as_str()));
         assert_eq!(beam.eval("Process.flag(:trap_exit, true); Node.connect(rust)"), "true");
-        Pair { runtime, node, beam, peer, told: Mutex::new(told), _epmd: epmd }
+        Pair { runtime, node, beam, peer, rx: Mutex::new(rx), _epmd: epmd }
     }
 
     #[track_caller]
     fn receive(&self) -> Term {
-        let mut told = self.told.lock().expect("the lock should not be poisoned");
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the channel should be open")
+        let mut rx = self.rx.lock().expect("the lock should not be poisoned");
+        self.runtime
+            .block_on(async { timeout(DEADLINE, rx.recv()).await })
+            .expect("should not time out")
+            .expect("the channel should be open")
     }
 
     /// Runs `work` in a Rust process.
@@ -70,7 +74,7 @@ impl Pair {
 
     /// Returns the pid bound to `variable` on the BEAM node.
     fn pid(&mut self, variable: &str) -> Pid {
-        pid_in(&mut self.beam, variable, &self.runtime, &self.node)
+        remote_pid(&mut self.beam, variable, &self.runtime, &self.node)
     }
 }
 
@@ -88,8 +92,8 @@ fn every_form_of_rpc_reaches_a_rust_node(otp: Otp) {
         ("id = :erpc.send_request(rust, Test, :echo, [11]); :erpc.receive_response(id, 5000)", "11"),
         ("id = :erpc.send_request(rust, Test, :echo, [12]); :erpc.wait_response(id, 5000)", "{:response, 12}"),
     ];
-    for (call, wanted) in calls {
-        assert_eq!(pair.beam.eval(call), wanted, "{call}");
+    for (call, expected) in calls {
+        assert_eq!(pair.beam.eval(call), expected, "{call}");
     }
     // These forms do not wait for a result.
     let casts = [
@@ -101,8 +105,8 @@ fn every_form_of_rpc_reaches_a_rust_node(otp: Otp) {
         (":rpc.sbcast([rust], :collector, 1) == {[rust], []}", "true"),
         (":gen_server.abcast([rust], :collector, 1)", ":abcast"),
     ];
-    for (cast, wanted) in casts {
-        assert_eq!(pair.beam.eval(cast), wanted, "{cast}");
+    for (cast, expected) in casts {
+        assert_eq!(pair.beam.eval(cast), expected, "{cast}");
         let message = pair.receive();
         let cast_to_server = message == (atom("$gen_cast"), 1).into();
         assert!(message.as_i64() == Some(1) || cast_to_server && cast.contains("gen_server"), "{cast}: {message}");
@@ -186,7 +190,8 @@ fn rust_sends_exits_and_sets_group_leaders(otp: Otp) {
         (me.pid().clone(), (from, chars.to_string()))
     });
     assert!(request.0 == trapping && request.1.contains("printed"), "{request:?}");
-    let receive_exit = "{from, reason} = receive do {:EXIT, from, reason} -> {from, reason} after 5000 -> {0, 0} end; reason";
+    let receive_exit =
+        "{from, reason} = receive do {:EXIT, from, reason} -> {from, reason} after 5000 -> {0, 0} end; reason";
     assert_eq!(pair.beam.eval(receive_exit), "{:reason, 7}");
     assert_eq!(pair.beam.eval("receive do {:EXIT, from, reason} -> reason after 5000 -> :silence end"), ":normal");
     assert_eq!(pair.pid("from"), sender);

@@ -1,7 +1,7 @@
 //! Connection setup between a Rust node and a BEAM node: dynamic names, restarts that the peer has not noticed, IPv6
 //! and per-peer cookies.
 
-use beamline::node::{AutoConnect, CallError, Cause, DownReason, Epmd as UsedEpmd, Listen, NodeBuilder, Route, Side};
+use beamline::node::{AutoConnect, CallError, Cause, DownReason, Epmd as EpmdConfig, Listen, NodeBuilder, Route, Side};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -23,7 +23,7 @@ fn start(runtime: &Runtime, builder: NodeBuilder) -> Node {
 
 fn assigns_and_reuses_dynamic_name(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
-    let node = start(&runtime, Node::builder(unique("rust")).epmd(UsedEpmd::on_port(epmd.port())));
+    let node = start(&runtime, Node::builder(unique("rust")).epmd(EpmdConfig::on_port(epmd.port())));
     let peer = format!(":{:?}", node.name().as_str());
     let mut beam = Beam::start(otp, &format!("undefined@{HOST}"), epmd.port(), COOKIE);
     assert_eq!(beam.eval("node()"), ":nonode@nohost");
@@ -38,7 +38,11 @@ fn assigns_and_reuses_dynamic_name(otp: Otp) {
 
     assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
     beam.eval_until("node()", ":nonode@nohost");
-    wait_until("the guest is gone", DEADLINE, || if node.is_connected(&guest) { Err("still connected") } else { Ok(()) });
+    wait_until(
+        "the guest is gone",
+        DEADLINE,
+        || if node.is_connected(&guest) { Err("still connected") } else { Ok(()) },
+    );
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");
     assert_eq!(beam.eval("node()"), assigned);
     let creation: u32 = creation.parse().expect("a number");
@@ -49,7 +53,7 @@ fn guest_exchanges_calls_and_stops_on_disconnect(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let host = name_of(&beam);
-    let guest = || start(&runtime, Node::guest(&host).epmd(UsedEpmd::on_port(epmd.port())));
+    let guest = || start(&runtime, Node::guest(&host).epmd(EpmdConfig::on_port(epmd.port())));
     let node = guest();
     assert_eq!((node.name().host(), node.port()), (HOST, None));
     assert_eq!((node.list(), node.nodes(NodeSet::Hidden)), (vec![], vec![host.clone()]));
@@ -65,7 +69,7 @@ fn guest_exchanges_calls_and_stops_on_disconnect(otp: Otp) {
     assert!(matches!(error.cause(), Cause::Stopped), "{error}");
     let again = guest();
     assert_eq!((again.name(), again.creation().get()), (node.name(), node.creation().get() + 1));
-    let wrong_cookie = Node::guest(&host).epmd(UsedEpmd::on_port(epmd.port())).cookie("other");
+    let wrong_cookie = Node::guest(&host).epmd(EpmdConfig::on_port(epmd.port())).cookie("other");
     let error = runtime.block_on(wrong_cookie.start()).expect_err("the wrong cookie should be refused");
     assert!(error.to_string().contains("cookie"), "{error}");
 }
@@ -77,15 +81,19 @@ fn restarted_rust_node_replaces_stale_connection(otp: Otp) {
     beam.eval(":net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])");
     let port = epmd_port_of(otp, &epmd, beam.name());
     let (proxy, name) = (Proxy::to(port), unique("rust"));
-    let through = proxy.port();
+    let proxy_port = proxy.port();
     let node = || {
         let builder = Node::builder(name.clone()).listen(Listen::Off);
-        start(&runtime, builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) }))
+        start(&runtime, builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), proxy_port)) }))
     };
     let first = node();
     runtime.block_on(first.ping(&name_of(&beam))).expect("the ping should succeed");
     runtime.block_on(first.stop());
-    assert_eq!(beam.eval("Node.list(:hidden)"), format!("[:{name:?}]"), "the earlier connection should still appear open");
+    assert_eq!(
+        beam.eval("Node.list(:hidden)"),
+        format!("[:{name:?}]"),
+        "the earlier connection should still appear open"
+    );
     let second = node();
     runtime.block_on(second.ping(&name_of(&beam))).expect("the ping should succeed");
     let down = "receive do {:nodedown, _, info} -> info[:nodedown_reason] after 5000 -> :silence end";
@@ -94,10 +102,14 @@ fn restarted_rust_node_replaces_stale_connection(otp: Otp) {
 }
 
 fn epmd_port_of(otp: Otp, epmd: &Epmd, name: &str) -> u16 {
-    let output = otp.command("epmd").args(["-port", &epmd.port().to_string(), "-names"]).output().expect("epmd should run");
+    let output =
+        otp.command("epmd").args(["-port", &epmd.port().to_string(), "-names"]).output().expect("epmd should run");
     let names = String::from_utf8_lossy(&output.stdout).into_owned();
     let alive = name.split('@').next().unwrap_or_default();
-    let line = names.lines().find(|line| line.starts_with(&format!("name {alive} at"))).expect("the node should be registered");
+    let line = names
+        .lines()
+        .find(|line| line.starts_with(&format!("name {alive} at")))
+        .expect("the node should be registered");
     line.rsplit(' ').next().and_then(|port| port.parse().ok()).expect("a port")
 }
 
@@ -105,7 +117,7 @@ fn epmd_port_of(otp: Otp, epmd: &Epmd, name: &str) -> u16 {
 fn restarted_beam_node_replaces_stale_connection(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let port = free_port();
-    let node = start(&runtime, Node::builder(unique("rust")).epmd(UsedEpmd::None).listen(Listen::Ports(port, port)));
+    let node = start(&runtime, Node::builder(unique("rust")).epmd(EpmdConfig::None).listen(Listen::Ports(port, port)));
     let peer = format!(":{:?}", node.name().as_str());
     let mut events = node.events();
     let (proxy, name) = (Proxy::to(port), unique("a"));
@@ -118,8 +130,11 @@ fn restarted_beam_node_replaces_stale_connection(otp: Otp) {
     assert!(node.is_connected(&name), "the earlier connection should still appear open");
     let mut second = beam();
     assert_eq!(second.eval(&format!("Node.connect({peer})")), "true");
-    let mut next =
-        || runtime.block_on(async { timeout(DEADLINE, events.next()).await.expect("should not time out").expect("the node should be running") });
+    let mut next = || {
+        runtime.block_on(async {
+            timeout(DEADLINE, events.next()).await.expect("should not time out").expect("the node should be running")
+        })
+    };
     let up = NodeEvent::Up { node: name.clone(), hidden: true };
     assert_eq!(next(), up);
     assert_eq!(next(), NodeEvent::Down { node: name.clone(), hidden: true, reason: DownReason::WaitPending });
@@ -132,7 +147,7 @@ fn connects_over_ipv6(otp: Otp) {
     for epmd in [Epmd::erlang(otp), Epmd::beamline()] {
         let runtime = runtime();
         let v6 = |alive| unique(alive).replace(HOST, "::1");
-        let node = start(&runtime, Node::builder(v6("rust")).epmd(UsedEpmd::on_port(epmd.port())));
+        let node = start(&runtime, Node::builder(v6("rust")).epmd(EpmdConfig::on_port(epmd.port())));
         let flags = "-start_epmd false -proto_dist inet6_tcp";
         let mut beam = Beam::start_with(otp, &v6("a"), epmd.port(), COOKIE, flags);
         let peer = format!(":{:?}", node.name().as_str());
@@ -142,7 +157,9 @@ fn connects_over_ipv6(otp: Otp) {
         assert_eq!(beam.eval(":global.sync()"), ":ok");
         runtime.block_on(node.global().sync());
         assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
-        wait_until("the Rust node notices the disconnect", DEADLINE, || if node.list().is_empty() { Ok(()) } else { Err("not yet") });
+        wait_until("the Rust node notices the disconnect", DEADLINE, || {
+            if node.list().is_empty() { Ok(()) } else { Err("not yet") }
+        });
         runtime.block_on(node.ping(&name_of(&beam))).expect("the ping should succeed");
         let output = Program::run("beamline", epmd.port(), &["ping", beam.name(), "--cookie", COOKIE]);
         assert_eq!(String::from_utf8_lossy(&output.stdout), "pong\n");
@@ -154,7 +171,7 @@ fn uses_per_peer_cookie(otp: Otp) {
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "theirs");
     let host = name_of(&beam);
     // Use a hidden node, so that only this test opens connections.
-    let builder = Node::builder(unique("rust")).hidden(true).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("rust")).hidden(true).epmd(EpmdConfig::on_port(epmd.port()));
     let node = start(&runtime, builder.cookie_for(&host, "shared"));
     let peer = format!(":{:?}", node.name().as_str());
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "false");
@@ -222,7 +239,8 @@ impl OnceNode<'_> {
         match self {
             OnceNode::Beam(beam) => drop(beam.eval_until("Node.list(:connected)", "[]")),
             OnceNode::Rust(node, _) => {
-                let is_disconnected = || if node.is_connected(&name_of(peer)) { Err("still connected") } else { Ok(()) };
+                let is_disconnected =
+                    || if node.is_connected(&name_of(peer)) { Err("still connected") } else { Ok(()) };
                 wait_until("the nodes are disconnected", DEADLINE, is_disconnected);
             }
         }
@@ -234,7 +252,7 @@ fn auto_connect_with_once_matches_otp(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let flags = "-start_epmd false -hidden -kernel dist_auto_connect once";
     let real = OnceNode::Beam(Beam::start_with(otp, &unique("once"), epmd.port(), COOKIE, flags));
-    let builder = Node::builder(unique("rust")).hidden(true).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("rust")).hidden(true).epmd(EpmdConfig::on_port(epmd.port()));
     let rust = OnceNode::Rust(start(&runtime, builder.auto_connect(AutoConnect::OnceNode)), &runtime);
     for mut node in [real, rust] {
         let mut peer = Beam::start(otp, &unique("peer"), epmd.port(), COOKIE);

@@ -138,11 +138,11 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     let mut page = dashboard.0.open("/?refresh=30");
     let shown = |main: &str, name: &str| main.contains(&format!("id=\"node-{name}\""));
     assert!(shown(&page.next_main(), &rust[2]));
-    let begun = Instant::now();
+    let started = Instant::now();
     apps.pop().expect("three nodes").kill();
     while shown(&page.next_main(), &rust[2]) {}
-    println!("a node that was killed left the open page after {:?}", begun.elapsed());
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    println!("a node that was killed left the open page after {:?}", started.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     let gone = dashboard.json(&format!("/n/{}", rust[2]));
     assert_eq!(gone["state"], "left", "{gone}");
     let events = dashboard.json("/events?q=node_down");
@@ -160,9 +160,9 @@ fn lists_a_hundred_thousand_processes_in_a_second(otp: Otp) {
     let mut times: Vec<Duration> = ["memory", "reductions", "queue", "memory&dir=asc", "queue&dir=asc"]
         .into_iter()
         .map(|sort| {
-            let begun = Instant::now();
+            let started = Instant::now();
             let list = dashboard.json(&format!("/n/{}/processes?sort={sort}&limit=100", beam.name()));
-            let took = begun.elapsed();
+            let took = started.elapsed();
             assert!(list["total"].as_u64() > Some(100_000) && array(&list, "rows").len() == 100, "{sort}");
             took
         })

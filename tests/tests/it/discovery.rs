@@ -171,12 +171,7 @@ fn local_epmd(otp: Otp, epmd: &Epmd) {
     late.eval_until(&format!(":{name:?} in Node.list()"), "true");
     let (hidden, waiting) = (format!("{} connected, hidden\n", hidden.name()), format!("{} waiting", foreign.name()));
     wait_for_status(epmd, &name, &[&hidden, &waiting, "cookies differ"]);
-    assert_eq!(
-        rust.log().matches(&format!("unable to connect to :{:?}", foreign.name())).count(),
-        1,
-        "{}",
-        rust.log()
-    );
+    assert_eq!(rust.log().matches(&format!("unable to connect to :{:?}", foreign.name())).count(), 1, "{}", rust.log());
     assert_eq!(foreign.eval("Node.list()"), "[]");
 }
 
@@ -258,7 +253,7 @@ fn long_survives_ten_million_junk_datagrams() {
     };
     wait_until_connected(&a, &b);
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).expect("a socket");
-    let begin = Instant::now();
+    let started = Instant::now();
     let send = |numbers: Range<u32>| {
         for number in numbers {
             let noise = number.wrapping_mul(2_654_435_761).to_be_bytes();
@@ -292,7 +287,7 @@ fn long_survives_ten_million_junk_datagrams() {
         after.0 < before.0 + GROWTH_KIB && after.1 < before.1 + GROWTH_KIB,
         "grew from {before:?} to {after:?} KiB"
     );
-    println!("{COUNT} datagrams in {:?}, resident {before:?} to {after:?} KiB", begin.elapsed());
+    println!("{COUNT} datagrams in {:?}, resident {before:?} to {after:?} KiB", started.elapsed());
     // A real node can still join.
     let _third = config.node(&c, &epmd);
     wait_until_connected(&a, &c);

@@ -131,24 +131,24 @@ fn follows_search_list_and_ndots() {
     let dns = Dns::new(options);
     let found = |name: &str| addresses(&dns, name, Some(Family::V4));
     assert_eq!(found("beam-cluster").as_deref(), Ok(&["127.0.0.11".to_owned()][..]));
-    assert_eq!(server.asked("A"), [SERVICE]);
+    assert_eq!(server.queried_names("A"), [SERVICE]);
     // This name is in the third search domain.
     assert_eq!(found("other").as_deref(), Ok(&["127.0.0.12".to_owned()][..]));
     let other = ["other.default.svc.cluster.local", "other.svc.cluster.local", "other.cluster.local"];
-    assert_eq!(server.asked("A")[1..], other);
+    assert_eq!(server.queried_names("A")[1..], other);
     // With only four dots, the search list is tried before the name itself.
     assert_eq!(found(SERVICE).as_deref(), Ok(&["127.0.0.11".to_owned()][..]));
     let domains = ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
     let mut expected: Vec<_> = domains.iter().map(|domain| format!("{SERVICE}.{domain}")).collect();
     expected.push(SERVICE.to_owned());
-    assert_eq!(server.asked("A")[4..], expected);
+    assert_eq!(server.queried_names("A")[4..], expected);
     // The file is reloaded. With a lower `ndots`, the name itself is tried first.
     server.file("resolv.conf", &POD_RESOLV_CONF.replace("ndots:5", "ndots:1"));
     assert_eq!(found("third.cluster.local").as_deref(), Ok(&["127.0.0.13".to_owned()][..]));
-    assert_eq!(server.asked("A")[8..], ["third.cluster.local"]);
+    assert_eq!(server.queried_names("A")[8..], ["third.cluster.local"]);
     // A trailing dot disables the search list.
     assert_eq!(found("other."), Err(DnsReason::Response { code: "refused".into() }));
-    assert_eq!(server.asked("A")[9..], ["other"]);
+    assert_eq!(server.queried_names("A")[9..], ["other"]);
 }
 
 #[test]
@@ -162,11 +162,11 @@ fn cache_avoids_repeated_queries() {
     cached.cache = true;
     // A query may be retried if the reply is late.
     for (options, times) in [(cached, 1..=5), (options(&server, &[]), 20..=100)] {
-        let (dns, before) = (Dns::new(options), server.questions("A", SERVICE));
+        let (dns, before) = (Dns::new(options), server.query_count("A", SERVICE));
         for _ in 0..20 {
             runtime.block_on(dns.addresses(&name, Some(Family::V4))).expect("the name should resolve");
         }
-        let queries = server.questions("A", SERVICE) - before;
+        let queries = server.query_count("A", SERVICE) - before;
         assert!(times.contains(&queries), "{queries}");
     }
 }
@@ -199,9 +199,9 @@ fn handles_stopped_and_silent_servers() {
 
     // The second server replies although the first is silent.
     assert!(lookup(&Dns::new(both)).is_ok());
-    let begin = Instant::now();
+    let started = Instant::now();
     assert_eq!(lookup(&Dns::new(silent_only)), Err(DnsReason::Timeout));
-    assert!(begin.elapsed() >= Duration::from_secs(2), "{:?}", begin.elapsed());
+    assert!(started.elapsed() >= Duration::from_secs(2), "{:?}", started.elapsed());
 
     let dns = Dns::new(only);
     assert!(lookup(&dns).is_ok());
@@ -242,14 +242,14 @@ fn prefers_hosts_file_to_dns() {
     assert_resolves("10.1.2.3", &["10.1.2.3"]);
     assert_resolves("fd00::9", &["fd00::9"]);
     // The hosts file is reloaded and takes precedence over DNS.
-    let queries = server.questions("A", "app-a1.docker");
+    let queries = server.query_count("A", "app-a1.docker");
     server.file("etc-hosts", "10.8.8.8 app-a1.docker\n");
     assert_resolves("app-a1.docker", &["10.8.8.8"]);
-    assert_eq!(server.questions("A", "app-a1.docker"), queries);
+    assert_eq!(server.query_count("A", "app-a1.docker"), queries);
     // `localhost` resolves even without an entry.
     assert_resolves("localhost", &["127.0.0.1", "::1"]);
     assert_resolves("node.localhost", &["127.0.0.1", "::1"]);
-    assert_eq!((server.questions("A", "localhost"), server.questions("A", "node.localhost")), (0, 0));
+    assert_eq!((server.query_count("A", "localhost"), server.query_count("A", "node.localhost")), (0, 0));
     let mut v6 = resolver.clone();
     v6.family = Family::V6;
     assert_eq!(found(&v6, "app_a2.docker").expect("addresses"), ["fd00::2", "10.0.0.2"]);

@@ -49,7 +49,7 @@ fn pods_behind_headless_service_form_a_cluster() {
     };
     let mut pods = vec![pod("app_a", 1), pod("app_b", 2)];
     println!("two pods are one cluster after {:?}", wait_for_mesh(&network, &[1, 2]));
-    assert!(dns.asked("A").iter().all(|name| name == SERVICE), "the first search domain should match");
+    assert!(dns.queried_names("A").iter().all(|name| name == SERVICE), "the first search domain should match");
 
     dns.set_hosts(&[&first, &second, &third]);
     pods.push(pod("app_a", 3));

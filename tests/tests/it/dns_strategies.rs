@@ -178,10 +178,10 @@ fn follows_added_and_removed_addresses() {
 
     // Remove an address. Its node is disconnected, but only after the grace period.
     drop(c.cluster);
-    let begin = Instant::now();
+    let started = Instant::now();
     server.set_hosts(&all);
     nodes.wait_until_connected(&a, &["127.0.0.12"]);
-    assert!(begin.elapsed() >= GRACE, "{:?}", begin.elapsed());
+    assert!(started.elapsed() >= GRACE, "{:?}", started.elapsed());
     nodes.wait_until_connected(&b, &["127.0.0.11"]);
 }
 
@@ -198,8 +198,8 @@ fn removed_nodes_stay_connected_by_default() {
     server.set_hosts(&all[..1]);
     a.wait_for_answer(&nodes.list(&["127.0.0.14"]));
     // Keep checking for longer than the grace period and several polling intervals.
-    let begin = Instant::now();
-    while begin.elapsed() < GRACE * 2 {
+    let started = Instant::now();
+    while started.elapsed() < GRACE * 2 {
         assert_eq!(a.connected(), nodes.list(&["127.0.0.15"]));
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -221,9 +221,9 @@ fn failed_lookup_keeps_the_last_list() {
     let answer = nodes.list(&["127.0.0.21", "127.0.0.22"]);
     a.wait_for_answer(&answer);
 
-    let assert_unchanged = |a: &Member, begin: Instant| {
+    let assert_unchanged = |a: &Member, started: Instant| {
         // Keep checking for longer than the grace period and several polling intervals.
-        while begin.elapsed() < GRACE * 2 {
+        while started.elapsed() < GRACE * 2 {
             assert_eq!(a.connected(), nodes.list(&["127.0.0.22"]));
             assert_eq!(a.answer(), answer);
             std::thread::sleep(Duration::from_millis(20));
@@ -255,16 +255,16 @@ fn polling_respects_the_ttl() {
     let nodes = Nodes::new(&server);
     let mut strategy = service_strategy(&server, &nodes.alive);
     strategy.family = Some(beamline::node::Family::V4);
-    let begin = Instant::now();
+    let started = Instant::now();
     let _a = nodes.start("127.0.0.31", strategy);
     wait_until("the server has received three queries", DEADLINE, || {
-        let times = server.questions("A", SERVICE);
+        let times = server.query_count("A", SERVICE);
         if times >= 3 { Ok(()) } else { Err(times) }
     });
     // Queries are sent at 0, 2 and 4 s, and one may be retried if its reply is late. With the polling interval alone,
     // the third would come after 200 ms.
-    assert!(begin.elapsed() >= Duration::from_secs(2), "{:?}", begin.elapsed());
-    assert_eq!(server.questions("AAAA", SERVICE), 0);
+    assert!(started.elapsed() >= Duration::from_secs(2), "{:?}", started.elapsed());
+    assert_eq!(server.query_count("AAAA", SERVICE), 0);
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn discovers_stateful_set_pods_by_name() {
         let others: Vec<_> = others.iter().map(String::as_str).collect();
         nodes.wait_until_connected(member, &others);
     }
-    assert!(server.asked("SRV").iter().all(|name| name == SERVICE));
+    assert!(server.queried_names("SRV").iter().all(|name| name == SERVICE));
 }
 
 const ZONE: &str = "
@@ -350,7 +350,8 @@ fn configured_strategies_read_a_knot_zone() {
     let topologies = Topologies::from_toml(&text, "beamline.toml").expect("a configuration");
     let builder = Node::builder(nodes.name("127.0.0.61")).cookie("secret").epmd(beamline::node::Epmd::None);
     let node = nodes.runtime.block_on(builder.start()).expect("the node should start");
-    let cluster = nodes.runtime.block_on(Cluster::builder(&node, topologies).start()).expect("the topologies should start");
+    let cluster =
+        nodes.runtime.block_on(Cluster::builder(&node, topologies).start()).expect("the topologies should start");
     let status = |name: &str| {
         let mut all = cluster.status().topologies.into_iter();
         all.find(|topology| &*topology.name == name).expect("should exist")
@@ -374,7 +375,10 @@ fn configured_strategies_read_a_knot_zone() {
     wait_for_nodes("set", &pod);
     // DNSPoll excludes the local node.
     wait_for_nodes("poll", &both[1..]);
-    wait_for_error("empty", &format!("lookup against empty.{DOMAIN} failed: :nxdomain (the name has no such records; asked "));
+    wait_for_error(
+        "empty",
+        &format!("lookup against empty.{DOMAIN} failed: :nxdomain (the name has no such records; asked "),
+    );
     wait_for_error("nobody", &format!("lookup against nobody.{DOMAIN}. failed: :nxdomain (no such name; asked "));
 
     // Remove one of the service's nodes from the zone. The others remain.

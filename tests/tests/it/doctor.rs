@@ -49,12 +49,12 @@ struct Report {
 
 impl Report {
     fn run(mut command: Command) -> Self {
-        let begin = Instant::now();
+        let started = Instant::now();
         let output = command.stdin(Stdio::null()).output().expect("the doctor should start");
         let printed = [output.stdout, output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed).into_owned();
         assert!(!printed.contains("hush"), "the cookie leaked: {printed}");
-        Self { exit: output.status.code().unwrap_or(-1), printed, took: begin.elapsed() }
+        Self { exit: output.status.code().unwrap_or(-1), printed, took: started.elapsed() }
     }
 
     fn json(&self) -> Value {
@@ -116,7 +116,9 @@ fn register(epmd: &Epmd, name: &str, port: u16) -> TcpStream {
     body.extend(alive.as_bytes());
     body.extend([0, 0]);
     let mut stream = TcpStream::connect((HOST, epmd.port())).expect("epmd should be listening");
-    stream.write_all(&u16::try_from(body.len()).expect("the length should fit").to_be_bytes()).expect("epmd should accept input");
+    stream
+        .write_all(&u16::try_from(body.len()).expect("the length should fit").to_be_bytes())
+        .expect("epmd should accept input");
     stream.write_all(&body).expect("epmd should accept input");
     let mut reply = [0; 6];
     stream.read_exact(&mut reply).expect("epmd should respond");
@@ -272,7 +274,11 @@ fn reports_firewalled_ports() {
     let mut ping = network.program(2, "beamline");
     ping.args(["ping", &name, "--cookie-file", &cookie, "--timeout", "2s"]);
     let ping = Report::run(ping);
-    assert!(ping.exit == 75 && ping.printed.contains(&format!("(BL402); run: beamline doctor {name}")), "{}", ping.printed);
+    assert!(
+        ping.exit == 75 && ping.printed.contains(&format!("(BL402); run: beamline doctor {name}")),
+        "{}",
+        ping.printed
+    );
     rule("tcp dport 9000 reject with tcp reset");
     assert_finds(&diagnose(), "BL401", "9000");
     rule("tcp dport 4369 drop");

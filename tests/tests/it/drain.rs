@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use beamline::node::{Answer, Caller, Epmd as UsedEpmd, GenServer, Process};
+use beamline::node::{Answer, Caller, Epmd as EpmdConfig, GenServer, Process};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
@@ -45,7 +45,7 @@ fn elixir_callers_see_the_documented_errors(otp: Otp) {
                 Ok(atom("held"))
             }
         });
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
+    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let server = runtime.block_on(node.start_server(Worker(Duration::ZERO)).name("worker").into_future());
     server.expect("the server should start");
@@ -63,7 +63,12 @@ fn elixir_callers_see_the_documented_errors(otp: Otp) {
     assert_eq!(beam.eval(&server), ":noproc");
     permits.add_permits(1);
     assert_eq!(beam.eval("Task.await(held)"), ":held");
-    assert!(runtime.block_on(async { timeout(DEADLINE, drained).await }).expect("should not time out").expect("should not panic"));
+    assert!(
+        runtime
+            .block_on(async { timeout(DEADLINE, drained).await })
+            .expect("should not time out")
+            .expect("should not panic")
+    );
     beam.eval_until("Node.list()", "[]");
 }
 
@@ -110,7 +115,7 @@ async fn worker(name: &str, epmd: u16, peers: &[&NodeName]) -> (Node, beamline::
         sleep(Duration::from_millis(20)).await;
         Ok(atom("done"))
     });
-    let builder = Node::builder(name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd)).module(module);
+    let builder = Node::builder(name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd)).module(module);
     let node = builder.start().await.expect("the node should start");
     node.start_server(Worker(Duration::from_millis(5))).name("worker").await.expect("the server should start");
     for peer in peers {
@@ -126,7 +131,7 @@ fn rolling_restart_loses_no_calls(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let mut beam = Beam::start(otp, &unique("elixir"), epmd.port(), COOKIE);
     let elixir: NodeName = beam.name().parse().expect("a name");
-    let builder = Node::builder(unique("caller")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("caller")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let caller = runtime.block_on(builder.start()).expect("the node should start");
     let peers = [&elixir, caller.name()];
     let names: Vec<String> = (0..3).map(|_| unique("node")).collect();

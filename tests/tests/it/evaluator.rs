@@ -175,7 +175,7 @@ fn device_throttles_output(otp: Otp) {
         let device = Arc::new(SlowDevice { pressure, ..SlowDevice::default() });
         let shared: Arc<SlowDevice> = Arc::clone(&device);
         let fixture = Fixture::start(otp, &epmd, shared).await;
-        let began = Instant::now();
+        let started = Instant::now();
         let flood = fixture.run("Stream.repeatedly(fn -> IO.puts(\"flood\") end) |> Stream.run()", 0, 1, None);
         let others = async {
             while device.printed.load(Ordering::SeqCst) < 10 {
@@ -186,7 +186,7 @@ fn device_throttles_output(otp: Otp) {
             outcome = flood => panic!("the evaluation finished early: {outcome:?}"),
             () = others => {}
         }
-        let max_prints = began.elapsed().as_millis() / pressure.as_millis() + 1;
+        let max_prints = started.elapsed().as_millis() / pressure.as_millis() + 1;
         assert!(device.printed.load(Ordering::SeqCst) as u128 <= max_prints, "the output was not throttled");
         fixture.evaluator.interrupt(Lane(0)).await;
     });
@@ -228,7 +228,8 @@ fn reads_input_on_elixir_node(otp: Otp) {
         assert_eq!(*device.prompts.lock().expect("should not panic"), prompts);
         // Erlang code gets charlists, as in the Erlang shell.
         queue_input(&["Ann", "yes"]);
-        let read = fixture.run_as(Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}", 0, 1, None).await;
+        let read =
+            fixture.run_as(Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}", 0, 1, None).await;
         assert!(matches!(&read, Evaluated::Value { text, .. } if text == r#"{"Ann\n","ye"}"#), "{read:?}");
     });
 }
@@ -349,7 +350,10 @@ fn reports_lost_node(otp: Otp) {
         });
         fixture.beam.eval_until("is_pid(Process.whereis(:sleeper))", "true");
         fixture.beam.kill();
-        let outcome = tokio::time::timeout(DEADLINE, running).await.expect("the loss should be reported in time").expect("should not panic");
+        let outcome = tokio::time::timeout(DEADLINE, running)
+            .await
+            .expect("the loss should be reported in time")
+            .expect("should not panic");
         assert_eq!(outcome, Evaluated::Lost);
         tokio::time::timeout(DEADLINE, evaluator.lost()).await.expect("the loss should be reported in time");
     });

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use whole_clusters::{DEADLINE, Kube, Program, free_port, wait_until};
+use whole_clusters::{DEADLINE, KubeApiServer, Program, free_port, wait_until};
 
 const COOKIE: &str = "secret";
 
@@ -18,7 +18,7 @@ const OUTAGE: Duration = Duration::from_secs(10);
 
 /// `beamline node` processes that listen on the same port, each on a different address.
 struct Nodes<'k> {
-    kube: &'k Kube,
+    kube: &'k KubeApiServer,
     port: String,
     running: Vec<(String, Program)>,
 }
@@ -28,7 +28,7 @@ fn address(number: usize) -> String {
 }
 
 impl<'k> Nodes<'k> {
-    fn new(kube: &'k Kube) -> Self {
+    fn new(kube: &'k KubeApiServer) -> Self {
         Self { kube, port: free_port().to_string(), running: Vec::new() }
     }
 
@@ -117,7 +117,7 @@ impl<'k> Nodes<'k> {
 }
 
 /// Creates the pods `app-0`, `app-1` and so on behind the service `beam`. They have addresses but are not ready.
-fn create_pods(kube: &Kube, count: usize) {
+fn create_pods(kube: &KubeApiServer, count: usize) {
     let objects = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: beam, labels: {{cluster: beam}}}}\n\
          spec: {{clusterIP: None, selector: {{cluster: beam}}}}\n---\n\
@@ -134,7 +134,7 @@ fn create_pods(kube: &Kube, count: usize) {
     }
 }
 
-fn topology(kube: &Kube, account: &Path, lookup: &str) -> String {
+fn topology(kube: &KubeApiServer, account: &Path, lookup: &str) -> String {
     format!(
         "[topologies.k8s]\nstrategy = \"kubernetes\"\n{GRACE}[topologies.k8s.config]\n\
          kubernetes_node_basename = \"app\"\nkubernetes_selector = \"cluster=beam\"\n\
@@ -144,7 +144,7 @@ fn topology(kube: &Kube, account: &Path, lookup: &str) -> String {
     )
 }
 
-fn kubeconfig_topology(kube: &Kube, topology: &str, config: &str) -> String {
+fn kubeconfig_topology(kube: &KubeApiServer, topology: &str, config: &str) -> String {
     format!(
         "[topologies.k8s]\nstrategy = \"kubernetes\"\n{topology}[topologies.k8s.config]\n\
          kubernetes_node_basename = \"app\"\nkubernetes_selector = \"cluster=beam\"\n\
@@ -155,7 +155,7 @@ fn kubeconfig_topology(kube: &Kube, topology: &str, config: &str) -> String {
 
 #[test]
 fn long_watch_follows_pod_changes() {
-    let Some(kube) = Kube::start("long_watch_follows_pod_changes") else { return };
+    let Some(kube) = KubeApiServer::start("long_watch_follows_pod_changes") else { return };
     create_pods(&kube, 6);
     let config = topology(&kube, &kube.account("token-watch"), "pods");
     let mut nodes = Nodes::new(&kube);
@@ -175,10 +175,10 @@ fn long_watch_follows_pod_changes() {
     // A watching node connects to a pod as soon as it is ready.
     let mut times = Vec::new();
     for number in 1..6 {
-        let begin = Instant::now();
+        let started = Instant::now();
         kube.make_ready(&format!("app-{number}"));
         nodes.wait_for(0, &format!("app@{} is up", address(number)));
-        times.push(begin.elapsed());
+        times.push(started.elapsed());
     }
     times.sort_unstable();
     println!("time from the readiness request to the connection: {times:?}");
@@ -190,16 +190,16 @@ fn long_watch_follows_pod_changes() {
     // A pod that drains for longer than the grace period stays connected.
     let disconnects = |nodes: &Nodes<'_>| (0..5).map(|number| nodes.disconnects(number)).sum::<usize>();
     kube.kubectl(&["delete", "pod", "app-5", "--wait=false"], "");
-    let begin = Instant::now();
-    while begin.elapsed() < Duration::from_secs(4) {
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(4) {
         nodes.check_mesh(&[0, 1, 2, 3, 4, 5]).expect("the nodes should stay connected while a pod drains");
     }
     assert_eq!(disconnects(&nodes), 0, "{}", nodes.log(0));
     // A deleted pod is disconnected after the grace period. The other connections are unaffected.
-    let begin = Instant::now();
+    let started = Instant::now();
     kube.kubectl(&["delete", "pod", "app-5", "--force", "--grace-period=0"], "");
     nodes.wait_for(0, &format!("app@{} is down", address(5)));
-    assert!(begin.elapsed() >= Duration::from_secs(1), "{:?}", begin.elapsed());
+    assert!(started.elapsed() >= Duration::from_secs(1), "{:?}", started.elapsed());
     wait_until("the deleted pod is disconnected", DEADLINE, || nodes.check_mesh(&[5]));
     nodes.check_mesh(&[0, 1, 2, 3, 4]).expect("the other nodes should stay connected");
     assert_eq!(disconnects(&nodes), 5, "{}", nodes.log(0));
@@ -211,12 +211,12 @@ fn long_watch_follows_pod_changes() {
     kube.compact();
     kube.stop();
     nodes.wait_for_more(0, "request to kubernetes failed!", 2);
-    let begin = Instant::now();
-    while begin.elapsed() < OUTAGE {
+    let started = Instant::now();
+    while started.elapsed() < OUTAGE {
         nodes.check_mesh(&[0, 1, 2, 3, 4]).expect("the nodes should stay connected during the outage");
     }
     assert_eq!(nodes.warnings(0, "request to kubernetes failed!"), 1, "{}", nodes.log(0));
-    kube.again();
+    kube.resume();
     nodes.wait_for(4, "watch: Gone");
     wait_until("the pod is recreated", DEADLINE, || {
         std::panic::catch_unwind(|| kube.bind("app-5", &address(5))).map_err(|_| "not yet")
@@ -230,7 +230,7 @@ fn long_watch_follows_pod_changes() {
 
 #[test]
 fn long_polling_survives_api_errors() {
-    let Some(kube) = Kube::start("long_polling_survives_api_errors") else { return };
+    let Some(kube) = KubeApiServer::start("long_polling_survives_api_errors") else { return };
     create_pods(&kube, 4);
     for number in 0..4 {
         kube.make_ready(&format!("app-{number}"));
@@ -261,7 +261,9 @@ fn long_polling_survives_api_errors() {
     let authority = fs::read_to_string(account.join("ca.crt")).expect("the certificate");
     let remove = |file: &str| fs::remove_file(account.join(file)).expect("the file should be removed");
     let cases: [Case<'_>; 5] = [
-        ("invalid peer certificate", &|| write("ca.crt", &kube.stranger()), &|| write("ca.crt", &authority)),
+        ("invalid peer certificate", &|| write("ca.crt", &kube.untrusted_certificate()), &|| {
+            write("ca.crt", &authority)
+        }),
         ("ca.crt\", which access to the Kubernetes API needs: ", &|| remove("ca.crt"), &|| write("ca.crt", &authority)),
         ("cannot query kubernetes (401 Unauthorized)", &|| write("token", "forged"), &|| write("token", &token)),
         (
@@ -272,7 +274,7 @@ fn long_polling_survives_api_errors() {
         (
             "in the namespace \"default\"; a Role must allow get, list and watch",
             &|| kube.kubectl(&["delete", "rolebinding", "pod-reader"], ""),
-            &|| kube.rights(),
+            &|| kube.restore_permissions(),
         ),
     ];
     for (text, cause_fault, repair) in cases {

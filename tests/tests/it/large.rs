@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use beamline::node::Epmd as UsedEpmd;
+use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use beamline::term::Binary;
 use tokio::runtime::Runtime;
@@ -21,7 +21,7 @@ fn pair(otp: Otp, runtime: &Runtime, epmd: &Epmd) -> (Node, Beam, mpsc::Unbounde
     let module = Module::new("Elixir.Test")
         .function("size", |value: Binary| async move { Ok(value.len()) })
         .function("bytes", |size: usize| async move { Ok(Binary::from(vec![7; size])) });
-    let node = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
+    let node = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
     let node = runtime.block_on(node.start()).expect("the node should start");
     let mut events = node.events();
     runtime.spawn(async move {
@@ -30,10 +30,10 @@ fn pair(otp: Otp, runtime: &Runtime, epmd: &Epmd) -> (Node, Beam, mpsc::Unbounde
             eprintln!("{event:?}");
         }
     });
-    let (tell, told) = mpsc::unbounded_channel();
+    let (tx, rx) = mpsc::unbounded_channel();
     let sink = node.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
-            let _ = tell.send(message.term().expect("a term"));
+            let _ = tx.send(message.term().expect("a term"));
         }
     });
     node.register("sink", &sink).expect("the name should be free");
@@ -41,12 +41,12 @@ fn pair(otp: Otp, runtime: &Runtime, epmd: &Epmd) -> (Node, Beam, mpsc::Unbounde
     beam.eval(&format!("peer = :{:?}", node.name().as_str()));
     assert_eq!(beam.eval("Node.connect(peer)"), "true");
     assert_eq!(beam.eval("Process.register(self(), :sink)"), "true");
-    (node, beam, told)
+    (node, beam, rx)
 }
 
 fn delivers_small_messages_during_a_large_one(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
-    let (node, mut beam, mut told) = pair(otp, &runtime, &epmd);
+    let (node, mut beam, mut rx) = pair(otp, &runtime, &epmd);
     let expression = format!(
         "big = Task.async(fn -> :erpc.call(peer, Test, :size, [:binary.copy(<<7>>, {LARGE})], 120000) end);
          for n <- 1..{SMALL_COUNT}, do: send({{:sink, peer}}, n);
@@ -55,7 +55,10 @@ fn delivers_small_messages_during_a_large_one(otp: Otp) {
     assert_eq!(beam.eval(&expression), "true");
     runtime.block_on(async {
         for number in 1..=SMALL_COUNT {
-            let message = timeout(TRANSFER_TIMEOUT, told.recv()).await.expect("should not time out").expect("the process should be alive");
+            let message = timeout(TRANSFER_TIMEOUT, rx.recv())
+                .await
+                .expect("should not time out")
+                .expect("the process should be alive");
             assert_eq!(message.as_i64(), Some(number));
         }
     });
@@ -73,18 +76,20 @@ fn delivers_small_messages_during_a_large_one(otp: Otp) {
             node.send(("sink", &peer), &number).await.expect("the send should succeed");
         }
         assert_eq!(big.await.expect("should run").expect("a reply"), LARGE);
-        let back = node.call::<Binary>(&peer, ("binary", "copy"), (Binary::from(vec![7; 1 << 20]), 50)).timeout(TRANSFER_TIMEOUT);
+        let back = node
+            .call::<Binary>(&peer, ("binary", "copy"), (Binary::from(vec![7; 1 << 20]), 50))
+            .timeout(TRANSFER_TIMEOUT);
         assert_eq!(back.await.expect("a reply").len(), 50 << 20);
     });
     let in_order = format!("Enum.all?(1..{SMALL_COUNT}, fn n -> receive do m -> m == n after 5000 -> false end end)");
     assert_eq!(beam.eval(&in_order), "true");
     assert_eq!(beam.eval("byte_size(:erpc.call(peer, Test, :bytes, [50_000_000]))"), "50000000");
-    assert!(!beam.said().contains("[error]"), "{}", beam.said());
+    assert!(!beam.log().contains("[error]"), "{}", beam.log());
 }
 
 fn preserves_order_between_two_processes(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
-    let (node, mut beam, mut told) = pair(otp, &runtime, &epmd);
+    let (node, mut beam, mut rx) = pair(otp, &runtime, &epmd);
     let peer: NodeName = beam.name().parse().expect("a name");
     let size = 5_000_000;
     beam.eval(&format!(
@@ -92,14 +97,22 @@ fn preserves_order_between_two_processes(otp: Otp) {
     ));
     runtime.block_on(async {
         for number in 1..=5i64 {
-            let large = timeout(TRANSFER_TIMEOUT, told.recv()).await.expect("should not time out").expect("the process should be alive");
+            let large = timeout(TRANSFER_TIMEOUT, rx.recv())
+                .await
+                .expect("should not time out")
+                .expect("the process should be alive");
             let content = large.as_tuple().and_then(|pair| pair[1].as_binary()).expect("a binary");
             assert!(content.len() == size && content.iter().all(|byte| i64::from(*byte) == number));
-            let small = timeout(TRANSFER_TIMEOUT, told.recv()).await.expect("should not time out").expect("the process should be alive");
+            let small = timeout(TRANSFER_TIMEOUT, rx.recv())
+                .await
+                .expect("should not time out")
+                .expect("the process should be alive");
             assert_eq!(small.as_i64(), Some(number));
         }
         for number in 1..=5u8 {
-            node.send(("sink", &peer), &(number, Binary::from(vec![number; size]))).await.expect("the send should succeed");
+            node.send(("sink", &peer), &(number, Binary::from(vec![number; size])))
+                .await
+                .expect("the send should succeed");
             node.send(("sink", &peer), &number).await.expect("the send should succeed");
         }
     });

@@ -1,12 +1,11 @@
 //! Cluster tests that can run in parallel. They form one binary, with a module per topic.
 
-mod apart;
 mod beam_to_beam;
-mod beside_large;
 mod browser;
 mod browser_notebook;
 mod calls;
 mod common;
+mod connect_all;
 mod connections;
 mod dashboard;
 mod discovery;
@@ -20,6 +19,7 @@ mod evaluator;
 mod junk;
 mod kubernetes;
 mod large;
+mod large_transfers;
 mod manifests;
 mod names;
 mod notebook;

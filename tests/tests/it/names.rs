@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use beamline::node::Epmd as UsedEpmd;
+use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use beamline::pubsub::PubSub;
 use tokio::runtime::Runtime;
@@ -26,7 +26,7 @@ impl RustNode {
 
     fn start_with(builder: beamline::node::NodeBuilder, epmd: &Epmd) -> RustNode {
         let runtime = Runtime::new().expect("a runtime");
-        let node = builder.cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+        let node = builder.cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
         let node = runtime.block_on(node.start()).expect("the node should start");
         RustNode { runtime, node }
     }
@@ -94,7 +94,7 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
     rust.iter().for_each(|rust| rust.runtime.block_on(rust.node.global().sync()));
 
     // Every node sees every registration.
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut owners: Vec<(String, String)> = Vec::new();
     for (index, beam) in beams.iter_mut().enumerate() {
         register(beam, &format!("beam_{index}"));
@@ -104,7 +104,7 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
         rust.register(&format!("rust_{index}"));
         owners.push((format!("rust_{index}"), rust.node.name().to_string()));
     }
-    assert!(begun.elapsed() < 5 * SYNC_LIMIT, "five registrations took {:?}", begun.elapsed());
+    assert!(started.elapsed() < 5 * SYNC_LIMIT, "five registrations took {:?}", started.elapsed());
     for (name, node) in &owners {
         for beam in &mut beams {
             wait_until("a BEAM node sees the name", SYNC_LIMIT, || check(owner(beam, name).as_deref(), Some(node)));
@@ -115,16 +115,23 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
     }
 
     // Locks are acquired promptly and respected by both kinds of node.
-    let begun = Instant::now();
+    let started = Instant::now();
     assert_eq!(beams[0].eval(":global.set_lock({:job, self()}, [node() | Node.list()], 0)"), "true");
-    let locked = rust[0].runtime.block_on(rust[0].node.global().try_lock(atom("job"), 0)).expect("the lock request should complete");
+    let locked = rust[0]
+        .runtime
+        .block_on(rust[0].node.global().try_lock(atom("job"), 0))
+        .expect("the lock request should complete");
     assert!(locked.is_none(), "the BEAM node should hold the lock");
     assert_eq!(beams[0].eval(":global.del_lock({:job, self()}, [node() | Node.list()])"), "true");
-    let lock = rust[0].runtime.block_on(rust[0].node.global().try_lock(atom("job"), 3)).expect("the lock request should complete").expect("should be available");
+    let lock = rust[0]
+        .runtime
+        .block_on(rust[0].node.global().try_lock(atom("job"), 3))
+        .expect("the lock request should complete")
+        .expect("should be available");
     assert_eq!(beams[1].eval(":global.set_lock({:job, self()}, [node() | Node.list()], 0)"), "false");
     rust[0].runtime.block_on(lock.release());
     assert_eq!(beams[1].eval(":global.trans({:job, self()}, fn -> :done end)"), ":done");
-    assert!(begun.elapsed() < 4 * SYNC_LIMIT, "locks took {:?}", begun.elapsed());
+    assert!(started.elapsed() < 4 * SYNC_LIMIT, "locks took {:?}", started.elapsed());
 
     // Kill a BEAM node, then a Rust program.
     let removal_limit = Duration::from_millis(200);
@@ -141,8 +148,8 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
     }
 }
 
-fn check(found: Option<&str>, wanted: Option<&str>) -> Result<(), String> {
-    if found == wanted { Ok(()) } else { Err(format!("{found:?}, not {wanted:?}")) }
+fn check(found: Option<&str>, expected: Option<&str>) -> Result<(), String> {
+    if found == expected { Ok(()) } else { Err(format!("{found:?}, not {expected:?}")) }
 }
 
 /// Two clusters, each with a BEAM node and a Rust node, register the same name and then merge. The test covers every
@@ -193,13 +200,19 @@ fn merging_clusters_resolves_name_conflict(otp: Otp) {
             // The agreed owner is alive and the loser is dead, so killing the winner frees the name.
             let winner = one.1.node.global().whereis(&atom_of("it")).expect("a pid");
             one.1.node.exit(&winner, atom("kill"));
-            wait_until(&format!("the name is free: {case}"), DEADLINE, || check(owner(&mut one.0, "it").as_deref(), None));
+            wait_until(&format!("the name is free: {case}"), DEADLINE, || {
+                check(owner(&mut one.0, "it").as_deref(), None)
+            });
             for beam in [&mut one.0, &mut two.0] {
                 beam.eval_until(":ets.tab2list(:global_locks)", "[]");
             }
             for rust in [&one.1, &two.1] {
                 let probe = format!("{{:global, self()}}, [{}]", rust.atom());
-                assert_eq!(one.0.eval(&format!(":global.set_lock({probe}, 0)")), "true", "no lock should remain: {case}");
+                assert_eq!(
+                    one.0.eval(&format!(":global.set_lock({probe}, 0)")),
+                    "true",
+                    "no lock should remain: {case}"
+                );
                 assert_eq!(one.0.eval(&format!(":global.del_lock({probe})")), "true");
             }
             // Split the clusters again.
@@ -328,7 +341,8 @@ fn shares_groups_with_beam_nodes(otp: Otp) {
     assert!(beam.eval(":pg.start(:news)").starts_with("{:ok"));
     let (visible, hidden) =
         (RustNode::start(&unique("r"), &epmd), RustNode::start_with(Node::builder(unique("h")).hidden(true), &epmd));
-    let scopes: Vec<_> = [&visible, &hidden].iter().map(|rust| rust.node.pg("news").expect("the name should be free")).collect();
+    let scopes: Vec<_> =
+        [&visible, &hidden].iter().map(|rust| rust.node.pg("news").expect("the name should be free")).collect();
     let late = RustNode::start(&unique("late"), &epmd);
     [&visible, &hidden, &late].iter().for_each(|rust| rust.connect(beam.name()));
     let own = hidden.idle();
@@ -352,8 +366,8 @@ fn shares_groups_with_beam_nodes(otp: Otp) {
     assert_eq!(beam.eval("is_pid(Process.whereis(:news))"), "true", "the scope should still be running");
 }
 
-fn check_count(found: usize, wanted: usize) -> Result<(), String> {
-    if found == wanted { Ok(()) } else { Err(format!("{found} members, not {wanted}")) }
+fn check_count(found: usize, expected: usize) -> Result<(), String> {
+    if found == expected { Ok(()) } else { Err(format!("{found} members, not {expected}")) }
 }
 
 fn shares_topics_with_beam_nodes(otp: Otp) {
@@ -369,7 +383,9 @@ fn shares_topics_with_beam_nodes(otp: Otp) {
     beam.eval_until("length(:pg.get_members(Phoenix.PubSub, group))", "2");
     let members = rust.node.pg("Elixir.Phoenix.PubSub").expect("should run");
     let group = atom("Elixir.MyApp.PubSub.Adapter").into();
-    wait_until("the BEAM node has joined the group", DEADLINE, || check_count(members.members(&group).remote().len(), 1));
+    wait_until("the BEAM node has joined the group", DEADLINE, || {
+        check_count(members.members(&group).remote().len(), 1)
+    });
     rust.runtime.block_on(pubsub.broadcast("orders", &("placed", 17))).expect("the send should succeed");
     let next = "receive do message -> message after 5000 -> :silence end";
     assert_eq!(beam.eval(next), "{:forward_to_local, \"orders\", {\"placed\", 17}, Phoenix.PubSub}");
@@ -381,7 +397,10 @@ fn shares_topics_with_beam_nodes(otp: Otp) {
         send(pid, {:forward_to_local, \"orders\", %{id: 1}, Phoenix.PubSub})";
     beam.eval(send);
     let message = rust.runtime.block_on(async { tokio::time::timeout(DEADLINE, subscription.next()).await });
-    assert_eq!(message.expect("should not time out").expect("a message").term().expect("a term").to_string(), "%{id: 1}");
+    assert_eq!(
+        message.expect("should not time out").expect("a message").term().expect("a term").to_string(),
+        "%{id: 1}"
+    );
 }
 
 for_each_otp!(

@@ -225,7 +225,7 @@ fn saves_edits_on_shutdown() {
         let file = notebook("# Old\n");
         let site = Site::start(epmd.port(), &["notebook", file.to_str().expect("a UTF-8 path")]);
         assert_eq!(site.post("/notebooks/edit/test.livemd", &format!("do=rename&text={signal}")), 303);
-        assert_eq!(site.end(signal).0, Some(0));
+        assert_eq!(site.stop(signal).0, Some(0));
         assert_eq!(fs::read_to_string(&file).expect("should exist"), format!("# {signal}\n"));
     }
 }

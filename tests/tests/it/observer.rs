@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use beamline::node::Epmd as UsedEpmd;
+use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Display, Epmd, Otp, for_each_otp, skip, unique};
@@ -36,7 +36,7 @@ impl Fixture {
     fn new(otp: Otp, display: Option<&str>) -> Fixture {
         let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
         let node = runtime.block_on(async {
-            let builder = Node::builder(&name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).observer(true);
+            let builder = Node::builder(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).observer(true);
             let node = builder.start().await.expect("the node should start");
             let supervisor = Supervisor::new(Strategy::OneForOne).child(ChildSpec::named_server("counter", || Counter));
             let supervisor = supervisor.start(&node).await.expect("should start");
@@ -48,7 +48,7 @@ impl Fixture {
         if let Some(display) = display {
             command.env("DISPLAY", display);
         }
-        let mut beam = Beam::start_by(command, &unique("b"), COOKIE, "-start_epmd false");
+        let mut beam = Beam::from_command(command, &unique("b"), COOKIE, "-start_epmd false");
         assert_eq!(beam.eval(&format!("rust = :{name:?}; Node.connect(rust)")), "true");
         Fixture { beam, node, runtime, _epmd: epmd }
     }
@@ -112,7 +112,10 @@ fn replies_to_calls_from_every_tab(otp: Otp) {
     assert_eq!(fixture.eval("match?({:ok, [_ | _]}, :rpc.call(rust, :observer_backend, :vsn, []))"), "true");
     // Connections appear as ports. There are no sockets or tables.
     fixture.eval("[port] = :rpc.call(rust, :observer_backend, :get_port_list, [])");
-    assert_eq!(fixture.eval("is_port(port[:port_id]) and port[:registered_name] == node() and port[:input] > 0"), "true");
+    assert_eq!(
+        fixture.eval("is_port(port[:port_id]) and port[:registered_name] == node() and port[:input] > 0"),
+        "true"
+    );
     assert_eq!(fixture.eval("is_pid(port[:connected]) and port[:inet][:local_address]"), "{127, 0, 0, 1}");
     assert_eq!(fixture.eval(":rpc.call(rust, :observer_backend, :socket_info, [])[:num_sockets]"), "0");
     assert_eq!(fixture.eval(":rpc.call(rust, :observer_backend, :get_table_list, [:ets, [sys_hidden: true]])"), "[]");
@@ -121,7 +124,10 @@ fn replies_to_calls_from_every_tab(otp: Otp) {
     // The menus make their calls through `rex`.
     assert_eq!(fixture.eval(":rpc.block_call(rust, :erlang, :whereis, [:rb_server])"), ":undefined");
     assert_eq!(fixture.eval(":rpc.block_call(rust, :code, :ensure_loaded, [:rb])"), "{:error, :nofile}");
-    assert_eq!(fixture.eval("match?([{_, _, _}], :rpc.block_call(rust, :application, :which_applications, []))"), "true");
+    assert_eq!(
+        fixture.eval("match?([{_, _, _}], :rpc.block_call(rust, :application, :which_applications, []))"),
+        "true"
+    );
     // The node reports its connections.
     assert_eq!(
         fixture
@@ -195,7 +201,7 @@ fn sends_application_tree_on_change(otp: Otp) {
 
 fn returns_undef_when_disabled(otp: Otp) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-    let builder = Node::builder(&name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let _node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("b"), epmd.port(), COOKIE);
     beam.eval(&format!("rust = :{name:?}; Node.connect(rust)"));

@@ -1,6 +1,6 @@
 //! Server calls, monitors and names between Rust and BEAM processes, in both directions.
 
-use beamline::node::{CallError, Cause, Epmd as UsedEpmd, Request, Side};
+use beamline::node::{CallError, Cause, Epmd as EpmdConfig, Request, Side};
 use beamline::prelude::*;
 use beamline::term::Reference;
 use tokio::runtime::Runtime;
@@ -10,7 +10,7 @@ use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 const COOKIE: &str = "secret";
 
 fn start(runtime: &Runtime, name: &str, epmd: &Epmd, cookie: &str) -> Node {
-    let node = Node::builder(name).cookie(cookie).epmd(UsedEpmd::on_port(epmd.port()));
+    let node = Node::builder(name).cookie(cookie).epmd(EpmdConfig::on_port(epmd.port()));
     runtime.block_on(node.start()).expect("the node should start")
 }
 
@@ -48,7 +48,8 @@ fn elixir_calls_and_monitors_a_rust_process(otp: Otp) {
     beam.eval(&format!("send({server}, :stop)"));
     let down = "receive do {:DOWN, ^ref, :process, {:echo, _}, reason} -> reason after 5000 -> :silence end";
     assert_eq!(beam.eval(down), ":normal");
-    let missing = beam.try_eval(&format!("GenServer.call({server}, :hello)")).expect_err("the process should have exited");
+    let missing =
+        beam.try_eval(&format!("GenServer.call({server}, :hello)")).expect_err("the process should have exited");
     assert!(missing.contains(":noproc"), "{missing}");
 }
 
@@ -63,21 +64,26 @@ fn rust_calls_and_monitors_an_elixir_process(otp: Otp) {
         node.ping(&peer).await.expect("the ping should succeed");
         let registered: Vec<Atom> = node.call(&peer, ("erlang", "registered"), ()).await.expect("a list");
         assert!(registered.iter().any(|name| *name == "agent"));
-        let error = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
+        let error =
+            node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
         assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
 
         let agent: Pid = node.call(&peer, ("erlang", "whereis"), (atom("agent"),)).await.expect("a pid");
-        let (tell, told) = tokio::sync::oneshot::channel();
+        let (tx, rx) = tokio::sync::oneshot::channel();
         let watched = agent.clone();
         node.spawn(|mut me| async move {
             me.monitor(&watched);
             let down = me.receive().await.expect("a message");
-            let _ = tell.send(down.decode::<(Atom, Reference, Atom, Pid, Atom)>());
+            let _ = tx.send(down.decode::<(Atom, Reference, Atom, Pid, Atom)>());
         });
         // The monitor request precedes this ping on the same connection.
         node.ping(&peer).await.expect("the ping should succeed");
         node.exit(&agent, atom("kill"));
-        let (tag, _, _, pid, reason) = timeout(DEADLINE, told).await.expect("should not time out").expect("the process should reply").expect("a DOWN");
+        let (tag, _, _, pid, reason) = timeout(DEADLINE, rx)
+            .await
+            .expect("should not time out")
+            .expect("the process should reply")
+            .expect("a DOWN");
         assert_eq!((tag.as_str(), pid, reason.as_str()), ("DOWN", agent, "killed"));
     });
 }

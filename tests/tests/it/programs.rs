@@ -36,7 +36,8 @@ fn exit_codes_identify_the_failure() {
 fn input_notebook() -> (tempfile::TempDir, String) {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("asks.livemd");
-    std::fs::write(&file, "# Asks\n\n## One\n\n```elixir\nIO.gets(\"who? \")\n```\n").expect("the file should be written");
+    std::fs::write(&file, "# Asks\n\n## One\n\n```elixir\nIO.gets(\"who? \")\n```\n")
+        .expect("the file should be written");
     let file = file.to_str().expect("a UTF-8 path").to_owned();
     (folder, file)
 }
@@ -95,11 +96,13 @@ fn sites_shut_down_promptly_and_cleanly() {
         };
         wait("the node is attached", &|| state()["runtime"]["state"] == "ready");
         assert_eq!(notebook.post("/notebooks/run/asks.livemd", "do=all"), 303);
-        wait("the cell waits for input", &|| state()["sections"][0]["cells"][0]["state"]["asks"][0]["prompt"] == "who? ");
+        wait("the cell waits for input", &|| {
+            state()["sections"][0]["cells"][0]["state"]["asks"][0]["prompt"] == "who? "
+        });
         let mut cells = notebook.open(address);
         cells.next_main();
         for site in [dashboard, notebook] {
-            let (code, took) = site.end(signal);
+            let (code, took) = site.stop(signal);
             assert_eq!(code, Some(0), "{signal}");
             assert!(took < Duration::from_secs(1), "{signal}: {took:?}");
         }

@@ -4,7 +4,7 @@
 use std::future::IntoFuture;
 use std::time::Duration;
 
-use beamline::node::{CallError, DownReason, Epmd as UsedEpmd, Message};
+use beamline::node::{CallError, DownReason, Epmd as EpmdConfig, Message};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
@@ -27,19 +27,21 @@ fn whereis(runtime: &Runtime, node: &Node, peer: &NodeName, name: &'static str) 
 
 fn treats_restarted_peer_as_a_new_node(otp: Otp) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("a"));
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &name, epmd.port(), COOKIE);
     let peer: NodeName = name.parse().expect("a name");
     // Give the process a high number, so that the restarted node can reach the same number later.
-    beam.eval(&format!("for _ <- 1..3000, do: spawn(fn -> :ok end); mute = {SPAWN_IDLE}; Process.register(mute, :mute)"));
+    beam.eval(&format!(
+        "for _ <- 1..3000, do: spawn(fn -> :ok end); mute = {SPAWN_IDLE}; Process.register(mute, :mute)"
+    ));
     let number = beam.eval("to_string(:erlang.pid_to_list(mute))");
     let creation = beam.eval(":erlang.system_info(:creation)");
     runtime.block_on(node.connect(&peer)).expect("the nodes should connect");
     let mut events = node.events();
     let old = whereis(&runtime, &node, &peer, "mute");
 
-    let (tell, mut told) = mpsc::unbounded_channel();
+    let (tx, mut rx) = mpsc::unbounded_channel();
     let (target, server) = (old.clone(), (atom("mute"), peer.clone()));
     let watcher = node.spawn(|mut me| async move {
         me.trap_exit(true);
@@ -47,7 +49,7 @@ fn treats_restarted_peer_as_a_new_node(otp: Otp) {
         me.monitor(&target);
         me.monitor((server.0, &server.1));
         while let Some(message) = me.receive().await {
-            let _ = tell.send(message);
+            let _ = tx.send(message);
         }
     });
     let arguments = (atom("mute"), 1, atom("infinity"));
@@ -62,11 +64,14 @@ fn treats_restarted_peer_as_a_new_node(otp: Otp) {
     beam.eval_until(counts, "{2, 1, 3}");
 
     beam.kill();
-    let mut signals: Vec<String> = (0..3).map(|_| describe_signal(&next(&runtime, &mut told), &old)).collect();
+    let mut signals: Vec<String> = (0..3).map(|_| describe_signal(&next(&runtime, &mut rx), &old)).collect();
     signals.sort();
     assert_eq!(signals, ["DOWN of a name", "DOWN of the pid", "EXIT"]);
     for call in [call, server_call] {
-        let call = runtime.block_on(async { timeout(PROMPTLY, call).await }).expect("should finish immediately").expect("should run");
+        let call = runtime
+            .block_on(async { timeout(PROMPTLY, call).await })
+            .expect("should finish immediately")
+            .expect("should run");
         assert!(matches!(&call, Err(CallError::NodeDown { node }) if *node == peer), "{call:?}");
     }
     let down = NodeEvent::Down { node: peer.clone(), hidden: false, reason: DownReason::ConnectionClosed };
@@ -114,24 +119,34 @@ fn treats_restarted_peer_as_a_new_node(otp: Otp) {
         let _ = done.send(me.pid().clone());
         std::future::pending::<()>().await;
     });
-    let pid = runtime.block_on(async { timeout(PROMPTLY, finished).await }).expect("should finish immediately").expect("should run");
+    let pid = runtime
+        .block_on(async { timeout(PROMPTLY, finished).await })
+        .expect("should finish immediately")
+        .expect("should run");
     runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
     let messages =
         "{:messages, [\"by name\", \"by pid\", {:EXIT, rust, :trapped}]} = Process.info(successor, :messages)";
     beam.eval(&format!("{messages}; leader = :erlang.process_info(successor, :group_leader)"));
-    assert_eq!(beam.eval("elem(leader, 1) |> node() == node()"), "true", "signals to the old pid should have no effect");
+    assert_eq!(
+        beam.eval("elem(leader, 1) |> node() == node()"),
+        "true",
+        "signals to the old pid should have no effect"
+    );
     assert_eq!(beam.eval("Process.info(successor, :links) == {:links, [rust]} and node(rust) != node()"), "true");
     assert_eq!(beam.eval("Process.info(successor, :monitored_by)"), "{:monitored_by, []}");
     assert!(node.process_info(&pid).is_some_and(|info| info.links.len() == 1 && info.ties == 1));
     assert!(node.process_info(&watcher).is_some_and(|info| info.ties == 0));
-    assert!(told.try_recv().is_err(), "there should be no duplicate notification");
+    assert!(rx.try_recv().is_err(), "there should be no duplicate notification");
     let more = runtime.block_on(async { timeout(Duration::ZERO, events.next()).await });
     assert!(more.is_err(), "{more:?}");
     assert!(!beam.log().contains("[error]"), "{}", beam.log());
 }
 
-fn next(runtime: &Runtime, told: &mut mpsc::UnboundedReceiver<Message>) -> Message {
-    runtime.block_on(async { timeout(PROMPTLY, told.recv()).await }).expect("should finish immediately").expect("the process should be alive")
+fn next(runtime: &Runtime, rx: &mut mpsc::UnboundedReceiver<Message>) -> Message {
+    runtime
+        .block_on(async { timeout(PROMPTLY, rx.recv()).await })
+        .expect("should finish immediately")
+        .expect("the process should be alive")
 }
 
 /// Asserts that `message` reports the loss of `old` with reason `noconnection`, and returns its kind.

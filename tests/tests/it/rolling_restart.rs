@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use beamline::cluster::{Gossip, Topology};
-use beamline::node::Epmd as UsedEpmd;
+use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, free_port, skip, unique, wait_until};
@@ -45,7 +45,7 @@ impl Shop<'_> {
     fn boot(&self, name: &str) -> Beam {
         let mut command = Otp::Host.command("elixir");
         command.env("ERL_EPMD_PORT", self.epmd.port().to_string()).env("ERL_LIBS", self.libraries);
-        Beam::start_by(command, name, "secret", "-start_epmd false")
+        Beam::from_command(command, name, "secret", "-start_epmd false")
     }
 
     /// Starts the application, with discovery as its last step.
@@ -81,7 +81,7 @@ async fn call_shops(node: Node, stop: Arc<AtomicBool>, undefined: Arc<AtomicUsiz
     replies
 }
 
-fn wait_until_whole(beams: &mut [Beam], rust: &Node) {
+fn wait_for_mesh(beams: &mut [Beam], rust: &Node) {
     for beam in beams.iter_mut() {
         beam.eval_until("length(Node.list())", "3");
     }
@@ -97,14 +97,14 @@ fn check_rolling_restart(libraries: &Path) {
     gossip.port = free_port();
     gossip.multicast_if = Some([127, 0, 0, 1].into());
     gossip.multicast_addr = [239, 255, 77, 9].into();
-    let builder = Node::builder(unique("rust")).cookie("secret").epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let rust = runtime.block_on(builder.start()).expect("the node should start");
     let topologies = Topologies::from_iter([Topology::new("shop", gossip.clone())]);
     let cluster = runtime.block_on(Cluster::builder(&rust, topologies).start()).expect("discovery should start");
     let shop = Shop { libraries, epmd, gossip };
     let mut beams: Vec<_> = (1..=3).map(|number| shop.boot(&unique(&format!("shop{number}")))).collect();
     beams.iter_mut().for_each(|beam| shop.start_application(beam));
-    wait_until_whole(&mut beams, &rust);
+    wait_for_mesh(&mut beams, &rust);
 
     let (stop, undefined) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
     let calls = runtime.spawn(call_shops(rust.clone(), Arc::clone(&stop), Arc::clone(&undefined)));
@@ -118,11 +118,12 @@ fn check_rolling_restart(libraries: &Path) {
             let status = cluster.status();
             let mut peers = status.topologies[0].peers.iter();
             let peer = peers.find(|peer| peer.node.as_str() == name);
-            let has_noticed = peer.and_then(|peer| peer.last_failure.as_ref()).is_some_and(|last| last.contains("BL605"));
+            let has_noticed =
+                peer.and_then(|peer| peer.last_failure.as_ref()).is_some_and(|last| last.contains("BL605"));
             if has_noticed || rust.list().len() == 3 { Ok(()) } else { Err(format!("{peer:?}")) }
         });
         shop.start_application(&mut beams[index]);
-        wait_until_whole(&mut beams, &rust);
+        wait_for_mesh(&mut beams, &rust);
     }
     stop.store(true, Ordering::Relaxed);
     let replies = runtime.block_on(calls).expect("the caller should finish");

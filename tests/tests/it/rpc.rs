@@ -108,7 +108,10 @@ fn evaluates_expression_on_all_nodes() {
     let slow = format!("if Node.self() == :{elixir:?}, do: :timer.sleep(:infinity), else: :quick");
     let (code, stdout, stderr) = run_within("3s", &[&slow]);
     assert_eq!((code, stdout), (Some(75), format!("{a}: :quick\n{b}: :quick\n")), "{stderr}");
-    assert_eq!(stderr.trim_end(), format!("{elixir}: no answer from {elixir} within 3s; run: beamline doctor {elixir}"));
+    assert_eq!(
+        stderr.trim_end(),
+        format!("{elixir}: no answer from {elixir} within 3s; run: beamline doctor {elixir}")
+    );
 
     let without_via = rpc(epmd.port(), &["@all", "1"]);
     assert_eq!(without_via.status.code(), Some(2), "{without_via:?}");

@@ -40,7 +40,9 @@ fn beam_node_connects_and_calls(otp: Otp) {
     let undefined = "{:badrpc, {:EXIT, {:undef, [{AppB, :nothing, [1], []}]}}}";
     assert_eq!(beam.eval(&format!(":rpc.call({peer}, AppB, :nothing, [1])")), undefined);
     assert_eq!(beam.eval(&format!("GenServer.call({{:net_kernel, {peer}}}, {{:is_auth, node()}})")), ":yes");
-    let noproc = beam.try_eval(&format!("GenServer.call({{:nobody, {peer}}}, :hello)")).expect_err("the server should not exist");
+    let noproc = beam
+        .try_eval(&format!("GenServer.call({{:nobody, {peer}}}, :hello)"))
+        .expect_err("the server should not exist");
     assert!(noproc.contains(":noproc"), "{noproc}");
 }
 
@@ -56,14 +58,14 @@ fn rust_node_does_not_slow_down_global(otp: Otp) {
     // The first sync waits for lockers, which pause for a second or more. Later operations must be fast.
     assert_eq!(a.eval(":global.sync()"), ":ok");
     assert_eq!(b.eval(":global.sync()"), ":ok");
-    let begin = Instant::now();
+    let started = Instant::now();
     assert_eq!(a.eval(":global.register_name(:here, self())"), ":yes");
     assert_eq!(b.eval("node(:global.whereis_name(:here))"), a.atom());
     assert_eq!(a.eval(":global.set_lock({:lock, self()}, [node() | Node.list()], 0)"), "true");
     assert_eq!(a.eval(":global.del_lock({:lock, self()}, [node() | Node.list()])"), "true");
     assert_eq!(b.eval(":global.trans({:t, self()}, fn -> :done end)"), ":done");
     assert_eq!(b.eval(":global.sync()"), ":ok");
-    assert!(begin.elapsed() < Duration::from_secs(2), "took {:?}", begin.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(2), "took {:?}", started.elapsed());
 }
 
 fn rust_program_calls_beam_node(otp: Otp) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline::node::{CallError, Epmd as UsedEpmd};
+use beamline::node::{CallError, Epmd as EpmdConfig};
 use beamline::prelude::*;
 use beamline::term::term;
 use tokio::runtime::Runtime;
@@ -57,7 +57,7 @@ impl GenServer for Stack {
 
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, NodeName) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-    let builder = Node::builder(&name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "true");
@@ -68,7 +68,8 @@ fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, NodeName) {
 
 fn elixir_calls_a_rust_server(otp: Otp) {
     let (runtime, _epmd, node, mut beam, _peer) = start(otp);
-    let stack = runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("should start");
+    let stack =
+        runtime.block_on(node.start_server(Stack::default()).name("stack").into_future()).expect("should start");
     assert_eq!(beam.eval("GenServer.cast(stack, {:push, {:a, %{b: 1}}})"), ":ok");
     assert_eq!(beam.eval("GenServer.cast(stack, {:push, \"two\"})"), ":ok");
     assert_eq!(beam.eval("GenServer.call(stack, :pop)"), "\"two\"");
@@ -121,7 +122,8 @@ fn rust_calls_elixir_servers(otp: Otp) {
         let request = term!({:echo, {:a, 1}});
         let reply: Term = node.call_server((atom("echo"), &peer), &request).await.expect("a reply");
         assert_eq!(reply, term!({:a, 1}));
-        let error = node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
+        let error =
+            node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
         assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
         let nodes = [peer.clone(), node.name().clone()];
         let outcome = node.multi_call::<Term>(&nodes, atom("echo"), &request).await;
@@ -134,7 +136,10 @@ fn rust_calls_elixir_servers(otp: Otp) {
         let state: Vec<i64> = node.call(&peer, ("sys", "get_state"), (atom("agent"),)).await.expect("a reply");
         assert_eq!(state, [1, 2]);
         // If the server crashes on a request, the call fails with its exit reason.
-        let crash = node.call_server::<Term>((atom("echo"), &peer), atom("nonsense")).await.expect_err("the server should crash");
+        let crash = node
+            .call_server::<Term>((atom("echo"), &peer), atom("nonsense"))
+            .await
+            .expect_err("the server should crash");
         assert!(
             matches!(&crash, CallError::Exited { reason, .. } if reason.to_string().contains("function_clause")),
             "{crash}"

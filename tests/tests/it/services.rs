@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline::node::{Epmd as UsedEpmd, StopReason};
+use beamline::node::{Epmd as EpmdConfig, StopReason};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -13,7 +13,7 @@ for_each_otp!(restarts_killed_rex_and_net_kernel, stops_when_global_is_killed);
 /// Starts a Rust node that exports the pids of its services, and connects a BEAM node to it.
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, String) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-    let builder = Node::builder(&name).cookie("secret").epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(&name).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let pids = ["rex", "net_kernel", "global_name_server"].map(|name| (name, node.whereis(name).expect("should run")));
     node.export(Module::new("Elixir.Test").function("pid", move |name: Atom| {

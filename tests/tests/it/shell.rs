@@ -17,21 +17,21 @@ fn application_runs_embedded_shell() {
     let arguments = ["--name", &a, "--cookie", "c", "--shell"].map(str::to_owned);
     let program = path("app_a").to_string_lossy().into_owned();
     let mut shell = Terminal::start(&program, &arguments, &Terminal::variables(epmd.port()));
-    shell.answers(&format!("iex({a})1> "), &format!("Node.connect(:{b:?})"), "true");
-    shell.answers(&format!("iex({a})2> "), "Node.list()", &format!("[:{b:?}]"));
-    shell.answers(&format!("iex({a})3> "), "Node.self()", &format!(":{a:?}"));
-    shell.answers(&format!("iex({a})4> "), &format!(":rpc.call(:{b:?}, AppB, :hello, [])"), ":world");
+    shell.assert_eval(&format!("iex({a})1> "), &format!("Node.connect(:{b:?})"), "true");
+    shell.assert_eval(&format!("iex({a})2> "), "Node.list()", &format!("[:{b:?}]"));
+    shell.assert_eval(&format!("iex({a})3> "), "Node.self()", &format!(":{a:?}"));
+    shell.assert_eval(&format!("iex({a})4> "), &format!(":rpc.call(:{b:?}, AppB, :hello, [])"), ":world");
     // A multi-line expression is one entry.
-    shell.answers(&format!("iex({a})5> "), "Enum.map([1, 2], fn x ->\rx * 2\rend)", "[2, 4]");
-    shell.answers(&format!("iex({a})6> "), "v()", "[2, 4]");
-    shell.sees(&format!("iex({a})7> "));
+    shell.assert_eval(&format!("iex({a})5> "), "Enum.map([1, 2], fn x ->\rx * 2\rend)", "[2, 4]");
+    shell.assert_eval(&format!("iex({a})6> "), "v()", "[2, 4]");
+    shell.wait_for(&format!("iex({a})7> "));
     shell.press("Enum.map_jo\t");
-    shell.sees("Enum.map_join");
-    shell.gives_up(&format!("iex({a})7> "));
-    shell.answers(&format!("iex({a})7> "), "1 + 1", "2");
-    shell.sees(&format!("iex({a})8> "));
+    shell.wait_for("Enum.map_join");
+    shell.cancel(&format!("iex({a})7> "));
+    shell.assert_eval(&format!("iex({a})7> "), "1 + 1", "2");
+    shell.wait_for(&format!("iex({a})8> "));
     shell.press("\u{4}");
-    shell.ends();
+    shell.wait_for_exit();
 }
 
 #[test]
@@ -40,20 +40,20 @@ fn evaluates_on_rust_node() {
     let name = unique("app_a");
     let mut node = Program::app(epmd.port(), "app_a", &name);
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &name, "--cookie", "c"]);
-    shell.answers(&format!("iex({name})1> "), "AppA.hello()", ":world");
-    shell.answers(&format!("iex({name})2> "), "Node.list()", "[]");
-    shell.sees(&format!("iex({name})3> "));
+    shell.assert_eval(&format!("iex({name})1> "), "AppA.hello()", ":world");
+    shell.assert_eval(&format!("iex({name})2> "), "Node.list()", "[]");
+    shell.wait_for(&format!("iex({name})3> "));
     shell.press("AppA.he\t");
-    shell.sees(&format!("iex({name})3> AppA.hello"));
+    shell.wait_for(&format!("iex({name})3> AppA.hello"));
     shell.press("\r");
-    shell.sees(&format!("iex({name})4> "));
+    shell.wait_for(&format!("iex({name})4> "));
     // Ctrl-C interrupts a long-running expression.
     shell.press("IO.puts(\"it runs\"); Enum.reduce(1..100_000_000, 0, & &1 + &2)\r");
-    shell.sees("\nit runs");
+    shell.wait_for("\nit runs");
     shell.press("\u{3}");
-    shell.sees(&format!("iex({name})5> "));
+    shell.wait_for(&format!("iex({name})5> "));
     shell.press("\u{4}");
-    shell.ends();
+    shell.wait_for_exit();
     node.assert_running();
 }
 
@@ -68,10 +68,10 @@ fn connects_through_a_fixed_port() {
     let erl = format!("-dist_listen false -erl_epmd_port {port}");
     let line = ["shell", "--name", &local, "--cookie", "c", "--erl", &erl, "--remsh", &name];
     let mut shell = Terminal::beamline(no_epmd, &line);
-    shell.answers(&format!("iex({name})1> "), "AppA.hello()", ":world");
+    shell.assert_eval(&format!("iex({name})1> "), "AppA.hello()", ":world");
     let mut own = Terminal::beamline(no_epmd, &line[..line.len() - 2]);
-    own.answers(&format!("iex({local})1> "), &format!("Node.connect(:{name:?})"), "true");
-    own.answers(&format!("iex({local})2> "), &format!(":rpc.call(:{name:?}, AppA, :hello, [])"), ":world");
+    own.assert_eval(&format!("iex({local})1> "), &format!("Node.connect(:{name:?})"), "true");
+    own.assert_eval(&format!("iex({local})2> "), &format!(":rpc.call(:{name:?}, AppA, :hello, [])"), ":world");
 }
 
 /// Uses the article's exact command, with the node on a separate host that only the hosts file resolves.
@@ -101,12 +101,18 @@ fn connects_to_node_in_container() {
     let line = [&line[..], &["--erl", "-dist_listen false -erl_epmd_port 9000", "--remsh", name]].concat();
     let (unshare, arguments) = command_line("beamline", &line);
     let mut shell = Terminal::start(&unshare, &arguments, &Terminal::variables(free_port()));
-    shell.answers(&format!("iex({name})1> "), "AppA.hello()", ":world");
-    shell.answers(&format!("iex({name})2> "), "Node.list(:hidden)", "[:\"local@app-a1.docker\"]");
-    shell.leaves(&format!("iex({name})3> "));
+    shell.assert_eval(&format!("iex({name})1> "), "AppA.hello()", ":world");
+    shell.assert_eval(&format!("iex({name})2> "), "Node.list(:hidden)", "[:\"local@app-a1.docker\"]");
+    shell.quit(&format!("iex({name})3> "));
 }
 
-for_each_otp!(evaluates_on_elixir_node, supports_iex_helpers_and_settings, evaluates_on_erlang_node, rust_node_accepts_iex_remsh, rust_node_rejects_erl_remsh,);
+for_each_otp!(
+    evaluates_on_elixir_node,
+    supports_iex_helpers_and_settings,
+    evaluates_on_erlang_node,
+    rust_node_accepts_iex_remsh,
+    rust_node_rejects_erl_remsh,
+);
 
 /// The remote node does the evaluation, and the shell stays hidden.
 fn evaluates_on_elixir_node(otp: Otp) {
@@ -114,15 +120,15 @@ fn evaluates_on_elixir_node(otp: Otp) {
     let name = unique("elixir");
     let mut beam = Beam::start(otp, &name, epmd.port(), "c");
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &name, "--cookie", "c"]);
-    shell.answers(&format!("iex({name})1> "), "Node.list()", "[]");
-    shell.answers(&format!("iex({name})2> "), "defmodule Q do def z, do: :quite end; Q.z()", ":quite");
-    shell.answers(&format!("iex({name})3> "), "x = IO.puts(\"printed here\")", "printed here");
-    shell.answers(&format!("iex({name})4> "), "{x, v(2)}", "{:ok, :quite}");
-    shell.sees(&format!("iex({name})5> "));
+    shell.assert_eval(&format!("iex({name})1> "), "Node.list()", "[]");
+    shell.assert_eval(&format!("iex({name})2> "), "defmodule Q do def z, do: :quite end; Q.z()", ":quite");
+    shell.assert_eval(&format!("iex({name})3> "), "x = IO.puts(\"printed here\")", "printed here");
+    shell.assert_eval(&format!("iex({name})4> "), "{x, v(2)}", "{:ok, :quite}");
+    shell.wait_for(&format!("iex({name})5> "));
     shell.press("raise \"no\"\r");
-    shell.sees("** (RuntimeError) no");
+    shell.wait_for("** (RuntimeError) no");
     // Completion comes from IEx, and covers the shell's variables, map fields, imports and aliases.
-    shell.sees(&format!("iex({name})6> "));
+    shell.wait_for(&format!("iex({name})6> "));
     shell.press("long_name = %{inner: %{deep_field: 1}}; alias Enum, as: Things\r");
     for (counter, typed, completed) in [
         (7, "Enum.map_jo", "Enum.map_join"),
@@ -132,21 +138,21 @@ fn evaluates_on_elixir_node(otp: Otp) {
         (7, "runtime_in", "runtime_info"),
         (7, ":lists.keyre", ":lists.keyreplace"),
     ] {
-        shell.sees(&format!("iex({name}){counter}> "));
+        shell.wait_for(&format!("iex({name}){counter}> "));
         shell.press(&format!("{typed}\t"));
-        shell.sees(&format!("iex({name}){counter}> {completed}"));
-        shell.gives_up(&format!("iex({name}){counter}> "));
+        shell.wait_for(&format!("iex({name}){counter}> {completed}"));
+        shell.cancel(&format!("iex({name}){counter}> "));
     }
     // Ctrl-C kills a blocked expression and keeps the variables.
     shell.press("IO.puts(\"it runs\"); Process.sleep(:infinity)\r");
-    shell.sees("\nit runs");
+    shell.wait_for("\nit runs");
     shell.press("\u{3}");
-    shell.sees("** (EXIT)");
-    shell.answers(&format!("iex({name})8> "), "x", ":ok");
+    shell.wait_for("** (EXIT)");
+    shell.assert_eval(&format!("iex({name})8> "), "x", ":ok");
     assert_eq!(beam.eval("Node.list()"), "[]");
-    shell.sees(&format!("iex({name})9> "));
+    shell.wait_for(&format!("iex({name})9> "));
     shell.press("\u{4}");
-    shell.ends();
+    shell.wait_for_exit();
     assert_eq!(beam.eval("1 + 1"), "2");
 }
 
@@ -157,25 +163,25 @@ fn supports_iex_helpers_and_settings(otp: Otp) {
     let _beam = Beam::start(otp, &name, epmd.port(), "c");
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &name, "--cookie", "c"]);
     let prompt = |counter: usize| format!("iex({name}){counter}> ");
-    shell.answers(&prompt(1), "[1, 2]", "[1, 2]");
-    shell.answers(&prompt(2), "++ [3]", "[1, 2, 3]");
-    shell.answers(&prompt(3), "v |> Enum.sum()", "6");
-    shell.answers(&prompt(4), "{is_pid(self), v(2)}", "{true, [1, 2, 3]}");
-    shell.answers(&prompt(5), "i()", "Term");
-    shell.sees("\n  {true, [1, 2, 3]}");
-    shell.answers(&prompt(6), "IEx.configure(inspect: [limit: 2])", ":ok");
-    shell.answers(&prompt(7), "[1, 2, 3]", "[1, 2, ...]");
-    shell.sees(&prompt(8));
+    shell.assert_eval(&prompt(1), "[1, 2]", "[1, 2]");
+    shell.assert_eval(&prompt(2), "++ [3]", "[1, 2, 3]");
+    shell.assert_eval(&prompt(3), "v |> Enum.sum()", "6");
+    shell.assert_eval(&prompt(4), "{is_pid(self), v(2)}", "{true, [1, 2, 3]}");
+    shell.assert_eval(&prompt(5), "i()", "Term");
+    shell.wait_for("\n  {true, [1, 2, 3]}");
+    shell.assert_eval(&prompt(6), "IEx.configure(inspect: [limit: 2])", ":ok");
+    shell.assert_eval(&prompt(7), "[1, 2, 3]", "[1, 2, ...]");
+    shell.wait_for(&prompt(8));
     shell.press("Task.async(fn -> raise \"oops\" end) |> Task.await()\r");
-    shell.sees(
+    shell.wait_for(
         "\n** (EXIT) the evaluation was ended, and the variables are as they were before: an exception was raised:",
     );
-    shell.sees("\n    ** (RuntimeError) oops\n");
+    shell.wait_for("\n    ** (RuntimeError) oops\n");
     // The linked process takes down the evaluator while it is idle.
-    shell.answers(&prompt(9), "spawn_link(fn -> Process.sleep(300); exit(:late) end); :begun", ":begun");
-    shell.sees("** (EXIT from #PID<");
-    shell.sees(">) :late");
-    shell.leaves(&prompt(10));
+    shell.assert_eval(&prompt(9), "spawn_link(fn -> Process.sleep(300); exit(:late) end); :begun", ":begun");
+    shell.wait_for("** (EXIT from #PID<");
+    shell.wait_for(">) :late");
+    shell.quit(&prompt(10));
 }
 
 /// On a node without Elixir, expressions are evaluated locally and calls run remotely. Their input and output go
@@ -189,53 +195,53 @@ fn evaluates_on_erlang_node(otp: Otp) {
     let mut node = Program::spawn(erl);
     wait_until("the node responds", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
-        if output.status.success() { Ok(()) } else { Err(node.said()) }
+        if output.status.success() { Ok(()) } else { Err(node.log()) }
     });
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &name, "--cookie", "c"]);
-    shell.sees("an Erlang node");
+    shell.wait_for("an Erlang node");
     let prompt = |counter: usize| format!("iex({name}){counter}> ");
-    shell.answers(&prompt(1), ":lists.seq(1, 3) |> Enum.map(& &1 * 2) |> :lists.sum()", "12");
+    shell.assert_eval(&prompt(1), ":lists.seq(1, 3) |> Enum.map(& &1 * 2) |> :lists.sum()", "12");
     // These Elixir functions map directly to Erlang functions.
-    shell.answers(
+    shell.assert_eval(
         &prompt(2),
         "{Node.self(), Node.list(), Process.alive?(pid(0, 0, 0))}",
         &format!("{{:{name:?}, [], true}}"),
     );
-    shell.answers(&prompt(3), ":io.format(\"printed ~p there~n\", [:x])", "printed x there");
-    shell.sees(&prompt(4));
+    shell.assert_eval(&prompt(3), ":io.format(\"printed ~p there~n\", [:x])", "printed x there");
+    shell.wait_for(&prompt(4));
     shell.press("[IO.gets(\"here? \"), :io.get_line(\"there? \"), :io_lib.format(\"~w\", [1])]\r");
-    shell.sees("\nhere? ");
+    shell.wait_for("\nhere? ");
     shell.press("a\r");
-    shell.sees("\nthere? ");
+    shell.wait_for("\nthere? ");
     shell.press("b\r");
-    shell.sees("[\"a\\n\", ");
-    shell.answers(&prompt(5), "send(self(), {:sent, 1}); flush()", "{:sent, 1}");
-    shell.answers(
+    shell.wait_for("[\"a\\n\", ");
+    shell.assert_eval(&prompt(5), "send(self(), {:sent, 1}); flush()", "{:sent, 1}");
+    shell.assert_eval(
         &prompt(6),
         ":lists.sun([])",
         "** (UndefinedFunctionError) function :lists.sun/1 is undefined or private. Did you mean:",
     );
-    shell.sees("    * sum/1");
-    shell.answers(
+    shell.wait_for("    * sum/1");
+    shell.assert_eval(
         &prompt(7),
         ":nobody.here()",
         "** (UndefinedFunctionError) function :nobody.here/0 is undefined (module :nobody is not available)",
     );
-    shell.answers(&prompt(8), "hd(v(1))", "** (ArgumentError) errors were found at the given arguments:");
-    shell.sees(&prompt(9));
+    shell.assert_eval(&prompt(8), "hd(v(1))", "** (ArgumentError) errors were found at the given arguments:");
+    shell.wait_for(&prompt(9));
     shell.press(":lists.reve\t");
-    shell.sees(&format!("{}:lists.reverse", prompt(9)));
+    shell.wait_for(&format!("{}:lists.reverse", prompt(9)));
     shell.press("([1, 2])\r");
-    shell.sees("\n[2, 1]\n");
+    shell.wait_for("\n[2, 1]\n");
     // Ctrl-C interrupts a blocked remote call.
-    shell.sees(&prompt(10));
+    shell.wait_for(&prompt(10));
     shell.press("IO.puts(\"it runs\"); :timer.sleep(:infinity)\r");
-    shell.sees("\nit runs");
+    shell.wait_for("\nit runs");
     shell.press("\u{3}");
-    shell.sees("it was interrupted");
-    shell.answers(&prompt(11), ":erlang.nodes(:hidden) |> length()", "1");
-    shell.answers(&prompt(12), "GenServer.call(:kernel_sup, :which_children) |> is_list()", "true");
-    shell.leaves(&prompt(13));
+    shell.wait_for("it was interrupted");
+    shell.assert_eval(&prompt(11), ":erlang.nodes(:hidden) |> length()", "1");
+    shell.assert_eval(&prompt(12), "GenServer.call(:kernel_sup, :which_children) |> is_list()", "true");
+    shell.quit(&prompt(13));
     node.assert_running();
 }
 
@@ -248,43 +254,51 @@ fn reports_undefined_functions_like_iex() {
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &a, "--cookie", "c"]);
     let prompt = |counter: usize| format!("iex({a}){counter}> ");
     let undefined = "** (UndefinedFunctionError) function";
-    shell.answers(&prompt(1), "AppA.zzz()", &format!("{undefined} AppA.zzz/0 is undefined or private"));
-    shell.answers(
+    shell.assert_eval(&prompt(1), "AppA.zzz()", &format!("{undefined} AppA.zzz/0 is undefined or private"));
+    shell.assert_eval(
         &prompt(2),
         "AppA.hallo()",
         &format!("{undefined} AppA.hallo/0 is undefined or private. Did you mean:"),
     );
-    shell.sees("    * hello/0");
-    shell.answers(
+    shell.wait_for("    * hello/0");
+    shell.assert_eval(
         &prompt(3),
         "AppB.hello()",
         &format!("{undefined} AppB.hello/0 is undefined (module AppB is not available)"),
     );
     let remote_call = format!(":erpc.call(:{b:?}, AppB, :hello, [1])");
-    shell.answers(&prompt(4), &remote_call, &format!("{undefined} AppB.hello/1 is undefined or private. Did you mean:"));
-    shell.answers(
+    shell.assert_eval(
+        &prompt(4),
+        &remote_call,
+        &format!("{undefined} AppB.hello/1 is undefined or private. Did you mean:"),
+    );
+    shell.assert_eval(
         &prompt(5),
         "Enum.mapp([])",
         &format!("{undefined} Enum.mapp/1 is undefined or private. Did you mean:"),
     );
-    shell.sees(&prompt(6));
+    shell.wait_for(&prompt(6));
     shell.press("open(AppA)\r");
-    shell.sees("help: nothing here knows where the source of a module is");
-    shell.answers(&prompt(7), "i(AppA.hello())", "Term");
-    shell.answers(&prompt(8), "exports(AppA)", "hello/0");
-    shell.answers(
+    shell.wait_for("help: nothing here knows where the source of a module is");
+    shell.assert_eval(&prompt(7), "i(AppA.hello())", "Term");
+    shell.assert_eval(&prompt(8), "exports(AppA)", "hello/0");
+    shell.assert_eval(
         &prompt(9),
         "[pid(0, 1, 0) |> node(), ref(\"0.1.2.3\") |> is_reference()]",
         &format!("[:{a:?}, true]"),
     );
-    shell.answers(&prompt(10), "h AppA.hello", "Says :world, to show that it is there.");
-    shell.answers(&prompt(11), "h Enum.map/2", "* Enum.map(enumerable, fun)");
-    shell.sees("    [2, 4]");
-    shell.answers(&prompt(12), "h AppA.nothing", &format!("Nothing is known of AppA.nothing: neither here nor on {a}"));
+    shell.assert_eval(&prompt(10), "h AppA.hello", "Says :world, to show that it is there.");
+    shell.assert_eval(&prompt(11), "h Enum.map/2", "* Enum.map(enumerable, fun)");
+    shell.wait_for("    [2, 4]");
+    shell.assert_eval(
+        &prompt(12),
+        "h AppA.nothing",
+        &format!("Nothing is known of AppA.nothing: neither here nor on {a}"),
+    );
     // Fetch the documentation like a BEAM node would.
     let get_doc = ":code.get_doc(AppA) |> elem(0)";
-    shell.answers(&prompt(13), get_doc, ":ok");
-    shell.leaves(&prompt(14));
+    shell.assert_eval(&prompt(13), get_doc, ":ok");
+    shell.quit(&prompt(14));
 }
 
 /// The shell emulates functions that a node without Elixir lacks, or explains why it cannot.
@@ -295,15 +309,15 @@ fn emulates_functions_that_the_node_lacks() {
     let _nodes = [Program::app(epmd.port(), "app_a", &a), Program::app(epmd.port(), "app_b", &b)];
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &a, "--cookie", "c"]);
     let prompt = |counter: usize| format!("iex({a}){counter}> ");
-    shell.answers(&prompt(1), "[h | t] = [1, 2, 3]", "[1, 2, 3]");
-    shell.answers(&prompt(2), "h", "1");
-    shell.answers(&prompt(3), "{Process.alive?(self), Process.info(self(), :links)}", "{true, {:links, []}}");
-    shell.answers(&prompt(4), "{is_reference(make_ref()), Enum.random([5])}", "{true, 5}");
+    shell.assert_eval(&prompt(1), "[h | t] = [1, 2, 3]", "[1, 2, 3]");
+    shell.assert_eval(&prompt(2), "h", "1");
+    shell.assert_eval(&prompt(3), "{Process.alive?(self), Process.info(self(), :links)}", "{true, {:links, []}}");
+    shell.assert_eval(&prompt(4), "{is_reference(make_ref()), Enum.random([5])}", "{true, 5}");
     // Peers are not allowed to make the node connect, so the result of the ping is unknown.
     let error = format!("** (RuntimeError) {a} is not connected to {b}, and others may not make it connect");
-    shell.answers(&prompt(5), &format!("Node.ping(:{b:?})"), &error);
-    shell.answers(&prompt(6), &format!("Node.ping(:{a:?})"), ":pong");
-    shell.leaves(&prompt(7));
+    shell.assert_eval(&prompt(5), &format!("Node.ping(:{b:?})"), &error);
+    shell.assert_eval(&prompt(6), &format!("Node.ping(:{a:?})"), ":pong");
+    shell.quit(&prompt(7));
 }
 
 /// A shell over the limit is refused with a message, and can connect once another has exited.
@@ -318,22 +332,22 @@ fn limits_concurrent_remote_shells() {
     };
     let prompt = format!("iex({name})1> ");
     let mut guests: Vec<Terminal> = (0..4).map(|_| iex()).collect();
-    guests.iter().for_each(|guest| guest.sees(&prompt));
-    iex().sees("All prompts of this node are in use");
-    assert!(node.said().contains("refused a prompt"), "{}", node.said());
+    guests.iter().for_each(|guest| guest.wait_for(&prompt));
+    iex().wait_for("All prompts of this node are in use");
+    assert!(node.log().contains("refused a prompt"), "{}", node.log());
     let mut first = guests.swap_remove(0);
     first.press("\u{3}");
-    first.sees("(a)bort");
+    first.wait_for("(a)bort");
     first.press("\u{3}");
-    first.ends();
+    first.wait_for_exit();
     wait_until("a shell is accepted again", DEADLINE, || {
         let next = iex();
-        let shows = || next.shows();
+        let contents = || next.contents();
         wait_until("the shell is accepted or refused", DEADLINE, || {
-            let shows = shows();
-            if shows.contains(&prompt) || shows.contains("in use") { Ok(()) } else { Err(shows) }
+            let contents = contents();
+            if contents.contains(&prompt) || contents.contains("in use") { Ok(()) } else { Err(contents) }
         });
-        if shows().contains(&prompt) { Ok(()) } else { Err(shows()) }
+        if contents().contains(&prompt) { Ok(()) } else { Err(contents()) }
     });
 }
 
@@ -343,26 +357,26 @@ fn rust_node_accepts_iex_remsh(otp: Otp) {
     let mut node = Program::app(epmd.port(), "app_a", &name);
     let mut iex = Terminal::remote(otp, "iex", epmd.port(), &["--name", &visitor, "--cookie", "c", "--remsh", &name]);
     // Completion works before the first expression.
-    iex.sees(&format!("iex({name})1> "));
+    iex.wait_for(&format!("iex({name})1> "));
     iex.press("AppA.he\t");
-    iex.sees(&format!("iex({name})1> AppA.hello"));
+    iex.wait_for(&format!("iex({name})1> AppA.hello"));
     iex.press("()\r");
-    iex.sees("\n:world\n");
-    iex.answers(&format!("iex({name})2> "), "Node.list()", &format!("[:{visitor:?}]"));
-    iex.answers(&format!("iex({name})3> "), "Enum.map([1, 2], fn x ->\rx * 2\rend)", "[2, 4]");
-    iex.sees(&format!("iex({name})4> "));
+    iex.wait_for("\n:world\n");
+    iex.assert_eval(&format!("iex({name})2> "), "Node.list()", &format!("[:{visitor:?}]"));
+    iex.assert_eval(&format!("iex({name})3> "), "Enum.map([1, 2], fn x ->\rx * 2\rend)", "[2, 4]");
+    iex.wait_for(&format!("iex({name})4> "));
     iex.press("AppA.he\t");
-    iex.sees(&format!("iex({name})4> AppA.hello"));
+    iex.wait_for(&format!("iex({name})4> AppA.hello"));
     iex.press("()\r");
-    iex.sees(&format!("iex({name})5> "));
+    iex.wait_for(&format!("iex({name})5> "));
     iex.press("\u{3}");
-    iex.sees("(a)bort");
+    iex.wait_for("(a)bort");
     iex.press("\u{3}");
-    iex.ends();
+    iex.wait_for_exit();
     node.assert_running();
     let output = Program::run("beamline", epmd.port(), &["rpc", &name, "AppA.hello()", "--cookie", "c"]);
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), ":world");
-    let log = node.said();
+    let log = node.log();
     assert!(log.contains("evaluates") && log.contains(&visitor) && log.contains("code="), "{log}");
 }
 
@@ -371,6 +385,6 @@ fn rust_node_rejects_erl_remsh(otp: Otp) {
     let (name, visitor) = (unique("app_a"), unique("visitor"));
     let mut node = Program::app(epmd.port(), "app_a", &name);
     let erl = Terminal::remote(otp, "erl", epmd.port(), &["-name", &visitor, "-setcookie", "c", "-remsh", &name]);
-    erl.sees("reads no Erlang");
+    erl.wait_for("reads no Erlang");
     node.assert_running();
 }

@@ -21,18 +21,18 @@ fn keeps_input_typed_ahead() {
     let name = unique("elixir");
     let _beam = Beam::start(Otp::Host, &name, epmd.port(), "c");
     let mut shell = Terminal::beamline(epmd.port(), &["shell", "--remsh", &name, "--cookie", "c"]);
-    shell.sees(&format!("iex({name})1> "));
+    shell.wait_for(&format!("iex({name})1> "));
     shell.press("IO.puts(\"it runs\"); Process.sleep(1_500)\r");
-    shell.sees("\nit runs");
+    shell.wait_for("\nit runs");
     shell.press("x = 40\rx + 2\r[x, ");
-    shell.sees(&format!("iex({name})2> x = 40"));
-    shell.sees("\n42\n");
-    shell.sees(&format!("iex({name})4> [x, "));
+    shell.wait_for(&format!("iex({name})2> x = 40"));
+    shell.wait_for("\n42\n");
+    shell.wait_for(&format!("iex({name})4> [x, "));
     shell.press(":end]\r");
-    shell.sees("\n[40, :end]\n");
+    shell.wait_for("\n[40, :end]\n");
     // The input is echoed once, at its prompt.
-    assert_eq!(shell.shows().matches("x = 40").count(), 1, "{}", shell.shows());
-    shell.leaves(&format!("iex({name})5> "));
+    assert_eq!(shell.contents().matches("x = 40").count(), 1, "{}", shell.contents());
+    shell.quit(&format!("iex({name})5> "));
 }
 
 /// Pasted text is one entry, however many lines it has, and only runs after Enter.
@@ -40,18 +40,18 @@ fn keeps_input_typed_ahead() {
 fn treats_pasted_text_as_one_entry() {
     let epmd = Epmd::beamline();
     let (_node, name, mut shell) = start_shell(&epmd, &Terminal::variables(epmd.port()));
-    shell.sees(&format!("iex({name})1> "));
+    shell.wait_for(&format!("iex({name})1> "));
     let lines: Vec<String> = (1..=30).map(|number| format!("  {number},")).collect();
     shell.press(&format!("\u{1b}[200~Enum.sum([\n{}\n  0\n])\u{1b}[201~", lines.join("\n")));
-    shell.sees("  30,");
-    assert!(!shell.shows().contains("465"), "{}", shell.shows());
+    shell.wait_for("  30,");
+    assert!(!shell.contents().contains("465"), "{}", shell.contents());
     shell.press("\r");
-    shell.sees("\n465\n");
+    shell.wait_for("\n465\n");
     // Two pasted expressions are also one entry.
-    shell.sees(&format!("iex({name})2> "));
+    shell.wait_for(&format!("iex({name})2> "));
     shell.press("\u{1b}[200~y = 5\ny * 2\u{1b}[201~\r");
-    shell.sees("\n10\n");
-    shell.leaves(&format!("iex({name})3> "));
+    shell.wait_for("\n10\n");
+    shell.quit(&format!("iex({name})3> "));
 }
 
 /// The next shell recalls a multi-line entry whole, with Up or Ctrl-R. Entries that start with a space are not saved.
@@ -60,47 +60,47 @@ fn history_persists_between_shells() {
     let epmd = Epmd::beamline();
     let variables = Terminal::variables(epmd.port());
     let (_node, name, mut shell) = start_shell(&epmd, &variables);
-    shell.answers(&format!("iex({name})1> "), "Enum.map([1, 2], fn x ->\r  x * 21\rend)", "[21, 42]");
-    shell.answers(&format!("iex({name})2> "), "1 + 1", "2");
-    shell.answers(&format!("iex({name})3> "), "1 + 1", "2");
-    shell.answers(&format!("iex({name})4> "), " :not_kept", ":not_kept");
-    shell.leaves(&format!("iex({name})5> "));
+    shell.assert_eval(&format!("iex({name})1> "), "Enum.map([1, 2], fn x ->\r  x * 21\rend)", "[21, 42]");
+    shell.assert_eval(&format!("iex({name})2> "), "1 + 1", "2");
+    shell.assert_eval(&format!("iex({name})3> "), "1 + 1", "2");
+    shell.assert_eval(&format!("iex({name})4> "), " :not_kept", ":not_kept");
+    shell.quit(&format!("iex({name})5> "));
     let folder = Path::new(&variables[1].1).join("beamline");
     let mode = |path: &Path| fs::metadata(path).expect("should exist").permissions().mode() & 0o777;
     assert_eq!((mode(&folder), mode(&folder.join("history"))), (0o700, 0o600));
 
     let mut shell = Terminal::beamline_with(&["shell", "--remsh", &name, "--cookie", "c"], &variables);
-    shell.sees(&format!("iex({name})1> "));
+    shell.wait_for(&format!("iex({name})1> "));
     shell.press("\u{1b}[A");
-    shell.sees(&format!("iex({name})1> 1 + 1"));
+    shell.wait_for(&format!("iex({name})1> 1 + 1"));
     // Consecutive duplicates are stored once.
     shell.press("\u{1b}[A");
-    shell.sees("  x * 21");
+    shell.wait_for("  x * 21");
     shell.press("\r");
-    shell.sees("\n[21, 42]\n");
-    shell.sees(&format!("iex({name})2> "));
+    shell.wait_for("\n[21, 42]\n");
+    shell.wait_for(&format!("iex({name})2> "));
     shell.press("\u{12}x * 21");
-    shell.sees("(search: x * 21)");
+    shell.wait_for("(search: x * 21)");
     shell.press("\r");
     wait_until("the search result is evaluated", DEADLINE, || {
-        let shows = shell.shows();
-        if shows.matches("[21, 42]").count() == 2 { Ok(()) } else { Err(shows) }
+        let contents = shell.contents();
+        if contents.matches("[21, 42]").count() == 2 { Ok(()) } else { Err(contents) }
     });
     // A search result enters the history as if it had been typed. It can also be edited before it runs.
-    shell.sees(&format!("iex({name})3> "));
+    shell.wait_for(&format!("iex({name})3> "));
     shell.press("\u{12}1 +\u{1b}[C + 40\r");
-    shell.sees("\n42\n");
-    shell.sees(&format!("iex({name})4> "));
+    shell.wait_for("\n42\n");
+    shell.wait_for(&format!("iex({name})4> "));
     shell.press("\u{1b}[A\u{1b}[A\r");
     wait_until("the search result is the second most recent entry", DEADLINE, || {
-        let shows = shell.shows();
-        if shows.matches("[21, 42]").count() == 3 { Ok(()) } else { Err(shows) }
+        let contents = shell.contents();
+        if contents.matches("[21, 42]").count() == 3 { Ok(()) } else { Err(contents) }
     });
     // A failed search leaves the line unchanged.
-    shell.sees(&format!("iex({name})5> "));
+    shell.wait_for(&format!("iex({name})5> "));
     shell.press(":typed\u{12}nobody typed this\r");
-    shell.sees("\n:typed\n");
-    shell.leaves(&format!("iex({name})6> "));
+    shell.wait_for("\n:typed\n");
+    shell.quit(&format!("iex({name})6> "));
 }
 
 /// As in IEx, a single Ctrl-C only discards the line. A Ctrl-C that interrupts an evaluation does not count.
@@ -109,20 +109,20 @@ fn ctrl_c_twice_exits() {
     let epmd = Epmd::beamline();
     let (mut node, name, mut shell) = start_shell(&epmd, &Terminal::variables(epmd.port()));
     let prompt = |counter: usize| format!("iex({name}){counter}> ");
-    shell.sees(&prompt(1));
+    shell.wait_for(&prompt(1));
     shell.press("not this");
-    shell.gives_up(&prompt(1));
-    shell.gives_up(&prompt(1));
-    shell.sees("(Ctrl+C again leaves)");
-    shell.answers(&prompt(1), ":still_here", ":still_here");
-    shell.sees(&prompt(2));
+    shell.cancel(&prompt(1));
+    shell.cancel(&prompt(1));
+    shell.wait_for("(Ctrl+C again leaves)");
+    shell.assert_eval(&prompt(1), ":still_here", ":still_here");
+    shell.wait_for(&prompt(2));
     shell.press("IO.puts(\"it runs\"); Enum.reduce(1..100_000_000, 0, & &1 + &2)\r");
-    shell.sees("\nit runs");
+    shell.wait_for("\nit runs");
     shell.press("\u{3}");
-    shell.sees(&prompt(3));
-    shell.gives_up(&prompt(3));
+    shell.wait_for(&prompt(3));
+    shell.cancel(&prompt(3));
     shell.press("\u{3}");
-    shell.ends();
+    shell.wait_for_exit();
     node.assert_running();
 }
 
@@ -140,17 +140,17 @@ fn opens_line_in_external_editor() {
     variables.push(("VISUAL", format!("'{}' --now", editor.display())));
     let (_node, name, mut shell) = start_shell(&epmd, &variables);
     for (key, counter) in [("\u{f}", 1), ("\u{1b}o", 2)] {
-        shell.sees(&format!("iex({name}){counter}> "));
+        shell.wait_for(&format!("iex({name}){counter}> "));
         shell.press("1 ");
         shell.press(key);
-        shell.sees(&format!("iex({name}){counter}> 20"));
+        shell.wait_for(&format!("iex({name}){counter}> 20"));
         shell.press("\r");
         wait_until("the edited line is evaluated", DEADLINE, || {
-            let shows = shell.shows();
-            if shows.matches("\n22\n").count() == counter { Ok(()) } else { Err(shows) }
+            let contents = shell.contents();
+            if contents.matches("\n22\n").count() == counter { Ok(()) } else { Err(contents) }
         });
     }
-    shell.leaves(&format!("iex({name})3> "));
+    shell.quit(&format!("iex({name})3> "));
     let left: Vec<_> =
         fs::read_dir(folder.join("beamline")).expect("a folder").flatten().map(|file| file.file_name()).collect();
     assert_eq!(left, ["history"]);
@@ -159,12 +159,12 @@ fn opens_line_in_external_editor() {
         visual.1 = "nobody-has-this-editor".to_owned();
     }
     let mut shell = Terminal::beamline_with(&["shell", "--remsh", &name, "--cookie", "c"], &variables);
-    shell.sees(&format!("iex({name})1> "));
+    shell.wait_for(&format!("iex({name})1> "));
     shell.press("1 + 1\u{f}");
-    shell.sees("nobody-has-this-editor: not found\npress Enter");
+    shell.wait_for("nobody-has-this-editor: not found\npress Enter");
     shell.press("\r\r");
-    shell.sees("\n2\n");
-    shell.leaves(&format!("iex({name})2> "));
+    shell.wait_for("\n2\n");
+    shell.quit(&format!("iex({name})2> "));
 }
 
 /// Covers both local and remote evaluation.
@@ -177,29 +177,29 @@ fn expression_reads_input() {
     let remsh = |name: &str| Terminal::beamline(epmd.port(), &["shell", "--remsh", name, "--cookie", "c"]);
     let local = Terminal::beamline(epmd.port(), &["shell", "--name", &own, "--cookie", "c"]);
     for (name, mut shell) in [(&rust, remsh(&rust)), (&elixir, remsh(&elixir)), (&own, local)] {
-        shell.sees(&format!("iex({name})1> "));
+        shell.wait_for(&format!("iex({name})1> "));
         shell.press("name = IO.gets(\"your name? \")\r");
-        shell.sees("\nyour name? ");
+        shell.wait_for("\nyour name? ");
         shell.press("Joe\r");
-        shell.sees("\n\"Joe\\n\"\n");
-        shell.answers(&format!("iex({name})2> "), "String.trim(name)", "\"Joe\"");
+        shell.wait_for("\n\"Joe\\n\"\n");
+        shell.assert_eval(&format!("iex({name})2> "), "String.trim(name)", "\"Joe\"");
         // The input can be typed ahead.
-        shell.sees(&format!("iex({name})3> "));
+        shell.wait_for(&format!("iex({name})3> "));
         shell.press("IO.gets(\"again? \")\rMike\r");
-        shell.sees("\n\"Mike\\n\"\n");
+        shell.wait_for("\n\"Mike\\n\"\n");
         // Ctrl-C aborts the whole expression, while Ctrl-D only ends the input.
-        shell.sees(&format!("iex({name})4> "));
+        shell.wait_for(&format!("iex({name})4> "));
         shell.press("{IO.gets(\"and now? \"), :went_on}\r");
-        shell.sees("\nand now? ");
+        shell.wait_for("\nand now? ");
         shell.press("\u{3}");
-        shell.sees(&format!("iex({name})5> "));
-        assert!(!shell.shows().contains(":went_on}\n{"), "{}", shell.shows());
+        shell.wait_for(&format!("iex({name})5> "));
+        assert!(!shell.contents().contains(":went_on}\n{"), "{}", shell.contents());
         shell.press("{:end, IO.gets(\"the last? \")}\r");
-        shell.sees("\nthe last? ");
+        shell.wait_for("\nthe last? ");
         shell.press("\u{4}");
-        shell.sees("{:end, :eof}");
-        shell.answers(&format!("iex({name})6> "), "{v(-1), v(2)}", "{{:end, :eof}, \"Joe\"}");
-        shell.leaves(&format!("iex({name})7> "));
+        shell.wait_for("{:end, :eof}");
+        shell.assert_eval(&format!("iex({name})6> "), "{v(-1), v(2)}", "{{:end, :eof}, \"Joe\"}");
+        shell.quit(&format!("iex({name})7> "));
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use beamline::node::{AliasKind, Epmd as UsedEpmd, Exit, Message, MonitorOptions, NodeBuilder, ProcessInfo, Spawned};
+use beamline::node::{AliasKind, Epmd as EpmdConfig, Exit, Message, MonitorOptions, NodeBuilder, ProcessInfo, Spawned};
 use beamline::prelude::*;
 use beamline::term::{Creation, Reference};
 use tokio::runtime::Runtime;
@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
-use crate::common::{pid_in, run_in_process};
+use crate::common::{remote_pid, run_in_process};
 
 const COOKIE: &str = "secret";
 
@@ -26,7 +26,7 @@ struct Pair {
 }
 
 fn builder(name: &str, epmd: &Epmd) -> NodeBuilder {
-    Node::builder(name).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(
+    Node::builder(name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(
         Module::new("Elixir.Test")
             .function("exit", |reason: Term| async { Err::<(), _>(Raise::exit(reason)) })
             .function("sleep", || async {
@@ -59,10 +59,10 @@ impl Pair {
 
     /// Spawns a registered Rust process that executes commands and forwards all other messages to the returned channel.
     fn puppet(&self, name: &str) -> (Pid, mpsc::UnboundedReceiver<Message>) {
-        let (tell, told) = mpsc::unbounded_channel();
-        let pid = self.node.spawn(|me| puppet(me, tell));
+        let (tx, rx) = mpsc::unbounded_channel();
+        let pid = self.node.spawn(|me| puppet(me, tx));
         self.node.register(name, &pid).expect("the name should be free");
-        (pid, told)
+        (pid, rx)
     }
 
     /// Spawns a BEAM process that exits with the first message as its reason, and binds it to `variable`.
@@ -74,15 +74,18 @@ impl Pair {
 
     /// Returns the pid bound to `variable` on the BEAM node.
     fn pid(&mut self, variable: &str) -> Pid {
-        pid_in(&mut self.beam, variable, &self.runtime, &self.node)
+        remote_pid(&mut self.beam, variable, &self.runtime, &self.node)
     }
 
     fn info(&self, pid: &Pid) -> Option<ProcessInfo> {
         self.node.process_info(pid)
     }
 
-    fn hear(&self, told: &mut mpsc::UnboundedReceiver<Message>) -> Message {
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the process should be alive")
+    fn receive(&self, rx: &mut mpsc::UnboundedReceiver<Message>) -> Message {
+        self.runtime
+            .block_on(async { timeout(DEADLINE, rx.recv()).await })
+            .expect("should not time out")
+            .expect("the process should be alive")
     }
 
     fn wait_until(&self, what: &str, condition: impl Fn() -> bool) {
@@ -95,7 +98,7 @@ impl Pair {
     }
 }
 
-async fn puppet(mut me: Process, tell: mpsc::UnboundedSender<Message>) {
+async fn puppet(mut me: Process, tx: mpsc::UnboundedSender<Message>) {
     while let Some(message) = me.receive().await {
         let Ok(term) = message.term() else { continue };
         match term.as_tuple() {
@@ -111,7 +114,7 @@ async fn puppet(mut me: Process, tell: mpsc::UnboundedSender<Message>) {
                 me.set_mailbox_limit(limit.as_u64().expect("a size") as usize);
                 std::future::pending::<()>().await;
             }
-            _ => drop(tell.send(message)),
+            _ => drop(tx.send(message)),
         }
     }
 }
@@ -125,7 +128,7 @@ fn links_work_across_nodes(otp: Otp) {
     for (command, reason) in
         [("{:exit, :oops}", ":oops"), ("{:exit, :normal}", ":normal"), ("{:exit, {:a, 1}}", "{:a, 1}")]
     {
-        let (pid, _told) = pair.puppet("puppet");
+        let (pid, _rx) = pair.puppet("puppet");
         let at = format!("{{:puppet, :{:?}}}", pair.name);
         let find = format!("pid = :rpc.call(:{:?}, :erlang, :whereis, [:puppet]); Process.link(pid)", pair.name);
         assert_eq!(pair.beam.eval(&find), "true");
@@ -138,8 +141,8 @@ fn links_work_across_nodes(otp: Otp) {
     assert_eq!(pair.beam.eval(EXIT), ":noproc");
 
     // When the Elixir process exits, a linked Rust process either traps the exit or exits too.
-    let (trapping, mut told) = pair.puppet("trapping");
-    let (plain, _told) = pair.puppet("plain");
+    let (trapping, mut rx) = pair.puppet("trapping");
+    let (plain, _rx) = pair.puppet("plain");
     let name = pair.name.clone();
     pair.beam.eval(&format!("send({{:trapping, :{name:?}}}, {{:trap, true}}); :sent"));
     for reason in ["oops", "normal", "kill"] {
@@ -150,7 +153,7 @@ fn links_work_across_nodes(otp: Otp) {
         pair.beam
             .eval_until("length(elem(Process.info(sleeper, :links), 1))", if reason == "kill" { "1" } else { "2" });
         pair.beam.eval(&format!("send(sleeper, :{reason}); :sent"));
-        let exit: Exit = pair.hear(&mut told).as_exit().expect("an EXIT");
+        let exit: Exit = pair.receive(&mut rx).as_exit().expect("an EXIT");
         assert_eq!((exit.from, exit.reason), (sleeper, atom(reason).into()));
         match reason {
             "oops" => pair.wait_until("the non-trapping process exits", || pair.info(&plain).is_none()),
@@ -169,14 +172,14 @@ fn links_work_across_nodes(otp: Otp) {
 fn exit_signals_work_across_nodes(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
-    let (pid, mut told) = pair.puppet("puppet");
+    let (pid, mut rx) = pair.puppet("puppet");
     let find = format!("pid = :rpc.call(:{name:?}, :erlang, :whereis, [:puppet]); ref = Process.monitor(pid); :found");
     pair.beam.eval(&find);
     pair.beam.eval("Process.exit(pid, :normal)");
     pair.beam.eval("send(pid, {:trap, true}); :sent");
     pair.wait_until("the process traps exits", || pair.info(&pid).is_some_and(|info| info.trap_exit));
     pair.beam.eval("Process.exit(pid, :trapped)");
-    let exit = pair.hear(&mut told).as_exit().expect("an EXIT");
+    let exit = pair.receive(&mut rx).as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("trapped") && exit.from.node() == pair.peer.as_atom());
     pair.beam.eval("Process.exit(pid, :kill)");
     let down = "receive do {:DOWN, ^ref, :process, ^pid, reason} -> reason after 5000 -> :silence end";
@@ -349,7 +352,7 @@ fn unlink_races_leave_no_links(otp: Otp) {
         end); is_pid(churn)";
         pair.beam.eval(&churn.replace('\n', ";").replace("fn ->;", "fn ->"));
         let churn = pair.pid("churn");
-        let (tell, done) = oneshot::channel();
+        let (tx, done) = oneshot::channel();
         let peer = churn.clone();
         let pid = pair.node.spawn(move |mut me| async move {
             me.trap_exit(true);
@@ -365,7 +368,7 @@ fn unlink_races_leave_no_links(otp: Otp) {
                 }
             }
             me.unlink(&peer);
-            let _ = tell.send(());
+            let _ = tx.send(());
             let received = me.receive().await;
             panic!("unexpected message: {received:?}");
         });
@@ -389,7 +392,7 @@ fn unlink_races_leave_no_links(otp: Otp) {
 fn restart_triggers_links_and_monitors_once(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
-    let (old, _told) = pair.puppet("puppet");
+    let (old, _rx) = pair.puppet("puppet");
     let link_and_monitor = format!(
         "old = :rpc.call(:{name:?}, :erlang, :whereis, [:puppet]); Process.link(old);
          ref = Process.monitor(old); named = Process.monitor({{:puppet, :{name:?}}}); :tied"
@@ -408,12 +411,12 @@ fn restart_triggers_links_and_monitors_once(otp: Otp) {
     pair.node = again.expect("the restarted node");
     pair.puppet("puppet");
     pair.runtime.block_on(pair.node.connect(&pair.peer)).expect("the nodes should connect");
-    for wanted in [
+    for expected in [
         "receive do {:DOWN, ^ref, :process, ^old, reason} -> reason after 5000 -> 0 end",
         "receive do {:DOWN, ^named, :process, {:puppet, _}, reason} -> reason after 5000 -> 0 end",
         "receive do {:EXIT, ^old, reason} -> reason after 5000 -> 0 end",
     ] {
-        assert_eq!(pair.beam.eval(wanted), ":noconnection");
+        assert_eq!(pair.beam.eval(expected), ":noconnection");
     }
     assert_eq!(
         pair.beam
@@ -462,7 +465,7 @@ fn signals_to_stale_pids_keep_the_connection_open(otp: Otp) {
 fn lost_connection_notifies_both_sides_once(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
-    let (pid, mut told) = pair.puppet("puppet");
+    let (pid, mut rx) = pair.puppet("puppet");
     let sleeper = pair.sleeper("sleeper");
     pair.beam.eval(&format!(
         "at = {{:puppet, :{name:?}}}; send(at, {{:trap, true}}); send(at, {{:link, sleeper}}); ref = Process.monitor(at); :ok"
@@ -472,7 +475,7 @@ fn lost_connection_notifies_both_sides_once(otp: Otp) {
     });
     pair.beam.eval("gone = Process.monitor(sleeper); :ok");
     assert!(pair.node.disconnect(&pair.peer));
-    let exit = pair.hear(&mut told).as_exit().expect("an EXIT");
+    let exit = pair.receive(&mut rx).as_exit().expect("an EXIT");
     assert_eq!((exit.from, exit.reason), (sleeper, atom("noconnection").into()));
     assert_eq!(pair.info(&pid).expect("the process should be alive").ties, 0);
     let down =
@@ -481,7 +484,7 @@ fn lost_connection_notifies_both_sides_once(otp: Otp) {
     assert_eq!(pair.beam.eval(&down("gone")), ":noconnection", "the broken link should kill the sleeper");
     assert_eq!(pair.beam.eval(&format!("Node.connect(:{name:?})")), "true");
     assert_eq!(pair.beam.eval(SILENCE), ":silence");
-    assert!(told.try_recv().is_err());
+    assert!(rx.try_recv().is_err());
 }
 
 fn output_goes_to_the_group_leader(otp: Otp) {
@@ -516,13 +519,13 @@ fn output_goes_to_the_group_leader(otp: Otp) {
 fn preserves_message_order_between_two_processes(otp: Otp) {
     let mut pair = Pair::start(otp);
     let name = pair.name.clone();
-    let (pid, mut told) = pair.puppet("puppet");
+    let (pid, mut rx) = pair.puppet("puppet");
     pair.beam.eval(&format!(
         "pid = :rpc.call(:{name:?}, :erlang, :whereis, [:puppet]);
          for n <- 1..1000, do: send(if(rem(n, 2) == 0, do: pid, else: {{:puppet, :{name:?}}}), n); :sent"
     ));
     for number in 1..=1000 {
-        assert_eq!(pair.hear(&mut told).decode::<i64>().expect("a number"), number);
+        assert_eq!(pair.receive(&mut rx).decode::<i64>().expect("a number"), number);
     }
     assert!(pair.info(&pid).is_some());
     pair.beam.eval("Process.register(self(), :here)");

@@ -5,7 +5,7 @@ use std::future::IntoFuture;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use beamline::node::{Epmd as UsedEpmd, Listen, Route};
+use beamline::node::{Epmd as EpmdConfig, Listen, Route};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -28,12 +28,12 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
         Beam::start_with(otp, &unique(beam_name), epmd.port(), COOKIE, "-start_epmd false -connect_all false");
     let peer: NodeName = beam.name().parse().expect("a name");
     let (beam_port, rust_port) = (beam.port(), free_port());
-    let proxy = Proxy::gate(if delayed == Delayed::Rust { beam_port } else { rust_port });
+    let proxy = Proxy::pausable(if delayed == Delayed::Rust { beam_port } else { rust_port });
     let (to_beam, to_rust) = match delayed {
         Delayed::Rust => (proxy.port(), rust_port),
         Delayed::Beam => (beam_port, proxy.port()),
     };
-    let builder = Node::builder(&name).cookie(COOKIE).connect_all(false).epmd(UsedEpmd::None);
+    let builder = Node::builder(&name).cookie(COOKIE).connect_all(false).epmd(EpmdConfig::None);
     let builder = builder.listen(Listen::Ports(rust_port, rust_port));
     let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), to_beam)) });
     let node = runtime.block_on(builder.start()).expect("the node should start");
@@ -43,7 +43,7 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
     let mut next = || runtime.block_on(async { timeout(DEADLINE, events.next()).await.expect("should not time out") });
 
     for round in 1..=ROUNDS {
-        proxy.shut();
+        proxy.pause();
         let dial = || {
             runtime.spawn({
                 let (node, peer) = (node.clone(), peer.clone());
@@ -52,7 +52,8 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
         };
         let beam_dials = "dial = Task.async(fn -> Node.connect(rust) end); is_pid(dial.pid)";
         let attempt_started = || {
-            let attempt_started = || if proxy.callers() == round { Ok(()) } else { Err(proxy.callers()) };
+            let attempt_started =
+                || if proxy.connection_count() == round { Ok(()) } else { Err(proxy.connection_count()) };
             wait_until("the attempt has begun", DEADLINE, attempt_started);
         };
         // The first attempt is still delayed when the second arrives.
@@ -79,7 +80,7 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
         } else {
             assert!(!node.is_connected(&peer));
         }
-        proxy.open();
+        proxy.resume();
         runtime.block_on(ours).expect("should run").expect("the nodes should connect");
         assert_eq!(beam.eval("Task.await(dial)"), "true");
         assert_eq!(next(), Some(NodeEvent::Up { node: peer.clone(), hidden: false }), "round {round}");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use beamline::node::{Epmd as UsedEpmd, Route};
+use beamline::node::{Epmd as EpmdConfig, Route};
 use beamline::prelude::*;
 use beamline::term::Binary;
 use tokio::runtime::Runtime;
@@ -42,10 +42,10 @@ fn slow_reader_blocks_senders(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
     let mut beam = Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, "-start_epmd false");
     let peer: NodeName = beam.name().parse().expect("a name");
-    let proxy = Proxy::gate(beam.port());
-    let through = proxy.port();
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) });
+    let proxy = Proxy::pausable(beam.port());
+    let proxy_port = proxy.port();
+    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), proxy_port)) });
     let node = runtime.block_on(builder.start()).expect("the node should start");
     runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
@@ -59,7 +59,7 @@ fn slow_reader_blocks_senders(otp: Otp) {
          end;
          Process.register(spawn(fn -> sink.(sink, 0) end), :sink)",
     );
-    proxy.shut();
+    proxy.pause();
     let (before, sent) = (resident(), Arc::new(AtomicUsize::new(0)));
     let (from, to, counter) = (node.clone(), peer.clone(), Arc::clone(&sent));
     let sending = runtime.spawn(async move {
@@ -71,23 +71,29 @@ fn slow_reader_blocks_senders(otp: Otp) {
     });
     let accepted = wait_until_stalled("the Rust sender waits", || sent.load(Ordering::Relaxed));
     let grown = resident().saturating_sub(before);
-    assert!(accepted < COUNT / 2 && grown < 16 << 20, "{accepted} messages were accepted, and memory grew by {grown} bytes");
-    proxy.open();
-    runtime.block_on(async { timeout(DEADLINE, sending).await }).expect("should not time out").expect("all messages should be sent");
+    assert!(
+        accepted < COUNT / 2 && grown < 16 << 20,
+        "{accepted} messages were accepted, and memory grew by {grown} bytes"
+    );
+    proxy.resume();
+    runtime
+        .block_on(async { timeout(DEADLINE, sending).await })
+        .expect("should not time out")
+        .expect("all messages should be sent");
     let count = "send(:sink, {:count, self()}); receive do {:count, count} -> count end";
     beam.eval_until(count, &COUNT.to_string());
 
     // The Rust node does not read.
-    let (tell, mut told) = mpsc::unbounded_channel();
+    let (tx, mut rx) = mpsc::unbounded_channel();
     let sink = node.spawn(|mut me: Process| async move {
         while let Some(message) = me.receive().await {
             let (number, content): (usize, Binary) = message.decode().expect("a number and a binary");
             assert_eq!(content.len(), SIZE);
-            tell.send(number).expect("the receiver should be open");
+            tx.send(number).expect("the receiver should be open");
         }
     });
     node.register("sink", &sink).expect("the name should be free");
-    proxy.shut();
+    proxy.pause();
     beam.eval(&format!("peer = :{:?}; sent = :counters.new(1, [])", node.name().as_str()));
     beam.eval(&format!(
         "content = :binary.copy(<<7>>, {SIZE});
@@ -96,12 +102,13 @@ fn slow_reader_blocks_senders(otp: Otp) {
          end)",
         COUNT - 1
     ));
-    let accepted = wait_until_stalled("the BEAM sender waits", || beam.eval(":counters.get(sent, 1)").parse().expect("a number"));
+    let accepted =
+        wait_until_stalled("the BEAM sender waits", || beam.eval(":counters.get(sent, 1)").parse().expect("a number"));
     assert!(accepted < COUNT / 2, "{accepted} messages were accepted");
     assert_eq!(beam.eval("Process.info(sender, :status)"), "{:status, :suspended}");
-    proxy.open();
+    proxy.resume();
     for number in 0..COUNT {
-        let next = runtime.block_on(async { timeout(DEADLINE, told.recv()).await });
+        let next = runtime.block_on(async { timeout(DEADLINE, rx.recv()).await });
         assert_eq!(next.expect("should not time out"), Some(number));
     }
     assert!(node.is_connected(&peer));

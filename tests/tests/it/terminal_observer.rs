@@ -22,40 +22,40 @@ fn navigates_between_views(otp: Otp) {
     assert_eq!(beam.eval("Process.register(spawn(fn -> Process.sleep(:infinity) end), :sleeper)"), "true");
     let mut screen = Terminal::beamline(epmd.port(), &["observer", &elixir, "--cookie", COOKIE]);
     // Both nodes are discovered through one of them.
-    screen.sees(&rust);
-    screen.sees(&elixir);
-    screen.sees("Beamline 0.1.0");
+    screen.wait_for(&rust);
+    screen.wait_for(&elixir);
+    screen.wait_for("Beamline 0.1.0");
     screen.press("2");
-    screen.sees(&format!("Processes of {elixir}"));
-    screen.sees("application_controller");
+    screen.wait_for(&format!("Processes of {elixir}"));
+    screen.wait_for("application_controller");
     screen.press("/sleeper\r");
-    screen.sees(":sleeper".trim_start_matches(':'));
+    screen.wait_for(":sleeper".trim_start_matches(':'));
     wait_until("only the matching process is shown", DEADLINE, || {
-        let shows = screen.shows();
-        if shows.contains("application_controller") { Err(shows) } else { Ok(()) }
+        let contents = screen.contents();
+        if contents.contains("application_controller") { Err(contents) } else { Ok(()) }
     });
     screen.press("\r");
-    screen.sees("Traps exits");
+    screen.wait_for("Traps exits");
     screen.press("\t\t");
-    screen.sees("Function, the innermost first");
+    screen.wait_for("Function, the innermost first");
     // The process's data is only shown with `--reveal`.
     screen.press("\t");
-    screen.sees("--reveal");
+    screen.wait_for("--reveal");
     // Killing it requires `--allow-destructive`.
     screen.press("K");
-    screen.sees("--allow-destructive");
+    screen.wait_for("--allow-destructive");
     for (key, text) in [("3", "kernel"), ("4", "Memory of binaries"), ("5", "tcp_inet"), ("6", "ac_tab"), ("7", &rust)]
     {
         screen.press(key);
-        screen.sees(text);
+        screen.wait_for(text);
     }
     screen.press("n");
-    screen.sees("Which node?");
+    screen.wait_for("Which node?");
     screen.press(&format!(":{}\r", rust.split('@').next().expect("a name")));
-    screen.sees(&format!("Distribution of {rust}"));
+    screen.wait_for(&format!("Distribution of {rust}"));
     screen.press("q");
-    screen.ends();
-    assert!(!screen.shows().contains("Distribution"), "{}", screen.shows());
+    screen.wait_for_exit();
+    assert!(!screen.contents().contains("Distribution"), "{}", screen.contents());
 }
 
 for_each_otp!(; long: navigates_between_views);
@@ -69,15 +69,15 @@ fn kills_process_when_allowed() {
     let pid = pid.trim_matches('"').trim_start_matches("#PID").to_owned();
     let arguments = ["observer", &elixir, "--cookie", COOKIE, "--allow-destructive", "--view", "processes"];
     let mut screen = Terminal::beamline(epmd.port(), &arguments);
-    screen.sees("application_controller");
+    screen.wait_for("application_controller");
     screen.press("/victim\r");
-    screen.sees("victim");
+    screen.wait_for("victim");
     screen.press(&format!(":{pid}\r"));
-    screen.sees("Traps exits");
+    screen.wait_for("Traps exits");
     screen.press("K");
-    screen.sees(&format!("Type {pid}"));
+    screen.wait_for(&format!("Type {pid}"));
     screen.press(&format!("{pid}\r"));
-    screen.sees("does not run");
+    screen.wait_for("does not run");
     assert_eq!(beam.eval("Process.whereis(:victim)"), "nil");
 }
 

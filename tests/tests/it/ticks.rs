@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use beamline::node::{DownReason, Epmd as UsedEpmd};
+use beamline::node::{DownReason, Epmd as EpmdConfig};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -21,12 +21,15 @@ fn beam(otp: Otp, epmd: &Epmd) -> Beam {
 
 /// Asserts that detection took three to five quarters of the tick time, with some slack for a busy machine.
 fn assert_in_time(took: Duration) {
-    assert!(took >= TICK_TIME - TICK_INTERVAL && took <= TICK_TIME + TICK_INTERVAL + Duration::from_millis(700), "{took:?}");
+    assert!(
+        took >= TICK_TIME - TICK_INTERVAL && took <= TICK_TIME + TICK_INTERVAL + Duration::from_millis(700),
+        "{took:?}"
+    );
 }
 
 fn keeps_idle_connection_and_detects_frozen_beam_node(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.net_ticktime(TICK_TIME).start()).expect("the node should start");
     let mut beam = beam(otp, &epmd);
     assert_eq!(beam.eval(":net_kernel.get_net_ticktime()"), "4");
@@ -41,11 +44,11 @@ fn keeps_idle_connection_and_detects_frozen_beam_node(otp: Otp) {
     runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
     beam.signal("STOP");
-    let begun = Instant::now();
+    let started = Instant::now();
     let down = runtime.block_on(async { timeout(DEADLINE, events.next()).await }).expect("should not time out");
     let reason = DownReason::NetTickTimeout;
     assert_eq!(down, Some(NodeEvent::Down { node: peer, hidden: false, reason }));
-    assert_in_time(begun.elapsed());
+    assert_in_time(started.elapsed());
 }
 
 fn beam_node_detects_frozen_rust_node(otp: Otp) {
@@ -61,10 +64,10 @@ fn beam_node_detects_frozen_rust_node(otp: Otp) {
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     beam.eval(":net_kernel.monitor_nodes(true, [:nodedown_reason])");
     app.signal("STOP");
-    let begun = Instant::now();
+    let started = Instant::now();
     let down = "receive do {:nodedown, node, info} -> {node, info[:nodedown_reason]} after 15000 -> :silence end";
     assert_eq!(beam.eval(down), format!("{{:{name:?}, :net_tick_timeout}}"));
-    assert_in_time(begun.elapsed());
+    assert_in_time(started.elapsed());
 }
 
 for_each_otp!(

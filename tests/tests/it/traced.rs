@@ -3,7 +3,7 @@
 
 use std::future::IntoFuture;
 
-use beamline::node::{AliasKind, Epmd as UsedEpmd, Message};
+use beamline::node::{AliasKind, Epmd as EpmdConfig, Message};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -16,7 +16,7 @@ struct Pair {
     runtime: Runtime,
     node: Node,
     beam: Beam,
-    told: mpsc::UnboundedReceiver<Message>,
+    rx: mpsc::UnboundedReceiver<Message>,
     _epmd: Epmd,
 }
 
@@ -27,7 +27,8 @@ impl Pair {
         let module = Module::new("Elixir.Test")
             .function("echo", |value: Term| async move { Ok(value) })
             .function("exit", |reason: Term| async { Err::<(), _>(Raise::exit(reason)) });
-        let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port())).module(module);
+        let builder =
+            Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
         let node = runtime.block_on(builder.start()).expect("the node should start");
         let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
         let peer: NodeName = beam.name().parse().expect("a name");
@@ -58,24 +59,27 @@ impl Pair {
                                            to when is_pid(to) or is_reference(to) -> node(to) == rust; _ -> false end)}
             end; is_function(traced)";
         beam.eval(traced);
-        let (tell, told) = mpsc::unbounded_channel();
+        let (tx, rx) = mpsc::unbounded_channel();
         let collector = node.spawn(|mut me| async move {
             me.trap_exit(true);
             let alias = me.alias(AliasKind::Explicit);
             me.send((atom("driver"), &peer), &(me.pid(), alias)).await.expect("the send should succeed");
             while let Some(message) = me.receive().await {
-                let _ = tell.send(message);
+                let _ = tx.send(message);
             }
         });
         node.register("collector", &collector).expect("the name should be free");
         beam.eval("{collector, alias} = receive do pair -> pair end; is_reference(alias)");
-        Pair { runtime, node, beam, told, _epmd: epmd }
+        Pair { runtime, node, beam, rx, _epmd: epmd }
     }
 
     #[track_caller]
-    fn hear(&mut self) -> Message {
-        let told = &mut self.told;
-        self.runtime.block_on(async { timeout(DEADLINE, told.recv()).await }).expect("should not time out").expect("the process should be alive")
+    fn receive(&mut self) -> Message {
+        let rx = &mut self.rx;
+        self.runtime
+            .block_on(async { timeout(DEADLINE, rx.recv()).await })
+            .expect("should not time out")
+            .expect("the process should be alive")
     }
 
     /// Runs `work` in a traced process and asserts that at least `minimum` signals carried a token.
@@ -94,17 +98,17 @@ fn handles_signals_with_trace_tokens(otp: Otp) {
     let mut events = pair.node.events();
     for (target, what) in [("collector", "by pid"), ("{:collector, rust}", "by name"), ("alias", "by alias")] {
         pair.traced(&format!("send({target}, {what:?}); :sent"), 1);
-        assert_eq!(pair.hear().decode::<&str>().expect("a string"), what);
+        assert_eq!(pair.receive().decode::<&str>().expect("a string"), what);
     }
     // The exit of a linked process, then `exit/2`, which is not necessarily traced.
     let linked =
         "{_, ref} = spawn_monitor(fn -> :seq_trace.set_token(:send, true); Process.link(collector); exit(:linked) end);
                   receive do {:DOWN, ^ref, _, _, _} -> :ok end";
     pair.traced(linked, 1);
-    let exit = pair.hear().as_exit().expect("an EXIT");
+    let exit = pair.receive().as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("linked"), "{}", exit.reason);
     pair.traced("Process.exit(collector, :signalled)", 0);
-    let exit = pair.hear().as_exit().expect("an EXIT");
+    let exit = pair.receive().as_exit().expect("an EXIT");
     assert!(exit.reason.is_atom("signalled"), "{}", exit.reason);
     // Monitors and their `DOWN` messages.
     let watch = "ref = Process.monitor({:nobody, rust}); receive do {:DOWN, ^ref, _, _, reason} -> reason end";
@@ -123,7 +127,7 @@ fn handles_signals_with_trace_tokens(otp: Otp) {
 
     let peer: NodeName = pair.beam.name().parse().expect("a name");
     pair.runtime.block_on(pair.node.ping(&peer).into_future()).expect("the ping should succeed");
-    assert!(pair.told.try_recv().is_err(), "there should be no further messages");
+    assert!(pair.rx.try_recv().is_err(), "there should be no further messages");
     let more = pair.runtime.block_on(async { timeout(Duration::ZERO, events.next()).await });
     assert!(more.is_err(), "{more:?}");
 }

@@ -14,16 +14,19 @@ where
     F: FnOnce(Process) -> Fut,
     Fut: Future<Output = T> + Send + 'static,
 {
-    let (tell, told) = oneshot::channel();
+    let (tx, rx) = oneshot::channel();
     node.spawn(|me| {
         let work = work(me);
-        async move { drop(tell.send(work.await)) }
+        async move { drop(tx.send(work.await)) }
     });
-    runtime.block_on(async { timeout(DEADLINE, told).await }).expect("should not time out").expect("the task should finish")
+    runtime
+        .block_on(async { timeout(DEADLINE, rx).await })
+        .expect("should not time out")
+        .expect("the task should finish")
 }
 
 /// Returns the pid bound to `variable` on the BEAM node.
-pub(crate) fn pid_in(beam: &mut Beam, variable: &str, runtime: &Runtime, node: &Node) -> Pid {
+pub(crate) fn remote_pid(beam: &mut Beam, variable: &str, runtime: &Runtime, node: &Node) -> Pid {
     beam.eval(&format!(":persistent_term.put(:pid, {variable})"));
     let peer = beam.name().parse().expect("a name");
     runtime.block_on(node.call(&peer, ("persistent_term", "get"), (atom("pid"),))).expect("a pid")

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use beamline::node::{Epmd as UsedEpmd, Route};
+use beamline::node::{Epmd as EpmdConfig, Route};
 use beamline::prelude::*;
 use beamline::term::Binary;
 use tokio::runtime::Runtime;
@@ -46,18 +46,18 @@ impl Pair {
         let peer: NodeName = beam.name().parse().expect("a name");
         let module = Module::new("Elixir.Test").function("echo", |value: i64| async move { Ok(value) });
         let mut builder = Node::builder(unique("rust")).cookie(COOKIE).module(module).net_ticktime(tick_time);
-        builder = builder.epmd(UsedEpmd::on_port(epmd.port()));
+        builder = builder.epmd(EpmdConfig::on_port(epmd.port()));
         let mut proxy = None;
         if let Some(rate) = rate {
             let slow = Proxy::slow(beam.port(), rate);
-            let through = slow.port();
-            builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), through)) });
+            let proxy_port = slow.port();
+            builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), proxy_port)) });
             proxy = Some(slow);
         }
         let node = runtime.block_on(builder.start()).expect("the node should start");
         let chunk = noise();
-        let (arrived, (tell, intact)) = (Arc::new(AtomicBool::new(false)), mpsc::unbounded_channel());
-        let sink = node.spawn(|me| sink(me, chunk.clone(), Arc::clone(&arrived), tell));
+        let (arrived, (tx, intact)) = (Arc::new(AtomicBool::new(false)), mpsc::unbounded_channel());
+        let sink = node.spawn(|me| sink(me, chunk.clone(), Arc::clone(&arrived), tx));
         node.register("large", &sink).expect("the name should be free");
         runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
@@ -83,7 +83,7 @@ impl Pair {
     /// Sends the large message from the Rust node and returns the transfer time.
     fn send_from_rust(&mut self) -> Duration {
         self.arrived.store(false, Ordering::Relaxed);
-        let begun = Instant::now();
+        let started = Instant::now();
         let from = self.node.whereis("large").expect("the process should be alive");
         let message = (from, &self.content);
         // Encode on this thread, because encoding 200 MB would block a runtime worker.
@@ -95,7 +95,7 @@ impl Pair {
                 }
             };
             timeout(TRANSFER_TIMEOUT, wait).await.expect("the message should arrive in time");
-            let took = begun.elapsed();
+            let took = started.elapsed();
             assert_eq!(timeout(TRANSFER_TIMEOUT, self.intact.recv()).await.expect("should not time out"), Some(true));
             took
         })
@@ -103,18 +103,18 @@ impl Pair {
 }
 
 /// Receives large messages, and the acknowledgements from its counterpart on the BEAM node.
-async fn sink(mut me: Process, chunk: Vec<u8>, arrived: Arc<AtomicBool>, tell: mpsc::UnboundedSender<bool>) {
+async fn sink(mut me: Process, chunk: Vec<u8>, arrived: Arc<AtomicBool>, tx: mpsc::UnboundedSender<bool>) {
     me.set_mailbox_limit(2 * LARGE);
     while let Some(message) = me.receive().await {
         let term = message.term().expect("a term");
         match term.as_tuple() {
-            Some([tag, intact]) if tag.is_atom("same") => drop(tell.send(intact.is_atom("true"))),
+            Some([tag, intact]) if tag.is_atom("same") => drop(tx.send(intact.is_atom("true"))),
             Some([Term::Pid(from), content]) => {
                 arrived.store(true, Ordering::Relaxed);
                 me.send(from, &atom("arrived")).await.expect("the send should succeed");
                 let content = content.as_binary().expect("a binary");
                 let intact = content.len() == LARGE && content.chunks(CHUNK).all(|part| part == chunk);
-                tell.send(intact).expect("the receiver should be open");
+                tx.send(intact).expect("the receiver should be open");
                 me.send(from, &(atom("same"), intact)).await.expect("the send should succeed");
             }
             _ if term.is_atom("arrived") => arrived.store(true, Ordering::Relaxed),
@@ -136,10 +136,10 @@ fn noise() -> Vec<u8> {
 async fn calls(node: Node, peer: NodeName, arrived: Arc<AtomicBool>) -> Vec<Duration> {
     let mut times = Vec::new();
     while !arrived.load(Ordering::Relaxed) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let reply: i64 = node.call(&peer, ("erlang", "abs"), (-7,)).timeout(TRANSFER_TIMEOUT).await.expect("a reply");
         assert_eq!(reply, 7);
-        times.push(begun.elapsed());
+        times.push(started.elapsed());
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     // Drop the last call, which overlapped with the arrival: a BEAM node blocks while it reassembles a message.

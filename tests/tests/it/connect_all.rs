@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use beamline::node::{Epmd as UsedEpmd, NodeBuilder};
+use beamline::node::{Epmd as EpmdConfig, NodeBuilder};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -14,13 +14,13 @@ const COOKIE: &str = "secret";
 const SYNC_LIMIT: Duration = Duration::from_secs(6);
 
 fn start(runtime: &Runtime, builder: NodeBuilder, epmd: &Epmd) -> Node {
-    let builder = builder.cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
+    let builder = builder.cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     runtime.block_on(builder.start()).expect("the node should start")
 }
 
 /// Asserts that `global` can sync, register `name` and take locks on this node without delay.
 fn assert_global_works(beam: &mut Beam, name: &str) {
-    let begun = Instant::now();
+    let started = Instant::now();
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     assert_eq!(
         beam.eval(&format!(":global.register_name(:{name}, spawn(fn -> Process.sleep(:infinity) end))")),
@@ -30,7 +30,7 @@ fn assert_global_works(beam: &mut Beam, name: &str) {
     assert_eq!(beam.eval(lock), "true");
     assert_eq!(beam.eval(":global.del_lock(lock, nodes)"), "true");
     assert_eq!(beam.eval(":global.trans({:job, self()}, fn -> :done end)"), ":done");
-    assert!(begun.elapsed() < SYNC_LIMIT, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < SYNC_LIMIT, "{:?}", started.elapsed());
 }
 
 fn node_without_connect_all_does_not_block_global(otp: Otp) {
@@ -64,7 +64,10 @@ fn node_without_connect_all_does_not_block_global(otp: Otp) {
     let pid = standalone.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     let global = standalone.global();
     runtime.block_on(async { timeout(SYNC_LIMIT, global.sync()).await }).expect("sync should not block");
-    runtime.block_on(async { timeout(SYNC_LIMIT, global.register(atom("own"), &pid)).await }).expect("should not time out").expect("should be available");
+    runtime
+        .block_on(async { timeout(SYNC_LIMIT, global.register(atom("own"), &pid)).await })
+        .expect("should not time out")
+        .expect("should be available");
     let names: Vec<Term> = global.names().into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, [Term::atom("own")]);
     assert_eq!(beams[0].eval(":global.whereis_name(:own)"), ":undefined");
