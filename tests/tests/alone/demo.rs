@@ -69,7 +69,7 @@ fn runs_six_nodes_without_erlang_and_cleans_up() {
     names.sort_unstable();
     let five = ["app_a2", "app_a3", "app_b1", "app_b2", "app_b3"].map(|name| format!(":\"{name}@127.0.0.1\""));
     assert_eq!(names, five);
-    let (_, after) = printed.split_once("lists the other five, ").expect("the time");
+    let (_, after) = printed.split_once("connected to the other five, ").expect("the time");
     let milliseconds: u32 = after.split(' ').next().and_then(|number| number.parse().ok()).expect("a number");
     assert!(milliseconds <= 500, "it took {milliseconds} ms");
     wait_for_cleanup(port);
@@ -78,7 +78,7 @@ fn runs_six_nodes_without_erlang_and_cleans_up() {
     let mut running =
         KillOnDrop(demo(&folder("demo"), port).stdout(Stdio::piped()).spawn().expect("the demo should run"));
     let lines = BufReader::new(running.0.stdout.take().expect("a pipe")).lines();
-    let is_ready = lines.map_while(Result::ok).any(|line| line.contains("Ctrl-C ends the demo"));
+    let is_ready = lines.map_while(Result::ok).any(|line| line.contains("Press Ctrl-C to stop the demo"));
     assert!(is_ready, "the demo exited early");
     assert!(demo_processes(port).len() >= 7, "{:?}", demo_processes(port));
     running.0.kill().expect("the process should be killed");
@@ -92,5 +92,5 @@ fn reports_another_program_on_the_epmd_port() {
     let output = demo(&folder("stranger"), port).output().expect("the demo should run");
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success());
-    assert!(printed.contains(&format!("port {port} is taken by something that is not epmd")), "{printed}");
+    assert!(printed.contains(&format!("port {port} is taken by a program that is not epmd")), "{printed}");
 }

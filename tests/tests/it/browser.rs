@@ -107,7 +107,7 @@ fn keyboard_navigation_survives_page_updates() {
     let focus =
         || chrome.script("return (document.activeElement.innerText || document.activeElement.name || '').trim()");
     chrome.press(TAB);
-    assert_eq!(focus(), "Skip to the content");
+    assert_eq!(focus(), "Skip to content");
     chrome.press(ENTER);
     chrome.wait_until("the content has the focus", || chrome.script("return document.activeElement.id") == "main");
 

@@ -271,7 +271,7 @@ fn keeps_typed_text_through_conflicts() {
 
     // The session ends, and the user signs in again in another tab.
     edit_during_request(chrome, "after closing", "after the end", "'/logout'", "{}");
-    chrome.wait_for("Enter again in another tab");
+    chrome.wait_for("Sign in again in another tab");
     chrome.script(&format!("return fetch({:?}).then(() => true)", open.site.address()));
     wait_for_source("after the end");
 }

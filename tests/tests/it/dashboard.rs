@@ -210,7 +210,7 @@ fn marks_and_diagnoses_missing_connection(otp: Otp) {
     let many = dashboard.json(&format!("/n/{}/processes?q=keeper_of_many", a.name()));
     let many = many["rows"][0]["pid"].as_str().expect("a pid").trim_matches(['<', '>']).to_owned();
     let page = dashboard.html(&format!("/n/{}/processes/{many}?reveal=messages", a.name()));
-    assert!(page.contains("300 messages wait"), "{page}");
+    assert!(page.contains("300 messages are queued"), "{page}");
     // The form includes the creation, which identifies the node incarnation that the process belongs to.
     let creation = dashboard.json(&path)["creation"].as_u64().expect("a number");
     let kill = |form: &str| dashboard.0.post(&format!("{path}/kill"), form);

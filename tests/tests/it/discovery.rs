@@ -64,11 +64,11 @@ fn encrypted_gossip_works_in_both_directions(otp: Otp) {
     let config = Config::new(&gossip(port, "secret = \"somepassword\""));
     let name = unique("ours");
     let _rust = config.node(&name, &epmd);
-    wait_for_status(&epmd, &name, &["lan (Cluster.Strategy.Gossip): nothing heard yet"]);
+    wait_for_status(&epmd, &name, &["lan (Cluster.Strategy.Gossip): no results yet"]);
     // The BEAM node decodes our heartbeat and connects. The status shows that we decode its heartbeat too.
     beam.eval(&format!("is_pid(Gossip.start({port}, \"somepassword\", {{239, 255, 77, 3}}, {{127, 0, 0, 1}}))"));
     beam.eval_until("Node.list()", &format!("[:{name:?}]"));
-    wait_for_status(&epmd, &name, &["last heard of a node", &format!("{} connected", beam.name())]);
+    wait_for_status(&epmd, &name, &["last discovered a node", &format!("{} connected", beam.name())]);
     // The Rust node also initiates connections: this BEAM node only sends a heartbeat.
     let mut speaker = Beam::start(otp, &unique("s"), epmd.port(), COOKIE);
     speaker.eval(&format!(
@@ -84,7 +84,7 @@ fn logs_wrong_or_missing_secret_once(otp: Otp) {
     let config = Config::new(&gossip(port, "secret = \"somepassword\""));
     let name = unique("ours");
     let rust = config.node(&name, &epmd);
-    wait_for_status(&epmd, &name, &["nothing heard yet"]);
+    wait_for_status(&epmd, &name, &["no results yet"]);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     beam.eval("{:ok, socket} = :gen_udp.open(0, [:binary, multicast_if: {127, 0, 0, 1}]); is_port(socket)");
     for _ in 0..5 {
@@ -108,7 +108,7 @@ fn logs_unexpected_encryption_once(otp: Otp) {
     let config = Config::new(&gossip(port, ""));
     let name = unique("ours");
     let rust = config.node(&name, &epmd);
-    wait_for_status(&epmd, &name, &["nothing heard yet"]);
+    wait_for_status(&epmd, &name, &["no results yet"]);
     // Simulate another cluster, which cannot decode our heartbeats either.
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), COOKIE);
     beam.eval(&format!("is_pid(Gossip.start({port}, \"somepassword\", {{239, 255, 77, 3}}, {{127, 0, 0, 1}}))"));

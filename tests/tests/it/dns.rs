@@ -92,7 +92,10 @@ fn resolves_every_record_type() {
     );
 
     let error = runtime().block_on(dns.addresses(&format!("empty.{SERVICE}."), None)).unwrap_err().to_string();
-    assert_eq!(error, format!("no such name; asked {} for A and AAAA of empty.{SERVICE}.", server.address()));
+    assert_eq!(
+        error,
+        format!("no such name (queried {} for A and AAAA records of empty.{SERVICE}.)", server.address())
+    );
 }
 
 #[test]
@@ -254,7 +257,8 @@ fn prefers_hosts_file_to_dns() {
     v6.family = Family::V6;
     assert_eq!(found(&v6, "app_a2.docker").expect("addresses"), ["fd00::2", "10.0.0.2"]);
     let error = found(&resolver, "nope.docker").unwrap_err();
-    let text = format!("no such name; asked {} for A and AAAA of nope.docker., nope.docker.lan.", server.address());
+    let text =
+        format!("no such name (queried {} for A and AAAA records of nope.docker., nope.docker.lan.)", server.address());
     assert_eq!((error.kind(), error.to_string()), (std::io::ErrorKind::NotFound, text));
 }
 
@@ -279,7 +283,7 @@ fn connects_to_host_resolved_by_dns() {
     // The connection error includes the resolver's error.
     let unknown = "b@nobody.docker".parse().expect("a name");
     let error = runtime.block_on(a.connect(&unknown)).unwrap_err().to_string();
-    assert!(error.contains("no such name; asked 127.0.0.1:"), "{error}");
+    assert!(error.contains("no such name (queried 127.0.0.1:"), "{error}");
     let route = runtime.block_on(resolver.resolve(b.name())).expect("a route");
     assert_eq!(route.addresses, ["127.0.0.1".parse::<IpAddr>().expect("an address")]);
 }

@@ -233,12 +233,12 @@ fn failed_lookup_keeps_the_last_list() {
     server.set_hosts(&[]);
     let reason = a.next_failure(&nodes.runtime);
     assert!(reason.starts_with("lookup against beam-cluster failed: :"), "{reason}");
-    assert!(reason.contains(&format!("for A and AAAA of {SERVICE}.")), "{reason}");
+    assert!(reason.contains(&format!("for A and AAAA records of {SERVICE}.")), "{reason}");
     assert_unchanged(&a, Instant::now());
     // A repeated failure is reported once, so the next event has a different reason.
     server.stop();
     let reason = a.next_failure(&nodes.runtime);
-    assert!(reason.starts_with("lookup against beam-cluster failed: :timeout (no answer in time"), "{reason}");
+    assert!(reason.starts_with("lookup against beam-cluster failed: :timeout: the query timed out"), "{reason}");
     assert_unchanged(&a, Instant::now());
     // A lost connection is restored from the last known list.
     assert!(a.node.disconnect(b.node.name()));
@@ -377,9 +377,9 @@ fn configured_strategies_read_a_knot_zone() {
     wait_for_nodes("poll", &both[1..]);
     wait_for_error(
         "empty",
-        &format!("lookup against empty.{DOMAIN} failed: :nxdomain (the name has no such records; asked "),
+        &format!("lookup against empty.{DOMAIN} failed: :nxdomain: the name has no such records (queried "),
     );
-    wait_for_error("nobody", &format!("lookup against nobody.{DOMAIN}. failed: :nxdomain (no such name; asked "));
+    wait_for_error("nobody", &format!("lookup against nobody.{DOMAIN}. failed: :nxdomain: no such name (queried "));
 
     // Remove one of the service's nodes from the zone. The others remain.
     server.set_zone(&ZONE.replace("beam-cluster IN A 127.0.0.62\n", ""));

@@ -214,7 +214,7 @@ fn reports_epmd_on_loopback_only() {
     let epmd = Epmd::beamline();
     let name = unique("app_b").replace(HOST, &own_address().to_string());
     let _app = app_b(&name, &epmd, &[]);
-    assert_finds(&diagnose(epmd.port(), &name, &[]), "BL303", &format!("127.0.0.1:{} answers", epmd.port()));
+    assert_finds(&diagnose(epmd.port(), &name, &[]), "BL303", &format!("127.0.0.1:{} is reachable", epmd.port()));
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn reports_silent_port() {
     let listener = TcpListener::bind((HOST, 0)).expect("a port");
     let port = listener.local_addr().expect("an address").port().to_string();
     let report = diagnose(free_port(), &unique("app"), &["--peer-port", &port, "--timeout", "2s"]);
-    assert_finds(&report, "BL507", "says nothing");
+    assert_finds(&report, "BL507", "no reply arrived");
 }
 
 #[test]
@@ -459,7 +459,7 @@ fn passes_healthy_mixed_cluster(otp: Otp) {
         command.env("PATH", "/nonexistent");
         let report = Report::run(command);
         assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.printed);
-        assert!(report.printed.contains("connected with 3 more; 4 of 4 were asked"), "{}", report.printed);
+        assert!(report.printed.contains("connected peers: 3, nodes queried: 4 of 4"), "{}", report.printed);
         assert!(report.took < Duration::from_secs(2), "{:?}: {}", report.took, report.printed);
     }
     // The doctor leaves no connections behind.
@@ -468,7 +468,7 @@ fn passes_healthy_mixed_cluster(otp: Otp) {
     let report = Report::run(doctor(epmd.port(), &["--cookie-file", &cookie]));
     assert_eq!(report.exit, 0, "{}", report.printed);
     for name in &names {
-        assert!(report.printed.contains(&format!("{name} from here")), "{}", report.printed);
+        assert!(report.printed.contains(&format!("{name} from this machine")), "{}", report.printed);
     }
 }
 
@@ -490,7 +490,11 @@ fn reports_incomplete_mesh() {
         let printed = String::from_utf8_lossy(&output.stdout).into_owned();
         if printed.lines().count() == 2 { Ok(()) } else { Err(printed) }
     });
-    assert_finds(&diagnose(epmd.port(), &names[0], &[]), "BL603", &format!("{} does not see {}", names[1], names[2]));
+    assert_finds(
+        &diagnose(epmd.port(), &names[0], &[]),
+        "BL603",
+        &format!("{} is not connected to {}", names[1], names[2]),
+    );
 }
 
 #[test]

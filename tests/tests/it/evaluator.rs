@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use beamline::console::{Context, Device, Evaluated, Evaluator, Lane, Language, Outlet, Reading, Style, Text};
+use beamline::console::{
+    Context, Device, EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language, ReadLineFuture,
+};
 use beamline::node::{Epmd, Node};
 use whole_clusters::{Beam, DEADLINE, Otp, Program, for_each_otp, unique, wait_until};
 
@@ -44,7 +46,7 @@ struct Fixture {
     beam: Beam,
     node: Node,
     evaluator: Evaluator,
-    outlet: Outlet,
+    leader: GroupLeader,
 }
 
 impl Fixture {
@@ -53,9 +55,9 @@ impl Fixture {
         let beam = Beam::start(otp, &name, epmd.port(), "c");
         let target = name.parse().expect("a name");
         let node = Node::guest(&target).cookie("c").epmd(Epmd::on_port(epmd.port())).start().await.expect("a guest");
-        let outlet = Outlet::new(&node, device);
-        let evaluator = Evaluator::start(&node, &target, Style::default(), &outlet, DEADLINE).await;
-        Fixture { beam, node, evaluator: evaluator.expect("the evaluator should start"), outlet }
+        let leader = GroupLeader::new(&node, device);
+        let evaluator = Evaluator::start(&node, &target, EvalOptions::default(), &leader, DEADLINE).await;
+        Fixture { beam, node, evaluator: evaluator.expect("the evaluator should start"), leader }
     }
 
     async fn run(&self, code: &str, lane: u64, context: u64, above: Option<u64>) -> Evaluated {
@@ -63,7 +65,7 @@ impl Fixture {
     }
 
     async fn run_as(&self, language: Language, code: &str, lane: u64, context: u64, above: Option<u64>) -> Evaluated {
-        let text = Text {
+        let request = EvalRequest {
             code,
             language,
             file: "notebook#1",
@@ -74,7 +76,7 @@ impl Fixture {
             context: Context(context),
             above: above.map(Context),
         };
-        self.evaluator.evaluate(&text, &self.outlet).await
+        self.evaluator.evaluate(&request, &self.leader).await
     }
 
     /// Evaluates `code` and returns its value. Panics on any other outcome.
@@ -202,7 +204,7 @@ struct ScriptedInput {
 impl Device for ScriptedInput {
     fn print(&self, _text: &str) {}
 
-    fn read_line(self: Arc<Self>, prompt: String) -> Reading {
+    fn read_line(self: Arc<Self>, prompt: String) -> ReadLineFuture {
         self.prompts.lock().expect("should not panic").push(prompt);
         let line = self.lines.lock().expect("should not panic").pop_front();
         Box::pin(std::future::ready(line.map(|line| format!("{line}\n"))))
@@ -249,8 +251,8 @@ fn reads_input_on_erlang_node(otp: Otp) {
         let target = name.parse().expect("a name");
         let node = Node::guest(&target).cookie("c").epmd(Epmd::on_port(epmd.port())).start().await.expect("a guest");
         let device = Arc::new(ScriptedInput::default());
-        let outlet = Outlet::new(&node, Arc::<ScriptedInput>::clone(&device));
-        let evaluator = Evaluator::start(&node, &target, Style::default(), &outlet, DEADLINE).await;
+        let leader = GroupLeader::new(&node, Arc::<ScriptedInput>::clone(&device));
+        let evaluator = Evaluator::start(&node, &target, EvalOptions::default(), &leader, DEADLINE).await;
         let evaluator = evaluator.expect("the evaluator should start");
         device.lines.lock().expect("should not panic").extend(["Ann", "yes", "{a, 1}."]);
         for (language, code, expected) in [
@@ -260,9 +262,18 @@ fn reads_input_on_erlang_node(otp: Otp) {
             (Language::Elixir, "{:io.read(~c\"term\"), IO.gets(\"\")}", "{{:ok, {:a, 1}}, :eof}"),
         ] {
             let (lane, context) = (Lane(0), Context(1));
-            let text =
-                Text { code, language, file: "notebook#1", line: 1, width: 80, rows: 0, lane, context, above: None };
-            let read = evaluator.evaluate(&text, &outlet).await;
+            let request = EvalRequest {
+                code,
+                language,
+                file: "notebook#1",
+                line: 1,
+                width: 80,
+                rows: 0,
+                lane,
+                context,
+                above: None,
+            };
+            let read = evaluator.evaluate(&request, &leader).await;
             assert!(matches!(&read, Evaluated::Value { text, .. } if text == expected), "{code}: {read:?}");
         }
     });
@@ -289,7 +300,7 @@ impl Device for BlockedInput {
         self.printed.fetch_add(1, Ordering::SeqCst);
     }
 
-    fn read_line(self: Arc<Self>, _prompt: String) -> Reading {
+    fn read_line(self: Arc<Self>, _prompt: String) -> ReadLineFuture {
         self.is_reading.store(true, Ordering::SeqCst);
         let pending = PendingRead(self);
         Box::pin(async move {
@@ -332,9 +343,10 @@ fn reports_lost_node(otp: Otp) {
         let mut fixture = Fixture::start(otp, &epmd, Arc::new(SlowDevice::default())).await;
         let evaluator = fixture.evaluator.clone();
         let running = tokio::spawn({
-            let (evaluator, outlet) = (evaluator.clone(), Outlet::new(&fixture.node, Arc::new(SlowDevice::default())));
+            let (evaluator, leader) =
+                (evaluator.clone(), GroupLeader::new(&fixture.node, Arc::new(SlowDevice::default())));
             async move {
-                let text = Text {
+                let request = EvalRequest {
                     code: "Process.register(self(), :sleeper); Process.sleep(:infinity)",
                     language: Language::Elixir,
                     file: "notebook#1",
@@ -345,7 +357,7 @@ fn reports_lost_node(otp: Otp) {
                     context: Context(1),
                     above: None,
                 };
-                evaluator.evaluate(&text, &outlet).await
+                evaluator.evaluate(&request, &leader).await
             }
         });
         fixture.beam.eval_until("is_pid(Process.whereis(:sleeper))", "true");

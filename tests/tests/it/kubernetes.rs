@@ -169,7 +169,7 @@ fn long_watch_follows_pod_changes() {
     // No pod is ready yet, so no node connects.
     wait_until("the list is known", DEADLINE, || {
         let status = nodes.status(0);
-        if status.contains("0 nodes, answered") { Ok(()) } else { Err(status) }
+        if status.contains("0 nodes, updated") { Ok(()) } else { Err(status) }
     });
 
     // A watching node connects to a pod as soon as it is ready.
@@ -185,7 +185,7 @@ fn long_watch_follows_pod_changes() {
     assert!(times[2] <= Duration::from_millis(300), "{times:?}");
     kube.make_ready("app-0");
     nodes.wait_for_mesh(&[0, 1, 2, 3, 4, 5]);
-    assert!(!nodes.log(0).contains("cannot be watched"), "{}", nodes.log(0));
+    assert!(!nodes.log(0).contains("polling every"), "{}", nodes.log(0));
 
     // A pod that drains for longer than the grace period stays connected.
     let disconnects = |nodes: &Nodes<'_>| (0..5).map(|number| nodes.disconnects(number)).sum::<usize>();
@@ -217,7 +217,7 @@ fn long_watch_follows_pod_changes() {
     }
     assert_eq!(nodes.warnings(0, "request to kubernetes failed!"), 1, "{}", nodes.log(0));
     kube.resume();
-    nodes.wait_for(4, "watch: Gone");
+    nodes.wait_for(4, "watch ended: Gone");
     wait_until("the pod is recreated", DEADLINE, || {
         std::panic::catch_unwind(|| kube.bind("app-5", &address(5))).map_err(|_| "not yet")
     });
@@ -245,12 +245,9 @@ fn long_polling_survives_api_errors() {
     nodes.start(2, &topology(&kube, &watching, "endpoints"));
     nodes.start(3, &topology(&kube, &watching, "endpointslices"));
     nodes.wait_for_mesh(&[0, 1, 2, 3]);
-    nodes.wait_for(
-        0,
-        "pods cannot be watched here, so they are listed every 500 ms: cannot query kubernetes (unauthorized)",
-    );
+    nodes.wait_for(0, "cannot watch pods, polling every 500 ms instead: cannot query kubernetes (unauthorized)");
     for number in [2, 3] {
-        assert_eq!(nodes.count(number, "cannot be watched"), 0, "{}", nodes.log(number));
+        assert_eq!(nodes.count(number, "polling every"), 0, "{}", nodes.log(number));
         assert_eq!(nodes.count(number, "WARN"), 0, "{}", nodes.log(number));
     }
 
@@ -260,11 +257,12 @@ fn long_polling_survives_api_errors() {
     type Case<'c> = (&'c str, &'c dyn Fn(), &'c dyn Fn());
     let authority = fs::read_to_string(account.join("ca.crt")).expect("the certificate");
     let remove = |file: &str| fs::remove_file(account.join(file)).expect("the file should be removed");
+    let unreadable = format!("cannot read the Kubernetes credentials file {:?}: ", account.join("ca.crt"));
     let cases: [Case<'_>; 5] = [
         ("invalid peer certificate", &|| write("ca.crt", &kube.untrusted_certificate()), &|| {
             write("ca.crt", &authority)
         }),
-        ("ca.crt\", which access to the Kubernetes API needs: ", &|| remove("ca.crt"), &|| write("ca.crt", &authority)),
+        (unreadable.as_str(), &|| remove("ca.crt"), &|| write("ca.crt", &authority)),
         ("cannot query kubernetes (401 Unauthorized)", &|| write("token", "forged"), &|| write("token", &token)),
         (
             "in the namespace \"nowhere\"; a Role must allow get, list and watch",
@@ -282,16 +280,16 @@ fn long_polling_survives_api_errors() {
         cause_fault();
         nodes.wait_for_more(0, text, 4);
         assert_eq!(nodes.warnings(0, text), before + 1, "{}", nodes.log(0));
-        assert!(nodes.status(0).contains("kept, "), "{}", nodes.status(0));
+        assert!(nodes.status(0).contains("(last result kept)"), "{}", nodes.status(0));
         nodes.check_mesh(&[0, 1, 2, 3]).expect("the nodes should stay connected");
         repair();
         wait_until("the lookup succeeds again", DEADLINE, || {
             let status = nodes.status(0);
-            if status.contains("kept, ") { Err(status) } else { Ok(()) }
+            if status.contains("(last result kept)") { Err(status) } else { Ok(()) }
         });
     }
     assert_eq!(nodes.disconnects(0), 0, "{}", nodes.log(0));
-    assert_eq!(nodes.count(0, "cannot be watched"), 1, "{}", nodes.log(0));
+    assert_eq!(nodes.count(0, "polling every"), 1, "{}", nodes.log(0));
     for number in 0..4 {
         assert!(!nodes.log(number).contains(&token), "the token leaked into the log");
     }
@@ -301,7 +299,7 @@ fn long_polling_survives_api_errors() {
 
     // The kubeconfig's account is allowed to check whether a namespace exists.
     nodes.start(4, &kubeconfig_topology(&kube, "", "kubernetes_namespace = \"nowhere\"\n"));
-    nodes.wait_for(4, "the namespace \"nowhere\" is not in this Kubernetes cluster");
+    nodes.wait_for(4, "the namespace \"nowhere\" does not exist in this Kubernetes cluster");
     nodes.start(5, &kubeconfig_topology(&kube, "", ""));
     for number in [0, 2, 3] {
         nodes.wait_for(5, &format!("discovered :\"app@{}\"", address(number)));

@@ -1,4 +1,4 @@
-//! Mixes large and small messages between a Rust node and a BEAM node. None may be lost, and the ordering guarantees
+//! Mixes large and small messages between a Rust node and a BEAM node. All must arrive, and the ordering guarantees
 //! must hold.
 
 use std::time::Duration;

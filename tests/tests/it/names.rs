@@ -199,7 +199,7 @@ fn merging_clusters_resolves_name_conflict(otp: Otp) {
             });
             // The agreed owner is alive and the loser is dead, so killing the winner frees the name.
             let winner = one.1.node.global().whereis(&atom_of("it")).expect("a pid");
-            one.1.node.exit(&winner, atom("kill"));
+            one.1.node.send_exit(&winner, atom("kill"));
             wait_until(&format!("the name is free: {case}"), DEADLINE, || {
                 check(owner(&mut one.0, "it").as_deref(), None)
             });
@@ -357,7 +357,7 @@ fn shares_groups_with_beam_nodes(otp: Otp) {
     wait_until("a scope that starts later sees the member", DEADLINE, || check_count(count(&scope), 1));
     assert!(hidden.runtime.block_on(scopes[1].leave("g", std::slice::from_ref(&own))));
     beam.eval_until("length(:pg.get_members(:news, \"g\"))", "2");
-    hidden.node.exit(&own, atom("kill"));
+    hidden.node.send_exit(&own, atom("kill"));
     beam.eval_until("length(:pg.get_members(:news, \"g\"))", "1");
     beam.eval(":pg.leave(:news, \"g\", pid); Process.exit(pid, :kill)");
     for scope in [&scopes[0], &scopes[1], &scope] {

@@ -249,7 +249,10 @@ fn runs_cells_on_rust_node_and_standalone() {
     let report = json(&output);
     assert_eq!(summaries(&report), ["passed {:error, :enotsup}"]);
     let printed = report["cells"][0]["output"]["printed"]["text"].as_str().expect("a string");
-    assert!(printed.contains("nobody is here to answer: put the text into the cell, or give it by --set"), "{printed}");
+    assert!(
+        printed.contains("this run is not interactive; put the value in the cell or pass it with --set"),
+        "{printed}"
+    );
     // The notebook's own node does not export that function.
     let output = run(epmd.port(), &file, &["-o", "junit", "--set", "region=eu"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");

@@ -78,7 +78,7 @@ fn rust_calls_and_monitors_an_elixir_process(otp: Otp) {
         });
         // The monitor request precedes this ping on the same connection.
         node.ping(&peer).await.expect("the ping should succeed");
-        node.exit(&agent, atom("kill"));
+        node.send_exit(&agent, atom("kill"));
         let (tag, _, _, pid, reason) = timeout(DEADLINE, rx)
             .await
             .expect("should not time out")
@@ -104,7 +104,7 @@ fn global_names_are_visible_on_both_sides(otp: Otp) {
     assert_eq!(beam.eval(":global.register_name(:theirs, self())"), ":yes");
     let theirs = node.global().whereis(&Term::atom("theirs")).expect("the name should propagate before `yes`");
     assert_eq!(theirs.node().as_str(), beam.name());
-    node.exit(&pid, atom("kill"));
+    node.send_exit(&pid, atom("kill"));
     beam.eval_until(":global.whereis_name(\"echo\")", ":undefined");
 }
 

@@ -56,7 +56,7 @@ fn sites_explain_startup_failures() {
     let notebook = |node: &str| ["notebook", &file, "--node", node].map(str::to_owned).to_vec();
     for command in [&dashboard as &dyn Fn(&str) -> Vec<String>, &notebook] {
         for (node, arguments, code, words) in [
-            (name.as_str(), &["--listen", &taken, "--cookie", "c"][..], 78, "another program listens there"),
+            (name.as_str(), &["--listen", &taken, "--cookie", "c"][..], 78, "pick a free port with --listen"),
             (&name, &[&exposed[..], &["--cookie", "c"]].concat(), 2, "--insecure-listen"),
             (&name, &["--listen", "4040", "--cookie", "c"], 2, "--listen"),
             (&name, &["--no-such-flag"], 2, "--no-such-flag"),

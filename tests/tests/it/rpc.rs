@@ -60,7 +60,7 @@ fn timeout_covers_the_whole_command(otp: Otp) {
         let output = rpc(epmd.port(), &[node, expression, "--timeout", time]);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(75), "{node} {expression}: {stderr}");
-        assert!(stderr.contains(&format!("no answer from {node} within {time}; --timeout gives it more")), "{stderr}");
+        assert!(stderr.contains(&format!("no reply from {node} within {time}; increase --timeout")), "{stderr}");
         assert_eq!(String::from_utf8_lossy(&output.stdout), printed);
     }
     beam.eval_until("Process.whereis(:asked)", "nil");
@@ -108,10 +108,7 @@ fn evaluates_expression_on_all_nodes() {
     let slow = format!("if Node.self() == :{elixir:?}, do: :timer.sleep(:infinity), else: :quick");
     let (code, stdout, stderr) = run_within("3s", &[&slow]);
     assert_eq!((code, stdout), (Some(75), format!("{a}: :quick\n{b}: :quick\n")), "{stderr}");
-    assert_eq!(
-        stderr.trim_end(),
-        format!("{elixir}: no answer from {elixir} within 3s; run: beamline doctor {elixir}")
-    );
+    assert_eq!(stderr.trim_end(), format!("{elixir}: no reply from {elixir} within 3s; run: beamline doctor {elixir}"));
 
     let without_via = rpc(epmd.port(), &["@all", "1"]);
     assert_eq!(without_via.status.code(), Some(2), "{without_via:?}");

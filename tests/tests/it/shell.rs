@@ -173,9 +173,7 @@ fn supports_iex_helpers_and_settings(otp: Otp) {
     shell.assert_eval(&prompt(7), "[1, 2, 3]", "[1, 2, ...]");
     shell.wait_for(&prompt(8));
     shell.press("Task.async(fn -> raise \"oops\" end) |> Task.await()\r");
-    shell.wait_for(
-        "\n** (EXIT) the evaluation was ended, and the variables are as they were before: an exception was raised:",
-    );
+    shell.wait_for("\n** (EXIT) the evaluation was stopped (variables are unchanged): an exception was raised:");
     shell.wait_for("\n    ** (RuntimeError) oops\n");
     // The linked process takes down the evaluator while it is idle.
     shell.assert_eval(&prompt(9), "spawn_link(fn -> Process.sleep(300); exit(:late) end); :begun", ":begun");
@@ -238,7 +236,7 @@ fn evaluates_on_erlang_node(otp: Otp) {
     shell.press("IO.puts(\"it runs\"); :timer.sleep(:infinity)\r");
     shell.wait_for("\nit runs");
     shell.press("\u{3}");
-    shell.wait_for("it was interrupted");
+    shell.wait_for("(variables are unchanged): interrupted");
     shell.assert_eval(&prompt(11), ":erlang.nodes(:hidden) |> length()", "1");
     shell.assert_eval(&prompt(12), "GenServer.call(:kernel_sup, :which_children) |> is_list()", "true");
     shell.quit(&prompt(13));
@@ -279,7 +277,7 @@ fn reports_undefined_functions_like_iex() {
     );
     shell.wait_for(&prompt(6));
     shell.press("open(AppA)\r");
-    shell.wait_for("help: nothing here knows where the source of a module is");
+    shell.wait_for("help: module source locations are not available");
     shell.assert_eval(&prompt(7), "i(AppA.hello())", "Term");
     shell.assert_eval(&prompt(8), "exports(AppA)", "hello/0");
     shell.assert_eval(
@@ -287,13 +285,13 @@ fn reports_undefined_functions_like_iex() {
         "[pid(0, 1, 0) |> node(), ref(\"0.1.2.3\") |> is_reference()]",
         &format!("[:{a:?}, true]"),
     );
-    shell.assert_eval(&prompt(10), "h AppA.hello", "Says :world, to show that it is there.");
+    shell.assert_eval(&prompt(10), "h AppA.hello", "Returns :world to show that the node is up.");
     shell.assert_eval(&prompt(11), "h Enum.map/2", "* Enum.map(enumerable, fun)");
     shell.wait_for("    [2, 4]");
     shell.assert_eval(
         &prompt(12),
         "h AppA.nothing",
-        &format!("Nothing is known of AppA.nothing: neither here nor on {a}"),
+        &format!("No documentation for AppA.nothing was found in this shell or on {a}"),
     );
     // Fetch the documentation like a BEAM node would.
     let get_doc = ":code.get_doc(AppA) |> elem(0)";
@@ -314,7 +312,7 @@ fn emulates_functions_that_the_node_lacks() {
     shell.assert_eval(&prompt(3), "{Process.alive?(self), Process.info(self(), :links)}", "{true, {:links, []}}");
     shell.assert_eval(&prompt(4), "{is_reference(make_ref()), Enum.random([5])}", "{true, 5}");
     // Peers are not allowed to make the node connect, so the result of the ping is unknown.
-    let error = format!("** (RuntimeError) {a} is not connected to {b}, and others may not make it connect");
+    let error = format!("** (RuntimeError) {a} is not connected to {b}, and a remote call cannot make it connect");
     shell.assert_eval(&prompt(5), &format!("Node.ping(:{b:?})"), &error);
     shell.assert_eval(&prompt(6), &format!("Node.ping(:{a:?})"), ":pong");
     shell.quit(&prompt(7));
@@ -333,8 +331,8 @@ fn limits_concurrent_remote_shells() {
     let prompt = format!("iex({name})1> ");
     let mut guests: Vec<Terminal> = (0..4).map(|_| iex()).collect();
     guests.iter().for_each(|guest| guest.wait_for(&prompt));
-    iex().wait_for("All prompts of this node are in use");
-    assert!(node.log().contains("refused a prompt"), "{}", node.log());
+    iex().wait_for("All shell sessions on this node are in use");
+    assert!(node.log().contains("remote shell refused"), "{}", node.log());
     let mut first = guests.swap_remove(0);
     first.press("\u{3}");
     first.wait_for("(a)bort");
@@ -377,7 +375,7 @@ fn rust_node_accepts_iex_remsh(otp: Otp) {
     let output = Program::run("beamline", epmd.port(), &["rpc", &name, "AppA.hello()", "--cookie", "c"]);
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), ":world");
     let log = node.log();
-    assert!(log.contains("evaluates") && log.contains(&visitor) && log.contains("code="), "{log}");
+    assert!(log.contains("evaluating") && log.contains(&visitor) && log.contains("code="), "{log}");
 }
 
 fn rust_node_rejects_erl_remsh(otp: Otp) {
@@ -385,6 +383,6 @@ fn rust_node_rejects_erl_remsh(otp: Otp) {
     let (name, visitor) = (unique("app_a"), unique("visitor"));
     let mut node = Program::app(epmd.port(), "app_a", &name);
     let erl = Terminal::remote(otp, "erl", epmd.port(), &["-name", &visitor, "-setcookie", "c", "-remsh", &name]);
-    erl.wait_for("reads no Erlang");
+    erl.wait_for("cannot evaluate Erlang");
     node.assert_running();
 }

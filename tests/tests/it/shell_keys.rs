@@ -113,7 +113,7 @@ fn ctrl_c_twice_exits() {
     shell.press("not this");
     shell.cancel(&prompt(1));
     shell.cancel(&prompt(1));
-    shell.wait_for("(Ctrl+C again leaves)");
+    shell.wait_for("(press Ctrl+C again to exit)");
     shell.assert_eval(&prompt(1), ":still_here", ":still_here");
     shell.wait_for(&prompt(2));
     shell.press("IO.puts(\"it runs\"); Enum.reduce(1..100_000_000, 0, & &1 + &2)\r");

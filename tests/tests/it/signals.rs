@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use beamline::node::{AliasKind, Epmd as EpmdConfig, Exit, Message, MonitorOptions, NodeBuilder, ProcessInfo, Spawned};
+use beamline::node::{
+    AliasKind, Epmd as EpmdConfig, ErrorChain, Exit, Message, MonitorOptions, NodeBuilder, ProcessInfo, Spawned,
+};
 use beamline::prelude::*;
 use beamline::term::{Creation, Reference};
 use tokio::runtime::Runtime;
@@ -164,7 +166,7 @@ fn links_work_across_nodes(otp: Otp) {
         } else if reason == "normal" {
             pair.settle();
             assert!(pair.node.whereis("plain").is_some(), "a `normal` exit should not propagate");
-            pair.node.exit(&pair.node.whereis("plain").expect("the process should be alive"), atom("kill"));
+            pair.node.send_exit(&pair.node.whereis("plain").expect("the process should be alive"), atom("kill"));
         }
     }
 }
@@ -188,10 +190,10 @@ fn exit_signals_work_across_nodes(otp: Otp) {
 
     let sleeper = pair.sleeper("sleeper");
     pair.beam.eval("ref = Process.monitor(sleeper); :ok");
-    pair.node.exit(&sleeper, atom("normal"));
+    pair.node.send_exit(&sleeper, atom("normal"));
     pair.settle();
     assert_eq!(pair.beam.eval("Process.alive?(sleeper)"), "true");
-    pair.node.exit(&sleeper, atom("enough"));
+    pair.node.send_exit(&sleeper, atom("enough"));
     assert_eq!(
         pair.beam.eval("receive do {:DOWN, ^ref, _, _, reason} -> reason after 5000 -> :silence end"),
         ":enough"
@@ -382,7 +384,7 @@ fn unlink_races_leave_no_links(otp: Otp) {
             pair.settle();
             assert!(pair.info(&pid).is_some(), "the process should not be notified");
         } else {
-            pair.node.exit(&pid, atom("kill"));
+            pair.node.send_exit(&pid, atom("kill"));
             pair.settle();
             assert_eq!(pair.beam.eval("Process.info(churn, :messages)"), "{:messages, []}");
         }
@@ -401,10 +403,10 @@ fn restart_triggers_links_and_monitors_once(otp: Otp) {
     pair.settle();
     pair.runtime.block_on(pair.node.clone().stop());
     let mut again = None;
-    // epmd may not have noticed yet that the name is free.
+    // epmd might not have noticed yet that the name is free.
     wait_until("the node restarts", DEADLINE, || {
         let started = pair.runtime.block_on(builder(&name, &pair.epmd).start());
-        again = Some(started.map_err(|error| error.to_string())?);
+        again = Some(started.map_err(|error| ErrorChain(&error).to_string())?);
         Ok::<(), String>(())
     });
     // This drops the old node.

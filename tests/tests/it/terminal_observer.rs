@@ -26,7 +26,7 @@ fn navigates_between_views(otp: Otp) {
     screen.wait_for(&elixir);
     screen.wait_for("Beamline 0.1.0");
     screen.press("2");
-    screen.wait_for(&format!("Processes of {elixir}"));
+    screen.wait_for(&format!("Processes on {elixir}"));
     screen.wait_for("application_controller");
     screen.press("/sleeper\r");
     screen.wait_for(":sleeper".trim_start_matches(':'));
@@ -37,7 +37,7 @@ fn navigates_between_views(otp: Otp) {
     screen.press("\r");
     screen.wait_for("Traps exits");
     screen.press("\t\t");
-    screen.wait_for("Function, the innermost first");
+    screen.wait_for("Function (innermost first)");
     // The process's data is only shown with `--reveal`.
     screen.press("\t");
     screen.wait_for("--reveal");
@@ -50,9 +50,9 @@ fn navigates_between_views(otp: Otp) {
         screen.wait_for(text);
     }
     screen.press("n");
-    screen.wait_for("Which node?");
+    screen.wait_for("Select a node");
     screen.press(&format!(":{}\r", rust.split('@').next().expect("a name")));
-    screen.wait_for(&format!("Distribution of {rust}"));
+    screen.wait_for(&format!("Distribution on {rust}"));
     screen.press("q");
     screen.wait_for_exit();
     assert!(!screen.contents().contains("Distribution"), "{}", screen.contents());
@@ -77,7 +77,7 @@ fn kills_process_when_allowed() {
     screen.press("K");
     screen.wait_for(&format!("Type {pid}"));
     screen.press(&format!("{pid}\r"));
-    screen.wait_for("does not run");
+    screen.wait_for("is no longer running");
     assert_eq!(beam.eval("Process.whereis(:victim)"), "nil");
 }
 
