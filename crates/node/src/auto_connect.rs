@@ -1,8 +1,10 @@
-//! When a node connects by itself: `dist_auto_connect` of OTP's `kernel`, by the rules of `net_kernel.erl`.
+//! The policy for automatic connections. It follows `dist_auto_connect` in OTP's `net_kernel.erl`.
 
-/// When a call, a message, a link or a monitor makes the connection that it needs. [`Node::connect`](crate::Node::connect)
-/// connects in any case, and so do peers; whatever of that is under way is waited for. What finds no connection and makes
-/// none fails with a [`Cause`](crate::Cause), or is told `noconnection`.
+/// The policy that decides whether a call, message, link or monitor opens the connection that it needs.
+///
+/// It does not restrict [`Node::connect`](crate::Node::connect) or incoming connections, and an operation always waits
+/// for a connection attempt that is already in progress. An operation that is not allowed to connect fails with a
+/// [`Cause`](crate::Cause) or with the reason `noconnection`.
 ///
 /// ```
 /// use beamline_node::{AutoConnect, Node};
@@ -12,18 +14,21 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AutoConnect {
-    /// Whenever there is none. As OTP without the setting.
+    /// Connect whenever a connection is needed. This is also OTP's default.
     #[default]
     Always,
-    /// Unless there was one already, which was lost or given up: then [`Cause::Barred`](crate::Cause::Barred), until the
-    /// peer connects or [`Node::connect`](crate::Node::connect) is called, even without success. So nobody goes on with a
-    /// peer that was away before somebody has decided how. As `-kernel dist_auto_connect once`.
+    /// Connect automatically, but do not reconnect. Like `-kernel dist_auto_connect once`.
+    ///
+    /// After a connection closes, operations fail with [`Cause::Barred`](crate::Cause::Barred) until the peer connects
+    /// or you call [`Node::connect`](crate::Node::connect), even if that call fails. This lets the application decide
+    /// how to recover before traffic resumes.
     Once,
-    /// Never: [`Cause::NotConnected`](crate::Cause::NotConnected). As `-kernel dist_auto_connect never`.
+    /// Never connect automatically: operations fail with [`Cause::NotConnected`](crate::Cause::NotConnected). Like
+    /// `-kernel dist_auto_connect never`.
     Never,
 }
 
-/// True is [`AutoConnect::Always`], false is [`AutoConnect::Never`].
+/// Converts `true` to [`AutoConnect::Always`] and `false` to [`AutoConnect::Never`].
 impl From<bool> for AutoConnect {
     fn from(auto: bool) -> AutoConnect {
         if auto { AutoConnect::Always } else { AutoConnect::Never }

@@ -1,4 +1,4 @@
-//! Starting a node.
+//! Configuring and starting a node.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -25,27 +25,27 @@ use crate::resolver::{Family, HostResolver, Resolver};
 use crate::service::{self, global};
 use crate::transport::{Listener, Tcp, Transport};
 
-/// Where a node listens for others.
+/// The port on which a node accepts connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Listen {
-    /// On a port that the system chooses; epmd tells it to others.
+    /// Listen on a port that the OS chooses. Peers look it up in epmd.
     #[default]
     Any,
-    /// On the first free port of this range, both ends included.
+    /// Listen on the first free port in this inclusive range.
     Ports(u16, u16),
-    /// Nowhere: the node can dial, but not be dialed; it is hidden and not registered.
+    /// Do not listen. The node only makes outgoing connections, is hidden, and does not register with epmd.
     Off,
 }
 
-/// Who the node will be.
+/// The source of the node's name.
 #[derive(Debug)]
 pub(crate) enum Identity {
     Named(String),
     GuestOf(NodeName),
 }
 
-/// Sets up a node; see [`Node::builder`].
+/// A builder for a [`Node`], created by [`Node::builder`].
 #[must_use = "a node does nothing until it is started"]
 pub struct NodeBuilder {
     identity: Identity,
@@ -96,118 +96,128 @@ impl NodeBuilder {
         }
     }
 
-    /// The secret that all nodes of the cluster share. Needed.
+    /// Sets the secret that all nodes in the cluster share. Required.
     pub fn cookie(mut self, cookie: impl Into<Cookie>) -> NodeBuilder {
         self.cookie = Some(cookie.into());
         self
     }
 
-    /// A secret that is shared with this peer alone, in both directions, in place of the node's own. As
-    /// `-setcookie NODE COOKIE`; later, [`Node::set_cookie`]. An empty one is none: the node's own counts.
+    /// Sets the cookie for connections to and from one peer, like `-setcookie NODE COOKIE`.
+    ///
+    /// An empty cookie is ignored, and the node's default cookie is used. On a running node, use [`Node::set_cookie`].
     pub fn cookie_for(mut self, peer: &NodeName, cookie: impl Into<Cookie>) -> NodeBuilder {
         self.cookies.insert(peer.clone(), cookie.into());
         self
     }
 
-    /// A hidden node is not among `nodes()` of others and takes no part in `global`; it can call and be called. Default
-    /// false.
+    /// Sets whether the node is hidden. Defaults to `false`.
+    ///
+    /// A hidden node can make and serve calls, but does not appear in its peers' `nodes()` or take part in `global`.
     pub fn hidden(mut self, hidden: bool) -> NodeBuilder {
         self.settings.hidden = hidden;
         self
     }
 
-    /// Where to listen. Default: any port.
+    /// Sets the port to listen on. Defaults to any free port.
     pub fn listen(mut self, listen: Listen) -> NodeBuilder {
         self.listen = listen;
         self
     }
 
-    /// The address of this machine on which to listen. Default: loopback if the node's name has a loopback host, else all
-    /// addresses. As `-kernel inet_dist_use_interface`.
+    /// Sets the local address to listen on, like `-kernel inet_dist_use_interface`.
+    ///
+    /// Defaults to loopback if the node's name has a loopback host, and to all addresses otherwise.
     pub fn listen_address(mut self, address: IpAddr) -> NodeBuilder {
         self.listen_address = Some(address);
         self
     }
 
-    /// Whether to listen on IPv4 or IPv6, and which addresses of others to try first. Default: that of the name if its host
-    /// is an address, else IPv4. As `-proto_dist inet6_tcp`.
+    /// Sets the address family to listen on and to prefer for peers, like `-proto_dist inet6_tcp`.
+    ///
+    /// Defaults to the family of the host in the node's name if that is an IP address, and to IPv4 otherwise.
     pub fn family(mut self, family: Family) -> NodeBuilder {
         self.family = Some(family);
         self
     }
 
-    /// Which epmd to use. Default: the one on port 4369, started if need be.
+    /// Sets which epmd to use. Defaults to the one on port 4369, which is started if necessary.
     pub fn epmd(mut self, epmd: Epmd) -> NodeBuilder {
         self.settings.epmd = epmd;
         self
     }
 
-    /// The port on which every peer listens; epmd is then not asked. As `-erl_epmd_port`, but for dialing only.
+    /// Skips epmd and connects to every peer on this port. Like `-erl_epmd_port`, but only for outgoing connections.
     pub fn peer_port(mut self, port: u16) -> NodeBuilder {
         self.settings.peer_port = Some(port);
         self
     }
 
-    /// How nodes are found. Default: [`HostResolver`].
+    /// Sets the resolver that maps node names to addresses. Defaults to [`HostResolver`].
     pub fn resolver(mut self, resolver: impl Resolver) -> NodeBuilder {
         self.resolver = Some(Arc::new(resolver));
         self
     }
 
-    /// What carries connections. Default: [`Tcp`].
+    /// Sets the transport for connections. Defaults to [`Tcp`].
     pub fn transport(mut self, transport: impl Transport) -> NodeBuilder {
         self.settings.transport = Arc::new(transport);
         self
     }
 
-    /// After so long a silence a peer is down; all nodes of a cluster should have the same. Default 60 s.
+    /// Sets how long a peer can be silent before it is considered down. Defaults to 60 s.
+    ///
+    /// All nodes in a cluster should use the same value.
     pub fn net_ticktime(mut self, time: Duration) -> NodeBuilder {
         self.settings.net_ticktime = time.clamp(Duration::from_millis(40), LONGEST);
         self
     }
 
-    /// How many ticks a silent connection carries within [`net_ticktime`](NodeBuilder::net_ticktime), 4 to 1000: with more,
-    /// a dead peer is noticed closer to that time. Default 4.
+    /// Sets the number of ticks that an idle connection sends per [`net_ticktime`](NodeBuilder::net_ticktime), from 4
+    /// to 1000. Defaults to 4.
+    ///
+    /// With more ticks, a dead peer is detected closer to the tick time.
     pub fn net_tickintensity(mut self, ticks: u32) -> NodeBuilder {
         self.settings.net_tickintensity = ticks.clamp(4, 1000);
         self
     }
 
-    /// Whether to connect with every node that peers know, so that all are connected with all. A node without takes no part
-    /// in `global`: it has names of its own, and nobody waits for it. Default true.
+    /// Sets whether to connect to every node that peers know, forming a full mesh. Defaults to `true`.
+    ///
+    /// With `false`, the node does not take part in `global`: its names are not shared, and peers do not wait for it.
     pub fn connect_all(mut self, all: bool) -> NodeBuilder {
         self.settings.connect_all = all;
         self
     }
 
-    /// When a call, a message, a link or a monitor makes the connection that it needs; true is always, false is never. As
-    /// `-kernel dist_auto_connect`. Default: [`AutoConnect::Always`].
+    /// Sets whether calls, messages, links and monitors connect automatically, like `-kernel dist_auto_connect`.
+    ///
+    /// Also accepts `true` (always) and `false` (never). Defaults to [`AutoConnect::Always`].
     pub fn auto_connect(mut self, auto: impl Into<AutoConnect>) -> NodeBuilder {
         self.settings.auto_connect = auto.into();
         self
     }
 
-    /// Whether a lost connection to one node makes others drop it too, so that the cluster falls into clean parts instead of
-    /// overlapping ones. As the setting of `kernel`. Default true.
+    /// Sets whether losing the connection to a node makes other nodes disconnect from it too, so that the cluster
+    /// splits into disjoint partitions. Like the `kernel` parameter of the same name. Defaults to `true`.
     pub fn prevent_overlapping_partitions(mut self, prevent: bool) -> NodeBuilder {
         self.settings.prevent_overlapping_partitions = prevent;
         self
     }
 
-    /// Deadlines and caps.
+    /// Sets timeouts and resource limits.
     pub fn limits(mut self, limits: Limits) -> NodeBuilder {
         self.settings.limits = limits;
         self
     }
 
-    /// Applies flags of `erl`. What they leave out stays as it is.
+    /// Applies `erl` command-line flags. Settings that the flags do not mention are unchanged.
     pub fn erl_flags(mut self, flags: ErlFlags) -> NodeBuilder {
         let epmd_port = self.settings.epmd.port();
         self.settings.hidden |= flags.hidden;
         self.listen = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
             (Some(false), ..) => Listen::Off,
             (_, Some(port), ..) => Listen::Ports(port, port),
-            // As in kernel: without an upper end the lower end is the only port, and an upper end alone has no effect.
+            // Like `kernel`: a minimum alone selects that one port, and a maximum alone has no effect.
             (_, None, Some(min), max) => Listen::Ports(min, max.unwrap_or(min)),
             (_, None, None, _) => self.listen,
         };
@@ -242,17 +252,22 @@ impl NodeBuilder {
         self
     }
 
-    /// Whether Erlang's `observer` and `etop` of other nodes, and Beamline's dashboard, can look into this one: its load, its
-    /// processes with their names and ties, its connections. They are never shown messages or states. Default false.
+    /// Sets whether Erlang's `observer` and `etop`, and Beamline's dashboard, can inspect this node. Defaults to
+    /// `false`.
+    ///
+    /// They can see its load, its connections, and its processes with their names, links and monitors. They never see
+    /// messages or process state.
     pub fn observer(mut self, observer: bool) -> NodeBuilder {
         self.observer = observer;
         self
     }
 
-    /// Starts the node: it listens, is registered, and answers. A [guest](Node::guest) is connected with its host.
+    /// Starts the node. On return it is listening, registered with epmd and serving requests, and a
+    /// [guest](Node::guest) is connected to its host.
     ///
     /// # Errors
-    /// It could not; nothing is left behind.
+    /// Fails if the name or cookie is invalid, or the node cannot listen, register or connect to its host. Nothing is
+    /// left running.
     pub async fn start(mut self) -> Result<Node, StartError> {
         let cookie = self.cookie.take().filter(|cookie| !cookie.is_empty()).ok_or(StartError::NoCookie)?;
         let host = match &self.identity {
@@ -283,8 +298,8 @@ impl NodeBuilder {
             }
             None => None,
         };
-        let given = registration.as_ref().and_then(epmd::Registration::creation);
-        let creation = Creation::new(given.unwrap_or_else(|| rand::random_range(4..=u32::MAX)));
+        let assigned = registration.as_ref().and_then(epmd::Registration::creation);
+        let creation = Creation::new(assigned.unwrap_or_else(|| rand::random_range(4..=u32::MAX)));
         let inner = self.run(Own { name, creation, host: None, port }, cookies);
         inner.registration.store(registration.map(Arc::new));
         if let Some(listener) = listener {
@@ -298,17 +313,17 @@ impl NodeBuilder {
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
-        let welcome = dial::as_guest(&self.settings, &host, cookies.of(&host)).instrument(span.clone());
-        let (start, (name, creation)) = welcome.await.map_err(failed)?;
+        let handshake = dial::as_guest(&self.settings, &host, cookies.of(&host)).instrument(span.clone());
+        let (start, (name, creation)) = handshake.await.map_err(failed)?;
         span.record("node", field::display(&name));
         let inner = self.run(Own { name, creation, host: Some(host.clone()), port: None }, cookies);
-        let begun = span.in_scope(|| start.begin(&inner));
-        inner.metrics.connect_ended("out", begun.as_ref().map(|_| ()));
+        let result = span.in_scope(|| start.begin(&inner));
+        inner.metrics.connect_ended("out", result.as_ref().map(|_| ()));
         let node = Node::new(inner);
-        begun.map_err(failed).map(|()| node)
+        result.map_err(failed).map(|()| node)
     }
 
-    /// Brings the node to life.
+    /// Creates the node's shared state and starts its services.
     fn run(self, own: Own, cookies: Cookies) -> Arc<Inner> {
         let (settings, modules, observer) = (self.settings, self.modules, self.observer);
         let (shared, inputs) = global::Shared::new();
@@ -326,7 +341,7 @@ fn listen_error(address: SocketAddr, source: std::io::Error) -> StartError {
     StartError::Listen { address, source }
 }
 
-/// Binds to the address given, else to loopback if that is where the name says the node is, else to all addresses.
+/// Binds to `address` if set, otherwise to loopback if `host` is a loopback host, otherwise to all addresses.
 async fn bind(
     settings: &Settings,
     listen: Listen,
@@ -362,18 +377,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_of_erl_select_ports_and_epmd() {
-        let both = |flags: &str| {
+    fn erl_flags_select_ports_and_epmd() {
+        let apply = |flags: &str| {
             let builder = NodeBuilder::new(Identity::Named("a@b".to_owned())).epmd(Epmd::on_port(5));
             let builder = builder.erl_flags(flags.parse().unwrap());
             (builder.listen, builder.settings.epmd)
         };
-        assert_eq!(both(""), (Listen::Any, Epmd::on_port(5)));
-        assert_eq!(both("-dist_listen false -erl_epmd_port 9000"), (Listen::Off, Epmd::IfRunning { port: 5 }));
-        assert_eq!(both("-erl_epmd_port 9000").0, Listen::Ports(9000, 9000));
-        assert_eq!(both("-start_epmd false").1, Epmd::External((Ipv4Addr::LOCALHOST, 5).into()));
+        assert_eq!(apply(""), (Listen::Any, Epmd::on_port(5)));
+        assert_eq!(apply("-dist_listen false -erl_epmd_port 9000"), (Listen::Off, Epmd::IfRunning { port: 5 }));
+        assert_eq!(apply("-erl_epmd_port 9000").0, Listen::Ports(9000, 9000));
+        assert_eq!(apply("-start_epmd false").1, Epmd::External((Ipv4Addr::LOCALHOST, 5).into()));
         let range = "-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9010";
-        assert_eq!(both(range).0, Listen::Ports(9000, 9010));
-        assert_eq!(both("-kernel inet_dist_listen_min 9000").0, Listen::Ports(9000, 9000));
+        assert_eq!(apply(range).0, Listen::Ports(9000, 9010));
+        assert_eq!(apply("-kernel inet_dist_listen_min 9000").0, Listen::Ports(9000, 9000));
     }
 }

@@ -1,4 +1,4 @@
-//! Why a connection failed. Every failure says one of these, so that a user knows what to try next.
+//! The causes of failed connection attempts. Every failure has one, so that users know what to try next.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -12,31 +12,33 @@ use beamline_proto::handshake::HandshakeError;
 use beamline_term::Creation;
 
 use crate::epmd::EpmdError;
+use crate::error_chain::ErrorChain;
 
-/// Which side did not accept the other's cookie.
+/// The side that rejected the other's cookie or flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// We did not accept the peer's.
+    /// This node rejected the peer.
     Ours,
-    /// The peer did not accept ours.
+    /// The peer rejected this node.
     Theirs,
 }
 
-/// A step on the way to a connection, which has a deadline.
+/// A step in establishing a connection. Each step has a timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Step {
-    /// From the host's name to its addresses.
+    /// Resolving the host name.
     Resolving,
-    /// The question to epmd.
+    /// Looking up the node's port in epmd.
     Epmd,
-    /// To the node's port.
+    /// Connecting to the node's port.
     Connecting,
-    /// What the transport has of a handshake, TLS for one.
+    /// The transport's handshake, for example TLS.
     Transport,
-    /// The handshake of two nodes.
+    /// The distribution handshake.
     Handshake,
-    /// To the queue toward a node that is connected; of [`CallError::NotSent`](crate::CallError::NotSent) alone.
+    /// Waiting for space in the send queue of an open connection. Only used by
+    /// [`CallError::NotSent`](crate::CallError::NotSent).
     Queue,
 }
 
@@ -44,128 +46,127 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Step::Resolving => "resolving the host",
-            Step::Epmd => "asking epmd",
-            Step::Connecting => "connecting to its port",
-            Step::Transport => "waiting for the transport's own handshake",
-            Step::Handshake => "waiting for the peer's part of the handshake",
-            Step::Queue => "waiting for room in the queue toward it",
+            Step::Epmd => "querying epmd",
+            Step::Connecting => "connecting to the node's port",
+            Step::Transport => "waiting for the transport handshake",
+            Step::Handshake => "waiting for the peer's handshake",
+            Step::Queue => "waiting for space in the send queue",
         })
     }
 }
 
-/// Why a connection failed.
+/// The reason why a connection attempt failed.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Cause {
-    /// The host part of the name has no address.
+    /// The host in the node's name could not be resolved.
     NotResolvable {
         /// The host.
         host: String,
-        /// What the resolver said.
+        /// The resolver's error.
         source: Arc<io::Error>,
     },
-    /// No epmd answers there, or what answers is not epmd.
+    /// epmd on the peer's host is unreachable, or another program is using its port.
     EpmdUnreachable(EpmdError),
-    /// epmd answers but does not know the node; these it knows.
+    /// The node is not registered with epmd.
     NotRegistered {
         /// The names that are registered.
         registered: Vec<String>,
     },
-    /// Nothing listens on the node's port.
+    /// The connection to the node's port failed.
     PortRefused {
-        /// Where it should listen.
+        /// The address that was tried.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: Arc<io::Error>,
     },
-    /// No answer in time.
+    /// A step timed out.
     TimedOut {
-        /// What was waited for.
+        /// The step that timed out.
         step: Step,
-        /// How long.
+        /// The timeout.
         after: Duration,
     },
-    /// Another node has our name, or ours and the peer's attempts meet again and again.
+    /// Another node has our name, or simultaneous connection attempts kept colliding.
     NameClash,
-    /// The node that answers at that address has another name.
+    /// The node at that address has a different name.
     OtherName {
-        /// Its name.
+        /// The node's actual name.
         found: String,
     },
-    /// The node that answers has the same name, with a short host where the name that was dialed has a long one, or the
-    /// other way round. Such nodes do not meet.
+    /// The node has a short name but was dialed by a long one, or the reverse. Nodes with long and short names cannot
+    /// connect.
     NameKind {
-        /// Its name.
+        /// The node's actual name.
         found: NodeName,
     },
-    /// One of us lacks flags that the other demands; they are empty when the peer does not say which.
+    /// One side lacks distribution flags that the other requires.
     Flags {
-        /// What is missing.
+        /// The missing flags. Empty if the peer did not report them.
         missing: Flags,
-        /// Who lacks it.
+        /// The side that rejected the connection.
         side: Side,
     },
     /// The cookies differ.
     Cookie {
-        /// Who noticed.
+        /// The side that detected the mismatch.
         side: Side,
     },
-    /// Whatever answers does not speak the distribution protocol.
+    /// The peer does not speak the distribution protocol.
     NotErlang {
-        /// What it did.
+        /// A description of the peer's behaviour.
         what: String,
     },
-    /// A node without a name asked the peer for one, and it gives none: it is older than OTP 23.
+    /// The peer did not assign a name to this guest, because it is older than OTP 23.
     NoNameGiven,
-    /// This node connects only when it is told to ([`AutoConnect::Never`](crate::AutoConnect)), and is not connected with the
-    /// peer.
+    /// The peer is not connected, and automatic connections are disabled ([`AutoConnect::Never`](crate::AutoConnect)).
     NotConnected,
-    /// There was a connection, and this node makes it again only when it is told to ([`AutoConnect::Once`](crate::AutoConnect)).
+    /// The connection was lost, and automatic reconnection is disabled ([`AutoConnect::Once`](crate::AutoConnect)).
     Barred,
-    /// The node has restarted since we were connected to it, and was to be connected only if it had not:
-    /// [`Node::reconnect`](crate::Node::reconnect).
+    /// [`Node::reconnect`](crate::Node::reconnect) did not connect, because the peer has restarted since the last
+    /// connection.
     Restarted {
-        /// Its new creation.
+        /// The peer's new creation.
         creation: Creation,
     },
     /// The connection broke during the handshake.
     Broken(Arc<io::Error>),
-    /// The node was stopped meanwhile.
+    /// This node stopped during the attempt.
     Stopped,
-    /// The node is not allowed to connect to itself.
+    /// The node tried to connect to itself.
     Itself,
 }
 
 impl Cause {
-    /// Its code, which stays the same from release to release: for logs, metrics and `beamline doctor --explain CODE`.
+    /// Returns the error code for logs, metrics and `beamline doctor --explain CODE`. Codes are stable across releases.
     ///
     /// | code | cause | code | cause |
     /// | --- | --- | --- | --- |
     /// | `BL101` | [`Itself`](Cause::Itself) | `BL403` | [`Broken`](Cause::Broken) |
-    /// | `BL102` | [`Stopped`](Cause::Stopped) | `BL405` | `BL301` or `BL401`, when there is no way to the host |
+    /// | `BL102` | [`Stopped`](Cause::Stopped) | `BL405` | `BL301` or `BL401`, when there is no route to the host |
     /// | `BL201` | [`NotResolvable`](Cause::NotResolvable) | `BL501` | [`Cookie`](Cause::Cookie) |
     /// | `BL202` | [`NameKind`](Cause::NameKind) | `BL502` | [`Flags`](Cause::Flags) |
     /// | `BL203` | [`Step::Resolving`] timed out | `BL503` | [`NameClash`](Cause::NameClash) |
     /// | `BL301` | [`EpmdUnreachable`](Cause::EpmdUnreachable) | `BL504` | [`OtherName`](Cause::OtherName) |
     /// | `BL302` | [`NotRegistered`](Cause::NotRegistered) | `BL505` | [`NotErlang`](Cause::NotErlang) |
     /// | `BL305` | [`Step::Epmd`] timed out | `BL506` | [`NoNameGiven`](Cause::NoNameGiven) |
-    /// | `BL306` | what answers is not epmd | `BL507` | [`Step::Transport`] or [`Step::Handshake`] timed out |
+    /// | `BL306` | another program is on epmd's port | `BL507` | [`Step::Transport`] or [`Step::Handshake`] timed out |
     /// | `BL401` | [`PortRefused`](Cause::PortRefused) | `BL601` | [`NotConnected`](Cause::NotConnected) |
     /// | `BL402` | [`Step::Connecting`] timed out | `BL604` | [`Barred`](Cause::Barred) |
     /// | `BL605` | [`Restarted`](Cause::Restarted) | | |
     pub fn code(&self) -> &'static str {
-        let no_way =
+        let is_unroutable =
             |error: &io::Error| matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable);
         match self {
             Cause::Itself => "BL101",
             Cause::Stopped => "BL102",
             Cause::NotResolvable { .. } => "BL201",
             Cause::NameKind { .. } => "BL202",
-            Cause::EpmdUnreachable(EpmdError::Unreachable { source, .. }) if no_way(source) => "BL405",
+            Cause::EpmdUnreachable(EpmdError::Unreachable { source, .. }) if is_unroutable(source) => "BL405",
             Cause::EpmdUnreachable(EpmdError::NotEpmd { .. } | EpmdError::Closed { .. }) => "BL306",
             Cause::EpmdUnreachable(_) => "BL301",
             Cause::NotRegistered { .. } => "BL302",
-            Cause::PortRefused { source, .. } if no_way(source) => "BL405",
+            Cause::PortRefused { source, .. } if is_unroutable(source) => "BL405",
             Cause::PortRefused { .. } => "BL401",
             Cause::TimedOut { step, .. } => match step {
                 Step::Resolving => "BL203",
@@ -186,10 +187,10 @@ impl Cause {
         }
     }
 
-    /// The cause with its code and the command that finds out more about it, on one line, for a log. `peer` is the node.
-    pub(crate) fn told(&self, peer: impl fmt::Display) -> String {
+    /// Formats the cause on one line, with its code and the command that diagnoses the connection to `peer`.
+    pub(crate) fn with_hint(&self, peer: impl fmt::Display) -> String {
         let mut peer = peer.to_string();
-        // Whoever calls chooses its name, and somebody may copy the command into a shell.
+        // Quote the name: the peer chooses it, and a user may paste the command into a shell.
         if !peer.chars().all(|c| c.is_alphanumeric() || "@.:_-".contains(c)) {
             peer = format!("'{}'", peer.replace('\'', r"'\''"));
         }
@@ -197,7 +198,6 @@ impl Cause {
     }
 }
 
-/// The cause behind a failed handshake.
 impl From<&HandshakeError> for Cause {
     fn from(error: &HandshakeError) -> Cause {
         match error {
@@ -213,7 +213,7 @@ impl From<&HandshakeError> for Cause {
             HandshakeError::Cookie => Cause::Cookie { side: Side::Ours },
             HandshakeError::Nameless => Cause::NoNameGiven,
             HandshakeError::Itself => Cause::Itself,
-            other => Cause::NotErlang { what: other.to_string() },
+            other => Cause::NotErlang { what: ErrorChain(other).to_string() },
         }
     }
 }
@@ -222,78 +222,87 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Cause::NotResolvable { host, source } => {
-                write!(f, "the host {host:?} has no address ({source}); check the name after the '@' and DNS")
+                write!(f, "cannot resolve host {host:?}: {}; check the node name and DNS", ErrorChain(&**source))
             }
-            Cause::EpmdUnreachable(error) => write!(f, "{error}"),
-            Cause::NotRegistered { registered } if registered.is_empty() => {
-                f.write_str("epmd on that host knows no node at all; is the node running, with this epmd?")
-            }
+            Cause::EpmdUnreachable(error) => write!(f, "{}", ErrorChain(error)),
+            Cause::NotRegistered { registered } if registered.is_empty() => f.write_str(
+                "no nodes are registered with epmd on that host; check that the node is running and uses this epmd",
+            ),
             Cause::NotRegistered { registered } => {
-                write!(f, "epmd on that host does not know it; registered are: {}", registered.join(", "))
+                write!(f, "the node is not registered with epmd (registered: {})", registered.join(", "))
             }
             Cause::PortRefused { address, source } => {
-                write!(f, "nothing listens at {address} ({source}); has the node ended, or is the port blocked?")
+                let source = ErrorChain(&**source);
+                write!(f, "cannot reach {address}: {source}; check that the node is running and the port is open")
             }
-            Cause::TimedOut { step, after } => write!(f, "no answer within {after:?} while {step}"),
-            Cause::NameClash => {
-                f.write_str("refused by name clash: another connection or node with our name exists; use another name")
-            }
+            Cause::TimedOut { step, after } => write!(f, "timed out after {after:?} while {step}"),
+            Cause::NameClash => f.write_str(
+                "name clash: another node or connection already uses this node's name; use a different name",
+            ),
             Cause::OtherName { found } => {
-                write!(f, "the node at that address is called {found}; connect to it by that name")
+                write!(f, "the node at that address is named {found}; use that name")
             }
             Cause::NameKind { found } => {
                 let (kind, other) = if found.is_long() { ("long", "short") } else { ("short", "long") };
-                write!(f, "the node there has a {kind} name, {found}; nodes with long names and with short ones never meet, so \
-                     give up the {other} one")
+                write!(
+                    f,
+                    "the node has the {kind} name {found}, and nodes with long and short names cannot connect; use \
+                     that name instead of the {other} one"
+                )
             }
             Cause::Flags { missing, side: Side::Ours } => {
                 write!(f, "the peer is too old: it lacks the distribution flags {missing}")
             }
             Cause::Flags { missing, .. } if missing.is_empty() => f.write_str(
-                "the peer does not allow us: we lack distribution flags that it demands, or it has a list of allowed nodes",
+                "the peer rejected this node: it requires other distribution flags, or only allows certain nodes",
             ),
-            Cause::Flags { missing, .. } => write!(f, "we lack the distribution flags {missing} that the peer demands"),
+            Cause::Flags { missing, .. } => {
+                write!(f, "the peer requires distribution flags that this node lacks: {missing}")
+            }
             Cause::Cookie { side: Side::Ours } => {
-                f.write_str("the cookies differ: we rejected the peer's; give both nodes the same cookie")
+                f.write_str("the cookies differ: this node rejected the peer's cookie; give both nodes the same cookie")
             }
             Cause::Cookie { side: Side::Theirs } => {
-                f.write_str("the cookies differ: the peer rejected ours; give both nodes the same cookie")
+                f.write_str("the cookies differ: the peer rejected this node's cookie; give both nodes the same cookie")
             }
-            Cause::NotErlang { what } => write!(f, "what answers there is not an Erlang node: {what}"),
-            Cause::NoNameGiven => f.write_str("the peer gives no names to nodes without one; start this node with a name"),
-            Cause::NotConnected => f.write_str(
-                "there is no connection, and this node makes none by itself (`dist_auto_connect never`); call `connect` first",
-            ),
+            Cause::NotErlang { what } => write!(f, "the peer is not an Erlang node: {what}"),
+            Cause::NoNameGiven => {
+                f.write_str("the peer does not support dynamic node names; start this node with a name")
+            }
+            Cause::NotConnected => {
+                f.write_str("automatic connections are disabled (`dist_auto_connect never`); call `connect` first")
+            }
             Cause::Barred => f.write_str(
-                "its connection was lost, and this node makes none again by itself (`dist_auto_connect once`); call `connect`",
+                "the connection was lost and automatic reconnection is disabled (`dist_auto_connect once`); call \
+                 `connect`",
             ),
             Cause::Restarted { .. } => f.write_str(
-                "it has restarted, and its application may not run yet; it is connected when it connects to this node or announces \
-                 itself, or when discovery has listed it for long enough",
+                "the node has restarted and its application may still be starting; wait until it connects, announces \
+                 itself, or has been listed by discovery for long enough",
             ),
-            Cause::Broken(error) => write!(f, "the connection broke during the handshake ({error})"),
-            Cause::Stopped => f.write_str("this node was stopped"),
-            Cause::Itself => f.write_str("a node does not connect to itself"),
+            Cause::Broken(error) => write!(f, "the connection broke during the handshake: {}", ErrorChain(&**error)),
+            Cause::Stopped => f.write_str("this node has stopped"),
+            Cause::Itself => f.write_str("a node cannot connect to itself"),
         }
     }
 }
 
-/// A connection that could not be made: to whom, and why.
+/// The error returned when a connection attempt fails.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("cannot connect to {peer}: {}", cause.told(peer))]
+#[error("cannot connect to {peer}: {}", cause.with_hint(peer))]
 pub struct ConnectError {
-    /// The node that was to be reached.
+    /// The node that could not be reached.
     pub peer: NodeName,
     cause: Cause,
 }
 
 impl ConnectError {
-    /// For connectors and tests of your own.
+    /// Creates an error, for use in custom connectors and tests.
     pub fn new(peer: NodeName, cause: Cause) -> ConnectError {
         ConnectError { peer, cause }
     }
 
-    /// Why.
+    /// Returns the reason why the attempt failed.
     pub fn cause(&self) -> &Cause {
         &self.cause
     }

@@ -1,4 +1,4 @@
-//! What a running node was told, with the defaults.
+//! A node's settings and limits, and their defaults.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,34 +8,34 @@ use crate::epmd::Epmd;
 use crate::resolver::{Family, Resolver};
 use crate::transport::Transport;
 
-/// A peer that is silent for so long is down, as OTP's `net_ticktime`.
+/// The default `net_ticktime`, the same as in OTP. A peer that is silent for this long is considered down.
 pub(crate) const TICK_TIME: Duration = Duration::from_secs(60);
 
-/// A time that somebody gives for never: no clock could tell when a much longer one is over.
+/// The cap for durations that mean "forever". A much longer one would overflow `Instant`.
 pub(crate) const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
-/// How many ticks go into a tick time, as OTP's `net_tickintensity`.
+/// The default `net_tickintensity`, the same as in OTP: the number of ticks per tick time.
 pub(crate) const TICK_INTENSITY: u32 = 4;
 
-/// The deadlines and caps of a node, for [`NodeBuilder::limits`](crate::NodeBuilder::limits).
+/// A node's timeouts and resource limits. Set them with [`NodeBuilder::limits`](crate::NodeBuilder::limits).
 ///
-/// | field | what it bounds | unit | default | how to choose |
+/// | field | what it limits | unit | default | how to choose |
 /// | --- | --- | --- | --- | --- |
-/// | [`setup_time`](Limits::setup_time) | each step of making a connection: resolving, asking epmd, connecting, each packet of the handshake; and each question of a registration with epmd | time | 7 s, as OTP's `net_setuptime` | a few round trips to the farthest peer; lower it to hear of dead hosts sooner |
-/// | [`own_name`](Limits::own_name) | how long discovery waits at the start until the host in the node's own name resolves to this machine, so that others can dial it | time | 10 s; zero does not wait | how long your DNS takes to know a new host |
-/// | [`half_open`](Limits::half_open) | accepted connections that have not finished their handshake; the oldest makes room | connections | 256 | how many peers may call within one round trip; a whole cluster that restarts at once |
-/// | [`queue_bytes`](Limits::queue_bytes) | what is queued toward one peer before senders wait; as much again of messages over 72 KiB | bytes | 1 MiB, as OTP's `+zdbbl` | bandwidth × round trip time; larger only costs memory |
-/// | [`queue_reserve`](Limits::queue_reserve) | what may not wait (acknowledgements, ends, ticks) beside that; past it the peer is cut. Ends over 72 KiB, and answers, which wait, have `max_message` each. As much of one process waits for a node that is not connected | bytes | 16 MiB | 120 bytes for each process of a peer that may watch one of ours: all hear of its end at once |
-/// | [`max_message`](Limits::max_message) | one message from a peer, its parts together; a longer one ends the connection | bytes | 512 MiB | the largest that you send, and some |
-/// | [`mailbox_bytes`](Limits::mailbox_bytes) | messages that wait for one process; past it the process ends with `message_queue_limit` | bytes | 64 MiB | the largest burst that a process must ride out |
-/// | [`running_calls`](Limits::running_calls) | calls of peers that run at a time; past it they are answered with `system_limit` | calls | 100 000 | memory ÷ what a call needs |
-/// | [`running_bytes`](Limits::running_bytes) | the arguments of those; past it the same | bytes | 512 MiB | what memory there is beside `max_message` |
-/// | [`ties`](Limits::ties) | links and monitors over one connection, with calls under way; a peer that sets one more is cut | ties | 1 000 000 | processes of a peer that watch some of yours, and some; one takes about 200 bytes |
-/// | [`call_timeout`](Limits::call_timeout) | a call from its start to its answer, connecting included, unless [`Call::timeout`](crate::Call::timeout) says otherwise | time | 5 s, as OTP's | what your callers would rather not wait |
+/// | [`setup_time`](Limits::setup_time) | Each step of connecting: resolving, querying epmd, opening the socket, and each handshake packet. Also each request while registering with epmd. | time | 7 s, like OTP's `net_setuptime` | A few round trips to the farthest peer. Lower it to detect dead hosts sooner. |
+/// | [`own_name`](Limits::own_name) | How long discovery waits at startup for the node's host name to resolve to this machine, so that peers can connect. | time | 10 s; zero disables the wait | The time that your DNS takes to publish a new host. |
+/// | [`half_open`](Limits::half_open) | Incoming connections that are still in the handshake. At the limit, the oldest is dropped. | connections | 256 | The number of peers that may connect within one round trip, for example when the whole cluster restarts. |
+/// | [`queue_bytes`](Limits::queue_bytes) | Data queued for one peer before senders are paused. Messages over 72 KiB have a separate budget of the same size. | bytes | 1 MiB, like OTP's `+zdbbl` | Bandwidth × round-trip time. A larger value only costs memory. |
+/// | [`queue_reserve`](Limits::queue_reserve) | Additional queued signals that cannot wait: acknowledgements, exit signals and ticks. Exceeding it closes the connection. Exit signals over 72 KiB and waiting replies are each limited by `max_message` instead. Also limits the signals that one process can queue for a node that is not connected. | bytes | 16 MiB | 120 bytes for each remote process that may monitor the same local process, because all are notified together. |
+/// | [`max_message`](Limits::max_message) | One incoming message, including all its fragments. A larger one closes the connection. | bytes | 512 MiB | Your largest message, plus a margin. |
+/// | [`mailbox_bytes`](Limits::mailbox_bytes) | Messages queued for one process. If exceeded, the process exits with `message_queue_limit`. | bytes | 64 MiB | The largest burst that a process must absorb. |
+/// | [`running_calls`](Limits::running_calls) | Concurrent calls from peers. Further calls fail with `system_limit`. | calls | 100 000 | Available memory ÷ memory per call. |
+/// | [`running_bytes`](Limits::running_bytes) | The total size of those calls' arguments. Further calls fail with `system_limit`. | bytes | 512 MiB | The memory available in addition to `max_message`. |
+/// | [`ties`](Limits::ties) | Links, monitors and calls in progress on one connection. A peer that adds a link or monitor beyond it is disconnected. | count | 1 000 000 | The number of a peer's processes that link to or monitor yours, plus a margin. Each takes about 200 bytes. |
+/// | [`call_timeout`](Limits::call_timeout) | A whole call, including the time to connect. [`Call::timeout`](crate::Call::timeout) overrides it. | time | 5 s, like OTP | The longest that your callers are willing to wait. |
 ///
-/// Beside these, [`NodeBuilder::net_ticktime`](crate::NodeBuilder::net_ticktime) (60 s) bounds silence. Two caps cannot be set: a
-/// peer may have 16 384 fragmented messages under way, and the next ends its connection; and of the names that were given to
-/// [guests](crate::Node::guest) the last 1000 that are free are remembered, to be given again with another creation.
+/// [`NodeBuilder::net_ticktime`](crate::NodeBuilder::net_ticktime) (60 s) also limits how long a peer can be silent.
+/// Two limits are fixed. A peer can have 16 384 incomplete fragmented messages, and one more closes the connection. The
+/// node remembers the last 1000 released [guest](crate::Node::guest) names, and reuses them with a new creation.
 ///
 /// ```
 /// use beamline_node::{Limits, Node};
@@ -47,27 +47,28 @@ pub(crate) const TICK_INTENSITY: u32 = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Each step of making a connection.
+    /// The timeout for each step of connecting.
     pub setup_time: Duration,
-    /// Until the node's own name resolves.
+    /// How long to wait for the node's own host name to resolve.
     pub own_name: Duration,
-    /// Accepted connections in their handshake.
+    /// The maximum number of incoming handshakes in progress.
     pub half_open: usize,
-    /// Bytes toward one peer before senders wait. A larger message passes when nothing else is queued.
+    /// The bytes that can be queued for one peer before senders wait. A larger message is accepted when the queue is
+    /// empty.
     pub queue_bytes: usize,
-    /// Bytes toward one peer before it is cut.
+    /// The additional bytes that can be queued for one peer before it is disconnected.
     pub queue_reserve: usize,
-    /// Bytes of one message from a peer.
+    /// The maximum size of an incoming message, in bytes.
     pub max_message: usize,
-    /// Bytes of messages that wait for one process.
+    /// The maximum size of one process's mailbox, in bytes.
     pub mailbox_bytes: usize,
-    /// Calls of peers that run at a time.
+    /// The maximum number of concurrent calls from peers.
     pub running_calls: usize,
-    /// Bytes of their arguments.
+    /// The maximum total size of those calls' arguments, in bytes.
     pub running_bytes: usize,
-    /// Links and monitors over one connection.
+    /// The maximum number of links and monitors on one connection.
     pub ties: usize,
-    /// A call, unless it says otherwise.
+    /// The default timeout for calls.
     pub call_timeout: Duration,
 }
 
@@ -89,7 +90,7 @@ impl Default for Limits {
     }
 }
 
-/// What a running node was told.
+/// The configuration of a running node.
 pub(crate) struct Settings {
     pub(crate) hidden: bool,
     pub(crate) epmd: Epmd,
@@ -106,7 +107,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// How often there is a tick to a peer that is told nothing else.
+    /// Returns the interval between ticks on an idle connection.
     pub(crate) fn tick_interval(&self) -> Duration {
         self.net_ticktime / self.net_tickintensity
     }

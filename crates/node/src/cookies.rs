@@ -1,28 +1,28 @@
-//! Which cookie is shared with whom: the node's own, unless a peer has one of its own (as `erlang:set_cookie/2`).
+//! The node's default cookie and its per-peer overrides, like `erlang:set_cookie/2`.
 //!
-//! One cookie a peer serves both directions. A cookie that changes means nothing to connections that are up.
+//! A peer's cookie is used in both directions. Changing a cookie does not affect open connections.
 
 use std::collections::HashMap;
 use std::sync::{PoisonError, RwLock};
 
 use beamline_proto::{Cookie, NodeName};
 
-pub(crate) struct Cookies(RwLock<Jar>);
+pub(crate) struct Cookies(RwLock<CookieStore>);
 
-struct Jar {
-    own: Cookie,
+struct CookieStore {
+    default: Cookie,
     peers: HashMap<NodeName, Cookie>,
 }
 
 impl Cookies {
-    pub(crate) fn new(own: Cookie, peers: HashMap<NodeName, Cookie>) -> Cookies {
-        Cookies(RwLock::new(Jar { own, peers }))
+    pub(crate) fn new(default: Cookie, peers: HashMap<NodeName, Cookie>) -> Cookies {
+        Cookies(RwLock::new(CookieStore { default, peers }))
     }
 
     pub(crate) fn of(&self, peer: &NodeName) -> Cookie {
-        let jar = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        // An empty one would let in whoever has the peer's name.
-        jar.peers.get(peer).filter(|cookie| !cookie.is_empty()).unwrap_or(&jar.own).clone()
+        let store = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        // An empty cookie would admit any client that claims the peer's name.
+        store.peers.get(peer).filter(|cookie| !cookie.is_empty()).unwrap_or(&store.default).clone()
     }
 
     pub(crate) fn set(&self, peer: &NodeName, cookie: Cookie) {
@@ -31,7 +31,7 @@ impl Cookies {
 
     pub(crate) fn set_own(&self, cookie: Cookie) {
         if !cookie.is_empty() {
-            self.0.write().unwrap_or_else(PoisonError::into_inner).own = cookie;
+            self.0.write().unwrap_or_else(PoisonError::into_inner).default = cookie;
         }
     }
 }
@@ -41,8 +41,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_cookie_opens_nothing() {
-        let peer: NodeName = "b@h".parse().expect("a name");
+    fn ignores_empty_cookies() {
+        let peer: NodeName = "b@h".parse().expect("a valid node name");
         let cookies = Cookies::new("own".into(), HashMap::from([(peer.clone(), "".into())]));
         assert!(cookies.of(&peer) == "own".into());
         cookies.set(&peer, "theirs".into());

@@ -1,25 +1,25 @@
-//! Where a message goes, and what can be taken for it.
+//! The recipient of a message, and the types that convert into one.
 
 use beamline_proto::NodeName;
 use beamline_proto::control::Target;
 use beamline_term::{Atom, Pid, Reference};
 
-/// Where a message goes.
+/// The recipient of a message or signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Destination {
     /// A process.
     Pid(Pid),
-    /// A registered name of this node.
+    /// A name registered on this node.
     Name(Atom),
-    /// A registered name of another.
+    /// A name registered on the given node.
     Remote(Atom, NodeName),
-    /// A reference that a process made its alias.
+    /// A process alias.
     Alias(Reference),
 }
 
 impl Destination {
-    /// On which node that is; `None` for a name of this one.
+    /// Returns the recipient's node, or `None` for a local name.
     pub(crate) fn node(&self) -> Option<&Atom> {
         match self {
             Destination::Pid(pid) => Some(pid.node()),

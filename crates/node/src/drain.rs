@@ -15,29 +15,29 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::connection::Connection;
-use crate::gen_server::ended;
+use crate::gen_server::wait_for_exit;
 use crate::inner::Inner;
 use crate::node::Node;
 use crate::process::{Cell, Line, alias};
 use crate::service::global::Global;
 use crate::stopped::StopReason;
 
-/// How long a draining node still accepts calls after it has given up its names, so that the other nodes can learn of that.
-/// At most a quarter of the time given to [`Node::drain`].
-const NOTICE: Duration = Duration::from_millis(500);
+/// How long a draining node keeps accepting calls while its peers learn that it has released its names. Capped at a
+/// quarter of the limit passed to [`Node::drain`].
+const GRACE_PERIOD: Duration = Duration::from_millis(500);
 
 /// How often the node checks whether its calls and processes have finished.
-const POLL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The reason with which a draining node refuses calls.
 pub(crate) const DRAINING: &str = "draining";
 
-/// Whether a node is draining, and how far it is.
+/// The progress of draining.
 pub(crate) struct Drain {
     started: watch::Sender<bool>,
     refuses_calls: AtomicBool,
-    /// Calls of other nodes that have not been answered.
-    unanswered: AtomicUsize,
+    /// The number of calls from peers that have not been replied to.
+    in_flight: AtomicUsize,
 }
 
 impl Default for Drain {
@@ -45,13 +45,13 @@ impl Default for Drain {
         Drain {
             started: watch::Sender::new(false),
             refuses_calls: AtomicBool::new(false),
-            unanswered: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
         }
     }
 }
 
 impl Drain {
-    /// Starts it. False if it had started before.
+    /// Marks the node as draining. Returns `false` if it already was.
     fn start(&self) -> bool {
         !self.started.send_replace(true)
     }
@@ -65,19 +65,19 @@ impl Drain {
     }
 }
 
-/// Keeps a draining node running until a call of another node has been answered.
+/// A guard that keeps a draining node running until a peer's call has been replied to.
 pub(crate) struct Unanswered(Arc<Inner>);
 
 impl Unanswered {
     pub(crate) fn new(node: &Arc<Inner>) -> Unanswered {
-        node.drain.unanswered.fetch_add(1, Ordering::Relaxed);
+        node.drain.in_flight.fetch_add(1, Ordering::Relaxed);
         Unanswered(Arc::clone(node))
     }
 }
 
 impl Drop for Unanswered {
     fn drop(&mut self) {
-        self.0.drain.unanswered.fetch_sub(1, Ordering::Relaxed);
+        self.0.drain.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -91,25 +91,27 @@ impl Drop for StopOnDrop<'_> {
 }
 
 impl Node {
-    /// Shuts the node down without losing calls, and takes at most this long. Use it when a program is told to terminate.
-    /// Returns whether everything has finished in time.
+    /// Shuts the node down without losing calls, taking at most `limit`. Returns whether all work finished in time.
     ///
-    /// 1. Discovery stops: topologies dial nobody and send no more heartbeats. The node gives up its names in `global`, which
-    ///    NodeRegistry uses, and its processes leave their `pg` groups. It still accepts calls for 500 ms, or a quarter of
-    ///    the given time if that is shorter, until the other nodes know.
-    /// 2. The node refuses new calls. They have not run, and can safely be made on another node. Elixir gets the error
-    ///    `{:erpc, :draining}` from `:erpc.call`, `{:badrpc, {:EXIT, :draining}}` from `:rpc.call`, and an exit with `:noproc`
-    ///    from `GenServer.call`. Rust gets an error for which [`is_safe_to_retry`](crate::CallError::is_safe_to_retry) is
-    ///    true. Casts and messages are still accepted, because their senders would not notice a refusal.
-    /// 3. Running calls finish, and processes handle the messages in their mailboxes. A process that never received a message counts
-    ///    as a background task, and is not waited for. Then servers and supervisors shut down, the
-    ///    last one started first.
-    /// 4. Once the other nodes have received all replies, the node [stops](Node::stop).
+    /// Call this when the program is asked to terminate. Draining has four steps:
     ///
-    /// Connections stay up until the last step, and new nodes can still connect: `global` would otherwise report a network
-    /// partition. The node can make calls until then.
+    /// 1. Discovery stops dialing and sending heartbeats. The node releases its `global` names, which NodeRegistry
+    ///    uses, and its processes leave their `pg` groups. While its peers learn of this, it keeps accepting calls for
+    ///    500 ms, or a quarter of `limit` if that is shorter.
+    /// 2. The node refuses new calls. They have not run, so they can safely be retried on another node. Elixir gets the
+    ///    error `{:erpc, :draining}` from `:erpc.call`, `{:badrpc, {:EXIT, :draining}}` from `:rpc.call`, and an exit
+    ///    with `:noproc` from `GenServer.call`. Rust gets an error for which
+    ///    [`is_safe_to_retry`](crate::CallError::is_safe_to_retry) is true. Casts and messages are still accepted,
+    ///    because their senders would not notice a refusal.
+    /// 3. Running calls finish, and processes handle their queued messages. A process that has never received a message
+    ///    is treated as a background task and is not waited for. Then servers and supervisors shut down, in reverse
+    ///    start order.
+    /// 4. Once the peers have received all replies, the node [stops](Node::stop).
     ///
-    /// To stop at once, call this a second time, call [`stop`](Node::stop), or drop the future.
+    /// Until the last step, connections stay open, new peers can connect and the node can make calls. Otherwise
+    /// `global` would report a network partition.
+    ///
+    /// To stop immediately, call this a second time, call [`stop`](Node::stop), or drop the future.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -132,7 +134,7 @@ impl Node {
                     _ = self.stopped() => false,
                     finished = timeout(limit, drain(self, limit)) => {
                         if finished.is_err() {
-                            warn!(node = %node.name, "calls or processes have not finished within {limit:?}; stopping anyway");
+                            warn!(node = %node.name, "calls or processes did not finish within {limit:?}, stopping anyway");
                         }
                         finished.is_ok()
                     }
@@ -145,12 +147,12 @@ impl Node {
         finished
     }
 
-    /// Waits until the node starts to [drain](Node::drain) or stops. Health checks can report from then on that the program
-    /// takes no more work.
+    /// Waits until the node starts to [drain](Node::drain) or stops. Use it to make a health check report that the
+    /// program accepts no more work.
     pub fn draining(&self) -> impl Future<Output = ()> + Send + 'static {
         let (mut started, mut stopping) = (self.inner().drain.started.subscribe(), self.inner().stopping.subscribe());
         async move {
-            // Each fails once the node is gone, which is as good an answer.
+            // An error means that the node was dropped, which also counts.
             tokio::select! {
                 _ = started.wait_for(|started| *started) => {}
                 _ = stopping.wait_for(Option::is_some) => {}
@@ -162,19 +164,19 @@ impl Node {
 async fn drain(handle: &Node, limit: Duration) {
     let node = handle.inner();
     let this = Arc::clone(node);
-    // On its own, since it may take longer than the notice if other nodes hold the lock of `global`.
-    node.spawn(async move { give_up_names(&this).await });
-    sleep(NOTICE.min(limit / 4)).await;
+    // Use a separate task: this can outlast the grace period if another node holds the `global` lock.
+    node.spawn(async move { release_names(&this).await });
+    sleep(GRACE_PERIOD.min(limit / 4)).await;
 
     node.drain.refuses_calls.store(true, Ordering::Relaxed);
     wait_until_idle(node).await;
     shut_servers_down(node).await;
-    // What they have sent last, and to whom.
+    // Let other processes handle the servers' last messages.
     wait_until_idle(node).await;
     wait_until_received(handle).await;
 }
 
-async fn give_up_names(node: &Arc<Inner>) {
+async fn release_names(node: &Arc<Inner>) {
     node.scopes.leave_all().await;
     let global = Global::new(node);
     loop {
@@ -187,24 +189,24 @@ async fn give_up_names(node: &Arc<Inner>) {
         if names.is_empty() || node.is_stopping() {
             return;
         }
-        // A registration that was under way may still add one.
+        // Loop, because a registration in progress may still add a name.
         for name in names {
             global.unregister(name).await;
         }
     }
 }
 
-/// Waits until no call runs and no process has a message to handle.
+/// Waits until no call is running and no process has a message to handle.
 async fn wait_until_idle(node: &Inner) {
-    // A process that was idle may have got a message from one that was checked later, so two rounds must agree.
+    // An idle process may receive a message from one that is checked later, so two passes must agree.
     while idle(node).is_none_or(|received| idle(node) != Some(received)) {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// If all processes are idle: how many messages they have received.
+/// Returns the total number of messages received, if all processes are idle.
 fn idle(node: &Inner) -> Option<u64> {
-    if node.drain.unanswered.load(Ordering::Relaxed) > 0 {
+    if node.drain.in_flight.load(Ordering::Relaxed) > 0 {
         return None;
     }
     let cells = node.processes.all();
@@ -212,17 +214,17 @@ fn idle(node: &Inner) -> Option<u64> {
     users.try_fold(0, |received, cell| cell.is_idle().then(|| received + cell.traffic().received))
 }
 
-/// Shuts down servers and supervisors as the end of an Elixir application does. Supervisors shut down their own children.
+/// Shuts down servers and supervisors like a stopping Elixir application. Supervisors shut down their own children.
 async fn shut_servers_down(node: &Arc<Inner>) {
     let servers: Vec<Arc<Cell>> = node.processes.in_order().into_iter().filter(|cell| cell.code.is_server()).collect();
     let pids: HashSet<&Pid> = servers.iter().map(|cell| &cell.pid).collect();
     for cell in servers.iter().rev().filter(|cell| !pids.contains(&cell.parent)) {
-        ended(node, (&cell.pid).into(), Some("shutdown".into())).await;
+        wait_for_exit(node, (&cell.pid).into(), Some("shutdown".into())).await;
     }
 }
 
-/// Waits until the other nodes have received all replies. After the reply to a first ping, this node has handled all requests that
-/// were on their way; after the second, the other node has received the replies to them.
+/// Waits until the peers have received all replies. After the first ping, this node has handled all requests that were
+/// in transit. After the second, the peer has received their replies.
 async fn wait_until_received(node: &Node) {
     let mut pings = JoinSet::new();
     for connection in node.inner().slots.all() {
@@ -231,9 +233,9 @@ async fn wait_until_received(node: &Node) {
             for _ in 0..2 {
                 // Small messages such as a ping can overtake large ones.
                 while connection.queued() > 0 && !connection.is_closed() {
-                    sleep(POLL).await;
+                    sleep(POLL_INTERVAL).await;
                 }
-                // A node that is gone receives nothing more.
+                // There is nothing to wait for if the peer is down.
                 if connection.is_closed() || node.ping(&connection.peer.name).await.is_err() {
                     return;
                 }
@@ -243,8 +245,9 @@ async fn wait_until_received(node: &Node) {
     while pings.join_next().await.is_some() {}
 }
 
-/// Refuses a call to a server of a draining node, as if the server did not exist. Returns false for other messages, and for calls
-/// whose callers do not monitor the server and so would not notice. `to` is what the message was sent to.
+/// Refuses a server call on a draining node, as if the server did not exist. `to` is the message's recipient.
+///
+/// Returns `false` for other messages, and if the caller does not monitor the server and so would not notice.
 pub(crate) fn refuse_server_call(connection: &Arc<Connection>, cell: &Cell, to: Target, message: &Bytes) -> bool {
     if cell.code.is_service() {
         return false;
@@ -259,7 +262,7 @@ pub(crate) fn refuse_server_call(connection: &Arc<Connection>, cell: &Cell, to: 
     true
 }
 
-/// The caller and the monitor in `{'$gen_call', {From, Tag}, Request}`.
+/// Extracts the caller and its monitor from `{'$gen_call', {From, Tag}, Request}`.
 fn server_call(message: &Bytes) -> Option<(Pid, Reference)> {
     let mut decoder = Decoder::new(message);
     if decoder.tuple_header().ok()? != 3 || decoder.atom().ok()? != "$gen_call" || decoder.tuple_header().ok()? != 2 {

@@ -1,36 +1,38 @@
-//! How the process that serves a call of `erpc` tells what came of it: by the reason with which it ends, `{Reference, return,
-//! Value}`, `{Reference, throw, Value}`, `{Reference, exit, Reason}` or `{Reference, error, Reason, Stack}`, where the
-//! reference is that of the request.
+//! The encoding of `erpc` results.
+//!
+//! The process that serves a call reports the result as its exit reason: `{Reference, return, Value}`,
+//! `{Reference, throw, Value}`, `{Reference, exit, Reason}` or `{Reference, error, Reason, Stack}`. The reference
+//! identifies the request.
 
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{DecodeError, Origin, Term};
 use bytes::{Buf, Bytes};
 
-/// A tuple of three.
-const HEAD: [u8; 2] = [tag::SMALL_TUPLE, 3];
+/// The header of a 3-tuple.
+const TUPLE_HEADER: [u8; 2] = [tag::SMALL_TUPLE, 3];
 /// The atom `return`.
 const RETURN: [u8; 8] = [tag::SMALL_ATOM_UTF8, 6, b'r', b'e', b't', b'u', b'r', b'n'];
 
-/// How long the reason of a function that returned is, with this reference and value, encoded.
+/// Returns the encoded size of `{Reference, return, Value}`.
 pub(crate) fn length_of_return(reference: &[u8], value: &[u8]) -> usize {
-    HEAD.len() + reference.len() + RETURN.len() + value.len()
+    TUPLE_HEADER.len() + reference.len() + RETURN.len() + value.len()
 }
 
-/// Appends it.
+/// Appends `{Reference, return, Value}`.
 pub(crate) fn write_return(out: &mut Vec<u8>, reference: &[u8], value: &[u8]) {
-    out.extend_from_slice(&HEAD);
+    out.extend_from_slice(&TUPLE_HEADER);
     out.extend_from_slice(reference);
     out.extend_from_slice(&RETURN);
     out.extend_from_slice(value);
 }
 
-/// What came of a call.
+/// The result of an `erpc` call.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Answer {
-    /// The value, encoded.
+    /// The encoded return value.
     Returned(Bytes),
     Thrown(Term),
-    /// The function, or what served it, has ended with this.
+    /// The function or its process exited with this reason.
     Exited(Term),
     Raised {
         reason: Term,
@@ -38,17 +40,17 @@ pub(crate) enum Answer {
     },
 }
 
-/// Reads the reason with which the process has ended that served the request of this reference. Any other than an answer
-/// is an end of the process.
+/// Parses the exit reason of the process that served the request with this reference. A reason that is not an `erpc`
+/// result is reported as an exit.
 ///
 /// # Errors
-/// It is no term.
+/// Fails if the reason is not a valid term.
 pub(crate) fn read(mut reason: Bytes, origin: &Origin, words: [u32; 3]) -> Result<Answer, DecodeError> {
     let mut decoder = Decoder::new(&reason);
-    let is_answer = decoder.peek_tag().is_ok_and(|tag| tag == tag::SMALL_TUPLE)
+    let is_result = decoder.peek_tag().is_ok_and(|tag| tag == tag::SMALL_TUPLE)
         && decoder.tuple_header().is_ok_and(|arity| arity >= 3)
         && decoder.own_reference(origin).is_some_and(|found| found == words);
-    if !is_answer {
+    if !is_result {
         return Ok(Answer::Exited(Decoder::new(&reason).term()?));
     }
     let kind = decoder.atom()?;
@@ -65,21 +67,22 @@ pub(crate) fn read(mut reason: Bytes, origin: &Origin, words: [u32; 3]) -> Resul
     })
 }
 
-/// A short value, encoded, in place: it holds no buffer.
+/// A small encoded value, stored inline so that it does not keep a read buffer alive.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Short {
     length: u8,
-    bytes: [u8; Short::ROOM],
+    bytes: [u8; Short::CAPACITY],
 }
 
 impl Short {
-    /// As many as need no more room than a shared slice of a buffer.
-    const ROOM: usize = 38;
+    /// The most that fits in the space that a shared buffer slice would take.
+    const CAPACITY: usize = 38;
 
-    /// The value that was returned, if it is short. `reference` is that of the request, encoded.
+    /// Extracts the return value from an exit reason, if it is small enough. `reference` is the request's encoded
+    /// reference.
     pub(crate) fn returned(reference: &[u8], reason: &[u8]) -> Option<Short> {
-        let value = reason.strip_prefix(&HEAD)?.strip_prefix(reference)?.strip_prefix(&RETURN)?;
-        let mut bytes = [0; Short::ROOM];
+        let value = reason.strip_prefix(&TUPLE_HEADER)?.strip_prefix(reference)?.strip_prefix(&RETURN)?;
+        let mut bytes = [0; Short::CAPACITY];
         bytes.get_mut(..value.len())?.copy_from_slice(value);
         Some(Short { length: value.len() as u8, bytes })
     }
@@ -102,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_read_as_it_is_written_short_or_not() {
+    fn results_of_any_size_round_trip() {
         let (origin, words) = (Origin::new(atom("a@host"), Creation::new(3)), [1, 2, 3]);
         let reference = Reference::at(&origin, &words).unwrap();
         let (encoded_reference, other) =
@@ -118,14 +121,14 @@ mod tests {
             assert_eq!(read(reason.into(), &origin, words), Ok(Answer::Returned(value.into())));
         }
         let tag = Term::from(reference);
-        for (reason, answer) in [
+        for (reason, expected) in [
             (term!({tag.clone(), :throw, 1}), Answer::Thrown(Term::from(1))),
             (term!({tag.clone(), :exit, 2}), Answer::Exited(Term::from(2))),
             (term!({tag.clone(), :error, 3, []}), Answer::Raised { reason: Term::from(3), stack: Term::nil() }),
             (term!(:killed), Answer::Exited(Term::atom("killed"))),
         ] {
             assert!(Short::returned(&encoded_reference, &encoded(&reason)).is_none());
-            assert_eq!(read(encoded(&reason).into(), &origin, words), Ok(answer));
+            assert_eq!(read(encoded(&reason).into(), &origin, words), Ok(expected));
         }
         let foreign = term!({Term::from(other), :return, 5});
         assert_eq!(read(encoded(&foreign).into(), &origin, words), Ok(Answer::Exited(foreign)));

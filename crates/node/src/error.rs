@@ -1,4 +1,4 @@
-//! The errors of starting, calling and sending.
+//! Errors from starting a node, making a call and sending a message.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,70 +9,71 @@ use beamline_term::{Atom, Term};
 
 use crate::cause::{ConnectError, Step};
 use crate::epmd::EpmdError;
+use crate::error_chain::ErrorChain;
 
-/// Why a node did not start. Nothing is left behind.
+/// The error returned when a node cannot start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The name is none.
+    /// The node name is invalid.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// There is no cookie.
-    #[error("a node needs a cookie: set one with `cookie(..)`; all nodes of a cluster have the same")]
+    /// No cookie was set.
+    #[error("cannot start a node without a cookie; set the cluster's shared cookie with `cookie(..)`")]
     NoCookie,
     /// The listener could not be opened.
-    #[error("cannot listen on {address}: {source}; choose another port or stop the program that has it")]
+    #[error("cannot listen on {address}; choose another port or stop the program that is using it")]
     Listen {
-        /// Where.
+        /// The address that was tried.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// The node's own host has no address to listen on.
-    #[error("the host {host:?} of the node's own name has no address: {source}")]
+    /// The host in the node's own name could not be resolved.
+    #[error("cannot resolve this node's host {host:?}")]
     Host {
         /// The host.
         host: String,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
-    /// The node that was to be the host of this guest did not take it in.
+    /// The guest could not connect to its host.
     #[error(transparent)]
     Guest(#[from] ConnectError),
-    /// Registering failed.
-    #[error("cannot register with epmd: {0}")]
+    /// The node could not register with epmd.
+    #[error("cannot register with epmd")]
     Epmd(#[from] EpmdError),
 }
 
-/// Why a call gave no answer of the wanted type.
+/// The error returned when a call fails.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// The node could not be reached.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The connection was lost before the answer. The call may or may not have run.
+    /// The connection closed before the reply arrived. It is unknown whether the call ran.
     #[error("the connection to {node} was lost during the call")]
     NodeDown {
         /// The node.
         node: NodeName,
     },
-    /// No answer in time. The request was sent: the call may or may not have run.
-    #[error("no answer from {node} within {after:?}")]
+    /// The request was sent, but the call timed out. It is unknown whether it ran.
+    #[error("no reply from {node} within {after:?}")]
     Timeout {
         /// The node.
         node: NodeName,
-        /// The deadline.
+        /// The timeout.
         after: Duration,
     },
-    /// The time was over before the request could leave. Nothing was sent, so it may safely be made again.
-    #[error("nothing was sent to {node} within {after:?}, still {step}; it may be tried again")]
+    /// The call timed out before the request was sent, so it is safe to retry.
+    #[error("nothing was sent to {node}: timed out after {after:?} while {step}; it is safe to retry")]
     NotSent {
         /// The node.
         node: NodeName,
-        /// The deadline.
+        /// The timeout.
         after: Duration,
-        /// What was under way.
+        /// The step that was in progress.
         step: Step,
     },
     /// The function raised an error.
@@ -80,21 +81,21 @@ pub enum CallError {
     Raised {
         /// The node.
         node: NodeName,
-        /// What it raised: an error's reason or an exception.
+        /// The error reason or exception.
         reason: Term,
-        /// Where, as the node tells it.
+        /// The stack trace that the node reported.
         stack: Term,
     },
-    /// The function threw.
+    /// The function threw a value.
     #[error("the function on {node} threw {value}")]
     Thrown {
         /// The node.
         node: NodeName,
-        /// What it threw.
+        /// The thrown value.
         value: Term,
     },
-    /// The function, or the process that was called, exited. Unless the reason is `noproc`, what was asked may have been done,
-    /// wholly or in part.
+    /// The function or the called process exited. Unless the reason is `noproc`, the request may have been carried out
+    /// in part or in full.
     #[error("the call to {node} exited: {reason}")]
     Exited {
         /// The node.
@@ -107,25 +108,25 @@ pub enum CallError {
     Refused {
         /// The node.
         node: NodeName,
-        /// Its reason, such as `system_limit`.
+        /// The reason, such as `system_limit`.
         reason: Atom,
     },
-    /// The answer is not of the type that was asked for.
-    #[error("the answer of {node} does not fit: {source}")]
+    /// The reply cannot be decoded into the expected type.
+    #[error("cannot decode the reply from {node}")]
     Answer {
         /// The node.
         node: NodeName,
-        /// Where it does not.
+        /// The decoding error.
         source: beamline_term::serde::Error,
     },
-    /// The arguments could not be written as terms.
-    #[error("the arguments cannot be sent: {0}")]
+    /// The arguments cannot be encoded as terms.
+    #[error("cannot encode the arguments: {}", ErrorChain(.0))]
     Arguments(beamline_term::serde::Error),
 }
 
 impl CallError {
-    /// Whether the call has certainly not run, so that it can be made again on this node or another one. Nodes that
-    /// [drain](crate::Node::drain) refuse calls with such an error.
+    /// Returns whether the call definitely did not run, so that it can be retried on the same node or another one. A
+    /// [draining](crate::Node::drain) node refuses calls with such an error.
     ///
     /// ```
     /// # use beamline_node::{CallError, Node, NodeName};
@@ -149,23 +150,23 @@ impl CallError {
     }
 }
 
-/// Why a message was not sent.
+/// The error returned when a message cannot be sent.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
     /// The node could not be reached.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The connection was lost before the message was taken.
+    /// The connection closed before the message was queued.
     #[error("the connection to {node} was lost")]
     NodeDown {
         /// The node.
         node: NodeName,
     },
-    /// The message could not be written as a term.
-    #[error("the message cannot be sent: {0}")]
+    /// The message cannot be encoded as a term.
+    #[error("cannot encode the message")]
     Message(#[from] beamline_term::serde::Error),
-    /// It is larger than a frame can be.
-    #[error("the message is too large: {0}")]
+    /// The message exceeds the maximum frame size.
+    #[error("the message is too large: {}", ErrorChain(.0))]
     TooLarge(beamline_proto::frame::FrameError),
 }

@@ -1,4 +1,4 @@
-//! What happens to connections, as a stream.
+//! The stream of connection events.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -13,28 +13,28 @@ use tokio_stream::wrappers::errors::BroadcastStreamRecvError;
 
 use crate::stopped::{StopReason, StopSignal};
 
-/// Why a connection ended.
+/// The reason why a connection closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DownReason {
-    /// The peer closed it, or ended.
+    /// The peer closed the connection or stopped.
     ConnectionClosed,
-    /// We disconnected.
+    /// This node disconnected.
     Disconnect,
-    /// Nothing came for the tick time.
+    /// The peer was silent for the tick time.
     NetTickTimeout,
-    /// The peer broke the protocol, and how.
+    /// The peer violated the protocol. Holds a description of the violation.
     Protocol(String),
-    /// The peer has restarted and took a new connection.
+    /// The peer restarted and opened a new connection.
     WaitPending,
-    /// This node was stopped.
+    /// This node stopped.
     Stopped,
-    /// The peer did not read what it had asked for.
+    /// The peer did not read the replies to its own requests, and too many accumulated.
     Flooded,
 }
 
 impl DownReason {
-    /// The atom that OTP gives for it.
+    /// Returns the corresponding `nodedown_reason` in OTP.
     pub fn as_str(&self) -> &'static str {
         match self {
             DownReason::ConnectionClosed => "connection_closed",
@@ -49,37 +49,37 @@ impl DownReason {
 impl fmt::Display for DownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DownReason::Protocol(what) => write!(f, "the peer broke the protocol: {what}"),
+            DownReason::Protocol(what) => write!(f, "protocol error: {what}"),
             other => f.write_str(other.as_str()),
         }
     }
 }
 
-/// A node came or went.
+/// A change in the set of connected nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeEvent {
-    /// A connection was made.
+    /// A peer connected.
     Up {
-        /// With whom.
+        /// The peer.
         node: NodeName,
         /// Whether the peer is hidden.
         hidden: bool,
     },
-    /// A connection was lost.
+    /// A peer disconnected.
     Down {
-        /// With whom.
+        /// The peer.
         node: NodeName,
         /// Whether the peer was hidden.
         hidden: bool,
-        /// Why.
+        /// The reason why the connection closed.
         reason: DownReason,
     },
-    /// The receiver was too slow; so many events are lost to it.
+    /// The receiver fell behind and missed this many events.
     Missed(u64),
 }
 
-/// The stream of [`NodeEvent`]s since [`Node::events`](crate::Node::events) was called. It ends when the node stops.
+/// A stream of [`NodeEvent`]s, created by [`Node::events`](crate::Node::events). It ends when the node stops.
 #[derive(Debug)]
 pub struct Events {
     events: BroadcastStream<NodeEvent>,

@@ -1,4 +1,4 @@
-//! What all tasks of a node share: who it is, whom it is connected with, what it runs and waits for.
+//! The state that all of a node's tasks share: its identity, connections, processes and pending calls.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -37,31 +37,31 @@ use crate::service::{global, pg};
 use crate::stopped::StopReason;
 use crate::waiting::Waiting;
 
-/// Who a node is.
+/// The name, creation and port of a started node.
 pub(crate) struct Own {
     pub(crate) name: NodeName,
     pub(crate) creation: Creation,
-    /// Who gave it the name, if it came without one.
+    /// The node that assigned the name, if this is a guest.
     pub(crate) host: Option<NodeName>,
-    /// Where it listens, if it does.
+    /// The listening port, if any.
     pub(crate) port: Option<u16>,
 }
 
-/// What all tasks of a node share.
+/// The state that all of a node's tasks share.
 pub(crate) struct Inner {
     pub(crate) name: NodeName,
     pub(crate) cookies: Cookies,
     pub(crate) settings: Settings,
     pub(crate) metrics: NodeMetrics,
     pub(crate) guests: Guests,
-    /// Who gave us our name, if we came without one.
+    /// The node that assigned our name, if this is a guest.
     pub(crate) host: Option<NodeName>,
     pub(crate) port: Option<u16>,
     pub(crate) numbers: Numbers,
     pub(crate) slots: Slots,
     pub(crate) directory: Directory,
     pub(crate) hints: AddressHints,
-    /// Set once others can reach the node by its name, or the limit for that is over.
+    /// Set once the node's host name resolves to this machine, or the wait for that has timed out.
     pub(crate) own_name: OnceCell<()>,
     pub(crate) processes: Table,
     pub(crate) functions: functions::Table,
@@ -72,31 +72,32 @@ pub(crate) struct Inner {
     pub(crate) drain: Drain,
     pub(crate) global: global::Shared,
     pub(crate) scopes: pg::Scopes,
-    /// The process in whose name calls are made; it also takes what called functions print.
+    /// The process that calls are sent from by default. It also receives the output of called functions.
     pub(crate) caller: Pid,
-    /// Writes those calls.
+    /// The encoder for calls from that process.
     pub(crate) calls: Caller,
-    /// What the node itself sends is sent from here, also when that process has ended. It is in no table and has no ties.
+    /// The sender of the node's own messages, which works even after that process has exited. It is not in the process
+    /// table and has no links or monitors.
     pub(crate) caller_cell: Arc<Cell>,
     pub(crate) started: Instant,
     pub(crate) registration: ArcSwapOption<Registration>,
-    /// Has receivers for as long as another node cannot have this one's name and port.
+    /// Has receivers for as long as the node still holds its name or port.
     pub(crate) leaving: watch::Sender<()>,
     pub(crate) events: broadcast::Sender<NodeEvent>,
     pub(crate) stopping: watch::Sender<Option<StopReason>>,
-    /// Where the node's tasks run, also when a user's thread outside of it asks for one.
+    /// The runtime for the node's tasks, so that they can also be spawned from outside it.
     runtime: tokio::runtime::Handle,
 }
 
 impl Inner {
     pub(crate) fn new(
-        own: Own,
+        identity: Own,
         cookies: Cookies,
         settings: Settings,
         functions: functions::Table,
         global: global::Shared,
     ) -> Inner {
-        let Own { name, creation, host, port } = own;
+        let Own { name, creation, host, port } = identity;
         let numbers = Numbers::new(Origin::new(name.to_atom(), creation));
         let caller = numbers.pid();
         let birth = Birth { parent: caller.clone(), group_leader: caller.clone(), code: Code::service("user") };
@@ -134,38 +135,39 @@ impl Inner {
         }
     }
 
-    /// What we say of ourselves in a handshake.
+    /// Returns our side's details for a handshake.
     pub(crate) fn local(&self) -> Local {
         let visible = if self.settings.hidden { Flags::NONE } else { Flags::PUBLISHED };
         Local { name: self.name.clone(), flags: Flags::OFFERED | visible, creation: self.numbers.origin().creation() }
     }
 
-    /// Starts a task that ends with the node.
+    /// Spawns a task that is cancelled when the node stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         self.spawn_joined(task).abort_handle()
     }
 
-    /// The same, for one that has what another node may want: `stop` waits for its end.
+    /// Like [`Inner::spawn`], for a task that holds a resource such as the listening port. `Node::stop` waits for it to
+    /// finish.
     pub(crate) fn spawn_awaited(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (task, here) = (self.spawn_joined(task), self.leaving.subscribe());
+        let (task, guard) = (self.spawn_joined(task), self.leaving.subscribe());
         self.runtime.spawn(async move {
-            // One that was ended has ended.
+            // A cancelled task has released its resources too.
             let _ = task.await;
-            drop(here);
+            drop(guard);
         });
     }
 
     fn spawn_joined(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         let mut stopping = self.stopping.subscribe();
-        let told = self.stopping.subscribe();
+        let stop_flag = self.stopping.subscribe();
         self.runtime.spawn(async move {
             let mut stopped = pin!(stopping.wait_for(Option::is_some));
             let mut task = pin!(task);
             let mut is_first = true;
             poll_fn(|context| {
-                // A task is woken the same way all its life, so it is enough to ask once, and then to look.
-                if std::mem::take(&mut is_first) || told.has_changed().unwrap_or(true) {
-                    // A node that stops says nothing more, least of all that it lost its peers.
+                // A task's waker never changes, so register it once and only check the flag after that.
+                if std::mem::take(&mut is_first) || stop_flag.has_changed().unwrap_or(true) {
+                    // Check this first: a stopping node must not send anything, especially not reports of lost peers.
                     let is_stopped = stopped.as_mut().poll(context).is_ready();
                     if is_stopped {
                         return Poll::Ready(());
@@ -181,12 +183,12 @@ impl Inner {
         self.stopping.borrow().is_some()
     }
 
-    /// Where processes run.
+    /// Returns the runtime that processes run on.
     pub(crate) fn runtime(&self) -> &tokio::runtime::Handle {
         &self.runtime
     }
 
-    /// Stops the node; the first reason counts.
+    /// Stops the node. Only the first reason is kept.
     pub(crate) fn stop(&self, reason: StopReason) {
         self.stopping.send_modify(|stopping| {
             stopping.get_or_insert(reason);
@@ -198,22 +200,22 @@ impl Inner {
             }
         }
         self.end_processes();
-        // First, so that nobody who stops it as well finds neither.
-        let here = self.leaving.subscribe();
+        // Subscribe first, so that a concurrent `stop` sees either the registration or this guard.
+        let guard = self.leaving.subscribe();
         if let Some(registration) = self.registration.swap(None).and_then(Arc::into_inner) {
             self.runtime.spawn(async move {
                 registration.unregister().await;
-                drop(here);
+                drop(guard);
             });
         }
-        // They may hold the node.
+        // Exported functions may hold references to the node.
         self.functions.clear();
     }
 
-    /// Waits until a node that was stopped has closed its connections, and its name is free at epmd.
+    /// Waits until a stopped node has closed its connections and released its name in epmd.
     pub(crate) async fn has_left(&self) {
         self.leaving.closed().await;
-        // The sockets close on their own tasks.
+        // The sockets are closed by their own tasks.
         tokio::task::yield_now().await;
     }
 
@@ -222,13 +224,13 @@ impl Inner {
         dial::connect(self, peer, wish).await.map_err(failed)
     }
 
-    /// The connection with a node, made if need be and if that is allowed without being asked for.
+    /// Returns the connection to a node, connecting first if necessary and if the auto-connect policy allows it.
     pub(crate) async fn reach(self: &Arc<Self>, peer: &NodeName) -> Result<Arc<Connection>, ConnectError> {
         if let Some(connection) = self.slots.get(peer.as_atom()) {
             return Ok(connection);
         }
         let dialed = dial::connect(self, peer, Wish::Needed).await;
-        // The peer may have come by itself meanwhile, whatever became of our attempt.
+        // The peer may have connected to us even if our attempt failed.
         let connection = self.slots.get(peer.as_atom());
         connection.ok_or_else(|| ConnectError::new(peer.clone(), dialed.err().unwrap_or(Cause::NameClash)))
     }
@@ -236,7 +238,7 @@ impl Inner {
     pub(crate) fn disconnect(&self, peer: &NodeName, reason: &DownReason) -> bool {
         let Some(connection) = self.slots.get(peer.as_atom()) else { return false };
         connection.close(reason.clone());
-        // Not left to the reader, so that the node is off the list when this returns.
+        // Do not leave this to the reader: the peer must be off the node list when this returns.
         if self.slots.remove(&connection, || self.tell_down(&connection, reason)) {
             self.connection_lost(&connection);
         }
@@ -256,7 +258,7 @@ impl Inner {
         nodes
     }
 
-    /// A connection is up. Told to all before its first message is read.
+    /// Announces a new connection. Called before its first message is read.
     pub(crate) fn tell_up(&self, connection: &Connection) {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
         info!(%node, hidden, "node up");
@@ -268,7 +270,7 @@ impl Inner {
         let _ = self.events.send(NodeEvent::Up { node, hidden });
     }
 
-    /// A connection is gone. Told to all before its peer can connect anew.
+    /// Announces a closed connection. Called before the peer can reconnect.
     pub(crate) fn tell_down(&self, connection: &Connection, reason: &DownReason) {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
         info!(%node, hidden, %reason, "node down");
@@ -278,7 +280,7 @@ impl Inner {
         let _ = self.events.send(NodeEvent::Down { node, hidden, reason: reason.clone() });
     }
 
-    /// With a connection every link and monitor over it is gone, and every call that waits for its peer.
+    /// Breaks the links and monitors of a closed connection, and fails its pending calls.
     pub(crate) fn connection_lost(&self, connection: &Arc<Connection>) {
         self.answers_lost(connection);
         self.ties_lost(connection);
@@ -287,7 +289,7 @@ impl Inner {
         }
     }
 
-    /// A connection is gone, and nobody waits for an answer over it any longer.
+    /// Fails the pending calls and spawn requests of a closed connection, and updates the metrics.
     pub(crate) fn answers_lost(&self, connection: &Arc<Connection>) {
         self.metrics.connections.decrement(1.0);
         self.metrics.connection_over(&connection.metrics);
@@ -295,7 +297,7 @@ impl Inner {
         self.spawns.lost(connection);
     }
 
-    /// The process of this pid, if it is one of ours and lives.
+    /// Returns the process with this pid, if it is local and alive.
     pub(crate) fn cell(&self, pid: &Pid) -> Option<Arc<Cell>> {
         self.processes.get(self.numbers.number_of_pid(pid)?)
     }

@@ -1,4 +1,4 @@
-//! A node of an Erlang or Elixir cluster.
+//! A Rust node that joins an Erlang or Elixir cluster.
 //!
 //! ```no_run
 //! use beamline_node::{Module, Node};
@@ -16,9 +16,9 @@
 //! # }
 //! ```
 //!
-//! The way of a call from a peer: `connection::reader` takes frames off the socket, `connection::dispatch` sends each signal
-//! where it belongs, `service::spawn` runs `erpc` requests through [`Module`]s, and the answer goes into the connection's
-//! queue. This crate does no discovery, speaks no HTTP and evaluates no code.
+//! When a peer calls a function, `connection::reader` reads the frames, `connection::dispatch` routes each signal, and
+//! `service::spawn` runs the `erpc` request against the exported [`Module`]s and queues the reply. This crate does not
+//! discover peers, serve HTTP or evaluate code.
 
 mod auto_connect;
 mod builder;

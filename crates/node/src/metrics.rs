@@ -1,23 +1,24 @@
-//! What a node measures, through the [`metrics`] facade: the program chooses the exporter, or none.
+//! The metrics that a node records through the [`metrics`] facade. The program chooses the exporter, if any.
 //!
 //! | name | kind | unit | labels | meaning |
 //! | --- | --- | --- | --- | --- |
-//! | `beamline_connections` | gauge | connections | `node` | connections that are up |
-//! | `beamline_half_open` | gauge | connections | `node` | callers whose handshake is not done |
-//! | `beamline_connects_total` | counter | attempts | `node`, `direction`, `outcome` | attempts to connect that ended |
-//! | `beamline_bytes_total` | counter | bytes | `node`, `peer`, `direction` | what went over connections, handshakes apart |
-//! | `beamline_frames_total` | counter | frames | `node`, `peer`, `direction` | messages, or parts of such |
-//! | `beamline_ticks_total` | counter | frames | `node`, `peer`, `direction` | empty frames that only say "alive" |
-//! | `beamline_queue_bytes` | gauge | bytes | `node`, `peer` | what waits to be written to the peer |
-//! | `beamline_running_calls` | gauge | calls | `node` | calls of peers that run |
-//! | `beamline_call_seconds` | histogram | seconds | `node`, `side`, `outcome` | calls, from their start to their answer |
+//! | `beamline_connections` | gauge | connections | `node` | open connections |
+//! | `beamline_half_open` | gauge | connections | `node` | incoming handshakes in progress |
+//! | `beamline_connects_total` | counter | attempts | `node`, `direction`, `outcome` | finished connection attempts |
+//! | `beamline_bytes_total` | counter | bytes | `node`, `peer`, `direction` | traffic, excluding handshakes |
+//! | `beamline_frames_total` | counter | frames | `node`, `peer`, `direction` | messages and message fragments |
+//! | `beamline_ticks_total` | counter | frames | `node`, `peer`, `direction` | empty keep-alive frames |
+//! | `beamline_queue_bytes` | gauge | bytes | `node`, `peer` | data queued for the peer |
+//! | `beamline_running_calls` | gauge | calls | `node` | calls from peers in progress |
+//! | `beamline_call_seconds` | histogram | seconds | `node`, `side`, `outcome` | the duration of calls |
 //!
-//! `node` is this node's name and `peer` a visible peer's; hidden peers, whose names may be new each time, share the value
-//! `hidden`. `direction` is `in` or `out`, seen from this node; `side` is `made` or `served`. `outcome` is `ok`, and else
-//! `error` for calls, or the [code of the cause](crate::Cause::code) for connects.
+//! `node` is this node's name and `peer` is the name of a visible peer. Hidden peers share the value `hidden`, because
+//! their names can change on every connection. `direction` is `in` or `out`, from this node's point of view. `side` is
+//! `made` or `served`. `outcome` is `ok`, `error` for a failed call, or the [error code](crate::Cause::code) for a
+//! failed connection attempt.
 //!
-//! A recorder must be installed before the node starts. Without one every figure costs a branch; handles are asked for once
-//! a connection, and counters are added to once a read or write, not once a message.
+//! Install the recorder before starting the node. Without one, each measurement costs only a branch. Handles are looked
+//! up once per connection, and counters are updated once per read or write rather than per message.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,7 +30,7 @@ use tokio::time::Instant;
 
 use crate::cause::Cause;
 
-/// The figures of a node.
+/// The metrics of a node.
 pub(crate) struct NodeMetrics {
     node: String,
     pub(crate) connections: Gauge,
@@ -37,11 +38,11 @@ pub(crate) struct NodeMetrics {
     pub(crate) running_calls: Gauge,
     pub(crate) made: CallMetrics,
     pub(crate) served: CallMetrics,
-    /// What went over connections that are no more.
+    /// The bytes read and written on connections that have closed.
     past: [AtomicU64; 2],
 }
 
-/// How long calls of one side take.
+/// The duration histograms for either outgoing or incoming calls.
 pub(crate) struct CallMetrics {
     ok: Histogram,
     error: Histogram,
@@ -58,7 +59,7 @@ impl CallMetrics {
     }
 }
 
-/// The time since then, in seconds. The clock is read only if there is somebody who records it.
+/// The seconds elapsed since an instant. The clock is only read if a recorder is installed.
 pub(crate) struct Since(pub(crate) Instant);
 
 impl IntoF64 for Since {
@@ -81,7 +82,7 @@ impl NodeMetrics {
         }
     }
 
-    /// An attempt to connect has ended.
+    /// Counts a finished connection attempt.
     pub(crate) fn connect_ended(&self, direction: &'static str, outcome: Result<(), &Cause>) {
         let outcome = outcome.map_or_else(Cause::code, |()| "ok");
         let node = self.node.clone();
@@ -89,7 +90,7 @@ impl NodeMetrics {
             .increment(1);
     }
 
-    /// The figures of a connection with this peer.
+    /// Creates the metrics for a connection to this peer.
     pub(crate) fn connection(&self, peer: &Peer) -> ConnectionMetrics {
         let is_hidden = !peer.flags.contains(beamline_proto::flags::Flags::PUBLISHED);
         let (node, peer) = (&self.node, if is_hidden { "hidden" } else { peer.name.as_str() });
@@ -102,7 +103,7 @@ impl NodeMetrics {
 }
 
 impl NodeMetrics {
-    /// A connection is over; what went over it stays counted.
+    /// Adds a closed connection's traffic to the node's totals.
     pub(crate) fn connection_over(&self, connection: &ConnectionMetrics) {
         for (past, flow) in self.past.iter().zip([&connection.read, &connection.written]) {
             past.fetch_add(flow.total().bytes, Ordering::Relaxed);
@@ -110,30 +111,30 @@ impl NodeMetrics {
         connection.queue_bytes.set(0.0);
     }
 
-    /// Bytes in and out over connections that are no more.
+    /// Returns the bytes read and written on connections that have closed.
     pub(crate) fn past_bytes(&self) -> (u64, u64) {
         let [read, written] = &self.past;
         (read.load(Ordering::Relaxed), written.load(Ordering::Relaxed))
     }
 }
 
-/// The figures of one connection.
+/// The metrics of one connection.
 pub(crate) struct ConnectionMetrics {
     pub(crate) read: FlowMetrics,
     pub(crate) written: FlowMetrics,
     pub(crate) queue_bytes: Gauge,
 }
 
-/// The figures of one direction.
+/// The metrics of one direction of a connection.
 pub(crate) struct FlowMetrics {
     bytes: Counter,
     frames: Counter,
     ticks: Counter,
-    /// The same, for whom the node itself tells them.
+    /// A readable copy of the counters, for the statistics that the node reports itself.
     total: [AtomicU64; 3],
 }
 
-/// What has gone one way over a connection.
+/// The total traffic in one direction of a connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Total {
     pub(crate) bytes: u64,
@@ -152,7 +153,7 @@ impl FlowMetrics {
         }
     }
 
-    /// So much went this way since the last time; once a read or write.
+    /// Records the traffic of one read or write.
     pub(crate) fn add(&self, bytes: usize, frames: usize, ticks: usize) {
         self.bytes.increment(bytes as u64);
         self.frames.increment(frames as u64);
@@ -174,7 +175,7 @@ impl std::fmt::Debug for ConnectionMetrics {
     }
 }
 
-/// Counts one in a gauge for as long as it lives.
+/// A guard that adds one to a gauge until it is dropped.
 pub(crate) struct Counted(Gauge);
 
 impl Counted {

@@ -1,4 +1,4 @@
-//! The node itself, and what users do with it.
+//! The public handle to a node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -25,7 +25,9 @@ use crate::own_name;
 use crate::service::global::Global;
 use crate::stopped::StopReason;
 
-/// A node of the cluster. Clones are the same node; it stops when the last one is dropped, [weak](Node::weak) ones aside.
+/// A handle to a running node.
+///
+/// Clones refer to the same node. It stops when the last handle is dropped, not counting [weak](Node::weak) ones.
 #[derive(Clone)]
 #[must_use = "the node stops when its last handle is dropped"]
 pub struct Node {
@@ -34,7 +36,7 @@ pub struct Node {
 
 struct Handle {
     inner: Arc<Inner>,
-    /// Whether the node runs for it.
+    /// A weak handle does not keep the node running.
     is_weak: bool,
 }
 
@@ -46,7 +48,7 @@ impl Drop for Handle {
     }
 }
 
-/// Which nodes a list shows.
+/// The set of nodes that [`Node::nodes`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeSet {
@@ -56,7 +58,7 @@ pub enum NodeSet {
     Hidden,
     /// All peers.
     Connected,
-    /// This node alone.
+    /// Only this node.
     This,
     /// This node and all peers.
     Known,
@@ -69,14 +71,16 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Sets up a node of this name, `app_a@127.0.0.1`. Peers reach it by the host after the `@`.
+    /// Creates a builder for a node with this name, such as `app_a@127.0.0.1`. Peers connect to the host after the `@`.
     pub fn builder(name: impl Into<String>) -> NodeBuilder {
         NodeBuilder::new(Identity::Named(name.into()))
     }
 
-    /// Sets up a node without a name of its own, as `erl -sname undefined`: a tool that visits a cluster. Its start connects
-    /// it with `host`, which gives it a name that no other node has. It is hidden, does not listen, needs no epmd, and may
-    /// connect with others too. When the connection with its host ends, its name is gone, and so the node
+    /// Creates a builder for a guest: a node with a dynamic name, like `erl -sname undefined`. This suits tools that
+    /// attach to a cluster.
+    ///
+    /// On start, the guest connects to `host`, which assigns it a unique name. It is hidden, does not listen, needs no
+    /// local epmd, and can also connect to other nodes. When the connection to its host closes, it loses its name and
     /// [stops](Node::stopped).
     ///
     /// ```no_run
@@ -96,9 +100,11 @@ impl Node {
         Node { handle: Arc::new(Handle { inner, is_weak: false }) }
     }
 
-    /// A handle that does not keep the node running, and neither do its clones: for what the node itself holds, such as its
-    /// functions and processes. With another one in them the node would wait for itself, and never stop by being dropped. Once
-    /// the node has stopped, calls by it fail, as by any handle.
+    /// Returns a handle that does not keep the node running. Its clones are weak too.
+    ///
+    /// Use it in anything that the node owns, such as exported functions and processes. A normal handle there would
+    /// form a cycle, and dropping your handles would never stop the node. Once the node has stopped, calls fail as they
+    /// do through any handle.
     ///
     /// ```
     /// # use beamline_node::{Module, Node};
@@ -118,69 +124,81 @@ impl Node {
         &self.handle.inner
     }
 
-    /// Its name.
+    /// Returns the node's name.
     pub fn name(&self) -> &NodeName {
         &self.inner().name
     }
 
-    /// The port on which it listens; `None` if it does not.
+    /// Returns the port that the node listens on, or `None` if it does not listen.
     pub fn port(&self) -> Option<u16> {
         self.inner().port
     }
 
-    /// Its creation, which tells its restarts apart.
+    /// Returns the node's creation, which distinguishes it from earlier nodes with the same name.
     pub fn creation(&self) -> Creation {
         self.inner().numbers.origin().creation()
     }
 
-    /// Connects with a node; at once if it is connected. Each step of it has [`Limits::setup_time`](crate::Limits::setup_time);
-    /// dropping this leaves the attempt to others who wait for it.
+    /// Connects to a node. Returns immediately if it is already connected.
+    ///
+    /// Each step is limited by [`Limits::setup_time`](crate::Limits::setup_time). If you drop the future, the attempt
+    /// continues for other callers.
     ///
     /// # Errors
-    /// The connection cannot be made; the error has the [`Cause`](crate::Cause).
+    /// Fails if the connection cannot be established. The error contains the [`Cause`](crate::Cause).
     pub async fn connect(&self, peer: &NodeName) -> Result<(), ConnectError> {
         self.inner().connect(peer, Wish::Asked).await
     }
 
-    /// Connects to a node, as [`connect`](Node::connect), but not if it has restarted since this node was last connected to it: the
-    /// application there may not run yet, and a connection would make the whole cluster call it. The peer does not notice such an
-    /// attempt. `accepted` is the creation of a restart that will do; a node that was never connected always does.
+    /// Like [`connect`](Node::connect), but fails if the peer has restarted since it was last connected.
+    ///
+    /// The application on a restarted peer may still be starting, and connecting would make the whole cluster send it
+    /// calls. The peer does not notice the rejected attempt. Pass its new creation as `accepted` to connect anyway. A
+    /// peer that was never connected is always accepted.
     ///
     /// # Errors
-    /// The connection cannot be made; after a restart the cause is [`Cause::Restarted`](crate::Cause::Restarted).
+    /// Fails if the connection cannot be established. After a restart, the cause is
+    /// [`Cause::Restarted`](crate::Cause::Restarted).
     pub async fn reconnect(&self, peer: &NodeName, accepted: Option<Creation>) -> Result<(), ConnectError> {
         self.inner().connect(peer, Wish::Restored(accepted)).await
     }
 
-    /// Tells the node at which address a peer was found. Connecting tries that address first, for up to a second, and asks the
-    /// resolver if the peer is not there. A node with a [`Resolver`](crate::Resolver) of its own ignores it.
+    /// Records the address at which a peer was discovered.
+    ///
+    /// Connection attempts try this address for up to one second, then fall back to the resolver. A node with a custom
+    /// [`Resolver`](crate::Resolver) ignores hints.
     pub fn add_address_hint(&self, peer: &NodeName, address: IpAddr) {
         self.inner().hints.insert(peer, address);
     }
 
-    /// Waits until the host in the node's own name resolves to this machine, so that others can connect to it, but no longer than
-    /// [`Limits::own_name`](crate::Limits::own_name). At once if the host is an address. Discovery waits for this before it
-    /// dials.
+    /// Waits until the host in the node's name resolves to this machine, so that peers can connect to it.
+    ///
+    /// The wait is limited by [`Limits::own_name`](crate::Limits::own_name), and is skipped if the host is an IP
+    /// address. Discovery calls this before it dials.
     pub async fn wait_until_resolvable(&self) {
         self.inner().own_name.get_or_init(|| own_name::wait_until_resolvable(self.inner())).await;
     }
 
-    /// Ends the connection with a node; false if there is none. To the others this is a lost connection, and so that the parts of
-    /// a cluster do not overlap they leave one side or the other until they are connected anew: see [`disconnect_cleanly`](Node::disconnect_cleanly).
+    /// Closes the connection to a node. Returns `false` if it was not connected.
+    ///
+    /// Other nodes treat this as a lost connection. To prevent overlapping partitions, they disconnect from one of the
+    /// two sides until they are reconnected. Use [`disconnect_cleanly`](Node::disconnect_cleanly) to avoid that.
     pub fn disconnect(&self, peer: &NodeName) -> bool {
         self.inner().disconnect(peer, &DownReason::Disconnect)
     }
 
-    /// Ends the connection with a node that lives on, which concerns nobody else: for one that is to leave the cluster, as
-    /// discovery says. The node is asked to end it, and has a second for that. False if there is none.
+    /// Closes the connection to a running node without affecting the rest of the cluster, for example when discovery no
+    /// longer lists it. Returns `false` if it was not connected.
+    ///
+    /// The peer is asked to close the connection. After one second, this node closes it.
     pub async fn disconnect_cleanly(&self, peer: &NodeName) -> bool {
         if !self.is_connected(peer) {
             return false;
         }
         let mut events = self.events();
         self.inner().global.part(peer);
-        let parted = async { while self.is_connected(peer) && events.next().await.is_some() {} };
-        if timeout(Duration::from_secs(1), parted).await.is_err() {
+        let disconnected = async { while self.is_connected(peer) && events.next().await.is_some() {} };
+        if timeout(Duration::from_secs(1), disconnected).await.is_err() {
             self.disconnect(peer);
         }
         true
@@ -192,24 +210,26 @@ impl Node {
         self.disconnect_cleanly(peer).await
     }
 
-    /// The visible nodes that it is connected with, as `Node.list()`.
+    /// Returns the connected visible nodes, like `Node.list()`.
     pub fn list(&self) -> Vec<NodeName> {
         self.nodes(NodeSet::Visible)
     }
 
-    /// The nodes of a kind, as `Node.list(kind)`.
+    /// Returns the nodes in a set, like `Node.list(kind)`.
     pub fn nodes(&self, set: NodeSet) -> Vec<NodeName> {
         self.inner().nodes(set)
     }
 
-    /// Whether it is connected with this node.
+    /// Returns whether this node is connected to `peer`.
     pub fn is_connected(&self, peer: &NodeName) -> bool {
         self.inner().slots.get(peer.as_atom()).is_some()
     }
 
-    /// Shares this cookie with a peer from now on, in both directions, in place of the node's own; with this node's own name
-    /// it is the node's own that changes. As `Node.set_cookie(peer, cookie)`. Connections that are up stay. An empty cookie takes
-    /// that of a peer back, and changes nothing of the node's own.
+    /// Sets the cookie for future connections to and from a peer, like `Node.set_cookie(peer, cookie)`. Open
+    /// connections are not affected.
+    ///
+    /// Pass this node's own name to change the default cookie. An empty cookie removes a peer's override, and is
+    /// ignored for the default.
     pub fn set_cookie(&self, peer: &NodeName, cookie: impl Into<Cookie>) {
         if peer == self.name() {
             self.inner().cookies.set_own(cookie.into());
@@ -218,27 +238,27 @@ impl Node {
         }
     }
 
-    /// Asks a node whether it accepts us, connecting first if need be, as `Node.ping`.
+    /// Checks that a node is reachable and accepts this one, like `Node.ping`. Connects first if necessary.
     ///
     /// # Errors
-    /// It does not, or gives no answer.
+    /// Fails if the peer cannot be reached, rejects this node or does not reply.
     pub async fn ping(&self, peer: &NodeName) -> Result<(), CallError> {
         if peer == self.name() {
             return Ok(());
         }
         let request = (atom("is_auth"), self.name().to_atom());
         let server = Target::Name(atom("net_kernel"));
-        let answer: Atom = Call::server(self.inner(), peer, server, &request).await?;
-        if answer == "yes" {
+        let reply: Atom = Call::server(self.inner(), peer, server, &request).await?;
+        if reply == "yes" {
             return Ok(());
         }
-        Err(CallError::Exited { node: peer.clone(), reason: answer.into() })
+        Err(CallError::Exited { node: peer.clone(), reason: reply.into() })
     }
 
-    /// Calls a function on a node, as `:erpc.call`. Arguments are a tuple of values, or a sequence; `()` for none.
+    /// Calls a function on a node, like `:erpc.call`. Pass the arguments as a tuple or a sequence, or `()` for none.
     ///
-    /// Arguments are encoded before this returns. Of tens of megabytes that takes milliseconds, in which a worker of the
-    /// runtime does nothing else: make such a call on a thread of its own, as by [`tokio::task::spawn_blocking`].
+    /// The arguments are encoded before this returns. Tens of megabytes block a runtime worker for milliseconds, so
+    /// make such calls on a separate thread, for example with [`tokio::task::spawn_blocking`].
     ///
     /// ```no_run
     /// # async fn example(node: beamline_node::Node, peer: beamline_proto::NodeName) -> Result<(), beamline_node::CallError> {
@@ -255,8 +275,8 @@ impl Node {
         Call::function(self.inner(), peer, function.into(), &arguments)
     }
 
-    /// Calls a `GenServer` of any node, as `GenServer.call(server, request)`. The server is a pid, or a registered name with its
-    /// node.
+    /// Calls a local or remote `GenServer`, like `GenServer.call(server, request)`. The server is a pid, a local name,
+    /// or a name with its node.
     ///
     /// ```no_run
     /// # use beamline_node::{CallError, Node, NodeName};
@@ -290,54 +310,62 @@ impl Node {
         self.call_server(pid, request)
     }
 
-    /// Sends a message, connecting first if need be. It has been taken when this returns, and arrives unless the
-    /// connection breaks; who does not exist gets nothing, as in Erlang. It waits for the connection, and for room in the queue
-    /// toward that node: bound it by [`tokio::time::timeout`]. Dropped while it waits, it has sent nothing. Large binaries, in a
-    /// [`Term`](beamline_term::Term) or as a [`Binary`](beamline_term::Binary) in a type of your own, are sent from where they
-    /// are, without a copy.
+    /// Sends a message, connecting first if necessary.
+    ///
+    /// On return the message is queued, and will arrive unless the connection closes. Like in Erlang, a message to a
+    /// process that does not exist is dropped.
+    ///
+    /// This waits for the connection and for space in the send queue, so use [`tokio::time::timeout`] to limit it. If
+    /// the future is dropped while waiting, nothing is sent. Large binaries are sent without copying, whether they are
+    /// in a [`Term`](beamline_term::Term) or in a [`Binary`](beamline_term::Binary) field of your own type.
     ///
     /// # Errors
-    /// It could not be sent.
+    /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
     pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
         self.inner().send_from(&self.inner().caller_cell, to.into(), connection::payload(message)?).await
     }
 
-    /// Adds exported functions, in the place of those of the same name. Who may call the others of their module stays as it was:
-    /// to close a function, export it again. Those that need the node hold a [weak](Node::weak) handle of it.
+    /// Exports a module's functions, replacing any with the same name and arity.
+    ///
+    /// The module's other functions keep their access rules. To restrict a function, export it again. A function that
+    /// needs the node should capture a [weak](Node::weak) handle.
     pub fn export(&self, module: Module) {
         self.inner().functions.add(module);
-        // It may have stopped meanwhile.
+        // A concurrent stop may have cleared the table already.
         if self.inner().is_stopping() {
             self.inner().functions.clear();
         }
     }
 
-    /// Nodes coming and going, from now on.
+    /// Subscribes to the events of peers connecting and disconnecting.
     pub fn events(&self) -> Events {
         Events::new(self.inner().events.subscribe(), self.inner().stopping.subscribe())
     }
 
-    /// The names of the whole cluster.
+    /// Returns a handle to `global`, the cluster-wide name registry.
     pub fn global(&self) -> Global {
         Global::new(self.inner())
     }
 
-    /// Waits until the node has stopped, and says why: by [`stop`](Node::stop); if it is a [guest](Node::guest), because its
-    /// host is gone; or because a service has ended without which it would be no whole member of its cluster.
+    /// Waits until the node has stopped and returns the reason.
+    ///
+    /// A node stops when you call [`stop`](Node::stop), when it is a [guest](Node::guest) and loses its host, or when
+    /// one of its essential services exits.
     pub async fn stopped(&self) -> StopReason {
         let mut stopping = self.inner().stopping.subscribe();
-        // The sender lives in the node, so there is a reason in the end.
+        // The node owns the sender, so this always returns a reason.
         let reason = stopping.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         reason.unwrap_or(StopReason::Asked)
     }
 
-    /// Stops the node: peers see it go at once, and its name is free at epmd when this returns. Calls that run are lost; to finish
-    /// them first, use [`drain`](Node::drain).
+    /// Stops the node. Peers see it disconnect immediately, and its name is free in epmd when this returns.
+    ///
+    /// Running calls are lost. Use [`drain`](Node::drain) to finish them first.
     pub async fn stop(self) {
         let inner = Arc::clone(self.inner());
         drop(self);
         inner.stop(StopReason::Asked);
-        // Also if it had stopped by itself: that does not wait.
+        // Wait even if the node had stopped by itself, because its cleanup may still be running.
         inner.has_left().await;
     }
 }

@@ -1,7 +1,7 @@
-//! Whether other nodes can reach this one by its name.
+//! Waiting until peers can resolve this node's host name.
 //!
-//! A new pod has its address before DNS has its name. If it connects to one member of a cluster then, the others hear of it, cannot
-//! dial it, report it as lost, and `global` makes every node disconnect it.
+//! A new pod gets its address before DNS publishes its name. If it connects to a cluster member during that time, the
+//! other members learn of it, fail to dial it and report it as lost. `global` then makes every node disconnect from it.
 
 use std::net::{IpAddr, UdpSocket};
 use std::time::Duration;
@@ -10,39 +10,39 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
 
 use crate::config::LONGEST;
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 
-/// The pause between two look-ups.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until the host in the node's name resolves to an address of this machine, for at most
 /// [`Limits::own_name`](crate::Limits::own_name).
 pub(crate) async fn wait_until_resolvable(node: &Inner) {
     let (host, limit) = (node.name.host(), node.settings.limits.own_name);
-    // Nobody dials a node that does not listen, and a resolver of the program's own may know only the others.
-    let is_certain = host.parse::<IpAddr>().is_ok() || node.port.is_none() || !node.settings.resolver.resolves_hosts();
-    if is_certain || limit.is_zero() {
+    // A node that does not listen is never dialed, and a custom resolver may only know other nodes.
+    let can_skip = host.parse::<IpAddr>().is_ok() || node.port.is_none() || !node.settings.resolver.resolves_hosts();
+    if can_skip || limit.is_zero() {
         return;
     }
     let deadline = Instant::now() + limit.min(LONGEST);
-    let mut last = String::new();
+    let mut last_error = String::new();
     while Instant::now() < deadline {
         match timeout_at(deadline, node.settings.resolver.resolve(&node.name)).await {
-            Ok(Ok(route)) if route.addresses.iter().any(|address| is_of_this_machine(*address)) => return,
-            Ok(Ok(route)) => last = format!("it resolves to {:?}, which this machine does not have", route.addresses),
-            Ok(Err(error)) => last = error.to_string(),
+            Ok(Ok(route)) if route.addresses.iter().any(|address| is_local_address(*address)) => return,
+            Ok(Ok(route)) => last_error = format!("it resolves to the non-local addresses {:?}", route.addresses),
+            Ok(Err(error)) => last_error = ErrorChain(&error).to_string(),
             Err(_) => break,
         }
-        sleep(PAUSE.min(deadline.saturating_duration_since(Instant::now()))).await;
+        sleep(RETRY_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
     }
     warn!(
-        "the host of this node's name, {host}, did not resolve to this machine within {limit:?} ({last}); other nodes may not be \
-           able to connect to {}",
+        "this node's host {host} did not resolve to this machine within {limit:?} ({last_error}), so other nodes may be \
+         unable to connect to {}",
         node.name
     );
 }
 
-/// Only an address of this machine can be bound to. Nothing is sent.
-fn is_of_this_machine(address: IpAddr) -> bool {
+/// Checks an address by binding to it, which only works for local ones. Nothing is sent.
+fn is_local_address(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
 }

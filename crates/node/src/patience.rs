@@ -1,6 +1,7 @@
-//! How long one call may take. Almost all are answered long before that, so a call with a long timeout registers no timer of
-//! its own: once it only waits for its answer, the table of [waiting](crate::waiting) calls, which is looked through now and
-//! then, tells it that its time is over.
+//! Call timeouts.
+//!
+//! Almost all calls finish long before their timeout, so a call with a long timeout does not register a timer. Once it
+//! is only waiting for the reply, a periodic sweep of the [pending calls](crate::waiting) expires it.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -16,40 +17,44 @@ use crate::error::CallError;
 use crate::inner::Inner;
 use crate::metrics::Since;
 
-/// A timeout of this and more may be noticed a little late.
+/// The shortest timeout that is left to the sweep, which can fire slightly late.
 pub(crate) const LONG: Duration = Duration::from_secs(1);
 
-/// Until when a call that has begun then may last, for a table that sees to it; `None` if the time is too short, or longer
-/// than can be told.
-pub(crate) fn deadline(began: Instant, after: Duration) -> Option<Instant> {
-    if after < LONG { None } else { began.checked_add(after) }
+/// Returns the deadline for the sweep, or `None` if the timeout is too short for it or overflows.
+pub(crate) fn deadline(started: Instant, after: Duration) -> Option<Instant> {
+    if after < LONG { None } else { started.checked_add(after) }
 }
 
-/// The time of one call, which begins when this is made.
+/// The deadline of one call, counted from the creation of this value.
 pub(crate) struct Patience {
-    began: Instant,
+    started: Instant,
     after: Duration,
-    /// Whether somebody else sees to the deadline.
+    /// Whether the sweep enforces the deadline.
     handed_over: AtomicBool,
     is_sent: AtomicBool,
 }
 
 impl Patience {
     pub(crate) fn new(after: Duration) -> Patience {
-        Patience { began: Instant::now(), after, handed_over: AtomicBool::new(false), is_sent: AtomicBool::new(false) }
+        Patience {
+            started: Instant::now(),
+            after,
+            handed_over: AtomicBool::new(false),
+            is_sent: AtomicBool::new(false),
+        }
     }
 
-    /// Until when, for a table that sees to it, as [`deadline`].
+    /// Returns the deadline for the sweep. See [`deadline`].
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        deadline(self.began, self.after)
+        deadline(self.started, self.after)
     }
 
-    /// The request is out, or so near to it that nobody can tell.
+    /// Records that the request has been sent, or may have been.
     pub(crate) fn sent(&self) {
         self.is_sent.store(true, Ordering::Relaxed);
     }
 
-    /// What to say when the time is over.
+    /// Returns the error to report when the deadline passes.
     pub(crate) fn over(&self, node: &Inner, peer: &NodeName) -> CallError {
         let (name, after) = (peer.clone(), self.after);
         if self.is_sent.load(Ordering::Relaxed) {
@@ -57,36 +62,37 @@ impl Patience {
         }
         let step = match node.slots.get(peer.as_atom()) {
             Some(_) => Step::Queue,
-            // One that is not dialed is calling us.
+            // If we are not dialing the peer, it is connecting to us.
             None => node.slots.step(peer).unwrap_or(Step::Handshake),
         };
         CallError::NotSent { node: name, after, step }
     }
 
-    /// The call is sent, and in a table that was told the [deadline](Patience::deadline): from now on it waits for nothing else.
+    /// Records that the request has been sent and is registered for the sweep. From here on, the call only waits for
+    /// its reply.
     pub(crate) fn hand_over(&self) {
         self.sent();
         self.handed_over.store(self.deadline().is_some(), Ordering::Relaxed);
     }
 
-    /// How long it has taken when that is asked for.
+    /// Returns a lazy measurement of the call's duration.
     pub(crate) fn since(&self) -> Since {
-        Since(self.began)
+        Since(self.started)
     }
 
-    /// What a future gives, or `None` when the time is over. A timer is set only if the future has to wait for something
-    /// without having been handed over.
+    /// Runs a future, and returns `None` if the deadline passes. A timer is only created if the future waits before the
+    /// call is handed over to the sweep.
     pub(crate) async fn bound<T>(&self, mut work: impl Future<Output = T> + Unpin) -> Option<T> {
         let mut timer: Option<Pin<Box<Sleep>>> = None;
         poll_fn(|context| {
             if let Poll::Ready(done) = Pin::new(&mut work).poll(context) {
                 return Poll::Ready(Some(done));
             }
-            // Who had to wait before has less time left than the table counts on.
+            // A call that has already waited keeps its timer, because it has less time left than the sweep assumes.
             if timer.is_none() && self.handed_over.load(Ordering::Relaxed) {
                 return Poll::Pending;
             }
-            let Some(end) = self.began.checked_add(self.after) else { return Poll::Pending };
+            let Some(end) = self.started.checked_add(self.after) else { return Poll::Pending };
             let timer = timer.get_or_insert_with(|| Box::pin(sleep_until(end)));
             timer.as_mut().poll(context).map(|()| None)
         })
@@ -100,22 +106,22 @@ mod tests {
     use std::future::pending;
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_ends_in_time_unless_another_sees_to_it() {
-        let began = Instant::now();
+    async fn times_out_unless_handed_over_to_sweep() {
+        let started = Instant::now();
         for after in [Duration::from_millis(30), Duration::from_secs(5)] {
             assert_eq!(Patience::new(after).bound(pending::<()>()).await, None);
         }
-        let spent = began.elapsed();
+        let spent = started.elapsed();
         assert!(spent >= Duration::from_millis(5030) && spent < Duration::from_millis(5050), "{spent:?}");
         let patience = Patience::new(Duration::from_secs(5));
-        let handed = patience.bound(Box::pin(async {
+        let swept = patience.bound(Box::pin(async {
             patience.hand_over();
             tokio::time::sleep(Duration::from_secs(60)).await;
         }));
-        assert_eq!(handed.await, Some(()));
+        assert_eq!(swept.await, Some(()));
         let short = Patience::new(Duration::from_millis(30));
         short.hand_over();
-        assert_eq!(short.bound(pending::<()>()).await, None, "nobody else sees to a short time");
+        assert_eq!(short.bound(pending::<()>()).await, None, "the sweep does not handle short timeouts");
         assert_eq!(Patience::new(Duration::MAX).deadline(), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Runs the distribution handshake against a node without starting one, for diagnostic tools.
 //!
-//! A probe uses the same code as [`Node::connect`](crate::Node::connect), but pauses at the peer's challenge. By then the
-//! peer's name and flags have been checked, and the cookie has not been used yet.
+//! A probe uses the same code as [`Node::connect`](crate::Node::connect), but pauses at the peer's challenge. By then
+//! the peer's name and flags have been checked, and the cookie has not been used yet.
 //!
 //! ```no_run
 //! use std::time::Duration;

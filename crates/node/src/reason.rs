@@ -1,9 +1,12 @@
-//! Why a process is to end, as its user says it.
+//! Exit reasons, and the types that convert into one.
 
 use beamline_term::{Atom, Term};
 
-/// An exit reason. Reasons are atoms, or tuples that begin with one, so text in a program means an atom here: `"kill"` kills,
-/// and `"normal"` is no failure. Text that is to be a binary, such as a message for people, comes behind a tag, or as a [`Term`].
+/// An exit reason.
+///
+/// Reasons are usually atoms or tuples that start with one, so a string converts to an atom: `"kill"` kills, and
+/// `"normal"` is not a failure. To pass a string as a binary, such as a human-readable message, put it after a tag or
+/// wrap it in a [`Term`].
 ///
 /// ```
 /// use beamline_node::Reason;
@@ -17,7 +20,7 @@ pub struct Reason(pub(crate) Term);
 
 impl From<&'static str> for Reason {
     fn from(text: &'static str) -> Reason {
-        // What is too long for an atom was meant for people.
+        // A string that is too long for an atom must be a message.
         Reason(Atom::new(text).map_or_else(|_| text.into(), Term::Atom))
     }
 }

@@ -1,4 +1,4 @@
-//! Fresh pids, ports and references of this incarnation of the node.
+//! Allocation of pids, ports and references for this incarnation of the node.
 
 use std::cell::Cell;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use beamline_term::{Origin, Pid, Port, Reference};
 
-/// Numbers what this node makes.
+/// The allocator for a node's pids, ports and references.
 pub(crate) struct Numbers {
     origin: Origin,
     process: AtomicU64,
-    /// Where the next run of references begins.
+    /// The start of the next block of reference numbers.
     reference: AtomicU64,
-    /// Tells the runs of this from those of other nodes of the program.
+    /// Distinguishes this node's blocks from those of other nodes in the same program.
     id: u64,
     unlink: AtomicU64,
     port: AtomicU64,
@@ -41,22 +41,22 @@ impl Numbers {
         Port::at(&self.origin, self.port.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Numbers a request to take a link away; never 0.
+    /// Returns a new id for an unlink request. It is never 0.
     pub(crate) fn unlink_id(&self) -> u64 {
         self.unlink.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A reference and the number by which it is found again.
+    /// Returns a new reference and its number, which serves as a table key.
     pub(crate) fn reference(&self) -> (Reference, u64) {
         let number = self.reference_number();
         (self.reference_of(number), number)
     }
 
-    /// The number of a new reference. Each thread numbers its own in runs of [`RUN`], so that those that run beside each other
-    /// do not write to the same memory.
+    /// Returns a new reference number. Each thread allocates from a private block of [`RUN`] numbers, to avoid
+    /// contention.
     pub(crate) fn reference_number(&self) -> u64 {
         thread_local! {
-            /// Of which node the run is, and its next number.
+            /// The node that owns this thread's block, and the next number in it.
             static NEXT: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
         }
         NEXT.with(|next| {
@@ -69,7 +69,7 @@ impl Numbers {
         })
     }
 
-    /// The reference of a number.
+    /// Returns the reference with this number.
     pub(crate) fn reference_of(&self, number: u64) -> Reference {
         match Reference::at(&self.origin, &self.words(number)) {
             Ok(reference) => reference,
@@ -77,38 +77,38 @@ impl Numbers {
         }
     }
 
-    /// The words of that reference.
+    /// Returns the words of the reference with this number.
     pub(crate) fn words(&self, number: u64) -> [u32; 3] {
-        // The first word of a reference has 18 bits on nodes of the older kind.
+        // Older nodes only support 18 bits in the first word.
         [(number & 0x3_ffff) as u32, (number >> 18) as u32, self.salt]
     }
 
-    /// The number of a reference that this incarnation made.
+    /// Returns a reference's number, if this incarnation created it.
     pub(crate) fn number_of(&self, reference: &Reference) -> Option<u64> {
         let words = reference.words().try_into().ok()?;
         if *reference.origin() == self.origin { self.number_in(words) } else { None }
     }
 
-    /// The same, by the words of a reference under our [origin](Numbers::origin).
+    /// Like [`Numbers::number_of`], for the words of a reference that is known to have our origin.
     pub(crate) fn number_in(&self, [low, high, salt]: [u32; 3]) -> Option<u64> {
         (salt == self.salt).then(|| u64::from(low) | u64::from(high) << 18)
     }
 
-    /// The number of a pid that this incarnation made.
+    /// Returns a pid's number, if this incarnation created it.
     pub(crate) fn number_of_pid(&self, pid: &Pid) -> Option<u64> {
         (*pid.origin() == self.origin).then(|| u64::from(pid.id()) | u64::from(pid.serial()) << 32)
     }
 }
 
-/// So many numbers of references a thread takes at a time.
+/// The number of references that a thread allocates at a time.
 pub(crate) const RUN: u64 = 64;
 
-/// Hashes the numbers that this node gives out, for tables that have them as keys: nobody else chooses those, so there is
-/// nothing to guard against.
+/// A fast hasher for numbers that this node allocates. Peers cannot choose them, so it needs no protection against
+/// collision attacks.
 #[derive(Debug, Default)]
 pub(crate) struct NumberHasher(u64);
 
-/// Makes [`NumberHasher`]s.
+/// The builder for [`NumberHasher`].
 pub(crate) type ByNumber = BuildHasherDefault<NumberHasher>;
 
 impl Hasher for NumberHasher {
@@ -119,7 +119,7 @@ impl Hasher for NumberHasher {
     }
 
     fn write_u64(&mut self, number: u64) {
-        // Fibonacci hashing; the best bits are the upper ones, and tables look at both ends.
+        // Fibonacci hashing. The high bits are the best, but hash tables use both the high and the low bits.
         let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.0 = spread ^ (spread >> 32);
     }
@@ -136,7 +136,7 @@ mod tests {
     use std::hash::BuildHasher;
 
     #[test]
-    fn numbers_in_a_row_spread_over_both_ends_of_the_hash() {
+    fn consecutive_numbers_spread_over_high_and_low_bits() {
         let hashes: Vec<u64> = (0..4096).map(|number: u64| ByNumber::default().hash_one(number)).collect();
         let low: HashSet<u64> = hashes.iter().map(|hash| hash & 0xfff).collect();
         let high: HashSet<u64> = hashes.iter().map(|hash| hash >> 57).collect();

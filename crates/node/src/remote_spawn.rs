@@ -1,5 +1,5 @@
-//! Starting exported functions as processes on other nodes, as `Node.spawn`, `spawn_link` and `spawn_monitor` do: spawn
-//! requests of our own, and their replies.
+//! Outgoing spawn requests, which start exported functions as processes on other nodes, like `Node.spawn`, `spawn_link`
+//! and `spawn_monitor`.
 
 use std::collections::HashMap;
 use std::future::IntoFuture;
@@ -18,6 +18,7 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 
 use crate::call::{Outcome, argument_list};
+use crate::error_chain::ErrorChain;
 
 use crate::connection::{Closed, Connection};
 use crate::error::CallError;
@@ -28,21 +29,22 @@ use crate::patience::Patience;
 use crate::process::{Cell, Line, Process, Tie};
 use crate::service::spawn;
 
-/// A process that was started on a node.
+/// The result of a successful spawn request.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Spawned {
-    /// Its pid.
+    /// The pid of the new process.
     pub pid: Pid,
-    /// The monitor, if one was asked for.
+    /// The monitor reference, if a monitor was requested.
     pub monitor: Option<Reference>,
 }
 
-/// A spawn request that has not been sent: `.await` it, or set a [`timeout`](SpawnOn::timeout) first.
+/// A request to spawn a process on a node. It is sent when you `.await` it, so set a [`timeout`](SpawnOn::timeout)
+/// first.
 #[must_use = "a request does nothing until it is awaited"]
 pub struct SpawnOn {
     node: Arc<Inner>,
-    own: Arc<Cell>,
+    parent: Arc<Cell>,
     peer: NodeName,
     function: FunctionName,
     arguments: Result<Bytes, beamline_term::serde::Error>,
@@ -56,18 +58,18 @@ impl std::fmt::Debug for SpawnOn {
     }
 }
 
-/// Requests whose replies have not come, by the number of their reference.
+/// The spawn requests that are waiting for a reply, by reference number.
 #[derive(Default)]
 pub(crate) struct Spawns {
     pending: Mutex<HashMap<u64, Pending>>,
-    /// How many there are: every reply to a call looks here first.
+    /// The number of entries. Every call reply checks this, so it avoids the lock.
     count: AtomicUsize,
 }
 
 struct Pending {
-    own: Arc<Cell>,
+    parent: Arc<Cell>,
     line: Line,
-    tell: oneshot::Sender<Result<Pid, Atom>>,
+    reply_tx: oneshot::Sender<Result<Pid, Atom>>,
 }
 
 impl Spawns {
@@ -80,7 +82,7 @@ impl Spawns {
         self.lock().insert(number, pending);
     }
 
-    /// Whether no reply is waited for.
+    /// Returns whether no request is pending.
     pub(crate) fn is_empty(&self) -> bool {
         self.count.load(Ordering::Acquire) == 0
     }
@@ -94,7 +96,7 @@ impl Spawns {
         Some(pending)
     }
 
-    /// Who waits for a reply over this connection waits no longer.
+    /// Fails all requests that were sent over this connection.
     pub(crate) fn lost(&self, connection: &Arc<Connection>) {
         let line = Line(Arc::clone(connection));
         let lost: Vec<Pending> = self.lock().extract_if(|_, pending| pending.line == line).map(|(_, p)| p).collect();
@@ -103,12 +105,13 @@ impl Spawns {
 }
 
 impl Node {
-    /// Starts a function of a node as a process there. To be linked with it or to watch it, start it from a process.
+    /// Spawns a process on `peer` that runs an exported function, like `Node.spawn`. To link to it or monitor it, spawn
+    /// it from a [`Process`].
     ///
     /// ```no_run
     /// # async fn example(node: beamline_node::Node, peer: beamline_proto::NodeName) -> Result<(), beamline_node::CallError> {
     /// let worker = node.spawn_on(&peer, ("Elixir.Worker", "run"), (1,)).await?;
-    /// println!("{:?} runs", worker.pid);
+    /// println!("spawned {:?}", worker.pid);
     /// # Ok(())
     /// # }
     /// ```
@@ -118,12 +121,12 @@ impl Node {
 }
 
 impl Process {
-    /// Starts a function of a node as a process there.
+    /// Spawns a process on `peer` that runs an exported function, like `Node.spawn`.
     pub fn spawn_on(&self, peer: &NodeName, function: impl Into<FunctionName>, arguments: impl Serialize) -> SpawnOn {
         SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::None)
     }
 
-    /// The same, linked with this process before it runs.
+    /// Like [`spawn_on`](Process::spawn_on), and links to the new process before it runs.
     pub fn spawn_link_on(
         &self,
         peer: &NodeName,
@@ -133,7 +136,7 @@ impl Process {
         SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::Link)
     }
 
-    /// The same, watched by this process before it runs.
+    /// Like [`spawn_on`](Process::spawn_on), and monitors the new process before it runs.
     pub fn spawn_monitor_on(
         &self,
         peer: &NodeName,
@@ -143,7 +146,8 @@ impl Process {
         SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::Monitor)
     }
 
-    /// The same, linked with this process and watched by it before it runs, as `spawn_opt` with `[link, monitor]`.
+    /// Like [`spawn_on`](Process::spawn_on), and both links to and monitors the new process before it runs. This is
+    /// `spawn_opt` with `[link, monitor]`.
     pub fn spawn_link_monitor_on(
         &self,
         peer: &NodeName,
@@ -157,7 +161,7 @@ impl Process {
 impl SpawnOn {
     fn new(
         node: &Arc<Inner>,
-        own: Arc<Cell>,
+        parent: Arc<Cell>,
         peer: &NodeName,
         function: FunctionName,
         arguments: &impl Serialize,
@@ -165,11 +169,12 @@ impl SpawnOn {
     ) -> SpawnOn {
         let timeout = node.settings.limits.call_timeout;
         let (node, peer, arguments) = (Arc::clone(node), peer.clone(), argument_list(arguments).map(Bytes::from));
-        SpawnOn { node, own, peer, function, arguments, tie, timeout }
+        SpawnOn { node, parent, peer, function, arguments, tie, timeout }
     }
 
-    /// How long to wait for the reply, the connection included. Default 5 s. A process that starts after that is told by
-    /// an exit signal if it was to be linked.
+    /// Sets how long to wait for the reply, including the time to connect. Defaults to 5 s.
+    ///
+    /// If a link was requested, a process that starts after the timeout receives an exit signal.
     pub fn timeout(mut self, timeout: Duration) -> SpawnOn {
         self.timeout = timeout;
         self
@@ -178,24 +183,24 @@ impl SpawnOn {
     async fn run(self, patience: &Patience) -> Result<Spawned, CallError> {
         let arguments = self.arguments.map_err(CallError::Arguments)?;
         if self.peer == self.node.name {
-            let started = spawn::here(&self.node, &self.own, self.function, arguments, self.tie);
+            let started = spawn::here(&self.node, &self.parent, self.function, arguments, self.tie);
             return started.map_err(|reason| CallError::Refused { node: self.peer, reason });
         }
         let lost = || CallError::NodeDown { node: self.peer.clone() };
-        self.node.turn(&self.own, self.peer.as_atom()).await;
+        self.node.turn(&self.parent, self.peer.as_atom()).await;
         let connection = self.node.reach(&self.peer).await?;
         let room = connection.room(arguments.len()).await.map_err(|Closed| lost())?;
         let promise = connection.promise(room);
         let (reference, number) = self.node.numbers.reference();
-        let (tell, told) = oneshot::channel();
-        let pending = Pending { own: Arc::clone(&self.own), line: Line(Arc::clone(&connection)), tell };
+        let (reply_tx, reply_rx) = oneshot::channel();
+        let pending = Pending { parent: Arc::clone(&self.parent), line: Line(Arc::clone(&connection)), reply_tx };
         self.node.spawns.insert(number, pending);
         let options = SpawnOptions { link: self.tie.links(), monitor: self.tie.monitors() };
         let length = beamline_term::codec::Decoder::new(&arguments).list_header().unwrap_or(0);
         let request = Control::SpawnRequest(Box::new(SpawnRequest {
             reference: reference.clone(),
-            from: self.own.pid.clone(),
-            group_leader: self.own.group_leader(),
+            from: self.parent.pid.clone(),
+            group_leader: self.parent.group_leader(),
             module: self.function.module,
             function: self.function.function,
             arity: length as i64,
@@ -204,12 +209,12 @@ impl SpawnOn {
         let sent = connection.send_bytes(&request, &arguments);
         patience.sent();
         drop(promise);
-        // Closed before the request was noted: nobody would tell.
+        // If the connection closed before the request was registered, nothing else would remove it.
         if sent.is_err() || connection.is_closed() {
             self.node.spawns.take(number);
         }
-        sent.map_err(|error| CallError::Arguments(beamline_term::serde::Error::message(error)))?;
-        match told.await {
+        sent.map_err(|error| CallError::Arguments(beamline_term::serde::Error::message(ErrorChain(&error))))?;
+        match reply_rx.await {
             Ok(Ok(pid)) => Ok(Spawned { pid, monitor: self.tie.monitors().then_some(reference) }),
             Ok(Err(reason)) => Err(CallError::Refused { node: self.peer.clone(), reason }),
             Err(_) => Err(lost()),
@@ -230,13 +235,13 @@ impl IntoFuture for SpawnOn {
     }
 }
 
-/// What a reply says was set.
+/// The flags in a spawn reply.
 const LINKED: u8 = 1;
 const MONITORED: u8 = 2;
 
 impl Inner {
-    /// The reply to a spawn request. The ties that it tells of are made before the next signal is looked at: that may be
-    /// the process's end.
+    /// Handles the reply to a spawn request. The link and monitor are recorded before the next signal is handled,
+    /// because that may be the process's exit.
     pub(crate) fn spawn_reply_arrives(
         &self,
         connection: &Arc<Connection>,
@@ -245,23 +250,23 @@ impl Inner {
         result: Result<Pid, Atom>,
     ) {
         let Some(pending) = self.numbers.number_of(reference).and_then(|number| self.spawns.take(number)) else {
-            // Success says nothing to a call that the answer does not.
+            // A call only needs to know if its spawn failed.
             if let Err(reason) = result {
                 self.waiting.settle(&self.numbers, reference, Outcome::Refused(reason));
             }
             return;
         };
-        let Pending { own, line, tell } = pending;
+        let Pending { parent, line, reply_tx } = pending;
         let Ok(pid) = result else {
-            // Who asked may have given up.
-            let _ = tell.send(result);
+            // The caller may have stopped waiting.
+            let _ = reply_tx.send(result);
             return;
         };
-        let tied = own.with(|state| {
+        let attached = parent.with(|state| {
             if flags & (LINKED | MONITORED) == 0 {
                 return true;
             }
-            if !state.join(&line, own.number) {
+            if !state.join(&line, parent.number) {
                 return false;
             }
             if flags & LINKED != 0 {
@@ -273,15 +278,15 @@ impl Inner {
             }
             true
         });
-        if tied == Some(true) && tell.send(Ok(pid.clone())).is_ok() {
+        if attached == Some(true) && reply_tx.send(Ok(pid.clone())).is_ok() {
             return;
         }
-        // Nobody waits for it any more.
-        own.with(|state| {
+        // The caller is gone, so abandon the process.
+        parent.with(|state| {
             state.ties.exited(&pid, Some(&line));
             state.ties.unwatch(reference);
         });
-        let from = own.pid.clone();
+        let from = parent.pid.clone();
         if flags & LINKED != 0 {
             let exit = Control::Exit { from: from.clone(), to: pid.clone() };
             let _ = connection.send(&exit, |out| encode::atom_str(out, "abandoned"));

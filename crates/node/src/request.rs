@@ -1,31 +1,31 @@
-//! Requests in the form of `gen_server`, as any Erlang or Elixir process sends them.
+//! The `gen_server` request format, which Erlang and Elixir processes use for calls.
 
 use beamline_term::{Pid, Term};
 
-/// What arrives at a server.
+/// A `GenServer.call` request that was received as a plain message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Request {
-    /// Who asks.
+    /// The calling process.
     pub from: Pid,
-    /// What the answer must carry.
+    /// The tag that the reply must include.
     pub(crate) tag: Term,
-    /// What is asked.
+    /// The contents of the request.
     pub body: Term,
 }
 
 impl Request {
-    /// The request in a message `{'$gen_call', {From, Tag}, Body}`; other messages are given back.
+    /// Parses a `{'$gen_call', {From, Tag}, Body}` message.
     ///
     /// # Errors
-    /// The message is none.
+    /// Returns the message unchanged if it is not a call.
     pub fn from_term(message: Term) -> Result<Request, Term> {
         Request::marked("$gen_call", &message).ok_or(message)
     }
 
-    /// The request in a message `{Marker, {From, Tag}, Body}`.
-    pub(crate) fn marked(wanted: &str, message: &Term) -> Option<Request> {
+    /// Parses a `{Marker, {From, Tag}, Body}` message.
+    pub(crate) fn marked(expected: &str, message: &Term) -> Option<Request> {
         if let Some([marker, from, body]) = message.as_tuple()
-            && marker.is_atom(wanted)
+            && marker.is_atom(expected)
             && let Some([Term::Pid(from), tag]) = from.as_tuple()
         {
             return Some(Request { from: from.clone(), tag: tag.clone(), body: body.clone() });
@@ -34,7 +34,7 @@ impl Request {
     }
 }
 
-/// The body of a message `{'$gen_cast', Body}`.
+/// Returns the body of a `{'$gen_cast', Body}` message.
 pub(crate) fn cast_body(message: &Term) -> Option<&Term> {
     match message.as_tuple() {
         Some([marker, body]) if marker.is_atom("$gen_cast") => Some(body),

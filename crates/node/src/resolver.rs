@@ -1,9 +1,9 @@
-//! From a node's name to where it listens.
+//! Resolving node names to addresses.
 //!
-//! The default is what Erlang does: the host part goes through the system's resolver, or in a static program through our own
-//! ([`HostResolver`]); the port comes from the epmd there or is the same for all
-//! ([`NodeBuilder::peer_port`](crate::NodeBuilder::peer_port)). Where a cluster knows better, from a static list or from
-//! Kubernetes, a [`Resolver`] says so, and may name the port as well.
+//! The default works like Erlang. [`HostResolver`] resolves the host part with the system resolver, or with the
+//! built-in one in a static program. The port comes from epmd on that host, or from
+//! [`NodeBuilder::peer_port`](crate::NodeBuilder::peer_port). A custom [`Resolver`] can supply the addresses, and
+//! optionally the port, from another source such as a static list or Kubernetes.
 
 use std::future::Future;
 use std::io;
@@ -14,34 +14,34 @@ use beamline_proto::NodeName;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-/// A future that a trait object gives.
+/// A boxed future, as returned by the methods of trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Where a node may be.
+/// The addresses at which a node may be listening.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Route {
-    /// Its addresses; the first that answers is taken.
+    /// The addresses to try, in order.
     pub addresses: Vec<IpAddr>,
-    /// The port on which it listens. `None`: epmd is asked at these addresses, unless the node has a `peer_port`.
+    /// The node's port. With `None`, it is looked up in epmd at these addresses, unless `peer_port` is set.
     pub port: Option<u16>,
 }
 
 impl Route {
-    /// A node on a host, whose port epmd knows.
+    /// Creates a route whose port is looked up in epmd.
     pub fn host(addresses: impl IntoIterator<Item = IpAddr>) -> Route {
         Route { addresses: addresses.into_iter().collect(), port: None }
     }
 
-    /// A node that listens on this port; no epmd is asked.
+    /// Creates a route with a known port, which skips epmd.
     pub fn port(address: IpAddr, port: u16) -> Route {
         Route { addresses: vec![address], port: Some(port) }
     }
 }
 
-/// Finds nodes; for [`NodeBuilder::resolver`](crate::NodeBuilder::resolver).
+/// A mapping from node names to addresses. Set it with [`NodeBuilder::resolver`](crate::NodeBuilder::resolver).
 ///
-/// An async closure is one:
+/// Async closures implement this trait:
 ///
 /// ```
 /// use std::io;
@@ -53,16 +53,19 @@ impl Route {
 /// });
 /// ```
 pub trait Resolver: Send + Sync + 'static {
-    /// Where this node may be. It need not end by itself: each look-up has the deadline
+    /// Returns the addresses of a node. The implementation needs no timeout, because each lookup is limited by
     /// [`setup_time`](crate::Limits::setup_time).
     ///
     /// # Errors
-    /// The node is not known; the connection fails with [`Cause::NotResolvable`](crate::Cause::NotResolvable).
+    /// Return an error if the node is unknown. The connection attempt then fails with
+    /// [`Cause::NotResolvable`](crate::Cause::NotResolvable).
     fn resolve<'a>(&'a self, peer: &'a NodeName) -> BoxFuture<'a, io::Result<Route>>;
 
-    /// Whether it looks up the host part of a node's name, as Erlang does. If so, a node first tries the addresses at which
-    /// discovery has found a peer ([`Node::add_address_hint`](crate::Node::add_address_hint)), and discovery waits until the node's own name
-    /// resolves. Default false: a resolver of your own is the only authority.
+    /// Returns whether this resolver looks up the host part of node names, like Erlang.
+    ///
+    /// If so, the node tries [address hints](crate::Node::add_address_hint) from discovery first, and discovery waits
+    /// until the node's own name resolves. Defaults to `false`, which makes a custom resolver the only source of
+    /// addresses.
     fn resolves_hosts(&self) -> bool {
         false
     }
@@ -78,18 +81,18 @@ where
     }
 }
 
-/// Which addresses a node listens on and prefers in others.
+/// The address family that a node listens on and prefers for peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Family {
-    /// IPv4, as Erlang unless told otherwise.
+    /// IPv4, which is also Erlang's default.
     #[default]
     V4,
-    /// IPv6, as `-proto_dist inet6_tcp`.
+    /// IPv6, like `-proto_dist inet6_tcp`.
     V6,
 }
 
 impl Family {
-    /// That of a name whose host is an address; else IPv4.
+    /// Returns the host's family if it is an IP address, and IPv4 otherwise.
     pub(crate) fn of(host: &str) -> Family {
         match host.parse() {
             Ok(IpAddr::V6(_)) => Family::V6,
@@ -97,7 +100,7 @@ impl Family {
         }
     }
 
-    /// The address at which a host knows itself.
+    /// Returns this family's loopback address.
     pub fn loopback(self) -> IpAddr {
         match self {
             Family::V4 => Ipv4Addr::LOCALHOST.into(),
@@ -105,7 +108,7 @@ impl Family {
         }
     }
 
-    /// Puts the addresses of this family before the others, and leaves each out but once.
+    /// Moves this family's addresses to the front, and removes adjacent duplicates.
     pub(crate) fn sort(self, addresses: &mut Vec<IpAddr>) {
         addresses.sort_by_key(|address| address.is_ipv6() != (self == Family::V6));
         addresses.dedup();
@@ -119,29 +122,29 @@ impl Family {
     }
 }
 
-/// The resolver of the system, as Erlang uses it.
+/// The operating system's resolver, which Erlang also uses.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemResolver {
-    /// Which addresses come first.
+    /// The family whose addresses come first.
     pub family: Family,
 }
 
 impl SystemResolver {
-    /// The addresses of a host, at least one.
+    /// Resolves a host to at least one address.
     ///
     /// # Errors
-    /// As the system has them.
+    /// Returns the system resolver's error.
     pub async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
-        // Also spares the trip to the thread on which the system's resolver runs.
+        // This also avoids a round trip to a blocking thread.
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
         }
-        // Nobody can call off a look-up of the system's, and the threads are those of the program too: a peer may name thousands of
-        // hosts whose names nobody answers for.
-        static TURNS: Semaphore = Semaphore::const_new(64);
-        let (turn, host) = (TURNS.acquire().await.map_err(io::Error::other)?, host.to_owned());
+        // Limit concurrency. A system lookup cannot be cancelled, the blocking threads are shared with the program, and
+        // a peer can name thousands of hosts whose lookups hang.
+        static PERMITS: Semaphore = Semaphore::const_new(64);
+        let (permit, host) = (PERMITS.acquire().await.map_err(io::Error::other)?, host.to_owned());
         let look_up = move || {
-            let _turn = turn;
+            let _permit = permit;
             let found = (host.as_str(), 0).to_socket_addrs()?;
             io::Result::Ok(found.map(|address| address.ip()).collect())
         };
@@ -161,20 +164,20 @@ impl Resolver for SystemResolver {
     }
 }
 
-/// The resolver of hosts that suits this program, and a node's default: the system's, as in Erlang; in a static program with
-/// the feature `dns` our own (`dns::DnsResolver`), since the system's cannot be relied on there.
+/// The default resolver. It uses the system resolver, like Erlang. A static program cannot rely on that, so with the
+/// `dns` feature it uses `dns::DnsResolver` instead.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum HostResolver {
-    /// That of the system.
+    /// The system resolver.
     System(SystemResolver),
-    /// Our own.
+    /// The built-in resolver.
     #[cfg(feature = "dns")]
     Dns(crate::dns::DnsResolver),
 }
 
 impl HostResolver {
-    /// The one that suits, with the addresses of this family first.
+    /// Creates the appropriate resolver for this program, preferring addresses of `family`.
     pub fn new(family: Family) -> HostResolver {
         #[cfg(all(feature = "dns", target_feature = "crt-static"))]
         {
@@ -186,10 +189,10 @@ impl HostResolver {
         HostResolver::System(SystemResolver { family })
     }
 
-    /// The addresses of a host, at least one.
+    /// Resolves a host to at least one address.
     ///
     /// # Errors
-    /// There are none, or they could not be found out.
+    /// Fails if the host has no addresses or the lookup cannot be completed.
     pub async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         match self {
             HostResolver::System(system) => system.addresses(host).await,
@@ -220,7 +223,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_is_its_own_route() {
+    async fn resolves_ip_literals_and_localhost() {
         for (name, address) in [("a@127.0.0.1", "127.0.0.1"), ("a@::1", "::1")] {
             let route = SystemResolver::default().resolve(&name.parse().unwrap()).await.unwrap();
             assert_eq!(route, Route::host([address.parse().unwrap()]));
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_family_is_the_names() {
+    fn infers_family_from_host() {
         assert_eq!(
             (Family::of("::1"), Family::of("127.0.0.1"), Family::of("box")),
             (Family::V6, Family::V4, Family::V4)

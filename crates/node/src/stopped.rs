@@ -1,4 +1,4 @@
-//! Why a node has stopped, and waiting for that.
+//! The reasons why a node stops, and a signal for waiting until it does.
 
 use std::fmt;
 use std::pin::Pin;
@@ -9,24 +9,24 @@ use futures_core::Stream;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 
-/// Why a node has stopped; of [`Node::stopped`](crate::Node::stopped).
+/// The reason why a node stopped, returned by [`Node::stopped`](crate::Node::stopped).
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum StopReason {
-    /// By [`Node::stop`](crate::Node::stop), or because the last handle was dropped.
+    /// [`Node::stop`](crate::Node::stop) was called, or the last handle was dropped.
     Asked,
-    /// It was a [guest](crate::Node::guest), and the connection with its host has ended.
+    /// The node was a [guest](crate::Node::guest), and the connection to its host closed.
     HostLost,
-    /// A service has ended without which it can be no member of its cluster, and which cannot be started anew.
+    /// An essential service exited and cannot be restarted.
     ServiceLost {
         /// The registered name of the service.
         service: &'static str,
-        /// The reason with which it ended.
+        /// The service's exit reason.
         reason: Term,
     },
 }
 
-/// Tells a stream that its node has stopped.
+/// A signal that lets a stream finish when its node stops.
 #[derive(Debug)]
 pub(crate) struct StopSignal(WatchStream<Option<StopReason>>);
 
@@ -35,7 +35,7 @@ impl StopSignal {
         StopSignal(WatchStream::new(reason))
     }
 
-    /// Ready once the node has stopped.
+    /// Returns `Ready` once the node has stopped.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while let Some(None) = ready!(Pin::new(&mut self.0).poll_next(context)) {}
         Poll::Ready(())
@@ -45,9 +45,9 @@ impl StopSignal {
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StopReason::Asked => f.write_str("it was asked to"),
-            StopReason::HostLost => f.write_str("its host is gone"),
-            StopReason::ServiceLost { service, reason } => write!(f, "its {service} has ended: {reason}"),
+            StopReason::Asked => f.write_str("a stop was requested"),
+            StopReason::HostLost => f.write_str("the connection to its host closed"),
+            StopReason::ServiceLost { service, reason } => write!(f, "its service {service} exited: {reason}"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Messages at a later time, as `erlang:send_after`.
+//! Delayed messages, like `erlang:send_after`.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -12,16 +12,17 @@ use tokio::time::{Instant, sleep_until};
 use crate::config::LONGEST;
 use crate::connection;
 use crate::destination::Destination;
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 use crate::process::Cell;
 
-/// A message that is going to be sent. Dropping this does not cancel it.
+/// A handle to a scheduled message. Dropping it does not cancel the message.
 #[derive(Debug)]
 pub struct Timer {
     due: Instant,
     task: Option<AbortHandle>,
-    /// Set by its task to send, or to cancel it: who is first decides.
-    is_over: Arc<AtomicBool>,
+    /// Set by the task before it sends, and by `cancel`. The first to set it wins.
+    is_claimed: Arc<AtomicBool>,
 }
 
 impl Timer {
@@ -33,54 +34,56 @@ impl Timer {
         message: &(impl Serialize + ?Sized),
     ) -> Timer {
         let due = Instant::now() + time.min(LONGEST);
-        let is_over = Arc::new(AtomicBool::new(false));
+        let is_claimed = Arc::new(AtomicBool::new(false));
         let message = match connection::payload(message) {
             Ok(message) => message,
             Err(error) => {
-                tracing::error!(%error, "a message for later cannot be written as a term; it is not sent");
-                return Timer { due, task: None, is_over };
+                tracing::error!(error = %ErrorChain(&error), "dropping a timer's message, which cannot be encoded");
+                return Timer { due, task: None, is_claimed };
             }
         };
-        // With whose end it ends: other nodes hear only from the living, and who has ended hears nothing.
-        let ends_with = match &to {
+        // The process whose exit cancels the timer: the sender for a remote recipient, because an exited process must
+        // not send to peers, or the recipient if it is a local pid.
+        let owner = match &to {
             to if to.node().is_some_and(|other| other != node.name.as_atom()) => Some(Arc::clone(&from)),
             Destination::Pid(pid) => match node.cell(pid) {
                 Some(cell) => Some(cell),
-                None => return Timer { due, task: None, is_over },
+                None => return Timer { due, task: None, is_claimed },
             },
             _ => None,
         };
-        let (sender, is_cancelled) = (Arc::clone(node), Arc::clone(&is_over));
+        let (sender, is_cancelled) = (Arc::clone(node), Arc::clone(&is_claimed));
         let task = node.spawn(async move {
-            let over = async {
-                match &ends_with {
-                    Some(cell) => cell.over().await,
+            let exited = async {
+                match &owner {
+                    Some(cell) => cell.exited().await,
                     None => pending().await,
                 }
             };
             tokio::select! {
                 biased;
-                () = over => return,
+                () = exited => return,
                 () = sleep_until(due) => {}
             }
             if !is_cancelled.swap(true, Ordering::Relaxed) {
-                // Who cannot be reached gets nothing.
+                // A message to an unreachable node is dropped.
                 let _ = sender.send_from(&from, to, message).await;
             }
         });
-        Timer { due, task: Some(task), is_over }
+        Timer { due, task: Some(task), is_claimed }
     }
 
-    /// How long until it is sent; `None` if it was, was cancelled, or the process has ended that it is for.
+    /// Returns the time until the message is sent, or `None` if it was sent or cancelled, or its recipient has exited.
     pub fn remaining(&self) -> Option<Duration> {
         let pending = self.task.as_ref().is_some_and(|task| !task.is_finished());
         pending.then(|| self.due.saturating_duration_since(Instant::now()))
     }
 
-    /// Cancels it. Gives the time that was left; `None` if the message was sent already, or the process has ended that it is for.
+    /// Cancels the timer and returns the remaining time. Returns `None` if the message was already sent or its
+    /// recipient has exited.
     pub fn cancel(self) -> Option<Duration> {
         let left = self.remaining()?;
-        if self.is_over.swap(true, Ordering::Relaxed) {
+        if self.is_claimed.swap(true, Ordering::Relaxed) {
             return None;
         }
         self.task?.abort();

@@ -1,4 +1,4 @@
-//! What waits for the answer to a reference: calls to other nodes.
+//! The table of calls that are waiting for a reply, keyed by reference.
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -19,12 +19,12 @@ use crate::reference::{ByNumber, Numbers, RUN};
 
 type Entries = HashMap<u64, Entry, ByNumber>;
 
-/// Alone in its cache line, as threads that run beside each other have parts beside each other.
+/// A shard of the table. It is aligned to a cache line, because concurrent threads use neighbouring shards.
 #[derive(Default)]
 #[repr(align(64))]
-struct Part(Mutex<Entries>);
+struct Shard(Mutex<Entries>);
 
-impl Part {
+impl Shard {
     fn lock(&self) -> MutexGuard<'_, Entries> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -32,41 +32,42 @@ impl Part {
 
 #[derive(Default)]
 pub(crate) struct Waiting {
-    /// A run of numbers is in one part: threads seldom wait for each other, and what comes for a run finds it in one place.
-    parts: [Part; PARTS],
-    /// Whether a task looks for those whose time is over.
-    is_swept: AtomicBool,
+    /// Each block of reference numbers maps to one shard, so threads rarely contend and consecutive replies share a
+    /// lock.
+    shards: [Shard; SHARDS],
+    /// Whether the task that expires calls is running.
+    has_sweeper: AtomicBool,
 }
 
-const PARTS: usize = 16;
+const SHARDS: usize = 16;
 
-/// A deadline is noticed so much late.
-const LATE: Duration = Duration::from_millis(25);
-/// After so many looks that found no deadline nobody looks any more.
-const IDLE: usize = 2;
+/// The longest delay between a deadline and its detection.
+const SWEEP_RESOLUTION: Duration = Duration::from_millis(25);
+/// The sweeper exits after this many sweeps that found no deadline.
+const MAX_IDLE_SWEEPS: usize = 2;
 
-/// A wait. It stays in the table until whoever waits has seen how it ends, or has given up.
+/// A pending call. It stays in the table until the caller has read the outcome or has been cancelled.
 struct Entry {
-    /// Over which connection the answer comes; `None` within the node.
+    /// The connection that the reply arrives on, or `None` for a local call.
     connection: Option<u64>,
     until: Option<Instant>,
-    /// Whether it may be told what a function returned, instead of how its process ended.
+    /// Whether the caller accepts [`Outcome::Returned`] in place of the whole exit reason.
     is_brief: bool,
     state: State,
 }
 
 enum State {
-    /// Whom to wake, if anybody has looked.
+    /// Holds the caller's waker, once it has polled.
     Open(Option<Waker>),
-    Over(Outcome),
+    Done(Outcome),
 }
 
 impl Entry {
-    /// Ends the wait and gives whom to wake; `None` if it has ended already: the first outcome counts.
+    /// Stores the outcome and returns the waker. Returns `None` if there is an outcome already.
     fn end(&mut self, outcome: Outcome) -> Option<Option<Waker>> {
         let State::Open(waker) = &mut self.state else { return None };
         let waker = waker.take();
-        self.state = State::Over(outcome);
+        self.state = State::Done(outcome);
         Some(waker)
     }
 
@@ -75,38 +76,38 @@ impl Entry {
     }
 }
 
-/// A place in the table, given up when dropped. A future of how the wait ends.
+/// A future for the outcome of a call. Dropping it removes the call from the table.
 pub(crate) struct Place<W: Deref<Target = Waiting> = Arc<Waiting>> {
     waiting: W,
     number: u64,
-    /// Whether the table has it no more, or another place has taken it over.
-    is_over: bool,
+    /// Whether the entry has been removed or handed to another future.
+    is_released: bool,
 }
 
 impl<W: Deref<Target = Waiting>> Place<W> {
-    /// A place for an answer that comes over this connection, or from this node. Who still waits there when the time is over
-    /// is told that it is [late](Outcome::Late), within [`LATE`], if that is [`LONG`] away now.
+    /// Registers a call whose reply comes over `connection`, or from this node. If `until` is at least [`LONG`] away,
+    /// the call [times out](Outcome::Late) within [`SWEEP_RESOLUTION`] of it.
     pub(crate) fn new(waiting: W, node: &Inner, connection: Option<&Connection>, until: Option<Instant>) -> Place<W> {
         let connection = connection.map(Connection::number);
-        let number = node.wait(Entry { connection, until, is_brief: false, state: State::Open(None) });
-        Place { waiting, number, is_over: false }
+        let number = node.register_call(Entry { connection, until, is_brief: false, state: State::Open(None) });
+        Place { waiting, number, is_released: false }
     }
 
-    /// The number of the reference that must be answered.
+    /// Returns the number of the reference that the reply must carry.
     pub(crate) fn number(&self) -> u64 {
         self.number
     }
 
-    /// Leaves the entry to another place.
+    /// Gives up ownership of the entry without removing it.
     pub(crate) fn leave(mut self) -> u64 {
-        self.is_over = true;
+        self.is_released = true;
         self.number
     }
 }
 
 impl<'a> Place<&'a Waiting> {
-    /// As [`Place::new`], for who calls a function and knows what it is told when that has [returned](Outcome::Returned). It
-    /// is made while this waker's task is polled, which polls it, or who takes it over, before anything else can.
+    /// Like [`Place::new`], for a function call that accepts [`Outcome::Returned`]. It must be called from the task of
+    /// `waker`, and counts as the first poll.
     pub(crate) fn of_call(
         node: &'a Inner,
         connection: &Connection,
@@ -115,12 +116,12 @@ impl<'a> Place<&'a Waiting> {
     ) -> Place<&'a Waiting> {
         let connection = Some(connection.number());
         let state = State::Open(Some(waker));
-        let number = node.wait(Entry { connection, until: Some(until), is_brief: true, state });
-        Place { waiting: &node.waiting, number, is_over: false }
+        let number = node.register_call(Entry { connection, until: Some(until), is_brief: true, state });
+        Place { waiting: &node.waiting, number, is_released: false }
     }
 }
 
-/// Keeps a node for the place of a call.
+/// An owned reference to the table, through its node.
 pub(crate) struct OfNode(pub(crate) Arc<Inner>);
 
 impl Deref for OfNode {
@@ -132,9 +133,10 @@ impl Deref for OfNode {
 }
 
 impl Place<OfNode> {
-    /// The place of [`Place::of_call`] that was [left](Place::leave) to this, and need not be polled in that poll.
+    /// Takes over an entry from [`Place::leave`]. Its waker is already registered, so it does not have to be polled
+    /// right away.
     pub(crate) fn kept(node: OfNode, number: u64) -> Place<OfNode> {
-        Place { waiting: node, number, is_over: false }
+        Place { waiting: node, number, is_released: false }
     }
 
     pub(crate) fn node(&self) -> &Inner {
@@ -143,12 +145,15 @@ impl Place<OfNode> {
 }
 
 impl Inner {
-    /// Makes an entry, and gives its number.
-    fn wait(&self, entry: Entry) -> u64 {
-        let (number, is_limited) = (self.numbers.reference_number(), entry.until.is_some());
+    /// Inserts an entry and returns its number. Starts the sweeper if necessary.
+    fn register_call(&self, entry: Entry) -> u64 {
+        let (number, has_deadline) = (self.numbers.reference_number(), entry.until.is_some());
         let waiting = &self.waiting;
         waiting.lock(number).insert(number, entry);
-        if is_limited && !waiting.is_swept.load(Ordering::SeqCst) && !waiting.is_swept.swap(true, Ordering::SeqCst) {
+        if has_deadline
+            && !waiting.has_sweeper.load(Ordering::SeqCst)
+            && !waiting.has_sweeper.swap(true, Ordering::SeqCst)
+        {
             let waiting = Arc::clone(waiting);
             self.spawn(async move { waiting.sweep().await });
         }
@@ -168,9 +173,9 @@ impl<W: Deref<Target = Waiting> + Unpin> Future for Place<W> {
             }
             return Poll::Pending;
         }
-        place.is_over = true;
+        place.is_released = true;
         match entries.remove(&place.number) {
-            Some(Entry { state: State::Over(outcome), .. }) => Poll::Ready(outcome),
+            Some(Entry { state: State::Done(outcome), .. }) => Poll::Ready(outcome),
             _ => Poll::Ready(Outcome::Lost),
         }
     }
@@ -178,59 +183,59 @@ impl<W: Deref<Target = Waiting> + Unpin> Future for Place<W> {
 
 impl<W: Deref<Target = Waiting>> Drop for Place<W> {
     fn drop(&mut self) {
-        if !self.is_over {
+        if !self.is_released {
             self.waiting.lock(self.number).remove(&self.number);
         }
     }
 }
 
-/// In which part a number is.
-fn part_of(number: u64) -> usize {
-    (number / RUN) as usize % PARTS
+fn shard_of(number: u64) -> usize {
+    (number / RUN) as usize % SHARDS
 }
 
-/// Ends waits. Keeps the part of the last one, which is likely that of the next; nobody else gets at it meanwhile.
-pub(crate) struct Ends<'a> {
+/// A helper that completes several calls in a row. It keeps the last shard locked, because the next call is likely in
+/// the same one.
+pub(crate) struct Completer<'a> {
     waiting: &'a Waiting,
-    part: Option<(usize, MutexGuard<'a, Entries>)>,
+    shard: Option<(usize, MutexGuard<'a, Entries>)>,
 }
 
-impl Ends<'_> {
-    /// Ends the wait for the reference of this number, and gives whom to wake: nobody, if it has not begun to wait. `None` if
-    /// there is no such wait, as when a call was given up.
+impl Completer<'_> {
+    /// Completes the call with this number, and returns its waker if it has been polled. Returns `None` if no such call
+    /// is pending, for example because it was cancelled.
     ///
-    /// The outcome is asked for when there is one, and told whether it may be [short](Outcome::Returned).
+    /// `outcome` is only evaluated for a pending call. Its argument is whether [`Outcome::Returned`] is allowed.
     pub(crate) fn end(&mut self, number: u64, outcome: impl FnOnce(bool) -> Outcome) -> Option<Option<Waker>> {
-        let part = part_of(number);
-        if self.part.as_ref().is_some_and(|(held, _)| *held != part) {
-            // Never two at a time.
-            self.part = None;
+        let shard = shard_of(number);
+        if self.shard.as_ref().is_some_and(|(held, _)| *held != shard) {
+            // Never hold two shard locks.
+            self.shard = None;
         }
-        let (_, entries) = self.part.get_or_insert_with(|| (part, self.waiting.parts[part].lock()));
+        let (_, entries) = self.shard.get_or_insert_with(|| (shard, self.waiting.shards[shard].lock()));
         let entry = entries.get_mut(&number).filter(|entry| entry.is_open())?;
         let outcome = outcome(entry.is_brief);
         entry.end(outcome)
     }
 
-    /// Lets others at what was kept.
+    /// Unlocks the current shard.
     pub(crate) fn release(&mut self) {
-        self.part = None;
+        self.shard = None;
     }
 }
 
 impl Waiting {
     fn lock(&self, number: u64) -> MutexGuard<'_, Entries> {
-        self.parts[part_of(number)].lock()
+        self.shards[shard_of(number)].lock()
     }
 
-    /// Ends several waits in a row.
-    pub(crate) fn ends(&self) -> Ends<'_> {
-        Ends { waiting: self, part: None }
+    /// Returns a helper for completing several calls in a row.
+    pub(crate) fn completer(&self) -> Completer<'_> {
+        Completer { waiting: self, shard: None }
     }
 
-    /// Tells whoever waits for a reference; the first outcome counts. False if nobody does.
+    /// Completes and wakes the call that is waiting for a reference. Returns `false` if no such call is pending.
     pub(crate) fn settle(&self, numbers: &Numbers, reference: &Reference, outcome: Outcome) -> bool {
-        match numbers.number_of(reference).and_then(|number| self.ends().end(number, |_| outcome)) {
+        match numbers.number_of(reference).and_then(|number| self.completer().end(number, |_| outcome)) {
             Some(waker) => {
                 waker.into_iter().for_each(Waker::wake);
                 true
@@ -239,44 +244,44 @@ impl Waiting {
         }
     }
 
-    /// Tells those whose time is over, for as long as anybody has a deadline.
+    /// Expires overdue calls, for as long as any call has a deadline.
     async fn sweep(&self) {
         let (mut idle, mut pause) = (0, LONG);
-        while idle < IDLE {
+        while idle < MAX_IDLE_SWEEPS {
             sleep(pause).await;
             let now = Instant::now();
-            let next = self.end_all(&Outcome::Late, |entry| entry.until.is_some_and(|until| until <= now));
-            // Who comes meanwhile has as much time at least.
-            pause = next.map_or(LONG, |next| next.saturating_duration_since(now).clamp(LATE, LONG));
+            let next = self.complete_matching(&Outcome::Late, |entry| entry.until.is_some_and(|until| until <= now));
+            // A call that is added during the pause has at least `LONG` left.
+            pause = next.map_or(LONG, |next| next.saturating_duration_since(now).clamp(SWEEP_RESOLUTION, LONG));
             idle = if next.is_some() { 0 } else { idle + 1 };
-            if idle == IDLE {
-                self.is_swept.store(false, Ordering::SeqCst);
-                // Who came before that was written relies on this task.
-                let has_come = self.end_all(&Outcome::Late, |_| false).is_some();
-                if has_come && !self.is_swept.swap(true, Ordering::SeqCst) {
+            if idle == MAX_IDLE_SWEEPS {
+                self.has_sweeper.store(false, Ordering::SeqCst);
+                // A call that was added before this store relies on this task.
+                let has_new_deadline = self.complete_matching(&Outcome::Late, |_| false).is_some();
+                if has_new_deadline && !self.has_sweeper.swap(true, Ordering::SeqCst) {
                     idle = 0;
                 }
             }
         }
     }
 
-    /// Ends the wait of those that are meant, and gives the first deadline of those that are left.
-    fn end_all(&self, outcome: &Outcome, is_meant: impl Fn(&Entry) -> bool) -> Option<Instant> {
+    /// Completes all matching calls, and returns the earliest deadline among the rest.
+    fn complete_matching(&self, outcome: &Outcome, matches: impl Fn(&Entry) -> bool) -> Option<Instant> {
         let mut first = None;
-        for part in &self.parts {
-            let mut part = part.lock();
-            let meant = part.values_mut().filter(|entry| is_meant(entry));
-            let wakers: Vec<Waker> = meant.filter_map(|entry| entry.end(outcome.clone())).flatten().collect();
-            let open = part.values().filter(|entry| entry.is_open());
+        for shard in &self.shards {
+            let mut shard = shard.lock();
+            let matching = shard.values_mut().filter(|entry| matches(entry));
+            let wakers: Vec<Waker> = matching.filter_map(|entry| entry.end(outcome.clone())).flatten().collect();
+            let open = shard.values().filter(|entry| entry.is_open());
             first = open.filter_map(|entry| entry.until).chain(first).min();
-            drop(part);
+            drop(shard);
             wakers.into_iter().for_each(Waker::wake);
         }
         first
     }
 
-    /// Tells all who wait for an answer over this connection that it is gone.
+    /// Fails all calls that are waiting for a reply over this connection.
     pub(crate) fn lost(&self, connection: &Connection) {
-        self.end_all(&Outcome::Lost, |entry| entry.connection == Some(connection.number()));
+        self.complete_matching(&Outcome::Lost, |entry| entry.connection == Some(connection.number()));
     }
 }

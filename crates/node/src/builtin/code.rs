@@ -1,4 +1,4 @@
-//! `code`: which modules there are, and what they say of themselves.
+//! The `code` module: lists the exported modules and returns their documentation.
 
 use std::sync::Weak;
 

@@ -1,4 +1,4 @@
-//! `Node` and `System`, as Elixir has them.
+//! Elixir's `Node` and `System` modules.
 
 use std::sync::Weak;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -19,13 +19,14 @@ pub(super) fn node(node: &Weak<Inner>) -> Module {
         .function("alive?", || async { Ok(true) })
         .function(
             "ping",
-            // Tells who is connected. Of others it cannot tell: a peer may not make us connect.
+            // Only checks existing connections, because a peer is not allowed to make us connect.
             with!(node, |inner, name: Atom| {
                 if name == *inner.name.as_atom() || inner.slots.get(&name).is_some() {
                     return Ok(atom("pong"));
                 }
-                let told = format!("{} is not connected to {name}, and others may not make it connect", inner.name);
-                Err(Raise::runtime_error(told))
+                let message =
+                    format!("{} is not connected to {name}, and a remote call cannot make it connect", inner.name);
+                Err(Raise::runtime_error(message))
             }),
         )
 }
@@ -36,7 +37,7 @@ fn since_epoch() -> Duration {
 
 pub(super) fn system() -> Module {
     Module::new("Elixir.System")
-        // No Elixir: tools that would load code for a version of it then end politely.
+        // Elixir is not installed. This version makes tools that would load version-specific code exit cleanly.
         .function("version", || async { Ok("0.0.0") })
         .function("otp_release", || async { Ok(OTP_RELEASE) })
         .function("system_time", || async { Ok(since_epoch().as_nanos() as u64) })

@@ -1,4 +1,4 @@
-//! `erlang`: what the node, its processes and its connections are.
+//! The `erlang` module: information about the node, its processes and its connections.
 
 use std::sync::{Arc, Weak};
 
@@ -52,7 +52,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         .function("port_info", with!(node, |inner, port: Term, item: Atom| ports::item(&inner, &port, &item)))
 }
 
-/// `statistics(Item)`, some of whose items tell what has been since they were last asked for.
+/// Implements `statistics(Item)`. Some items report the change since the previous call.
 fn statistics(node: &Weak<Inner>) -> impl Function<(Atom,)> {
     let (node, clocks) = (Weak::clone(node), Arc::new(Clocks::default()));
     move |item: Atom| {
@@ -61,7 +61,7 @@ fn statistics(node: &Weak<Inner>) -> impl Function<(Atom,)> {
     }
 }
 
-/// All, the oldest first.
+/// Returns all pids, oldest first.
 fn processes(node: &Inner) -> Term {
     Term::list(node.processes.in_order().into_iter().map(|cell| cell.pid.clone().into()))
 }

@@ -1,4 +1,4 @@
-//! `global`: what nodes that share names ask each other, and the names themselves, as this node knows them.
+//! The `global` module: name lookups in this node's table, and conflict resolution for peers.
 
 use std::sync::Weak;
 
@@ -12,8 +12,10 @@ use crate::inner::Inner;
 use crate::process::Message;
 use crate::service::global::Global;
 
-/// Another node asks which of two processes keeps a name, because one of them is ours. It is believed only if the name
-/// is in our table as one of the two's.
+/// Builds the module.
+///
+/// A peer calls `resolve_it` when two processes claim a name and one of them is ours. The call is only accepted if our
+/// table maps the name to one of the two.
 pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("global")
         .function(
@@ -51,7 +53,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
 }
 
 impl Inner {
-    /// Calls a function of our own table for ourselves.
+    /// Calls a function in the local function table, with this node as the caller.
     async fn evaluate(&self, function: &FunctionName, arguments: &[Term]) -> Result<Term, Raise> {
         let mut list = Vec::new();
         encode::term(&mut list, &Term::list(arguments.iter().cloned()));

@@ -1,8 +1,8 @@
-//! `erlang:memory/0,1`: what the program takes, in the classes that BEAM's tools show.
+//! `erlang:memory/0,1`: the program's memory use, in the categories that BEAM tools show.
 //!
-//! The total is what the system says that the program has in memory; where it does not say, what the node knows of. What is
-//! not a process counts as `system`, the code of the program and what is queued toward peers (`binary`) included. Atoms are
-//! part of the terms that they stand in, and tables are the program's own, so both are 0.
+//! The total is the resident size reported by the OS or, if that is unavailable, the memory that the node tracks.
+//! Everything except processes counts as `system`, including the program's code and the send queues (`binary`). `atom`
+//! and `ets` are 0, because atoms are stored inside terms and the node has no ETS tables.
 
 use beamline_term::{Atom, Term, atom};
 
@@ -10,7 +10,7 @@ use super::badarg;
 use crate::functions::Raise;
 use crate::inner::Inner;
 
-/// Bytes.
+/// Memory use, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Memory {
     pub(super) total: u64,
@@ -24,9 +24,9 @@ impl Memory {
         let processes = node.processes.memory() as u64;
         let binary = node.slots.all().iter().map(|connection| connection.queued() as u64).sum();
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let size = |name| kilobytes(&status, name);
+        let size = |name| parse_size(&status, name);
         let resident = size("VmRSS:");
-        // Of the code only what is in memory counts.
+        // Only count code that is resident.
         let code = size("VmExe:").unwrap_or(0).min(size("RssFile:").unwrap_or(0));
         let known = processes + binary;
         Memory { total: resident.unwrap_or(0).max(known), processes, binary, code }
@@ -51,24 +51,24 @@ impl Memory {
         self.classes().into_iter().find(|(class, _)| *name == **class).map(|(_, bytes)| bytes)
     }
 
-    /// `[{Class, Bytes}]`
+    /// Returns `[{Class, Bytes}]`.
     pub(super) fn to_list(self) -> Vec<Term> {
         self.classes().into_iter().map(|(class, bytes)| (atom(class), bytes).into()).collect()
     }
 }
 
-/// A line as `VmRSS:      5120 kB`, in bytes.
-fn kilobytes(status: &str, name: &str) -> Option<u64> {
+/// Parses a line such as `VmRSS: 5120 kB` into bytes.
+fn parse_size(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-    line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kilobytes| kilobytes * 1024)
+    line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
-/// All classes.
+/// Implements `memory()`.
 pub(super) fn all(node: &Inner) -> Term {
     Term::list(Memory::of(node).to_list())
 }
 
-/// One class, or those in a list.
+/// Implements `memory(Class | Classes)`.
 pub(super) fn item(node: &Inner, item: &Term) -> Result<Term, Raise> {
     let memory = Memory::of(node);
     let one =
@@ -87,14 +87,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_the_system_says() {
+    fn parses_proc_status() {
         let status = "Name:\tapp\nVmRSS:\t    5120 kB\nVmExe:\t     bad kB\n";
-        assert_eq!(kilobytes(status, "VmRSS:"), Some(5120 * 1024));
-        assert_eq!((kilobytes(status, "VmExe:"), kilobytes(status, "VmLib:")), (None, None));
+        assert_eq!(parse_size(status, "VmRSS:"), Some(5120 * 1024));
+        assert_eq!((parse_size(status, "VmExe:"), parse_size(status, "VmLib:")), (None, None));
     }
 
     #[test]
-    fn processes_and_system_are_all() {
+    fn processes_and_system_add_up_to_total() {
         let memory = Memory { total: 100, processes: 30, binary: 20, code: 10 };
         assert_eq!(memory.class(&atom("system")), Some(70));
         assert_eq!(memory.class(&atom("binaries")), None);

@@ -1,6 +1,7 @@
-//! The functions that every node has, one file a module. They only tell: none of them kills, writes, connects or sends, but for
-//! `global:resolve_it/4`, which decides between two processes that claim the same name. What a node has only when its program
-//! says so is in [`observer`].
+//! The functions that every node exports, one file per Erlang module.
+//!
+//! They are read-only: they never kill, write, connect or send. The exception is `global:resolve_it/4`, which resolves
+//! a name conflict between two processes. The opt-in functions are in [`observer`].
 
 mod code;
 mod elixir;
@@ -22,7 +23,7 @@ use crate::functions::{Module, Raise};
 use crate::inner::Inner;
 use crate::node::NodeSet;
 
-/// The modules of every node.
+/// Returns the modules that every node exports.
 pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
     let elixir = [elixir::node(node), elixir::system()];
     let erlang = [erlang::module(node), net_kernel::module(node), code::module(node), global::module(node)];
@@ -37,7 +38,7 @@ fn badarg() -> Raise {
     Raise::error(atom("badarg"))
 }
 
-/// A closure over the node: `with!(node, |inner, argument: Type| expression)`.
+/// Builds a closure that holds the node weakly: `with!(node, |inner, argument: Type| expression)`.
 macro_rules! with {
     ($node:expr, |$inner:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
         let node = Weak::clone($node);
@@ -56,7 +57,7 @@ fn names(node: &Inner, set: NodeSet) -> Term {
     Term::list(node.nodes(set).iter().map(Term::from))
 }
 
-/// `visible`, `hidden`, `connected`, `this`, `known`, or a list of them.
+/// Returns the nodes selected by `visible`, `hidden`, `connected`, `this`, `known`, or a list of these.
 fn node_sets(node: &Inner, kinds: &Term) -> Result<Term, Raise> {
     let mut found = std::collections::BTreeSet::new();
     let mut add = |kind: &Term| {
@@ -72,7 +73,7 @@ fn node_sets(node: &Inner, kinds: &Term) -> Result<Term, Raise> {
         Ok(())
     };
     match kinds.as_list() {
-        // Each may be a long list, and there are five.
+        // Limit the work: each entry can expand to many nodes, and there are only five kinds.
         Some(kinds) if kinds.len() > 64 => return Err(badarg()),
         Some(kinds) => kinds.iter().try_for_each(|kind| add(&kind))?,
         None => add(kinds)?,

@@ -1,4 +1,4 @@
-//! `net_kernel`: how long silence may last, and the connections.
+//! The `net_kernel` module: the tick time and connection statistics.
 
 use std::sync::Weak;
 
@@ -15,7 +15,8 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         .function("nodes_info", with!(node, |inner| Ok(nodes_info(&inner))))
 }
 
-/// `{ok, [{Node, [{owner, Pid}, {state, up}, ..]}]}`: `in` and `out` count frames, as OTP's do; the bytes are beside them.
+/// Returns `{ok, [{Node, [{owner, Pid}, {state, up}, ..]}]}`. `in` and `out` count frames, like in OTP. Byte counts are
+/// additional items.
 fn nodes_info(node: &Inner) -> Term {
     let mut connections = node.slots.all();
     connections.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));

@@ -1,4 +1,4 @@
-//! `erlang:ports/0` and `port_info/1,2`: the connections, which on the BEAM are ports of the driver `tcp_inet`.
+//! `erlang:ports/0` and `port_info/1,2`. Connections are presented as `tcp_inet` ports, like on the BEAM.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -10,19 +10,19 @@ use crate::connection::Connection;
 use crate::functions::Raise;
 use crate::inner::Inner;
 
-/// The connections in the order of their making.
+/// Returns the connections, oldest first.
 fn connections(node: &Inner) -> Vec<Arc<Connection>> {
     let mut connections = node.slots.all();
     connections.sort_by_key(|connection| connection.ends.port.id());
     connections
 }
 
-/// The ports.
+/// Implements `ports()`.
 pub(super) fn all(node: &Inner) -> Term {
     Term::list(connections(node).iter().map(|connection| connection.ends.port.clone().into()))
 }
 
-/// `port_info(Port)`: items and values, or `undefined`.
+/// Implements `port_info(Port)`: returns a list of items, or `undefined`.
 pub(super) fn info(node: &Inner, port: &Term) -> Result<Term, Raise> {
     Ok(find(node, port)?.map_or_else(
         || Term::atom("undefined"),
@@ -30,7 +30,7 @@ pub(super) fn info(node: &Inner, port: &Term) -> Result<Term, Raise> {
     ))
 }
 
-/// `port_info(Port, Item)`: `{Item, Value}`, or `undefined`.
+/// Implements `port_info(Port, Item)`: returns `{Item, Value}` or `undefined`.
 pub(super) fn item(node: &Inner, port: &Term, item: &Atom) -> Result<Term, Raise> {
     let Some(connection) = find(node, port)? else { return Ok(Term::atom("undefined")) };
     let all = items(node, &connection).into_iter().chain(extra(&connection));
@@ -45,7 +45,7 @@ fn find(node: &Inner, port: &Term) -> Result<Option<Arc<Connection>>, Raise> {
 fn items(node: &Inner, connection: &Connection) -> Vec<(&'static str, Term)> {
     let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
     vec![
-        // What a connection is called: by the peer.
+        // A connection is named after its peer.
         ("registered_name", connection.peer.name.to_atom().into()),
         ("name", Term::charlist("tcp_inet")),
         ("links", Term::nil()),
@@ -68,8 +68,8 @@ fn extra(connection: &Connection) -> Vec<(&'static str, Term)> {
     ]
 }
 
-/// What `observer_backend:get_port_list/0` tells: each port with all its items, and what `inet` knows of it.
-/// `ticks_in` and `ticks_out` are how many of its frames only said "alive".
+/// Implements `observer_backend:get_port_list/0`: returns every port with all its items and its `inet` details.
+/// `ticks_in` and `ticks_out` count keep-alive frames.
 pub(super) fn list(node: &Inner) -> Term {
     Term::list(connections(node).iter().map(|connection| {
         let port = ("port_id", connection.ends.port.clone().into());
@@ -104,7 +104,7 @@ fn inet(connection: &Connection) -> Term {
     ])
 }
 
-/// As `inet` has addresses: a tuple of four or eight numbers.
+/// Converts an address to the `inet` format, a tuple of four or eight integers.
 fn address(address: SocketAddr) -> Term {
     match address.ip() {
         IpAddr::V4(ip) => Term::tuple(ip.octets().map(Term::from)),

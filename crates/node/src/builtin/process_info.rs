@@ -1,8 +1,8 @@
-//! `erlang:process_info/1,2`: what the node knows of a process, in the items of the BEAM.
+//! `erlang:process_info/1,2`, with the same items as on the BEAM.
 //!
-//! Never its messages, which are nobody's but its own, and never a dictionary, which it has not: both are shown as empty, so
-//! that a tool that asks for them shows the rest. What only the BEAM has (heaps, reductions, tracing) is zero, empty or off;
-//! `reductions` are the messages that the process has taken.
+//! Messages are private and processes have no dictionary. Both are reported as empty, so that a tool that requests them
+//! still shows the other items. BEAM-specific items such as heaps and tracing are zero, empty or off. `reductions` is
+//! the number of messages that the process has received.
 
 use beamline_term::{Pid, Term, atom};
 
@@ -12,8 +12,8 @@ use crate::functions::{FunctionName, Raise};
 use crate::inner::Inner;
 use crate::process::ProcessInfo;
 
-/// What `process_info/1` shows.
-const USUAL: [&str; 17] = [
+/// The items that `process_info/1` returns.
+const DEFAULT_ITEMS: [&str; 17] = [
     "current_function",
     "initial_call",
     "status",
@@ -33,46 +33,46 @@ const USUAL: [&str; 17] = [
     "parent",
 ];
 
-/// So many items may be asked for, which is more than there are.
-const MOST: usize = 64;
+/// The maximum number of items per request. It exceeds the number of distinct items.
+const MAX_ITEMS: usize = 64;
 
-fn of(node: &Inner, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
+fn lookup(node: &Inner, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
     if pid.node() != node.name.as_atom() {
         return Err(badarg());
     }
     Ok(node.cell(pid).and_then(|cell| cell.info()))
 }
 
-/// `process_info(Pid)`: the usual items, or `undefined` for a process that has ended.
+/// Implements `process_info(Pid)`: returns the default items, or `undefined` if the process has exited.
 pub(super) fn usual(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
-    let Some(info) = of(node, pid)? else { return Ok(Term::atom("undefined")) };
+    let Some(info) = lookup(node, pid)? else { return Ok(Term::atom("undefined")) };
     let name = info.name.clone().map(|name| (atom("registered_name"), name).into());
-    let items = USUAL.iter().filter_map(|item| Some((atom(item), value(&info, &Term::atom(item))?).into()));
+    let items = DEFAULT_ITEMS.iter().filter_map(|item| Some((atom(item), value(&info, &Term::atom(item))?).into()));
     Ok(Term::list(name.into_iter().chain(items)))
 }
 
-/// `process_info(Pid, Item | Items)`: `{Item, Value}`, or a list of such in the order of the question. `registered_name`
-/// alone is `[]` for a process without a name.
+/// Implements `process_info(Pid, Item | Items)`: returns `{Item, Value}`, or a list of these in the requested order.
+/// Requesting only `registered_name` returns `[]` for an unregistered process.
 pub(super) fn items(node: &Inner, pid: &Pid, items: &Term) -> Result<Term, Raise> {
-    let info = of(node, pid)?;
-    let answer =
+    let info = lookup(node, pid)?;
+    let entry =
         |info: &ProcessInfo, item: &Term| value(info, item).ok_or_else(badarg).map(|value| (item.clone(), value));
-    let asked: Vec<Term> = match items.as_list() {
+    let requested: Vec<Term> = match items.as_list() {
         Some(items) => items.to_vec(),
         None => vec![items.clone()],
     };
-    // Each item may be a long list.
-    if asked.len() > MOST {
+    // Limit the work: each item can be a long list.
+    if requested.len() > MAX_ITEMS {
         return Err(badarg());
     }
     let Some(info) = info else {
-        return if asked.iter().all(is_item) { Ok(Term::atom("undefined")) } else { Err(badarg()) };
+        return if requested.iter().all(is_item) { Ok(Term::atom("undefined")) } else { Err(badarg()) };
     };
     if items.as_list().is_some() {
-        let answers = asked.iter().map(|item| answer(&info, item).map(Term::from)).collect::<Result<Vec<_>, _>>();
-        return answers.map(Term::list);
+        let entries = requested.iter().map(|item| entry(&info, item).map(Term::from)).collect::<Result<Vec<_>, _>>();
+        return entries.map(Term::list);
     }
-    let (item, value) = answer(&info, items)?;
+    let (item, value) = entry(&info, items)?;
     let is_nameless = item.is_atom("registered_name") && info.name.is_none();
     Ok(if is_nameless { Term::nil() } else { (item, value).into() })
 }
@@ -81,7 +81,7 @@ fn is_item(item: &Term) -> bool {
     matches!(item, Term::Atom(_)) || matches!(item.as_tuple(), Some([kind, _]) if kind.is_atom("dictionary"))
 }
 
-/// `{Module, Function, Arity}`
+/// Returns `{Module, Function, Arity}`.
 pub(super) fn mfa((name, arity): &(FunctionName, usize)) -> Term {
     (name.module.clone(), name.function.clone(), *arity).into()
 }
@@ -94,14 +94,14 @@ fn value(info: &ProcessInfo, item: &Term) -> Option<Term> {
     let words = || Term::from(info.memory / size_of::<usize>());
     Some(match item.as_atom()?.as_str() {
         "registered_name" => info.name.clone().map_or_else(Term::nil, Term::from),
-        // What it stands in at this moment only the compiler knew.
+        // The current function of a future is not known at run time.
         "initial_call" | "current_function" => mfa(&info.initial_call),
-        "current_location" => located(&info.initial_call),
-        "current_stacktrace" => Term::list([located(&info.initial_call)]),
+        "current_location" => location(&info.initial_call),
+        "current_stacktrace" => Term::list([location(&info.initial_call)]),
         "status" => Term::atom(if info.message_queue_len > 0 { "runnable" } else { "waiting" }),
         "message_queue_len" => info.message_queue_len.into(),
         "links" => pids(&info.links),
-        "monitors" => Term::list(info.monitors.iter().map(|watched| (atom("process"), place(watched)).into())),
+        "monitors" => Term::list(info.monitors.iter().map(|target| (atom("process"), monitor_target(target)).into())),
         "monitored_by" => pids(&info.monitored_by),
         "trap_exit" => info.trap_exit.into(),
         "group_leader" => info.group_leader.clone().into(),
@@ -125,13 +125,13 @@ fn value(info: &ProcessInfo, item: &Term) -> Option<Term> {
     })
 }
 
-fn located((name, arity): &(FunctionName, usize)) -> Term {
+fn location((name, arity): &(FunctionName, usize)) -> Term {
     (name.module.clone(), name.function.clone(), *arity, Term::nil()).into()
 }
 
-/// A pid, or `{Name, Node}`.
-fn place(watched: &Destination) -> Term {
-    match watched {
+/// Returns a pid or `{Name, Node}`.
+fn monitor_target(target: &Destination) -> Term {
+    match target {
         Destination::Pid(pid) => pid.clone().into(),
         Destination::Name(name) => name.clone().into(),
         Destination::Remote(name, node) => (name.clone(), node.to_atom()).into(),

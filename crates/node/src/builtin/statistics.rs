@@ -1,4 +1,4 @@
-//! `erlang:statistics/1`: what the node has done so far.
+//! `erlang:statistics/1`: the node's activity since it started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::badarg;
 use crate::functions::Raise;
 use crate::inner::Inner;
 
-/// Milliseconds that were told when an item was last asked for.
+/// The values returned by the previous call, in milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     wall: AtomicU64,
@@ -17,7 +17,7 @@ pub(super) struct Clocks {
 }
 
 impl Clocks {
-    /// One item.
+    /// Implements `statistics(Item)`.
     pub(super) fn item(&self, node: &Inner, item: &Atom) -> Result<Term, Raise> {
         Ok(match item.as_str() {
             "io" => io(node),
@@ -30,23 +30,22 @@ impl Clocks {
     }
 }
 
-/// `{Total, SinceLast}` in milliseconds.
+/// Returns `{Total, SinceLast}` in milliseconds.
 fn since_last(last: &AtomicU64, now: Duration) -> Term {
     let now = now.as_millis() as u64;
     (now, now.saturating_sub(last.swap(now, Ordering::Relaxed))).into()
 }
 
-/// How long the node has run.
 pub(super) fn uptime(node: &Inner) -> Duration {
     node.started.elapsed()
 }
 
-/// Tasks that wait for a worker in the queue that all workers share; those in a worker's own queue are not told by the runtime.
+/// Returns the number of tasks in the runtime's global queue. The runtime does not report per-worker queues.
 pub(super) fn run_queue(node: &Inner) -> usize {
     node.runtime().metrics().global_queue_depth()
 }
 
-/// Bytes in and out over all connections, those that are no more included.
+/// Returns the bytes read and written on all connections, including closed ones.
 pub(super) fn io_bytes(node: &Inner) -> (u64, u64) {
     let past = node.metrics.past_bytes();
     node.slots.all().iter().fold(past, |(read, written), connection| {
@@ -55,13 +54,13 @@ pub(super) fn io_bytes(node: &Inner) -> (u64, u64) {
     })
 }
 
-/// `{{input, Bytes}, {output, Bytes}}`
+/// Returns `{{input, Bytes}, {output, Bytes}}`.
 pub(super) fn io(node: &Inner) -> Term {
     let (read, written) = io_bytes(node);
     ((atom("input"), read), (atom("output"), written)).into()
 }
 
-/// How long each worker of the runtime has been busy.
+/// Returns how long each runtime worker has been busy.
 fn busy(node: &Inner) -> Vec<Duration> {
     let metrics = node.runtime().metrics();
     #[cfg(target_has_atomic = "64")]
@@ -70,14 +69,14 @@ fn busy(node: &Inner) -> Vec<Duration> {
     return vec![Duration::ZERO; metrics.num_workers()];
 }
 
-/// `[{Worker, BusyTime, TotalTime}]` in nanoseconds. What tools show is the quotient of two differences.
+/// Returns `[{Worker, BusyTime, TotalTime}]` in nanoseconds. Tools compute utilisation from two samples.
 pub(super) fn scheduler_wall_time(node: &Inner) -> Term {
     let total = uptime(node).as_nanos() as u64;
     let workers = busy(node).into_iter().zip(1u64..);
     Term::list(workers.map(|(busy, worker)| (worker, busy.as_nanos() as u64, total).into()))
 }
 
-/// How busy all workers were, as (busy, total).
+/// Returns the busy time and the total time, summed over all workers.
 pub(super) fn load(node: &Inner) -> (Duration, Duration) {
     let busy = busy(node);
     (busy.iter().sum(), uptime(node) * busy.len() as u32)

@@ -1,4 +1,4 @@
-//! `erlang:system_info/1`: what the node is built of and what limits it.
+//! `erlang:system_info/1`: the node's version, platform and limits.
 
 use beamline_term::{Atom, Term};
 
@@ -6,23 +6,23 @@ use super::badarg;
 use crate::functions::Raise;
 use crate::inner::Inner;
 
-/// What we call ourselves where a release of OTP is asked for: tools want a number, and we follow this one's manners.
+/// The OTP release that we report. Tools expect a number, and this is the release whose behaviour we follow.
 pub(super) const OTP_RELEASE: &str = "27";
 
-/// Where there is no limit but memory, or no such thing, tools still divide by the limit.
+/// The value reported for limits that do not apply. Tools divide by it.
 const NO_LIMIT: u64 = u32::MAX as u64;
 
-/// One item.
+/// Implements `system_info(Item)`.
 pub(super) fn item(node: &Inner, item: &Term) -> Result<Term, Raise> {
     let name = match (item, item.as_tuple()) {
         (Term::Atom(name), _) => name,
         (_, Some([Term::Atom(name), _])) if *name == "wordsize" => name,
         _ => return Err(badarg()),
     };
-    known(node, name).ok_or_else(badarg)
+    lookup(node, name).ok_or_else(badarg)
 }
 
-fn known(node: &Inner, item: &Atom) -> Option<Term> {
+fn lookup(node: &Inner, item: &Atom) -> Option<Term> {
     let processors = || std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
     Some(match item.as_str() {
         "system_version" => {
@@ -36,7 +36,7 @@ fn known(node: &Inner, item: &Atom) -> Option<Term> {
         "process_count" => node.processes.count().into(),
         "port_count" => node.slots.all().len().into(),
         "process_limit" | "port_limit" | "ets_limit" | "atom_limit" => NO_LIMIT.into(),
-        // Workers of the runtime are what schedulers are on the BEAM.
+        // Runtime workers correspond to BEAM schedulers.
         "schedulers" | "schedulers_online" => node.runtime().metrics().num_workers().into(),
         "logical_processors" | "logical_processors_online" | "logical_processors_available" => processors().into(),
         "dirty_cpu_schedulers" | "dirty_io_schedulers" | "thread_pool_size" | "ets_count" | "atom_count" => 0.into(),

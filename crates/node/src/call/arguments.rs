@@ -1,34 +1,34 @@
-//! How the arguments of a call are written.
+//! Encoding the arguments of a call.
 
 use ::serde::Serialize;
 use beamline_term::codec::tag;
 use beamline_term::serde::{self, Error};
 
-/// Arguments given as a tuple, a sequence or nothing, as an encoded list.
+/// Encodes a tuple, a sequence or `()` as an argument list.
 pub(crate) fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error> {
-    // The head of a list is three bytes longer than that of a small tuple, which is then written over in its place.
-    const BEFORE: usize = 3;
+    // A list header is three bytes longer than a small tuple header. Leave space to overwrite it in place.
+    const PADDING: usize = 3;
     let mut out = Vec::with_capacity(64);
-    out.extend_from_slice(&[0; BEFORE]);
+    out.extend_from_slice(&[0; PADDING]);
     serde::write(arguments, &mut out)?;
-    match out.get(BEFORE..) {
+    match out.get(PADDING..) {
         Some([tag::SMALL_TUPLE, 0, ..] | [tag::LARGE_TUPLE, 0, 0, 0, 0, ..]) => return Ok(vec![tag::NIL]),
         Some(&[tag::SMALL_TUPLE, arity, ..]) => {
-            out[..BEFORE + 2].copy_from_slice(&[tag::LIST, 0, 0, 0, arity]);
+            out[..PADDING + 2].copy_from_slice(&[tag::LIST, 0, 0, 0, arity]);
             out.push(tag::NIL);
             return Ok(out);
         }
         Some([tag::LARGE_TUPLE, ..]) => {
-            out[BEFORE] = tag::LIST;
+            out[PADDING] = tag::LIST;
             out.push(tag::NIL);
         }
         _ => {}
     }
-    out.drain(..BEFORE);
+    out.drain(..PADDING);
     match out.as_slice() {
         [tag::NIL | tag::LIST | tag::STRING, ..] => Ok(out),
         [tag::SMALL_ATOM_UTF8, 3, b'n', b'i', b'l'] => Ok(vec![tag::NIL]),
-        _ => Err(Error::message("arguments are given as a tuple or a list")),
+        _ => Err(Error::message("arguments must be a tuple or a list")),
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_become_a_list_however_they_are_given() {
+    fn encodes_tuples_sequences_and_unit_as_lists() {
         assert_eq!(list(&()), "[]");
         assert_eq!(list(&(1, "two", atom("three"))), "[1, \"two\", :three]");
         assert_eq!(list(&[1000, 2000, 3000]), "[1000, 2000, 3000]");

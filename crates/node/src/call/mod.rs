@@ -27,34 +27,35 @@ use crate::error::CallError;
 use crate::functions::FunctionName;
 use crate::inner::Inner;
 
-/// How a call ended, undecoded.
+/// The undecoded result of a call.
 #[derive(Debug, Clone)]
 pub(crate) enum Outcome {
-    /// What the function returned, if whoever waits [knows](crate::waiting::Place::of_call) this form.
+    /// The function's return value, for callers that [accept](crate::waiting::Place::of_call) this form.
     Returned(Short),
     /// A message to the call's alias.
     Reply(Bytes),
-    /// The process that served it ended, with this reason.
+    /// The process that served the call exited with this reason.
     Down(Bytes),
-    /// The process was not started.
+    /// The peer did not spawn the process.
     Refused(Atom),
-    /// The node is gone.
+    /// The connection closed.
     Lost,
-    /// Its time is over.
+    /// The deadline passed.
     Late,
 }
 
-/// A call that has not begun: `.await` it, or set a [`timeout`](Call::timeout) first.
+/// A future for the result of a call. The request is sent when you `.await` it, so set a [`timeout`](Call::timeout)
+/// first.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct Call<T>(State<T>);
 
 enum State<T> {
     New(Request),
-    /// Only the answer is waited for.
+    /// The fast path: the request is queued and only the reply is pending.
     Sent(Sent),
-    /// What has to wait for more than that is rarer, and larger.
+    /// The slow path, which also waits for something else. It is boxed because it is rarer and larger.
     Running(Pin<Box<dyn Future<Output = Result<T, CallError>> + Send>>),
-    Over,
+    Done,
 }
 
 impl<T> std::fmt::Debug for Call<T> {
@@ -77,18 +78,18 @@ impl<T> Call<T> {
         Call::new(Request::new(node, peer, Work::Function(function), argument_list(arguments)))
     }
 
-    /// A call to a server, wherever it is.
+    /// Creates a call to a local or remote server.
     pub(crate) fn to(node: &Arc<Inner>, server: Destination, request: &impl Serialize) -> Call<T> {
-        let own = || node.name.clone();
+        let local = || node.name.clone();
         match server {
             Destination::Pid(pid) => {
-                // A pid of a node whose name is none is nobody's, which our own node says best.
-                let peer = NodeName::from_atom(pid.node()).unwrap_or_else(|_| own());
+                // A pid with an invalid node name cannot exist. Calling it locally produces the right error.
+                let peer = NodeName::from_atom(pid.node()).unwrap_or_else(|_| local());
                 Call::server(node, &peer, Target::Pid(pid), request)
             }
-            Destination::Name(name) => Call::server(node, &own(), Target::Name(name), request),
+            Destination::Name(name) => Call::server(node, &local(), Target::Name(name), request),
             Destination::Remote(name, peer) => Call::server(node, &peer, Target::Name(name), request),
-            Destination::Alias(_) => Call::server(node, &own(), Target::Name(Atom::from_static("")), request),
+            Destination::Alias(_) => Call::server(node, &local(), Target::Name(Atom::from_static("")), request),
         }
     }
 
@@ -102,7 +103,7 @@ impl<T> Call<T> {
         Call(State::New(request))
     }
 
-    /// Changes what is asked, as long as it is not.
+    /// Modifies the request, unless it has already been sent.
     fn with(mut self, change: impl FnOnce(&mut Request)) -> Call<T> {
         if let State::New(request) = &mut self.0 {
             change(request);
@@ -110,15 +111,16 @@ impl<T> Call<T> {
         self
     }
 
-    /// Calls functions of this node as if that node did: what [`Access`](crate::Access) denies it is denied here. Calls of
-    /// other nodes are made in the name of this one all the same.
+    /// Makes a call to a local function as if it came from `node`, so that the [`Access`](crate::Access) rules for that
+    /// node apply. Has no effect on remote calls.
     pub fn on_behalf_of(self, node: &NodeName) -> Call<T> {
         self.with(|request| request.rare().behalf = Some(node.clone()))
     }
 
-    /// Makes that process the group leader of what serves the call: it gets, as requests of the Erlang I/O protocol, what the
-    /// function prints and asks. Without one, what a function of another node prints is logged here, with the
-    /// target `beamline::output`.
+    /// Sets the group leader of the process that serves the call.
+    ///
+    /// The group leader receives the function's input and output as Erlang I/O protocol requests. By default, the
+    /// output of a remote function is logged on this node with the target `beamline::output`.
     pub fn group_leader(self, leader: &Pid) -> Call<T> {
         self.with(|request| request.rare().leader = Some(leader.clone()))
     }
@@ -129,13 +131,15 @@ impl<T> Call<T> {
         self.group_leader(leader)
     }
 
-    /// In whose name it is made: the node's, unless this says another.
+    /// Sets the sender's pid. Defaults to the node's own caller process.
     pub(crate) fn in_name_of(self, from: Pid) -> Call<T> {
         self.with(|request| request.rare().from = Some(from))
     }
 
-    /// How long to wait for the answer, the connection included. Default 5 s, as in OTP, unless the node has
-    /// [another](crate::Limits::call_timeout). Of a second and more, its end may be noticed 25 ms late.
+    /// Sets how long to wait for the reply, including the time to connect.
+    ///
+    /// Defaults to [`Limits::call_timeout`](crate::Limits::call_timeout), which is 5 s like in OTP. A timeout of one
+    /// second or more can fire up to 25 ms late.
     pub fn timeout(self, timeout: Duration) -> Call<T> {
         self.with(|request| request.timeout = timeout)
     }
@@ -146,9 +150,9 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let state = &mut self.0;
-        let answer = match state {
+        let result = match state {
             State::New(_) => {
-                let State::New(request) = std::mem::replace(state, State::Over) else { return Poll::Pending };
+                let State::New(request) = std::mem::replace(state, State::Done) else { return Poll::Pending };
                 match request.begin(context.waker()) {
                     Ok(sent) => {
                         *state = State::Sent(sent);
@@ -162,12 +166,12 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
             }
             State::Sent(sent) => {
                 let outcome = ready!(sent.poll_outcome(context));
-                sent.answer(outcome)
+                sent.finish(outcome)
             }
             State::Running(run) => ready!(run.as_mut().poll(context)),
-            State::Over => unreachable!("a call is polled after its answer"),
+            State::Done => unreachable!("`Call` polled after completion"),
         };
-        *state = State::Over;
-        Poll::Ready(answer)
+        *state = State::Done;
+        Poll::Ready(result)
     }
 }

@@ -1,4 +1,4 @@
-//! What is asked of a node, from the request to the answer.
+//! Sending the request of a call and decoding its reply.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use super::server::{AskHere, ServerCall};
 use crate::connection::{Closed, Connection, Unsent};
 use crate::erpc::{self, Answer};
 use crate::error::CallError;
+use crate::error_chain::ErrorChain;
 use crate::functions::{By, FunctionName, Kind};
 use crate::inner::Inner;
 use crate::metrics::Since;
@@ -26,7 +27,7 @@ use crate::patience::{Patience, deadline};
 use crate::process::caught_as_term;
 use crate::waiting::{OfNode, Place};
 
-/// A request that is not sent.
+/// A request that has not been sent yet.
 pub(super) struct Request {
     node: Arc<Inner>,
     pub(super) peer: Peer,
@@ -41,18 +42,18 @@ pub(super) enum Work {
     Server(Target),
 }
 
-/// What few calls say.
+/// Rarely used options.
 #[derive(Default)]
 pub(super) struct Rare {
-    /// In whose name it is made, if not the node's.
+    /// The sender, if it is not the node's own caller process.
     pub(super) from: Option<Pid>,
-    /// For whom it is made, if not for this node itself.
+    /// The node whose access rules apply, if it is not this node.
     pub(super) behalf: Option<NodeName>,
-    /// Who does its input and output, if anybody.
+    /// The group leader.
     pub(super) leader: Option<Pid>,
 }
 
-/// Whom a call is to. A connection costs no more to keep than a name, and need not be looked for.
+/// The node that a call goes to. Holding the connection is as cheap as holding the name, and saves a lookup.
 pub(super) enum Peer {
     Connected(Arc<Connection>),
     Named(NodeName),
@@ -67,11 +68,11 @@ impl Peer {
     }
 }
 
-/// A request for a function that is on its way.
+/// A function call that has been sent and is waiting for its reply.
 pub(super) struct Sent {
     place: Place<OfNode>,
     peer: Peer,
-    began: Instant,
+    started: Instant,
     timeout: Duration,
 }
 
@@ -80,28 +81,28 @@ impl Sent {
         std::pin::Pin::new(&mut self.place).poll(context)
     }
 
-    pub(super) fn answer<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
+    pub(super) fn finish<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
         let (node, peer) = (self.place.node(), self.peer.name());
-        let answer = match outcome {
+        let reply = match outcome {
             Outcome::Returned(value) => {
-                node.metrics.made.record(true, Since(self.began));
+                node.metrics.made.record(true, Since(self.started));
                 return read(Decoder::of_slice(value.as_bytes()), peer);
             }
-            outcome => answer_in(outcome, node, peer, self.place.number(), self.timeout),
+            outcome => into_result(outcome, node, peer, self.place.number(), self.timeout),
         };
-        node.metrics.made.record(answer.is_ok(), Since(self.began));
-        read(Decoder::new(&answer?), peer)
+        node.metrics.made.record(reply.is_ok(), Since(self.started));
+        read(Decoder::new(&reply?), peer)
     }
 }
 
-fn read<T: DeserializeOwned>(mut answer: Decoder<'_>, node: &NodeName) -> Result<T, CallError> {
-    serde::read(&mut answer).map_err(|source| CallError::Answer { node: node.clone(), source })
+fn read<T: DeserializeOwned>(mut reply: Decoder<'_>, node: &NodeName) -> Result<T, CallError> {
+    serde::read(&mut reply).map_err(|source| CallError::Answer { node: node.clone(), source })
 }
 
-/// The answer in how a function's call ended.
-fn answer_in(
+/// Extracts the encoded return value, or the error, from the outcome of a function call.
+fn into_result(
     outcome: Outcome,
-    own: &Inner,
+    local: &Inner,
     peer: &NodeName,
     number: u64,
     timeout: Duration,
@@ -113,7 +114,7 @@ fn answer_in(
         Outcome::Late => return Err(CallError::Timeout { node, after: timeout }),
         Outcome::Returned(_) | Outcome::Reply(_) | Outcome::Lost => return Err(CallError::NodeDown { node }),
     };
-    match erpc::read(reason, own.numbers.origin(), own.numbers.words(number)) {
+    match erpc::read(reason, local.numbers.origin(), local.numbers.words(number)) {
         Ok(Answer::Returned(value)) => Ok(value),
         Ok(Answer::Thrown(value)) => Err(CallError::Thrown { node, value }),
         Ok(Answer::Exited(reason)) => Err(CallError::Exited { node, reason }),
@@ -144,68 +145,70 @@ impl Request {
         self.rare.as_ref().and_then(|rare| rare.leader.as_ref())
     }
 
-    /// Sends the request, if it is for a function of another node, and nothing but the answer has to be waited for. Who
-    /// calls this in a poll with that waker waits for the outcome, as if [`Sent::poll_outcome`] had been called.
+    /// Tries the fast path: sends a remote function call if it can be queued immediately. On success, `waker` is
+    /// registered as if [`Sent::poll_outcome`] had been called.
     pub(super) fn begin(self, waker: &Waker) -> Result<Sent, Box<Request>> {
-        let began = Instant::now();
-        match self.try_begin(began, waker) {
+        let started = Instant::now();
+        match self.try_begin(started, waker) {
             Some(number) => {
                 let Request { node, peer, timeout, .. } = self;
-                Ok(Sent { place: Place::kept(OfNode(node), number), peer, began, timeout })
+                Ok(Sent { place: Place::kept(OfNode(node), number), peer, started, timeout })
             }
             None => Err(Box::new(self)),
         }
     }
 
-    fn try_begin(&self, began: Instant, waker: &Waker) -> Option<u64> {
+    fn try_begin(&self, started: Instant, waker: &Waker) -> Option<u64> {
         let (Work::Function(function), Peer::Connected(connection), Ok(arguments), None) =
             (&self.work, &self.peer, &self.body, &self.rare)
         else {
             return None;
         };
-        // A shorter time needs a timer.
-        let (node, until) = (&*self.node, deadline(began, self.timeout)?);
+        // A short timeout needs a dedicated timer, so it takes the slow path.
+        let (node, until) = (&*self.node, deadline(started, self.timeout)?);
         let place = Place::of_call(node, connection, until, waker.clone());
         let call = node.calls.call(node.numbers.words(place.number()));
         let write = |out: &mut Vec<u8>| call.write(out, &function.module, &function.function, arguments);
-        connection.try_deliver(&call, arguments.len() + HEAD, write)?;
+        connection.try_deliver(&call, arguments.len() + ERPC_OVERHEAD, write)?;
         Some(place.leave())
     }
 
-    /// The whole call, whatever it has to wait for.
+    /// Runs the whole call on the slow path.
     pub(super) async fn run<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
         let body = std::mem::replace(&mut self.body, Ok(Vec::new())).map_err(CallError::Arguments)?;
         let patience = Patience::new(self.timeout);
-        let answer = {
+        let reply = {
             let work = Box::pin(self.work(body.into(), &patience));
             patience.bound(work).await.unwrap_or_else(|| Err(patience.over(&self.node, self.peer.name())))
         };
-        self.node.metrics.made.record(answer.is_ok(), patience.since());
-        read(Decoder::new(&answer?), self.peer.name())
+        self.node.metrics.made.record(reply.is_ok(), patience.since());
+        read(Decoder::new(&reply?), self.peer.name())
     }
 
     async fn work(&self, body: Bytes, patience: &Patience) -> Result<Bytes, CallError> {
         match &self.work {
             Work::Function(function) if *self.peer.name() == self.node.name => {
                 patience.sent();
-                self.here(function, body).await
+                self.call_local_function(function, body).await
             }
-            Work::Function(function) => self.there(function, body, patience).await,
-            Work::Server(server) if *self.peer.name() == self.node.name => self.ask_here(server, &body, patience).await,
-            Work::Server(server) => self.ask(server, body, patience).await,
+            Work::Function(function) => self.call_remote_function(function, body, patience).await,
+            Work::Server(server) if *self.peer.name() == self.node.name => {
+                self.call_local_server(server, &body, patience).await
+            }
+            Work::Server(server) => self.call_remote_server(server, body, patience).await,
         }
     }
 
-    async fn here(&self, function: &FunctionName, arguments: Bytes) -> Result<Bytes, CallError> {
-        let own = self.node.name.as_atom();
+    async fn call_local_function(&self, function: &FunctionName, arguments: Bytes) -> Result<Bytes, CallError> {
+        let local = self.node.name.as_atom();
         let node = self.peer.name().clone();
         let behalf = self.rare.as_ref().and_then(|rare| rare.behalf.as_ref());
-        let caller = behalf.map_or(own, NodeName::as_atom);
+        let caller = behalf.map_or(local, NodeName::as_atom);
         let call = pin!(async {
             let by = By { node: caller, group_leader: &|| self.leader().cloned(), process: None };
-            self.node.functions.start(function.into(), arguments, by, own).answer.await
+            self.node.functions.start(function.into(), arguments, by, local).answer.await
         });
-        // A panic ends the call and not the caller, as on another node.
+        // A panic fails the call instead of unwinding into the caller, just like in a remote call.
         match caught_as_term(call).await {
             Err(reason) => Err(CallError::Exited { node, reason }),
             Ok(Ok(value)) => Ok(Bytes::from(value)),
@@ -217,23 +220,28 @@ impl Request {
         }
     }
 
-    async fn there(&self, function: &FunctionName, arguments: Bytes, patience: &Patience) -> Result<Bytes, CallError> {
+    async fn call_remote_function(
+        &self,
+        function: &FunctionName,
+        arguments: Bytes,
+        patience: &Patience,
+    ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
         let node = &*self.node;
         let mut place = Place::new(&*node.waiting, node, Some(&connection), patience.deadline());
         let leader = self.leader().unwrap_or(&node.caller);
         let caller = Caller::new(self.from().clone(), leader.clone());
         let call = caller.call(node.numbers.words(place.number()));
-        let mut payload = Vec::with_capacity(arguments.len() + HEAD);
+        let mut payload = Vec::with_capacity(arguments.len() + ERPC_OVERHEAD);
         call.write(&mut payload, &function.module, &function.function, &arguments);
         let sent = connection.deliver(&call.to_control(), &Bytes::from(payload).into()).await;
-        sent.map_err(|unsent| self.unsent(unsent))?;
+        sent.map_err(|error| self.enqueue_failed(error))?;
         patience.hand_over();
         let outcome = (&mut place).await;
-        answer_in(outcome, node, self.peer.name(), place.number(), self.timeout)
+        into_result(outcome, node, self.peer.name(), place.number(), self.timeout)
     }
 
-    /// The connection, with nothing of the caller waiting before this.
+    /// Returns the connection, once the caller's earlier signals to the peer have been queued.
     async fn connection(&self) -> Result<Arc<Connection>, CallError> {
         if let Some(from) = self.rare.as_ref().and_then(|rare| rare.from.as_ref())
             && let Some(cell) = self.node.cell(from)
@@ -243,35 +251,44 @@ impl Request {
         Ok(self.node.reach(self.peer.name()).await?)
     }
 
-    fn lost(&self) -> CallError {
+    fn node_down(&self) -> CallError {
         CallError::NodeDown { node: self.peer.name().clone() }
     }
 
-    fn unsent(&self, unsent: Unsent) -> CallError {
-        match unsent {
-            Unsent::Closed => self.lost(),
-            Unsent::TooLarge(error) => CallError::Arguments(Error::message(error)),
+    fn enqueue_failed(&self, error: Unsent) -> CallError {
+        match error {
+            Unsent::Closed => self.node_down(),
+            Unsent::TooLarge(error) => CallError::Arguments(Error::message(ErrorChain(&error))),
         }
     }
 
-    async fn ask(&self, server: &Target, request: Bytes, patience: &Patience) -> Result<Bytes, CallError> {
+    async fn call_remote_server(
+        &self,
+        server: &Target,
+        request: Bytes,
+        patience: &Patience,
+    ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
-        let room = connection.room(request.len()).await.map_err(|Closed| self.lost())?;
+        let room = connection.room(request.len()).await.map_err(|Closed| self.node_down())?;
         let promise = connection.promise(room);
         let (from, until) = (self.from().clone(), patience.deadline());
         let call = ServerCall::send(&self.node, Arc::clone(&connection), server, from, &request, until);
         drop(promise);
         patience.hand_over();
-        call?.answer(self.timeout).await
+        call?.reply(self.timeout).await
     }
 
-    /// The same for a server of this node.
-    async fn ask_here(&self, server: &Target, request: &[u8], patience: &Patience) -> Result<Bytes, CallError> {
+    async fn call_local_server(
+        &self,
+        server: &Target,
+        request: &[u8],
+        patience: &Patience,
+    ) -> Result<Bytes, CallError> {
         let call = AskHere { node: &self.node, server, from: self.from(), until: patience.deadline() };
         patience.hand_over();
-        call.ask(request, self.timeout).await
+        call.run(request, self.timeout).await
     }
 }
 
-/// What the list of arguments for `erpc:execute_call/4` takes beside the function's own, unless names are long.
-const HEAD: usize = 128;
+/// The bytes that `erpc:execute_call/4` adds to the function's own arguments, assuming names of typical length.
+const ERPC_OVERHEAD: usize = 128;

@@ -1,4 +1,4 @@
-//! Calls of servers: a monitor, the request, and an answer to the alias.
+//! Server calls: monitor the server, send the request, and receive the reply through an alias.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,17 +15,18 @@ use super::Outcome;
 use crate::connection::Connection;
 use crate::destination::Destination;
 use crate::error::CallError;
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 use crate::waiting::Place;
 
-/// A call of a server whose request is on its way: what its sender sends afterwards comes after it.
+/// A server call whose request has been queued. Later signals from the same sender arrive after it.
 pub(crate) struct ServerCall {
     place: Place,
-    unwatch: Unwatch,
+    guard: MonitorGuard,
 }
 
 impl ServerCall {
-    /// Queues the request, without waiting for room. After `until` nobody waits for its answer any more.
+    /// Queues the request without waiting for queue capacity. The call times out at `until`.
     pub(crate) fn send(
         node: &Arc<Inner>,
         connection: Arc<Connection>,
@@ -35,12 +36,12 @@ impl ServerCall {
         until: Option<Instant>,
     ) -> Result<ServerCall, CallError> {
         let place = Place::new(Arc::clone(&node.waiting), node, Some(&connection), until);
-        // Of a loss after this the place is told; of one before, nobody would tell it.
+        // The call is now registered and will be notified of a disconnect. Check for one that happened earlier.
         if connection.is_closed() {
             return Err(CallError::NodeDown { node: connection.peer.name.clone() });
         }
         let reference = node.numbers.reference_of(place.number());
-        let watch = Control::Monitor { from: from.clone(), to: server.clone(), reference: reference.clone() };
+        let monitor = Control::Monitor { from: from.clone(), to: server.clone(), reference: reference.clone() };
         let message = match server {
             Target::Pid(pid) => Control::Send { from: Some(from.clone()), to: pid.clone() },
             Target::Name(name) => Control::RegSend { from: from.clone(), to: name.clone() },
@@ -48,39 +49,40 @@ impl ServerCall {
         let mut payload = Vec::with_capacity(request.len() + 128);
         write_call(&mut payload, &from, &reference, request);
         let together = connection.together();
-        let sent = connection.send(&watch, |_| {}).and_then(|()| connection.send_bytes(&message, &payload.into()));
+        let sent = connection.send(&monitor, |_| {}).and_then(|()| connection.send_bytes(&message, &payload.into()));
         drop(together);
-        sent.map_err(|error| CallError::Arguments(Error::message(error)))?;
+        sent.map_err(|error| CallError::Arguments(Error::message(ErrorChain(&error))))?;
         let control = Control::Demonitor { from, to: server.clone(), reference };
-        Ok(ServerCall { place, unwatch: Unwatch { connection, control: Some(control) } })
+        Ok(ServerCall { place, guard: MonitorGuard { connection, control: Some(control) } })
     }
 
-    /// Waits for the answer, for as long as the server and its node live, or until its time is over, which was `after`.
-    pub(crate) async fn answer(mut self, after: Duration) -> Result<Bytes, CallError> {
+    /// Waits for the reply. Fails if the server exits, its node disconnects or the deadline passes. `after` is the
+    /// timeout to report in the error.
+    pub(crate) async fn reply(mut self, after: Duration) -> Result<Bytes, CallError> {
         let outcome = (&mut self.place).await;
-        let node = self.unwatch.connection.peer.name.clone();
+        let node = self.guard.connection.peer.name.clone();
         match outcome {
             Outcome::Reply(payload) => {
-                drop(self.unwatch);
-                reply_in(&payload, node)
+                drop(self.guard);
+                untag_reply(&payload, node)
             }
             Outcome::Late => Err(CallError::Timeout { node, after }),
             other => {
-                self.unwatch.disarm();
-                Err(unanswered(other, node))
+                self.guard.disarm();
+                Err(into_error(other, node))
             }
         }
     }
 }
 
-/// The answer in `{Tag, Answer}`.
-fn reply_in(payload: &Bytes, node: NodeName) -> Result<Bytes, CallError> {
+/// Extracts the reply from `{Tag, Reply}`.
+fn untag_reply(payload: &Bytes, node: NodeName) -> Result<Bytes, CallError> {
     let mut decoder = Decoder::new(payload);
-    let answer = decoder.tuple_header().and_then(|_| decoder.skip()).map(|_| decoder.rest());
-    answer.map_err(|source| CallError::Answer { node, source: source.into() })
+    let reply = decoder.tuple_header().and_then(|_| decoder.skip()).map(|_| decoder.rest());
+    reply.map_err(|source| CallError::Answer { node, source: source.into() })
 }
 
-fn unanswered(outcome: Outcome, node: NodeName) -> CallError {
+fn into_error(outcome: Outcome, node: NodeName) -> CallError {
     match outcome {
         Outcome::Down(reason) => {
             let reason = Decoder::new(&reason).term().unwrap_or_else(|_| Term::atom("undefined"));
@@ -90,18 +92,18 @@ fn unanswered(outcome: Outcome, node: NodeName) -> CallError {
     }
 }
 
-/// A call of a server of this node itself.
+/// A call to a server on this node.
 pub(super) struct AskHere<'a> {
     pub(super) node: &'a Inner,
     pub(super) server: &'a Target,
     pub(super) from: &'a Pid,
-    /// After this nobody waits for its answer any more.
+    /// The deadline of the call.
     pub(super) until: Option<Instant>,
 }
 
 impl AskHere<'_> {
-    /// Asks it, and waits for its answer until the time is over, which is `after`.
-    pub(super) async fn ask(self, request: &[u8], after: Duration) -> Result<Bytes, CallError> {
+    /// Sends the request and waits for the reply. `after` is the timeout to report in the error.
+    pub(super) async fn run(self, request: &[u8], after: Duration) -> Result<Bytes, CallError> {
         let AskHere { node, server, from, until } = self;
         let to = match server {
             Target::Pid(pid) => Destination::Pid(pid.clone()),
@@ -115,49 +117,49 @@ impl AskHere<'_> {
         if !node.watch_here(from, server, &reference) {
             return Err(CallError::Exited { node: node.name.clone(), reason: Term::atom("noproc") });
         }
-        let unwatch = UnwatchHere { node, server, reference: &reference };
+        let guard = LocalMonitorGuard { node, server, reference: &reference };
         let mut message = Vec::with_capacity(96 + request.len());
         write_call(&mut message, from, &reference, request);
         node.deliver_here(&to, message.into());
         let outcome = (&mut place).await;
         if matches!(outcome, Outcome::Down(_)) {
-            // The monitor has ended with it.
-            std::mem::forget(unwatch);
+            // The monitor has already fired.
+            std::mem::forget(guard);
         }
         match outcome {
-            Outcome::Reply(payload) => reply_in(&payload, node.name.clone()),
+            Outcome::Reply(payload) => untag_reply(&payload, node.name.clone()),
             Outcome::Late => Err(CallError::Timeout { node: node.name.clone(), after }),
-            other => Err(unanswered(other, node.name.clone())),
+            other => Err(into_error(other, node.name.clone())),
         }
     }
 }
 
-/// Takes the monitor of a call within the node away when it is answered or given up.
-struct UnwatchHere<'a> {
+/// A guard that removes the monitor of a local server call when the call completes or is cancelled.
+struct LocalMonitorGuard<'a> {
     node: &'a Inner,
     server: &'a Target,
     reference: &'a Reference,
 }
 
-impl Drop for UnwatchHere<'_> {
+impl Drop for LocalMonitorGuard<'_> {
     fn drop(&mut self) {
         self.node.unwatch_here(self.server, self.reference);
     }
 }
 
-/// Takes the monitor of a server call away when it is answered or given up.
-struct Unwatch {
+/// A guard that removes the monitor of a remote server call when the call completes or is cancelled.
+struct MonitorGuard {
     connection: Arc<Connection>,
     control: Option<Control>,
 }
 
-impl Unwatch {
+impl MonitorGuard {
     fn disarm(mut self) {
         self.control = None;
     }
 }
 
-impl Drop for Unwatch {
+impl Drop for MonitorGuard {
     fn drop(&mut self) {
         if let Some(control) = self.control.take() {
             let _ = self.connection.send(&control, |_| {});
@@ -165,7 +167,7 @@ impl Drop for Unwatch {
     }
 }
 
-/// `{'$gen_call', {From, [alias | Reference]}, Request}`
+/// Encodes `{'$gen_call', {From, [alias | Reference]}, Request}`.
 fn write_call(out: &mut Vec<u8>, from: &Pid, reference: &Reference, request: &[u8]) {
     encode::tuple_header(out, 3);
     encode::atom_str(out, "$gen_call");

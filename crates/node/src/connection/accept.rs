@@ -1,4 +1,4 @@
-//! Being reached: the listener, and the handshake of whoever calls.
+//! Incoming connections: the accept loop and the accepting side of the handshake.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,20 +17,21 @@ use super::guests::GivenName;
 use super::start::Start;
 use super::stream::{self, Stream};
 use crate::cause::{Cause, Side, Step};
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 use crate::metrics::Counted;
 use crate::transport::{Incoming, Listener};
 
-/// Accepts callers until the node stops. Of too many that do not finish their handshake the oldest are dropped, so that
-/// silence costs nobody else the connection.
+/// Accepts connections until the node stops. When too many handshakes are in progress, the oldest is dropped, so that
+/// silent clients cannot lock out other peers.
 pub(crate) async fn listen(node: Arc<Inner>, mut listener: Box<dyn Listener>) {
     let mut half_open: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let incoming = match listener.accept().await {
             Ok(incoming) => incoming,
             Err(error) => {
-                // Out of descriptors, most likely: the backlog waits until some are free.
-                warn!(%error, "cannot accept a connection");
+                // Most likely out of file descriptors. Connections wait in the backlog until some are free.
+                warn!(error = %ErrorChain(&error), "cannot accept a connection");
                 sleep(Duration::from_millis(50)).await;
                 continue;
             }
@@ -47,25 +48,25 @@ pub(crate) async fn listen(node: Arc<Inner>, mut listener: Box<dyn Listener>) {
         );
         let counted = Counted::one(&node.metrics.half_open);
         let node_of_task = Arc::clone(&node);
-        let call = async move {
+        let task = async move {
             let _counted = counted;
-            let result = welcome(&node_of_task, incoming).await;
+            let result = accept(&node_of_task, incoming).await;
             node_of_task.metrics.connect_ended("in", result.as_ref().map(|_| ()));
             if let Err(cause) = result {
-                debug!(%cause, "a caller did not become a connection");
+                debug!(%cause, "incoming handshake failed");
             }
         };
-        half_open.push_back(node.spawn(call.instrument(span)));
+        half_open.push_back(node.spawn(task.instrument(span)));
     }
 }
 
-async fn welcome(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
+async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
     let limit = node.settings.limits.setup_time;
-    let late = Cause::TimedOut { step: Step::Transport, after: limit };
-    let channel = timeout(limit, incoming.open).await.map_err(|_| late)?.map_err(stream::broken)?;
+    let timed_out = Cause::TimedOut { step: Step::Transport, after: limit };
+    let channel = timeout(limit, incoming.open).await.map_err(|_| timed_out)?.map_err(stream::broken)?;
     let mut stream = Stream::new(channel, node.settings.transport.framing(), limit);
     let mut acceptor = Acceptor::new(node.local(), rand::random());
-    let mut caller = Caller::Unknown;
+    let mut client = Client::Unknown;
     loop {
         let Some(packet) = stream.read().await? else {
             return Err(Cause::NotErlang { what: "it closed the connection".to_owned() });
@@ -73,28 +74,30 @@ async fn welcome(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
         match acceptor.packet(&packet) {
             Ok(Progress::Hello(hello)) => {
                 let status;
-                (status, caller) = receive(node, hello)?;
-                let cookie = node.cookies.of(caller.name().unwrap_or(&node.name));
+                (status, client) = handle_hello(node, hello)?;
+                let cookie = node.cookies.of(client.name().unwrap_or(&node.name));
                 stream.write(&acceptor.answer(&status, &cookie)).await?;
-                match caller {
-                    Caller::Incapable(_, missing) => return Err(incapable(&caller, missing)),
-                    Caller::Unknown => return Err(Cause::NameClash),
+                match client {
+                    Client::Incapable(_, missing) => return Err(reject_missing_flags(&client, missing)),
+                    Client::Unknown => return Err(Cause::NameClash),
                     _ => {}
                 }
             }
             Ok(Progress::Send(packet)) => stream.write(&[packet]).await?,
             Ok(Progress::Refused(packet, missing)) => {
                 stream.write(&[packet]).await?;
-                return Err(incapable(&caller, missing));
+                return Err(reject_missing_flags(&client, missing));
             }
             Ok(Progress::Done(peer, ack)) => {
                 let last = ack.map_or_else(Vec::new, |ack| stream.framed(&ack));
-                let replace = matches!(caller, Caller::Connected(_)) || peer.name > node.name;
-                // One who was welcomed stays in `caller` until the connection is up, so that whoever waits sees it.
-                let guest = if let Caller::Guest(given) = caller { Some(given) } else { None };
+                let replace = matches!(client, Client::Connected(_)) || peer.name > node.name;
+                // An accepted client's guard stays in `client` until the connection is up, so that waiting tasks see
+                // the connection.
+                let guest = if let Client::Guest(assigned) = client { Some(assigned) } else { None };
                 Span::current().record("peer", field::display(&peer.name));
-                // Our own attempt, if it has met this one, would soon take its place, and a peer that was always there be told as
-                // lost. So ours goes first, while the peer waits for our last packet; but not for ever, as it may reach nobody.
+                // A simultaneous outgoing attempt would soon replace this connection and cause a spurious `nodedown`.
+                // Let it finish first, while the peer waits for our last packet. The wait is limited because that
+                // attempt may never reach the peer.
                 if !replace {
                     let _ = timeout(SHAKEN, node.slots.own_call_ends(&peer.name)).await;
                 }
@@ -105,8 +108,8 @@ async fn welcome(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
                 let cause = stream::cause(&failure);
                 if let Cause::Cookie { .. } = cause {
                     error!(
-                        "** Connection attempt from node {caller} rejected. Invalid challenge reply. ** {}",
-                        cause.told(&caller)
+                        "** Connection attempt from node {client} rejected. Invalid challenge reply. ** {}",
+                        cause.with_hint(&client)
                     );
                 }
                 return Err(cause);
@@ -115,66 +118,66 @@ async fn welcome(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
     }
 }
 
-/// Who is calling.
-enum Caller {
+/// The client's identity, as far as the handshake has established it.
+enum Client {
     Unknown,
-    /// Nobody that we can speak with.
+    /// The client lacks required flags.
     Incapable(Option<NodeName>, Flags),
-    /// Welcomed; until it is dropped our own side does not dial it.
-    Welcomed(Calling),
-    /// Connected already, as we believe.
+    /// The client's name was accepted. We do not dial it while the guard is held.
+    Accepted(IncomingGuard),
+    /// We already have a connection to a node with this name.
     Connected(NodeName),
-    /// Without a name of its own.
+    /// The client requested a dynamic name.
     Guest(GivenName),
 }
 
-impl Caller {
+impl Client {
     fn name(&self) -> Option<&NodeName> {
         match self {
-            Caller::Unknown => None,
-            Caller::Incapable(name, _) => name.as_ref(),
-            Caller::Welcomed(Calling(_, name)) | Caller::Connected(name) => Some(name),
-            Caller::Guest(given) => Some(&given.name),
+            Client::Unknown => None,
+            Client::Incapable(name, _) => name.as_ref(),
+            Client::Accepted(IncomingGuard(_, name)) | Client::Connected(name) => Some(name),
+            Client::Guest(assigned) => Some(&assigned.name),
         }
     }
 }
 
-impl fmt::Display for Caller {
+impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name().map_or("unknown", NodeName::as_str))
     }
 }
 
-/// Keeps our own side from dialing a peer whose call we have welcomed.
-struct Calling(Arc<Inner>, NodeName);
+/// A guard that stops us from dialing a peer while its incoming handshake is in progress.
+struct IncomingGuard(Arc<Inner>, NodeName);
 
-impl Drop for Calling {
+impl Drop for IncomingGuard {
     fn drop(&mut self) {
         self.0.slots.call_ended(&self.1);
     }
 }
 
-fn receive(node: &Arc<Inner>, hello: Hello) -> Result<(Status, Caller), Cause> {
+fn handle_hello(node: &Arc<Inner>, hello: Hello) -> Result<(Status, Client), Cause> {
     Ok(match hello {
         Hello::Named(name) => {
             let status = node.slots.answer(&node.name, &name);
-            let caller = match status {
-                Status::Ok | Status::OkSimultaneous => Caller::Welcomed(Calling(Arc::clone(node), name)),
-                Status::Alive => Caller::Connected(name),
-                _ => Caller::Unknown,
+            let client = match status {
+                Status::Ok | Status::OkSimultaneous => Client::Accepted(IncomingGuard(Arc::clone(node), name)),
+                Status::Alive => Client::Connected(name),
+                _ => Client::Unknown,
             };
-            (status, caller)
+            (status, client)
         }
         Hello::Nameless { host } => {
-            let given = node.guests.give(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
-            (Status::Named(given.name.clone(), given.creation), Caller::Guest(given))
+            let assigned = node.guests.give(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
+            (Status::Named(assigned.name.clone(), assigned.creation), Client::Guest(assigned))
         }
-        Hello::Incapable { name, missing } => (Status::NotAllowed, Caller::Incapable(name, missing)),
+        Hello::Incapable { name, missing } => (Status::NotAllowed, Client::Incapable(name, missing)),
     })
 }
 
-fn incapable(caller: &Caller, missing: Flags) -> Cause {
+fn reject_missing_flags(client: &Client, missing: Flags) -> Cause {
     let cause = Cause::Flags { missing, side: Side::Ours };
-    error!("** Connection attempt from node {caller} rejected: it lacks {missing} ** {}", cause.told(caller));
+    error!("** Connection attempt from node {client} rejected: it lacks {missing} ** {}", cause.with_hint(client));
     cause
 }

@@ -1,17 +1,17 @@
-//! Peers whose connection was lost, and which are not connected with again unless somebody says so
+//! The peers that are not reconnected automatically after their connection was lost
 //! ([`AutoConnect::Once`](crate::AutoConnect)).
 
 use std::collections::HashMap;
 
 use beamline_proto::NodeName;
 
-/// So many are remembered; then the longest lost is forgotten. Only who has the cookie gets in here, but a cluster whose
-/// nodes never have the same name twice has no end of them.
-const MOST: usize = 1 << 16;
+/// The size limit, beyond which the oldest entries are dropped. Only authenticated peers are added, but a cluster that
+/// never reuses node names would still grow the list forever.
+const MAX_PEERS: usize = 1 << 16;
 
 #[derive(Default)]
 pub(super) struct Barred {
-    /// Each with its place in the order of their losses.
+    /// The sequence number of each peer's last disconnect.
     lost: HashMap<NodeName, u64>,
     losses: u64,
 }
@@ -20,9 +20,9 @@ impl Barred {
     pub(super) fn add(&mut self, peer: &NodeName) {
         self.losses += 1;
         self.lost.insert(peer.clone(), self.losses);
-        if self.lost.len() > MOST {
-            // Half of them: looking through all for each would be slow.
-            let oldest = self.losses - MOST as u64 / 2;
+        if self.lost.len() > MAX_PEERS {
+            // Drop half at a time, to avoid a full scan on every insert.
+            let oldest = self.losses - MAX_PEERS as u64 / 2;
             self.lost.retain(|_, loss| *loss > oldest);
         }
     }
@@ -41,13 +41,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_lost_are_forgotten() {
+    fn evicts_oldest_entries() {
         let name = |number: usize| format!("n{number}@h").parse().unwrap();
         let mut barred = Barred::default();
-        (0..=MOST).for_each(|number| barred.add(&name(number)));
-        assert!(!barred.contains(&name(0)) && barred.contains(&name(MOST)));
-        assert_eq!(barred.lost.len(), MOST / 2);
-        barred.lift(&name(MOST));
-        assert!(!barred.contains(&name(MOST)));
+        (0..=MAX_PEERS).for_each(|number| barred.add(&name(number)));
+        assert!(!barred.contains(&name(0)) && barred.contains(&name(MAX_PEERS)));
+        assert_eq!(barred.lost.len(), MAX_PEERS / 2);
+        barred.lift(&name(MAX_PEERS));
+        assert!(!barred.contains(&name(MAX_PEERS)));
     }
 }

@@ -1,4 +1,4 @@
-//! Reaching a node: the handshake, and the other attempt that may come toward us meanwhile.
+//! Outgoing connections, including races with a simultaneous attempt by the peer.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -22,26 +22,26 @@ use crate::epmd::Directory;
 use crate::inner::Inner;
 use crate::resolver::Route;
 
-/// How often we try again when the peer prefers its own attempt, and that does not arrive.
-const CLASHES: u32 = 3;
+/// The number of attempts to make when the peer prefers its own attempt but that never arrives.
+const MAX_CLASHES: u32 = 3;
 
-/// How long the peer's own attempt may take to arrive. It may be gone, or not be the peer's at all.
-const ARRIVAL: Duration = Duration::from_secs(1);
+/// How long to wait for the peer's own attempt. It may have been abandoned, or may come from an impostor.
+const INCOMING_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How soon the port of a peer that is there is open.
-const REACHED: Duration = Duration::from_millis(250);
+/// The time within which a running peer normally accepts a connection.
+const EXPECTED_CONNECT_TIME: Duration = Duration::from_millis(250);
 
-/// How soon a peer that was reached has shaken hands, also one that hundreds dial.
+/// The time within which a peer normally completes the handshake, even while hundreds of nodes dial it.
 pub(super) const SHAKEN: Duration = Duration::from_secs(2);
 
-/// How long an address that discovery has found is tried before the resolver is asked. Where it is right it is on a network nearby.
-const HINT_TIME: Duration = Duration::from_secs(1);
+/// How long to try an address from discovery before using the resolver. A correct hint is on a nearby network.
+const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Connects with a node, or waits for the attempt that runs already.
+/// Connects to a node, or joins the attempt that is already in progress.
 pub(crate) async fn connect(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
     loop {
         match join_attempt(node, peer, wish).await {
-            // That attempt was somebody else's, who did not want the new incarnation.
+            // We joined an attempt that rejected the new incarnation. Try again.
             Err(Cause::Restarted { creation }) if wish.accepts_restarted(creation) => {}
             result => return result,
         }
@@ -52,16 +52,16 @@ async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<
     if *peer == node.name {
         return Err(Cause::Itself);
     }
-    if let Ok(true) = timeout(ARRIVAL, node.slots.call_arrives(peer)).await {
+    if let Ok(true) = timeout(INCOMING_TIMEOUT, node.slots.call_arrives(peer)).await {
         return Ok(());
     }
     let mut verdict = match node.slots.begin(peer, wish) {
         Begin::Up => return Ok(()),
         Begin::Refused(cause) => return Err(cause),
         Begin::Wait(verdict) => verdict,
-        Begin::Dial { tell, verdict, arrived } => {
+        Begin::Dial { sender, verdict, arrived } => {
             let (tasks, node, peer) = (node, Arc::clone(node), peer.clone());
-            let end = DialEnd(Arc::clone(&node), peer.clone());
+            let end = DialGuard(Arc::clone(&node), peer.clone());
             let span = info_span!("connection", node = %node.name, %peer, direction = "out", hidden = field::Empty);
             let dial = async move {
                 let result = tokio::select! {
@@ -70,9 +70,9 @@ async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<
                 };
                 node.metrics.connect_ended("out", result.as_ref().map(|_| ()));
                 drop(end);
-                tell.send_replace(Some(result));
+                sender.send_replace(Some(result));
             };
-            // A task of its own, not the caller's: others wait for it too, and the caller may stop polling.
+            // Use a separate task: other callers wait for this attempt too, and this caller may be cancelled.
             tasks.spawn(dial.instrument(span));
             verdict
         }
@@ -82,46 +82,46 @@ async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<
 }
 
 async fn dial(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
-    for _ in 0..CLASHES {
+    for _ in 0..MAX_CLASHES {
         match attempt(node, peer, wish).await {
-            Err(Cause::NameClash) if comes(node, peer).await => return Ok(()),
+            Err(Cause::NameClash) if peer_connects(node, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
-            // Whom we cannot reach may be about to reach us.
-            Err(_) if timeout(ARRIVAL, node.slots.call_arrives(peer)).await == Ok(true) => return Ok(()),
+            // A peer that we cannot reach may be connecting to us.
+            Err(_) if timeout(INCOMING_TIMEOUT, node.slots.call_arrives(peer)).await == Ok(true) => return Ok(()),
             result => return result,
         }
     }
     Err(Cause::NameClash)
 }
 
-/// Whether the peer's own attempt, which may still be on its way, makes the connection.
-async fn comes(node: &Inner, peer: &NodeName) -> bool {
-    timeout(ARRIVAL, node.slots.is_up(peer)).await.is_ok()
+/// Waits for the peer's own attempt, which may still be in transit, and returns whether it succeeded.
+async fn peer_connects(node: &Inner, peer: &NodeName) -> bool {
+    timeout(INCOMING_TIMEOUT, node.slots.is_up(peer)).await.is_ok()
         || timeout(node.settings.limits.setup_time, node.slots.call_arrives(peer)).await == Ok(true)
 }
 
-/// Frees the slot, also when the task ends early because the node stops.
-struct DialEnd(Arc<Inner>, NodeName);
+/// A guard that unregisters the attempt, even if the task is cancelled because the node stops.
+struct DialGuard(Arc<Inner>, NodeName);
 
-impl Drop for DialEnd {
+impl Drop for DialGuard {
     fn drop(&mut self) {
         self.0.slots.end(&self.1);
     }
 }
 
 async fn attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
-    let at = |step| node.slots.proceed(peer, step);
-    // The address proves nothing, so that only a connection ends the search. What was found there counts if the resolver leads to
-    // nobody else.
+    let set_step = |step| node.slots.proceed(peer, step);
+    // A hint may be wrong, so any failure falls back to the resolver. The hint's error is reported if the resolver
+    // returns the same addresses.
     let mut hinted = None;
     if let Some(addresses) = locate_by_hint(node, peer).await {
-        match attempt_at(node, peer, wish, addresses.clone(), HINT_TIME).await {
+        match attempt_at(node, peer, wish, addresses.clone(), HINT_TIMEOUT).await {
             Ok(()) => return Ok(()),
             Err(cause) => hinted = Some((addresses, cause)),
         }
     }
-    at(Step::Resolving);
-    let found = route::find(&node.settings, &node.directory, peer, || at(Step::Epmd)).await;
+    set_step(Step::Resolving);
+    let found = route::find(&node.settings, &node.directory, peer, || set_step(Step::Epmd)).await;
     match (found, hinted) {
         (Ok(addresses), Some((tried, cause))) if tried == addresses => Err(cause),
         (Ok(addresses), hinted) => {
@@ -132,8 +132,8 @@ async fn attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), C
     }
 }
 
-/// The reason for a failed attempt: a restarted peer at the address where discovery found it explains more than a name that
-/// leads nowhere.
+/// Picks the cause to report. A restarted peer at the hinted address is more informative than a name that cannot be
+/// reached.
 fn restart_or(hinted: Option<(Vec<SocketAddr>, Cause)>, cause: Cause) -> Cause {
     match hinted {
         Some((_, restart @ Cause::Restarted { .. })) => restart,
@@ -141,15 +141,15 @@ fn restart_or(hinted: Option<(Vec<SocketAddr>, Cause)>, cause: Cause) -> Cause {
     }
 }
 
-/// Where the peer listens if it is at the address where discovery has found it.
+/// Looks up the peer's port at the address that discovery reported.
 async fn locate_by_hint(node: &Inner, peer: &NodeName) -> Option<Vec<SocketAddr>> {
     let address = node.hints.get(peer).filter(|_| node.settings.resolver.resolves_hosts())?;
     node.slots.proceed(peer, Step::Epmd);
     let located = route::locate(&node.settings, &node.directory, peer, Route::host([address]), || ());
-    timeout(HINT_TIME, located).await.ok()?.ok()
+    timeout(HINT_TIMEOUT, located).await.ok()?.ok()
 }
 
-/// Makes the connection at one of these addresses, each of which has `limit` to accept it.
+/// Connects through one of these addresses. `limit` is the connect timeout for each.
 async fn attempt_at(
     node: &Arc<Inner>,
     peer: &NodeName,
@@ -157,20 +157,21 @@ async fn attempt_at(
     addresses: Vec<SocketAddr>,
     limit: Duration,
 ) -> Result<(), Cause> {
-    let at = |step| node.slots.proceed(peer, step);
-    at(Step::Connecting);
-    let mut turn = node.slots.turn().await;
-    let stream = holding(&mut turn, REACHED, route::open(&node.settings, peer, addresses, limit)).await?;
-    if holding(&mut turn, REACHED, node.slots.has_precedence(peer)).await {
+    let set_step = |step| node.slots.proceed(peer, step);
+    set_step(Step::Connecting);
+    let mut permit = node.slots.dial_permit().await;
+    let stream =
+        with_permit(&mut permit, EXPECTED_CONNECT_TIME, route::open(&node.settings, peer, addresses, limit)).await?;
+    if with_permit(&mut permit, EXPECTED_CONNECT_TIME, node.slots.has_precedence(peer)).await {
         return Ok(());
     }
-    at(Step::Handshake);
-    // If the peer's own attempt has succeeded meanwhile, that is the good one.
+    set_step(Step::Handshake);
+    // If the peer's own attempt has succeeded by now, keep that connection.
     let is_stale = || node.slots.get(peer.as_atom()).is_none();
     let refuses = |creation| !wish.accepts_restarted(creation) && node.slots.has_restarted(peer, creation);
-    let handshake = shake(stream, Some(node.local()), peer, node.cookies.of(peer), is_stale, refuses);
-    let shaken = holding(&mut turn, SHAKEN, handshake).await;
-    match shaken.inspect_err(|_| node.slots.hung_up(peer))? {
+    let handshake = run_handshake(stream, Some(node.local()), peer, node.cookies.of(peer), is_stale, refuses);
+    let completed = with_permit(&mut permit, SHAKEN, handshake).await;
+    match completed.inspect_err(|_| node.slots.hung_up(peer))? {
         Some(Shaken { stream, peer, .. }) => {
             let replace = node.name > peer.name;
             Start { peer, stream, last: Vec::new(), replace, guest: None }.begin(node)
@@ -179,20 +180,20 @@ async fn attempt_at(
     }
 }
 
-/// Does a part of an attempt. If that is not done soon, the next peer has its turn meanwhile: who is not there, or does not
-/// answer, holds up nobody else.
-async fn holding<T>(turn: &mut Option<Turn<'_>>, soon: Duration, work: impl Future<Output = T>) -> T {
+/// Runs one step of an attempt, and releases the dial permit if it takes longer than `hold_for`. This keeps
+/// unresponsive peers from delaying other attempts.
+async fn with_permit<T>(permit: &mut Option<Turn<'_>>, hold_for: Duration, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
-    match timeout(soon, &mut work).await {
+    match timeout(hold_for, &mut work).await {
         Ok(done) => done,
         Err(_) => {
-            *turn = None;
+            *permit = None;
             work.await
         }
     }
 }
 
-/// Dials for a node without a name, and gives the name that the host gave.
+/// Connects as a guest, and also returns the name that the host assigned.
 pub(crate) async fn as_guest(
     settings: &Settings,
     host: &NodeName,
@@ -200,22 +201,23 @@ pub(crate) async fn as_guest(
 ) -> Result<(Start, (NodeName, Creation)), Cause> {
     let addresses = route::find(settings, &Directory::default(), host, || ()).await?;
     let stream = route::open(settings, host, addresses, settings.limits.setup_time).await?;
-    // The initiator takes no other answer than a name.
-    let shaken = shake(stream, None, host, cookie, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
-    Ok((Start::dialed(shaken.peer, shaken.stream), shaken.given.ok_or(Cause::NoNameGiven)?))
+    // A guest's initiator rejects every status that does not assign a name.
+    let completed = run_handshake(stream, None, host, cookie, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
+    Ok((Start::dialed(completed.peer, completed.stream), completed.assigned.ok_or(Cause::NoNameGiven)?))
 }
 
-/// A handshake that has succeeded.
 struct Shaken {
     stream: Stream,
     peer: Peer,
-    /// The name that we were given, if we had none.
-    given: Option<(NodeName, Creation)>,
+    /// The name that the peer assigned, if we connected as a guest.
+    assigned: Option<(NodeName, Creation)>,
 }
 
-/// Runs our side of a handshake. `None`: the peer is connected with us already, and that connection is the good one. A peer whose
-/// creation is refused does not get our reply, without which it does not consider us connected.
-async fn shake(
+/// Runs the outgoing handshake. Returns `None` if there is already a working connection to the peer.
+///
+/// If `refuses` rejects the peer's creation, we do not reply to its challenge, so the peer never considers us
+/// connected.
+async fn run_handshake(
     stream: Stream,
     local: Option<Local>,
     peer: &NodeName,
@@ -234,12 +236,12 @@ async fn shake(
             return Ok(None);
         }
     };
-    // A peer that dials us has nothing against a connection.
+    // A restarted peer that is also dialing us is ready for a connection.
     let restarted = handshake.initiator.peer_creation().filter(|_| !handshake.initiator.is_simultaneous());
     if let Some(creation) = restarted.filter(|creation| refuses(*creation)) {
         return Err(Cause::Restarted { creation });
     }
     handshake.answer_challenge(reply).await?;
     let peer = handshake.read_ack().await?;
-    Ok(Some(Shaken { stream: handshake.stream, peer, given: handshake.assigned }))
+    Ok(Some(Shaken { stream: handshake.stream, peer, assigned: handshake.assigned }))
 }

@@ -1,4 +1,4 @@
-//! Every signal of a peer goes through here to whom it is for.
+//! Routes each incoming signal to its recipient.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -15,17 +15,20 @@ use crate::call::Outcome;
 use crate::destination::Destination;
 use crate::drain::refuse_server_call;
 use crate::erpc::Short;
+use crate::error_chain::ErrorChain;
 use crate::events::DownReason;
 use crate::inner::Inner;
 use crate::process;
 use crate::service::spawn;
-use crate::waiting::Ends;
+use crate::waiting::Completer;
 
-/// Handles one message. Never waits. `clock` is when the one before was done, if somebody has looked, and is then that of
-/// this one: to look takes as long as to read a message.
+/// Handles one message without blocking.
+///
+/// `clock` caches the time at which the previous message was finished, if known, and is updated for this one. Reading
+/// the clock costs as much as parsing a message.
 ///
 /// # Errors
-/// The peer breaks the protocol; the connection must be closed.
+/// Fails if the peer violated the protocol. The connection must then be closed.
 pub(super) fn message(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
@@ -37,12 +40,12 @@ pub(super) fn message(
     if let Some(from) = control.own_process()
         && from.node() != connection.peer.name.as_atom()
     {
-        return Err(FOREIGN);
+        return Err(FOREIGN_SENDER);
     }
     match control {
-        Control::Link { .. } | Control::Monitor { .. } if connection.is_overtied() => return Err(OVERTIED),
+        Control::Link { .. } | Control::Monitor { .. } if connection.is_overtied() => return Err(TOO_MANY_LINKS),
         Control::Send { to, .. } => {
-            // Only who calls for the node itself may find the answer's alias in its tag.
+            // Only replies to the node's own caller process are matched by the alias in their tag.
             if to == node.caller
                 && let Some(alias) = tag_alias(&payload)
                 && node.waiting.settle(&node.numbers, &alias, Outcome::Reply(payload.clone()))
@@ -88,15 +91,15 @@ pub(super) fn message(
         Control::SpawnReply { reference, flags, result, .. } => {
             node.spawn_reply_arrives(connection, &reference, flags, result);
         }
-        _ => return Err("a signal that is not understood"),
+        _ => return Err("unsupported signal"),
     }
     Ok(())
 }
 
-/// Handles a call of a function. As [`message`].
+/// Handles a function call. See [`message`] for `clock`.
 ///
 /// # Errors
-/// The peer breaks the protocol; the connection must be closed.
+/// Fails if the peer violated the protocol. The connection must then be closed.
 pub(super) fn execute(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
@@ -104,26 +107,28 @@ pub(super) fn execute(
     clock: &mut Option<Instant>,
 ) -> Result<(), DownReason> {
     if !execute.is_of(connection.peer.name.as_atom()) {
-        return Err(DownReason::Protocol(FOREIGN.to_owned()));
+        return Err(DownReason::Protocol(FOREIGN_SENDER.to_owned()));
     }
     let now = clock.take().unwrap_or_else(Instant::now);
-    *clock = spawn::execute(node, connection, execute, now).map_err(|error| DownReason::Protocol(error.to_string()))?;
+    *clock = spawn::execute(node, connection, execute, now)
+        .map_err(|error| DownReason::Protocol(ErrorChain(&error).to_string()))?;
     Ok(())
 }
 
-const OVERTIED: &str = "more links and monitors than one connection may have";
+const TOO_MANY_LINKS: &str = "too many links and monitors on one connection";
 
-const FOREIGN: &str = "a signal in the name of a process of another node";
+const FOREIGN_SENDER: &str = "the sender of a signal belongs to another node";
 
-/// Handles an answer if it is to a call, whose task is to be woken later. Others are left. Never waits.
-pub(super) fn answer(node: &Inner, answer: Answer<'_>, ends: &mut Ends<'_>, answered: &mut Vec<Waker>) -> bool {
+/// Completes a pending call without blocking, and adds its waker to `wakers`. Returns `false`, leaving the frame
+/// unread, if it is not the reply to a call.
+pub(super) fn answer(node: &Inner, answer: Answer<'_>, completer: &mut Completer<'_>, wakers: &mut Vec<Waker>) -> bool {
     if !answer.is_end() {
-        // That its process was started says nothing to a call that the answer does not.
-        let is_taken = node.spawns.is_empty();
-        if is_taken {
+        // A call only needs the result, not the confirmation that its process was spawned.
+        let can_skip = node.spawns.is_empty();
+        if can_skip {
             answer.pass();
         }
-        return is_taken;
+        return can_skip;
     }
     let number = node.numbers.number_in(answer.words);
     let outcome = |is_brief| match answer.end() {
@@ -133,19 +138,18 @@ pub(super) fn answer(node: &Inner, answer: Answer<'_>, ends: &mut Ends<'_>, answ
         }
         _ => Outcome::Down(answer.into_reason()),
     };
-    match number.and_then(|number| ends.end(number, outcome)) {
+    match number.and_then(|number| completer.end(number, outcome)) {
         Some(waker) => {
-            answered.extend(waker);
+            wakers.extend(waker);
             true
         }
         None => false,
     }
 }
 
-/// The alias in an answer `{[alias | Ref], Answer}` that was sent to a pid, as `net_kernel` of OTP 25 does.
+/// Returns the alias from a `{[alias | Ref], Reply}` that was sent to a pid, which `net_kernel` does in OTP 25.
 fn tag_alias(payload: &Bytes) -> Option<Reference> {
     let mut decoder = Decoder::new(payload);
-    let is_answer =
-        decoder.tuple_header() == Ok(2) && decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias";
-    if is_answer { decoder.reference().ok() } else { None }
+    let is_reply = decoder.tuple_header() == Ok(2) && decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias";
+    if is_reply { decoder.reference().ok() } else { None }
 }

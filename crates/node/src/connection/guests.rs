@@ -1,8 +1,8 @@
-//! Names for nodes that come without one ("dynamic node names", as of remote shells).
+//! Dynamic node names for guests, such as remote shells.
 //!
-//! As OTP: a name is a random number in base 36 at the guest's host. When its connection ends the name is free, and the
-//! next guest of that host gets it with the following creation, so that atoms of names do not pile up in the cluster.
-//! Only so many free names are remembered; the oldest is forgotten first.
+//! Like in OTP, a name is a random base-36 number on the guest's host. It is released when the connection closes, and
+//! the next guest from that host gets it with the next creation, so that name atoms do not accumulate in the cluster.
+//! The number of released names is limited, and the oldest is dropped first.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,14 +10,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use beamline_proto::{NameError, NodeName};
 use beamline_term::Creation;
 
-/// How many free names are remembered.
-const REMEMBERED: usize = 1000;
+const MAX_FREE_NAMES: usize = 1000;
 
-/// The free names, the latest freed last.
+/// The pool of released guest names, oldest first.
 #[derive(Clone, Default)]
 pub(crate) struct Guests(Arc<Mutex<VecDeque<(NodeName, Creation)>>>);
 
-/// A name that was given to a guest; free again when this is dropped.
+/// A name assigned to a guest. Dropping it releases the name.
 pub(crate) struct GivenName {
     guests: Guests,
     pub(crate) name: NodeName,
@@ -25,18 +24,18 @@ pub(crate) struct GivenName {
 }
 
 impl Guests {
-    /// A name on this host that no other guest has.
+    /// Assigns an unused name on this host.
     ///
     /// # Errors
-    /// The host cannot be part of a name.
+    /// Fails if the host is not valid in a node name.
     pub(crate) fn give(&self, host: &str) -> Result<GivenName, NameError> {
         let freed = {
             let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let place = free.iter().rposition(|(name, _)| name.host() == host);
-            place.and_then(|place| free.remove(place))
+            let index = free.iter().rposition(|(name, _)| name.host() == host);
+            index.and_then(|index| free.remove(index))
         };
         let (name, creation) = match freed {
-            Some((name, creation)) => (name, following(creation)),
+            Some((name, creation)) => (name, next_creation(creation)),
             None => (format!("{}@{host}", base36(rand::random())).parse()?, rand::random_range(4..=u32::MAX)),
         };
         Ok(GivenName { guests: self.clone(), name, creation: Creation::new(creation) })
@@ -46,15 +45,15 @@ impl Guests {
 impl Drop for GivenName {
     fn drop(&mut self) {
         let mut free = self.guests.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if free.len() >= REMEMBERED {
+        if free.len() >= MAX_FREE_NAMES {
             free.pop_front();
         }
         free.push_back((self.name.clone(), self.creation));
     }
 }
 
-/// The lowest four are no creations of nodes.
-fn following(creation: Creation) -> u32 {
+/// Increments a creation, skipping the reserved values 0 to 3.
+fn next_creation(creation: Creation) -> u32 {
     creation.get().checked_add(1).unwrap_or(4)
 }
 
@@ -72,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_freed_name_comes_back_on_its_host_with_the_following_creation() {
+    fn reuses_released_name_on_same_host_with_next_creation() {
         let guests = Guests::default();
         let one = guests.give("h").unwrap();
         let two = guests.give("h").unwrap();
@@ -82,26 +81,26 @@ mod tests {
         drop(one);
         assert_ne!(guests.give("other").unwrap().name, name);
         let again = guests.give("h").unwrap();
-        assert_eq!((&again.name, again.creation.get()), (&name, following(creation)));
-        assert_eq!(following(Creation::new(u32::MAX)), 4);
+        assert_eq!((&again.name, again.creation.get()), (&name, next_creation(creation)));
+        assert_eq!(next_creation(Creation::new(u32::MAX)), 4);
     }
 
     #[test]
-    fn a_host_that_is_none_gives_no_name() {
+    fn rejects_invalid_host() {
         let guests = Guests::default();
         assert!(guests.give("").is_err() && guests.give("a@b").is_err() && guests.give(&"x".repeat(300)).is_err());
     }
 
     #[test]
-    fn only_so_many_are_remembered() {
+    fn limits_number_of_released_names() {
         let guests = Guests::default();
-        let given: Vec<GivenName> = (0..REMEMBERED + 10).map(|_| guests.give("h").unwrap()).collect();
-        drop(given);
-        assert_eq!(guests.0.lock().unwrap().len(), REMEMBERED);
+        let assigned: Vec<GivenName> = (0..MAX_FREE_NAMES + 10).map(|_| guests.give("h").unwrap()).collect();
+        drop(assigned);
+        assert_eq!(guests.0.lock().unwrap().len(), MAX_FREE_NAMES);
     }
 
     #[test]
-    fn base_36_is_written_from_the_front() {
+    fn base36_puts_most_significant_digit_first() {
         assert_eq!((base36(35), base36(36), base36(36 * 36 + 1)), ("Z".into(), "10".into(), "101".into()));
     }
 }

@@ -37,7 +37,7 @@ pub(crate) enum Failure {
 impl From<Failure> for Cause {
     fn from(failure: Failure) -> Cause {
         match failure {
-            Failure::Closed => Cause::NotErlang { what: "it closed the connection without an answer".to_owned() },
+            Failure::Closed => Cause::NotErlang { what: "it closed the connection without replying".to_owned() },
             Failure::Foreign { cause, .. } | Failure::Other(cause) => cause,
         }
     }

@@ -1,7 +1,7 @@
-//! Addresses at which discovery has found peers: the IP address of a pod, the sender of a heartbeat.
+//! Peer addresses reported by discovery, such as a pod's IP address or the source of a heartbeat.
 //!
-//! A dial tries them before the resolver, whose answer may be late or out of date. They prove nothing: the handshake checks the
-//! peer's name and cookie as at any other address, and when it fails there the resolver is asked.
+//! They are tried before the resolver, which may be slow or out of date. They are not trusted: the handshake still
+//! checks the peer's name and cookie, and a failure falls back to the resolver.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -9,17 +9,16 @@ use std::sync::{Mutex, PoisonError};
 
 use beamline_proto::NodeName;
 
-/// How many peers have a hint. Names of peers may come from anybody who sends a datagram.
+/// The size limit. It is needed because peer names can come from unauthenticated datagrams.
 const MAX_HINTS: usize = 4096;
 
 #[derive(Default)]
 pub(crate) struct AddressHints(Mutex<HashMap<NodeName, IpAddr>>);
 
 impl AddressHints {
-    /// Replaces an earlier hint for the same peer. When there are too many, all others are dropped: discovery repeats those that
-    /// matter.
+    /// Sets the hint for a peer. A full table is cleared first, since discovery repeats the hints that matter.
     pub(crate) fn insert(&self, peer: &NodeName, address: IpAddr) {
-        // A name that has an address in it says itself where the node is.
+        // A name that contains an IP address needs no hint.
         if peer.host().parse::<IpAddr>().is_ok() {
             return;
         }
@@ -30,7 +29,8 @@ impl AddressHints {
         hints.insert(peer.clone(), address);
     }
 
-    /// Whether discovery may still report an address of this peer: it reports those of others, and the name has none in it.
+    /// Returns whether discovery may yet report an address for this peer: it has reported others, and the name contains
+    /// no IP address.
     pub(crate) fn may_have(&self, peer: &NodeName) -> bool {
         let has_any = !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
         has_any && peer.host().parse::<IpAddr>().is_err()

@@ -1,5 +1,5 @@
-//! The creation that each peer had when it was last connected. It tells a peer whose connection was lost from one that has
-//! restarted, whose application may not run yet.
+//! Tracks the creation that each peer had when it was last connected. This distinguishes a lost connection from a
+//! restarted peer, whose application may still be starting.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use beamline_proto::{Creation, NodeName};
 use tokio::time::Instant;
 
-/// How many peers are remembered. Beyond that the half that was connected longest ago is forgotten, and treated as never connected.
+/// The size limit. When it is exceeded, the older half is dropped and treated as never connected.
 const MAX_PEERS: usize = 1 << 16;
 
 #[derive(Default)]
@@ -18,7 +18,7 @@ pub(super) struct Incarnations {
 
 struct Incarnation {
     creation: Creation,
-    /// The place of its last connection in the order of all.
+    /// The sequence number of the peer's last connection.
     order: u64,
     lost: Option<Instant>,
 }
@@ -39,12 +39,12 @@ impl Incarnations {
         }
     }
 
-    /// The creation that the peer had when it was last connected; `None` if it never was.
+    /// Returns the peer's creation at its last connection, or `None` if it was never connected.
     pub(super) fn last(&self, peer: &NodeName) -> Option<Creation> {
         self.peers.get(peer).map(|incarnation| incarnation.creation)
     }
 
-    /// Whether the connection to the peer was lost less than `age` ago.
+    /// Returns whether the connection to the peer was lost less than `age` ago.
     pub(super) fn lost_within(&self, peer: &NodeName, age: Duration) -> bool {
         self.peers.get(peer).and_then(|incarnation| incarnation.lost).is_some_and(|lost| lost.elapsed() < age)
     }

@@ -1,5 +1,5 @@
-//! One connection: what goes to the peer, and its end. The way out is [`outlet`] and [`queue`], the way in is [`reader`] and
-//! [`dispatch`].
+//! A connection to one peer. Outgoing signals go through [`outlet`] and [`queue`], and incoming signals through
+//! [`reader`] and [`dispatch`].
 
 pub(crate) mod accept;
 mod barred;
@@ -41,7 +41,7 @@ use crate::events::DownReason;
 use crate::metrics::ConnectionMetrics;
 use crate::process::Roll;
 
-/// Between which addresses a connection runs, and the port that stands for it: tools know connections as ports.
+/// A connection's socket addresses, and the Erlang port that represents it in tools.
 #[derive(Debug, Clone)]
 pub(crate) struct Ends {
     pub(crate) port: Port,
@@ -49,22 +49,22 @@ pub(crate) struct Ends {
     pub(crate) remote: SocketAddr,
 }
 
-/// A connection that is up.
+/// An established connection to a peer.
 pub(crate) struct Connection {
     pub(crate) peer: Peer,
     pub(crate) ends: Ends,
     pub(crate) metrics: ConnectionMetrics,
     limits: Limits,
     outlet: Mutex<Outlet>,
-    /// Bytes of answers that wait for room.
+    /// The total size of the replies that are waiting for queue capacity.
     waiting_answers: AtomicUsize,
-    /// A large message is out, so that later signals of its sender can go.
+    /// Notified when a large message has been written, which unblocks later signals from its sender.
     large_done: Notify,
     wake: Notify,
-    /// Whether anything came since the last look of the ticker.
-    heard: AtomicBool,
+    /// Whether any data has arrived since the last tick check.
+    received: AtomicBool,
     closed: watch::Sender<Option<DownReason>>,
-    /// The processes with ties over it.
+    /// The processes that have links or monitors over this connection.
     pub(crate) roll: Roll,
 }
 
@@ -74,7 +74,7 @@ impl std::fmt::Debug for Connection {
     }
 }
 
-/// The connection is closed.
+/// The error returned when the connection is closed.
 #[derive(Debug)]
 pub(crate) struct Closed;
 
@@ -89,13 +89,13 @@ impl Connection {
             waiting_answers: AtomicUsize::new(0),
             large_done: Notify::new(),
             wake: Notify::new(),
-            heard: AtomicBool::new(true),
+            received: AtomicBool::new(true),
             closed: watch::Sender::new(None),
             roll: Roll::default(),
         }
     }
 
-    /// Tells it from all others of this node.
+    /// Returns a number that is unique among this node's connections.
     pub(crate) fn number(&self) -> u64 {
         self.ends.port.id()
     }
@@ -112,7 +112,7 @@ impl Connection {
         self.closed.borrow().is_some()
     }
 
-    /// Closes the connection; the first reason counts. What is queued is lost.
+    /// Closes the connection and discards queued data. Only the first reason is kept.
     pub(crate) fn close(&self, reason: DownReason) {
         let is_stopped = reason == DownReason::Stopped;
         if !self.closed.send_if_modified(|closed| closed.is_none() && closed.replace(reason).is_none()) {
@@ -121,7 +121,7 @@ impl Connection {
         let socket = {
             let mut outlet = self.lock();
             outlet.close();
-            // When the node is stopped its tasks are gone, so that nobody else would close it.
+            // A stopped node has no writer task left to close the socket.
             if is_stopped { outlet.take_socket() } else { None }
         };
         drop(socket);
@@ -129,7 +129,7 @@ impl Connection {
         self.wake.notify_one();
     }
 
-    /// Waits until it is closed, and says why.
+    /// Waits until the connection is closed and returns the reason.
     pub(crate) async fn closed(&self) -> DownReason {
         let mut closed = self.closed.subscribe();
         match closed.wait_for(Option::is_some).await {
@@ -138,20 +138,20 @@ impl Connection {
         }
     }
 
-    /// Does what is to be done after something was queued.
+    /// Writes newly queued data or wakes the writer task, as `next` requires.
     fn proceed(&self, next: Next) {
         match next {
             Next::Nothing => {}
             Next::Wake => self.wake.notify_one(),
             Next::Write(mut sink) => match sink.write_now() {
                 Ok(cost) => {
-                    self.count(&mut sink);
+                    self.record_batch(&mut sink);
                     let (wake, queued) = {
                         let mut outlet = self.lock();
                         outlet.give_back(cost);
                         (outlet.bring_back(sink), outlet.queued())
                     };
-                    self.given_back(cost, queued);
+                    self.notify_released(cost, queued);
                     if wake {
                         self.wake.notify_one();
                     }
@@ -161,45 +161,45 @@ impl Connection {
         }
     }
 
-    /// Counts what somebody has taken to write.
-    fn count(&self, sink: &mut Sink) {
+    /// Records a batch in the metrics.
+    fn record_batch(&self, sink: &mut Sink) {
         let flow = std::mem::take(&mut sink.batch.flow);
         self.metrics.written.add(flow.bytes, flow.messages, flow.ticks);
     }
 
-    /// Gives back what written bytes had taken.
+    /// Releases the queue capacity of written data.
     fn give_back(&self, cost: Cost) {
         let queued = {
             let mut outlet = self.lock();
             outlet.give_back(cost);
             outlet.queued()
         };
-        self.given_back(cost, queued);
+        self.notify_released(cost, queued);
     }
 
-    /// Tells of what was given back.
-    fn given_back(&self, cost: Cost, queued: usize) {
+    /// Wakes blocked senders and updates the metrics after capacity was released.
+    fn notify_released(&self, cost: Cost, queued: usize) {
         if cost.large > 0 || cost.large_reserve > 0 {
             self.large_done.notify_waiters();
         }
         self.metrics.queue_bytes.set(queued as f64);
     }
 
-    /// How many bytes wait to be written.
+    /// Returns the number of bytes waiting to be written.
     pub(crate) fn queued(&self) -> usize {
         self.lock().queued()
     }
 }
 
-/// For the reader.
+/// Methods for the reader task.
 impl Connection {
-    /// Whether there are more links and monitors over it than may be. Each keeps the connection, as calls under way do, so that
-    /// nobody has to count them.
+    /// Returns whether the connection has too many links and monitors. Each of them, and each call in progress, holds
+    /// an `Arc` of the connection, so no separate counter is needed.
     fn is_overtied(self: &Arc<Connection>) -> bool {
         Arc::strong_count(self) > self.limits.ties
     }
 
-    /// A batch of frames begins: what it causes gathers until [`Connection::uncork`].
+    /// Buffers outgoing signals until [`Connection::uncork`], while the reader handles a batch of frames.
     fn cork(&self) {
         self.lock().cork();
     }
@@ -209,13 +209,12 @@ impl Connection {
         self.proceed(next);
     }
 
-    /// Something has come from the peer.
     fn hear(&self) {
-        self.heard.store(true, Ordering::Relaxed);
+        self.received.store(true, Ordering::Relaxed);
     }
 }
 
-/// For the writer.
+/// Methods for the writer task.
 impl Connection {
     fn open(&self, socket: Socket) {
         self.lock().open(socket);
@@ -227,7 +226,7 @@ impl Connection {
     }
 
     fn was_heard(&self) -> bool {
-        self.heard.swap(false, Ordering::Relaxed)
+        self.received.swap(false, Ordering::Relaxed)
     }
 
     fn tick(&self) {
@@ -236,7 +235,7 @@ impl Connection {
             outlet.tick();
             outlet.queued()
         };
-        // What a peer does not read shall be seen, too, and that it is no more.
+        // Keep the gauge current even when the peer is not reading.
         self.metrics.queue_bytes.set(queued as f64);
     }
 
@@ -244,19 +243,20 @@ impl Connection {
         self.lock().gathered()
     }
 
-    /// What there is to write, unless somebody is about it.
+    /// Takes the socket with the next batch, unless another task is writing.
     fn take(&self) -> Option<Box<Sink>> {
         let mut sink = self.lock().take_gathered()?;
-        self.count(&mut sink);
+        self.record_batch(&mut sink);
         Some(sink)
     }
 
-    /// A batch is out: gives the next, if it does not pay to let more come before, or takes the socket back.
+    /// Continues after a batch was written. Returns the next batch, or puts the socket back if the queue is empty or it
+    /// is worth waiting for more.
     fn written(&self, mut sink: Box<Sink>) -> Option<Box<Sink>> {
         let mut outlet = self.lock();
         if outlet.gathered().is_none() && outlet.refill(&mut sink) {
             drop(outlet);
-            self.count(&mut sink);
+            self.record_batch(&mut sink);
             return Some(sink);
         }
         outlet.bring_back(sink);

@@ -1,8 +1,11 @@
-//! Who writes. The queue and the socket's write half stand behind one lock, which is never held during a write: whoever is
-//! to write takes the socket out, so that there is one at a time.
+//! Decides which task writes to the socket.
 //!
-//! A lone signal is written by its sender, which saves a wake-up. Where many come, they gather until the writer task, woken
-//! once, takes them all; and what the reader causes while it handles a batch goes out in one write behind it.
+//! One lock guards the queue and the socket's write half, and is never held during a write. A task takes the socket out
+//! to write, so there is only one writer at a time.
+//!
+//! A single signal is written by its sender, which saves a wake-up. Under load, signals accumulate and the writer task
+//! is woken once to write them all. Signals that the reader produces while handling a batch go out in one write after
+//! it.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,30 +17,30 @@ use tokio::io::AsyncWrite;
 use super::queue::{Batch, Cost, Queue};
 use super::room::Room;
 
-/// How many pieces are handed to the socket in one call.
-const SLICES: usize = 64;
+/// The maximum number of slices per vectored write.
+const MAX_SLICES: usize = 64;
 
 /// The write half of a socket.
 pub(super) type Socket = Pin<Box<dyn AsyncWrite + Send>>;
 
-/// The socket with what is being written to it.
+/// The socket and the batch that is being written to it.
 pub(super) struct Sink {
     pub(super) socket: Socket,
     pub(super) batch: Batch,
-    /// Whether the transport may still keep some of what was written.
+    /// Whether the transport may still be buffering written data.
     pub(super) keeps: bool,
 }
 
 impl Sink {
-    /// Writes until all is out; gives what to give back as soon as something is.
+    /// Writes part of the batch, and returns the queue capacity to release.
     ///
     /// # Errors
-    /// The connection is broken.
+    /// Fails if the connection is broken.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Cost>> {
         let written = match self.batch.lone() {
             Some(bytes) => self.socket.as_mut().poll_write(context, bytes),
             None => {
-                let mut slices = [IoSlice::new(&[]); SLICES];
+                let mut slices = [IoSlice::new(&[]); MAX_SLICES];
                 self.socket.as_mut().poll_write_vectored(context, self.batch.slices(&mut slices))
             }
         };
@@ -49,7 +52,7 @@ impl Sink {
         }
     }
 
-    /// As much as can be written without waiting. Whoever goes on must poll again, as nobody is told when there is room.
+    /// Writes as much as possible without waiting. No waker is registered, so the task that continues must poll again.
     pub(super) fn write_now(&mut self) -> io::Result<Cost> {
         let mut context = Context::from_waker(Waker::noop());
         let mut cost = Cost::default();
@@ -59,7 +62,7 @@ impl Sink {
                 Poll::Pending => break,
             }
         }
-        // Transports with buffers of their own need it; on TCP it does nothing.
+        // Buffering transports need a flush. On TCP it does nothing.
         if self.batch.is_empty() {
             let flushed = self.socket.as_mut().poll_flush(&mut context)?;
             self.keeps = flushed.is_pending();
@@ -68,45 +71,45 @@ impl Sink {
     }
 }
 
-/// What the lock guards.
+/// The sending state of a connection, guarded by its lock.
 pub(super) struct Outlet {
     pub(super) queue: Queue,
-    /// The socket, when nobody writes.
+    /// The socket, or `None` while a task is writing.
     sink: Option<Box<Sink>>,
-    /// Whether the writer task was woken and has not come yet.
+    /// Whether the writer task has been woken but has not run yet.
     woken: bool,
-    /// Whether more is likely to come soon, so that it pays to gather.
+    /// Whether more signals are likely to follow soon, which makes batching worthwhile.
     busy: bool,
-    /// How many are about to queue more, and will see to it that it is written: the reader while it handles a batch, and
-    /// who sends several signals together.
+    /// The number of tasks that are about to queue more and will then trigger the write: the reader during a batch, and
+    /// senders of several related signals.
     corked: usize,
     pub(super) closed: bool,
-    /// Whether anything but a tick was written since the last look of the ticker.
+    /// Whether anything other than a tick was written since the last tick check.
     wrote: bool,
-    /// Room in the queue for small messages, and for large ones, which have a way of their own.
-    small_room: Room,
-    large_room: Room,
-    /// Room that was taken for signals that are about to come.
+    /// Small and large messages have separate budgets.
+    small_budget: Room,
+    large_budget: Room,
+    /// Capacity set aside for signals that are about to be queued.
     pub(super) promised: Cost,
-    /// What of the reserve is used.
+    /// The part of the reserve that is in use.
     pub(super) reserved: Cost,
 }
 
-/// What is to be done after something was queued.
+/// The action to take after queuing a signal.
 pub(super) enum Next {
     Nothing,
-    /// The writer task has to come.
+    /// Wake the writer task.
     Wake,
-    /// The caller is to write, and to bring the socket back.
+    /// Write the batch, then put the socket back.
     Write(Box<Sink>),
 }
 
 impl Outlet {
-    /// `room` is how many bytes may wait, of small messages and of large ones.
-    pub(super) fn new(flags: Flags, room: usize) -> Outlet {
+    /// Creates the state. Small and large messages each get `budget` bytes.
+    pub(super) fn new(flags: Flags, budget: usize) -> Outlet {
         Outlet {
-            small_room: Room::new(room),
-            large_room: Room::new(room),
+            small_budget: Room::new(budget),
+            large_budget: Room::new(budget),
             queue: Queue::new(flags),
             sink: None,
             woken: false,
@@ -119,17 +122,17 @@ impl Outlet {
         }
     }
 
-    /// Puts the socket in, at the connection's start.
+    /// Installs the socket when the connection starts.
     pub(super) fn open(&mut self, socket: Socket) {
         self.sink = Some(Box::new(Sink { socket, batch: Batch::default(), keeps: false }));
     }
 
-    /// Says who has to write what was queued.
+    /// Decides which task writes the queued data.
     pub(super) fn next(&mut self) -> Next {
         if self.corked > 0 || self.woken || self.sink.is_none() || self.queue.is_empty() {
             return Next::Nothing;
         }
-        // What fills a piece gains nothing by company.
+        // Batching only helps until a chunk is full.
         if self.is_gathering() {
             self.woken = true;
             return Next::Wake;
@@ -138,7 +141,7 @@ impl Outlet {
         self.take().map_or(Next::Nothing, Next::Write)
     }
 
-    /// Takes the socket with what is to be written, unless somebody else has it, or there is nothing.
+    /// Takes the socket with the next batch. Returns `None` if another task is writing or there is nothing to write.
     pub(super) fn take(&mut self) -> Option<Box<Sink>> {
         self.woken = false;
         let mut sink = self.sink.take()?;
@@ -151,13 +154,13 @@ impl Outlet {
         Some(sink)
     }
 
-    /// As [`Outlet::take`], for the writer task: from how much there is it learns whether to gather.
+    /// Like [`Outlet::take`], for the writer task. It also decides from the queue length whether to keep batching.
     pub(super) fn take_gathered(&mut self) -> Option<Box<Sink>> {
-        self.busy = self.queue.messages() > LONE;
+        self.busy = self.queue.messages() > FRAMES_PER_CALL;
         self.take()
     }
 
-    /// More to write for who holds the socket; false when there is nothing.
+    /// Loads the next batch into `sink`. Returns `false` if there is nothing to write.
     pub(super) fn refill(&mut self, sink: &mut Sink) -> bool {
         self.queue.reuse(&mut sink.batch);
         self.queue.take(&mut sink.batch);
@@ -165,10 +168,10 @@ impl Outlet {
         !sink.batch.is_empty()
     }
 
-    /// Brings the socket back; true if the writer task has to go on.
+    /// Puts the socket back. Returns whether the writer task must be woken.
     pub(super) fn bring_back(&mut self, mut sink: Box<Sink>) -> bool {
         if self.closed {
-            // The writer has gone to close it, and did not find it.
+            // The writer task could not close the socket while we held it, so drop it here.
             return false;
         }
         self.queue.reuse(&mut sink.batch);
@@ -179,7 +182,7 @@ impl Outlet {
         wake
     }
 
-    /// Lets what is queued gather, until as many calls of [`Outlet::uncork`] have followed.
+    /// Holds back writes until the matching call of [`Outlet::uncork`].
     pub(super) fn cork(&mut self) {
         self.corked += 1;
     }
@@ -189,50 +192,50 @@ impl Outlet {
         self.next()
     }
 
-    /// As [`Outlet::uncork`], at the end of a batch of so many frames of the peer.
+    /// Like [`Outlet::uncork`], after the reader has handled `frames` frames.
     pub(super) fn uncork_batch(&mut self, frames: usize) -> Next {
-        // What the batch caused goes out as a whole.
+        // Write everything that the batch produced right away.
         self.busy = false;
         let next = self.uncork();
-        // One call has two frames at least; where there are more, answers will come that can go together.
-        self.busy = frames > LONE;
+        // More frames than one call needs mean that more replies will follow, which can be batched.
+        self.busy = frames > FRAMES_PER_CALL;
         next
     }
 
-    /// Whether it pays to let more come before the next write.
+    /// Returns whether it is worth waiting for more signals before the next write.
     fn is_gathering(&self) -> bool {
         self.busy && !self.queue.has_piece()
     }
 
-    /// How many messages are queued, if it pays to let more come.
+    /// Returns the number of queued messages, if it is worth waiting for more.
     pub(super) fn gathered(&self) -> Option<usize> {
         self.is_gathering().then(|| self.queue.messages())
     }
 
-    pub(super) fn room(&mut self, is_large: bool) -> &mut Room {
-        if is_large { &mut self.large_room } else { &mut self.small_room }
+    pub(super) fn budget(&mut self, is_large: bool) -> &mut Room {
+        if is_large { &mut self.large_budget } else { &mut self.small_budget }
     }
 
-    /// Takes room for a message, if there is some and nobody waits for it.
+    /// Reserves capacity for a message, if enough is free and no other sender is waiting.
     pub(super) fn take_room(&mut self, size: usize, is_large: bool) -> Option<Cost> {
-        self.room(is_large).take(size).then(|| Cost::of(size, is_large))
+        self.budget(is_large).take(size).then(|| Cost::of(size, is_large))
     }
 
-    /// Gives back what written bytes had taken.
+    /// Releases the queue capacity of written data.
     pub(super) fn give_back(&mut self, cost: Cost) {
-        self.small_room.give_back(cost.small);
-        self.large_room.give_back(cost.large);
+        self.small_budget.give_back(cost.small);
+        self.large_budget.give_back(cost.large);
         self.reserved.reserve -= cost.reserve;
         self.reserved.large_reserve -= cost.large_reserve;
     }
 
-    /// How many bytes wait to be written.
+    /// Returns the number of bytes waiting to be written.
     pub(super) fn queued(&self) -> usize {
         let Cost { reserve, large_reserve, .. } = self.reserved;
-        self.small_room.taken() + self.large_room.taken() + reserve + large_reserve
+        self.small_budget.taken() + self.large_budget.taken() + reserve + large_reserve
     }
 
-    /// Whether nothing was written since the last call; queues a tick then.
+    /// Queues a tick if nothing was written since the last call.
     pub(super) fn tick(&mut self) {
         if !std::mem::take(&mut self.wrote) {
             self.queue.shrink();
@@ -240,19 +243,19 @@ impl Outlet {
         }
     }
 
-    /// Forgets what is queued, and takes nothing more.
+    /// Discards queued data and rejects further signals.
     pub(super) fn close(&mut self) {
         self.closed = true;
-        self.small_room.close();
-        self.large_room.close();
+        self.small_budget.close();
+        self.large_budget.close();
         self.queue = Queue::new(Flags::NONE);
     }
 
-    /// Takes the socket for good. A transport closes when it is dropped.
+    /// Removes the socket permanently. Dropping it closes the transport.
     pub(super) fn take_socket(&mut self) -> Option<Box<Sink>> {
         self.sink.take()
     }
 }
 
-/// A request and its answer are so many frames at most.
-const LONE: usize = 2;
+/// The maximum number of frames in a single request or reply.
+const FRAMES_PER_CALL: usize = 2;

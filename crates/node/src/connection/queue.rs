@@ -1,6 +1,7 @@
-//! What waits to be written to a peer, and in which order it goes: small messages first, then fragments of the large ones
-//! in turn, but nothing before an earlier signal of the same pair of processes. This file decides nothing about time,
-//! sockets or who writes.
+//! The send queue of a connection, which decides the order of writes.
+//!
+//! Small messages go first, then fragments of large messages in round-robin order. A signal never overtakes an earlier
+//! one between the same pair of processes. This module knows nothing about time, sockets or tasks.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -12,30 +13,30 @@ use beamline_proto::frame::{self, Fragments, FrameError, Payload};
 use beamline_term::Pid;
 use bytes::Bytes;
 
-/// Small messages are gathered in pieces of about this size.
-const CHUNK: usize = 64 << 10;
-/// A payload from this size on is handed to the socket as it is; a smaller one costs less to copy.
+/// Small messages are collected into chunks of about this size.
+const CHUNK_SIZE: usize = 64 << 10;
+/// Payloads of at least this size are written without copying. Smaller ones are cheaper to copy.
 pub(super) const SHARED: usize = 8 << 10;
-/// So much of large messages goes out before small ones have their turn again.
-const ROUND: usize = 256 << 10;
-/// How many emptied pieces are kept for what comes next.
-const SPARE: usize = 4;
+/// The bytes of large messages to write before small messages get another turn.
+const FRAGMENT_BYTES_PER_BATCH: usize = 256 << 10;
+/// The number of empty buffers kept for reuse.
+const MAX_SPARE_BUFFERS: usize = 4;
 
-/// What bytes in the queue have taken of its limits, to be given back when they are written.
+/// The queue capacity that data occupies, in bytes. It is released when the data is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cost {
-    /// Of the room for small messages.
+    /// Taken from the budget for small messages.
     pub(super) small: usize,
-    /// Of the room for large ones.
+    /// Taken from the budget for large messages.
     pub(super) large: usize,
-    /// Of the reserve for what may not wait.
+    /// Taken from the reserve for small signals that cannot wait.
     pub(super) reserve: usize,
-    /// Of that for large ones which may not wait.
+    /// Taken from the reserve for large signals that cannot wait.
     pub(super) large_reserve: usize,
 }
 
 impl Cost {
-    /// So much of the room for large messages, or of that for small ones.
+    /// Returns a cost of `size` bytes in the large or the small budget.
     pub(super) fn of(size: usize, is_large: bool) -> Cost {
         match is_large {
             true => Cost { large: size, ..Cost::default() },
@@ -55,11 +56,11 @@ impl AddAssign for Cost {
 
 #[derive(Debug)]
 enum Data {
-    Own(Vec<u8>),
+    Owned(Vec<u8>),
     Shared(Bytes),
 }
 
-/// Bytes that go out together.
+/// A contiguous run of bytes to write.
 #[derive(Debug)]
 struct Chunk {
     data: Data,
@@ -69,51 +70,51 @@ struct Chunk {
 impl Chunk {
     fn bytes(&self) -> &[u8] {
         match &self.data {
-            Data::Own(bytes) => bytes,
+            Data::Owned(bytes) => bytes,
             Data::Shared(bytes) => bytes,
         }
     }
 }
 
-/// A message that goes out in fragments.
+/// A message that is sent in fragments.
 #[derive(Debug)]
-struct Large {
+struct Fragmented {
     fragments: Fragments,
     control: Control,
     cost: Cost,
-    /// Later signals of the same pair of processes, which must wait for its end.
-    behind: VecDeque<Behind>,
+    /// Later signals between the same pair of processes, which must wait for the last fragment.
+    backlog: VecDeque<Backlog>,
 }
 
 #[derive(Debug)]
-enum Behind {
+enum Backlog {
     Small(Control, Chunk),
-    Large(Large),
+    Fragmented(Fragmented),
 }
 
-impl Large {
-    /// Whether a signal must wait for this message or for one behind it.
+impl Fragmented {
+    /// Returns whether a signal must wait for this message or for one in its backlog.
     fn holds(&self, control: &Control) -> bool {
         !control.may_overtake(&self.control)
-            || self.behind.iter().any(|behind| match behind {
-                Behind::Small(earlier, _) => !control.may_overtake(earlier),
-                Behind::Large(large) => large.holds(control),
+            || self.backlog.iter().any(|backlog| match backlog {
+                Backlog::Small(earlier, _) => !control.may_overtake(earlier),
+                Backlog::Fragmented(large) => large.holds(control),
             })
     }
 }
 
-/// The queue of one connection.
+/// The send queue of one connection.
 #[derive(Debug)]
 pub(super) struct Queue {
     flags: Flags,
     full: VecDeque<Chunk>,
     tail: Vec<u8>,
     tail_cost: Cost,
-    large: VecDeque<Large>,
-    /// Names the next fragmented message; OTP closes the connection on 0.
+    large: VecDeque<Fragmented>,
+    /// The id of the next fragmented message. It is never 0, which makes OTP close the connection.
     sequence: u64,
     spare: Vec<Vec<u8>>,
-    /// How many messages came since the last were taken.
+    /// The number of messages queued since the last batch.
     messages: usize,
     ticks: usize,
 }
@@ -137,17 +138,17 @@ impl Queue {
         self.tail.is_empty() && self.full.is_empty() && self.large.is_empty()
     }
 
-    /// Whether there is a whole piece, of many small messages or of one that is not small.
+    /// Returns whether a chunk has been filled, by many small messages or one larger one.
     pub(super) fn has_piece(&self) -> bool {
         !self.full.is_empty()
     }
 
-    /// How many messages came since the last were taken.
+    /// Returns the number of messages queued since the last batch.
     pub(super) fn messages(&self) -> usize {
         self.messages
     }
 
-    /// Whether a signal must wait for a large message of the same pair of processes.
+    /// Returns whether a signal must wait for a large message between the same pair of processes.
     pub(super) fn holds(&self, signal: &impl Signal) -> bool {
         if self.large.is_empty() {
             return false;
@@ -156,21 +157,23 @@ impl Queue {
         self.large.iter().any(|large| large.holds(&control))
     }
 
-    /// The large message that a signal must wait for. If it must wait for several, as one to a name that may be anybody's, these
-    /// go one after the other from now on, and it behind the last.
-    fn ahead_of(&mut self, control: &Control) -> Option<&mut Large> {
+    /// Returns the large message that a signal must wait for.
+    ///
+    /// A signal can be blocked by several, for example if it is sent to a name, which can refer to any process. Those
+    /// messages are then chained, and the signal goes after the last.
+    fn blocker_of(&mut self, control: &Control) -> Option<&mut Fragmented> {
         let first = self.large.iter().position(|large| large.holds(control))?;
         let others = self.large.split_off(first + 1);
         for other in others {
             match self.large.get_mut(first) {
-                Some(large) if other.holds(control) => large.behind.push_back(Behind::Large(other)),
+                Some(large) if other.holds(control) => large.backlog.push_back(Backlog::Fragmented(other)),
                 _ => self.large.push_back(other),
             }
         }
         self.large.get_mut(first)
     }
 
-    /// Appends a message whose payload is written now. `cost` says what so many bytes have taken.
+    /// Appends a message, encoding its payload in place. `cost` maps the encoded size to the capacity that it occupies.
     pub(super) fn write(
         &mut self,
         signal: &impl Signal,
@@ -179,11 +182,11 @@ impl Queue {
     ) -> Result<(), FrameError> {
         if !self.large.is_empty() {
             let (control, flags) = (signal.to_control(), self.flags);
-            if let Some(large) = self.ahead_of(&control) {
+            if let Some(large) = self.blocker_of(&control) {
                 let mut bytes = Vec::new();
                 frame::write(&mut bytes, flags, signal, payload)?;
                 let cost = cost(bytes.len());
-                large.behind.push_back(Behind::Small(control, Chunk { data: Data::Own(bytes), cost }));
+                large.backlog.push_back(Backlog::Small(control, Chunk { data: Data::Owned(bytes), cost }));
                 return Ok(());
             }
         }
@@ -193,7 +196,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Appends what answers a call whose function is done. It may overtake all that is queued.
+    /// Appends the reply to a completed function call. It can overtake everything in the queue.
     pub(super) fn answer(
         &mut self,
         request: &Execute,
@@ -206,16 +209,16 @@ impl Queue {
         Ok(())
     }
 
-    /// So many messages have come to the tail.
+    /// Accounts for messages that were appended to the tail.
     fn appended(&mut self, messages: usize, cost: Cost) {
         self.tail_cost += cost;
         self.messages += messages;
-        if self.tail.len() >= CHUNK {
+        if self.tail.len() >= CHUNK_SIZE {
             self.seal();
         }
     }
 
-    /// Appends a message whose payload is at hand.
+    /// Appends a message with an already encoded payload.
     pub(super) fn push(
         &mut self,
         control: &Control,
@@ -225,9 +228,9 @@ impl Queue {
         if let Some(fragments) = Fragments::new(self.flags, self.sequence, control, payload) {
             self.sequence += 1;
             let large =
-                Large { fragments, control: control.clone(), cost: cost(payload.len()), behind: VecDeque::new() };
-            match self.ahead_of(control) {
-                Some(before) => before.behind.push_back(Behind::Large(large)),
+                Fragmented { fragments, control: control.clone(), cost: cost(payload.len()), backlog: VecDeque::new() };
+            match self.blocker_of(control) {
+                Some(before) => before.backlog.push_back(Backlog::Fragmented(large)),
                 None => self.large.push_back(large),
             }
             return Ok(());
@@ -257,11 +260,11 @@ impl Queue {
 
     fn take_tail(&mut self) -> Chunk {
         let fresh = self.spare.pop().unwrap_or_default();
-        let data = Data::Own(std::mem::replace(&mut self.tail, fresh));
+        let data = Data::Owned(std::mem::replace(&mut self.tail, fresh));
         Chunk { data, cost: std::mem::take(&mut self.tail_cost) }
     }
 
-    /// Takes all small messages, and fragments of large ones for a while.
+    /// Moves all small messages and a limited amount of fragments into `batch`.
     pub(super) fn take(&mut self, batch: &mut Batch) {
         batch.flow.messages += std::mem::take(&mut self.messages);
         batch.flow.ticks += std::mem::take(&mut self.ticks);
@@ -274,7 +277,7 @@ impl Queue {
             batch.chunks.push_back(self.take_tail());
         }
         let mut size = 0;
-        while size < ROUND
+        while size < FRAGMENT_BYTES_PER_BATCH
             && let Some(mut large) = self.large.pop_front()
         {
             let mut head = Vec::new();
@@ -282,21 +285,21 @@ impl Queue {
             size += part.len();
             batch.flow.bytes += head.len() + part.len();
             batch.flow.messages += usize::from(large.fragments.is_done());
-            batch.chunks.push_back(Chunk { data: Data::Own(head), cost: Cost::default() });
+            batch.chunks.push_back(Chunk { data: Data::Owned(head), cost: Cost::default() });
             if !large.fragments.is_done() {
                 push_shared(&mut batch.chunks, part.into_pieces(), Cost::default());
                 self.large.push_back(large);
                 continue;
             }
             push_shared(&mut batch.chunks, part.into_pieces(), large.cost);
-            while let Some(behind) = large.behind.pop_front() {
-                match behind {
-                    Behind::Small(_, chunk) => {
+            while let Some(backlog) = large.backlog.pop_front() {
+                match backlog {
+                    Backlog::Small(_, chunk) => {
                         batch.flow.bytes += chunk.bytes().len();
                         batch.chunks.push_back(chunk);
                     }
-                    Behind::Large(mut next) => {
-                        next.behind.append(&mut large.behind);
+                    Backlog::Fragmented(mut next) => {
+                        next.backlog.append(&mut large.backlog);
                         self.large.push_back(next);
                     }
                 }
@@ -304,9 +307,9 @@ impl Queue {
         }
     }
 
-    /// Takes emptied pieces back for what comes next.
+    /// Keeps the batch's empty buffers for reuse.
     pub(super) fn reuse(&mut self, batch: &mut Batch) {
-        while self.spare.len() < SPARE
+        while self.spare.len() < MAX_SPARE_BUFFERS
             && let Some(bytes) = batch.emptied.pop()
         {
             self.spare.push(bytes);
@@ -314,7 +317,7 @@ impl Queue {
         batch.emptied.clear();
     }
 
-    /// Gives memory back that only a busy queue needs.
+    /// Frees the buffers that an idle queue does not need.
     pub(super) fn shrink(&mut self) {
         self.spare.clear();
         if self.tail.is_empty() {
@@ -323,7 +326,7 @@ impl Queue {
     }
 }
 
-/// Appends the pieces of a payload as they are. What it costs is given back when all of it is out.
+/// Appends the pieces of a payload without copying. The cost is released when the last piece is written.
 fn push_shared(chunks: &mut VecDeque<Chunk>, pieces: impl Iterator<Item = Bytes>, cost: Cost) {
     chunks.extend(pieces.map(|piece| Chunk { data: Data::Shared(piece), cost: Cost::default() }));
     if let Some(last) = chunks.back_mut() {
@@ -331,27 +334,27 @@ fn push_shared(chunks: &mut VecDeque<Chunk>, pieces: impl Iterator<Item = Bytes>
     }
 }
 
-/// What is being written.
+/// The data that is currently being written.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     chunks: VecDeque<Chunk>,
-    /// How many bytes of the first are out.
+    /// The number of bytes already written from the first chunk.
     written: usize,
     emptied: Vec<Vec<u8>>,
-    /// What was taken and has not been counted yet.
-    pub(super) flow: Flow,
+    /// The counts that have not been recorded in the metrics yet.
+    pub(super) flow: BatchCounts,
 }
 
-/// How much goes out.
+/// The amount of data in a batch.
 #[derive(Debug, Default)]
-pub(super) struct Flow {
+pub(super) struct BatchCounts {
     pub(super) bytes: usize,
     pub(super) messages: usize,
     pub(super) ticks: usize,
 }
 
-impl Flow {
-    /// Whether there is more in it than ticks.
+impl BatchCounts {
+    /// Returns whether the batch contains anything other than ticks.
     pub(super) fn says_something(&self) -> bool {
         self.bytes > self.ticks * frame::TICK.len()
     }
@@ -362,7 +365,7 @@ impl Batch {
         self.chunks.is_empty()
     }
 
-    /// All that is left, if that is one piece.
+    /// Returns the remaining data, if it is a single chunk.
     pub(super) fn lone(&self) -> Option<&[u8]> {
         match self.chunks.len() {
             1 => self.chunks.front().and_then(|chunk| chunk.bytes().get(self.written..)),
@@ -370,7 +373,7 @@ impl Batch {
         }
     }
 
-    /// What comes next, as far as there is room in `slices`.
+    /// Fills `slices` with the next chunks to write.
     pub(super) fn slices<'a, 'b>(&'a self, slices: &'b mut [IoSlice<'a>]) -> &'b [IoSlice<'a>] {
         let mut count = 0;
         for (slice, chunk) in slices.iter_mut().zip(&self.chunks) {
@@ -381,7 +384,7 @@ impl Batch {
         &slices[..count]
     }
 
-    /// Takes off what is written, and says what is to be given back for it.
+    /// Removes `count` written bytes, and returns the capacity to release.
     pub(super) fn advance(&mut self, count: usize) -> Cost {
         let mut cost = Cost::default();
         self.written += count;
@@ -391,9 +394,9 @@ impl Batch {
             self.written -= first.bytes().len();
             let Some(chunk) = self.chunks.pop_front() else { break };
             cost += chunk.cost;
-            if let Data::Own(mut bytes) = chunk.data
-                && self.emptied.len() < SPARE
-                && bytes.capacity() <= 2 * CHUNK
+            if let Data::Owned(mut bytes) = chunk.data
+                && self.emptied.len() < MAX_SPARE_BUFFERS
+                && bytes.capacity() <= 2 * CHUNK_SIZE
             {
                 bytes.clear();
                 self.emptied.push(bytes);
@@ -429,7 +432,7 @@ mod tests {
         queue.push(control, &payload(number, size).into(), |bytes| Cost { small: bytes, ..Cost::default() }).unwrap();
     }
 
-    /// Takes one batch off and appends its bytes to the stream; gives what is given back for them.
+    /// Writes one batch to the stream, and returns the released capacity.
     fn take(queue: &mut Queue, batch: &mut Batch, stream: &mut Vec<u8>, piece: usize) -> Cost {
         let mut cost = Cost::default();
         queue.take(batch);
@@ -444,14 +447,14 @@ mod tests {
         cost
     }
 
-    /// The messages of a stream by sender, receiver and number.
+    /// Parses a stream into the sender, receiver and number of each message.
     fn read(stream: &[u8]) -> Vec<(u32, u32, usize)> {
         let mut reader = Reader::new(Flags::OFFERED, 64 << 20, BytesMut::from(stream));
         let mut messages = Vec::new();
         loop {
             match reader.next_frame().unwrap() {
                 Some(Frame::Message(message)) => {
-                    let Control::Send { from: Some(from), to } = &message.control else { panic!("another signal") };
+                    let Control::Send { from: Some(from), to } = &message.control else { panic!("unexpected signal") };
                     let number = (&message.payload[5..13]).get_u64() as usize;
                     assert!(message.payload[13..].iter().all(|byte| *byte == number as u8));
                     messages.push((from.id(), to.id(), number));
@@ -463,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn small_messages_pass_large_ones_of_others_only() {
+    fn small_messages_only_overtake_large_ones_of_other_pairs() {
         let (mut queue, mut batch, mut stream) = (Queue::new(Flags::OFFERED), Batch::default(), Vec::new());
         push(&mut queue, &send(1, 2), 0, 1 << 20);
         push(&mut queue, &send(1, 2), 1, 10);
@@ -471,7 +474,7 @@ mod tests {
         push(&mut queue, &send(1, 4), 3, 600 << 10);
         assert!(queue.holds(&send(1, 2)) && queue.holds(&send(1, 4)) && !queue.holds(&send(3, 2)));
         take(&mut queue, &mut batch, &mut stream, usize::MAX);
-        assert!(stream.len() < ROUND + (128 << 10), "others have their turn soon: {}", stream.len());
+        assert!(stream.len() < FRAGMENT_BYTES_PER_BATCH + (128 << 10), "the batch is too large: {}", stream.len());
         push(&mut queue, &send(3, 4), 4, 10);
         while !queue.is_empty() {
             take(&mut queue, &mut batch, &mut stream, usize::MAX);
@@ -481,27 +484,27 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_small_message_is_one_piece_in_memory_that_is_used_again() {
+    fn single_small_message_uses_one_recycled_chunk() {
         let (mut queue, mut batch) = (Queue::new(Flags::OFFERED), Batch::default());
-        let mut places = Vec::new();
+        let mut buffers = Vec::new();
         for number in 0..6 {
             push(&mut queue, &send(1, 2), number, 10);
             queue.take(&mut batch);
             assert_eq!(batch.chunks.len(), 1);
-            places.push(batch.chunks[0].bytes().as_ptr());
+            buffers.push(batch.chunks[0].bytes().as_ptr());
             batch.advance(batch.chunks[0].bytes().len());
             queue.reuse(&mut batch);
         }
-        places.sort();
-        places.dedup();
-        assert!(places.len() <= 2, "two pieces in turn");
+        buffers.sort();
+        buffers.dedup();
+        assert!(buffers.len() <= 2, "two buffers alternate");
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn each_pair_keeps_its_order_and_everything_is_given_back(
+        fn preserves_order_per_pair_and_releases_all_capacity(
             steps in prop::collection::vec((0..3u32, 0..3u32, prop_oneof![0..200usize, 0..20_000usize, 60_000..400_000usize], any::<bool>()), 1..40),
             piece in 1_000..100_000usize,
         ) {
@@ -518,10 +521,10 @@ mod tests {
                 cost += take(&mut queue, &mut batch, &mut stream, piece);
             }
             prop_assert_eq!(cost, taken);
-            let got = read(&stream);
-            prop_assert_eq!(got.len(), steps.len());
+            let received = read(&stream);
+            prop_assert_eq!(received.len(), steps.len());
             for (from, to) in (0..3).flat_map(|from| (0..3).map(move |to| (from, to))) {
-                let numbers: Vec<usize> = got.iter().filter(|(a, b, _)| (*a, *b) == (from, to)).map(|(_, _, n)| *n).collect();
+                let numbers: Vec<usize> = received.iter().filter(|(a, b, _)| (*a, *b) == (from, to)).map(|(_, _, n)| *n).collect();
                 prop_assert!(numbers.is_sorted(), "from {} to {}: {:?}", from, to, numbers);
             }
         }

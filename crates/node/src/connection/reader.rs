@@ -1,5 +1,7 @@
-//! The reading side: one task a connection, so that the order between two processes is kept. It never waits on a mailbox
-//! or on the queue toward the peer. Many frames come with one read; what they cause goes out with one write behind them.
+//! The reader task. There is one per connection, which preserves the order of signals between two processes.
+//!
+//! It never waits for a mailbox or for the send queue. One read can return many frames, and the signals that they cause
+//! go out in one write afterwards.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -13,11 +15,12 @@ use tokio::task::coop::unconstrained;
 
 use super::Connection;
 use super::dispatch;
+use crate::error_chain::ErrorChain;
 use crate::events::DownReason;
 use crate::inner::Inner;
 use crate::transport::ReadHalf;
 
-/// Reads until the connection ends, and gives the reason. `buffer` is what came behind the handshake.
+/// Reads until the connection closes, and returns the reason. `buffer` holds the bytes received after the handshake.
 pub(super) async fn run(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
@@ -27,28 +30,29 @@ pub(super) async fn run(
     let buffer_len = buffer.len();
     let frames = Reader::new(connection.peer.flags, node.settings.limits.max_message, buffer);
     let mut frames = frames.of_node(node.numbers.origin());
-    let (mut arrived, mut since) = (buffer_len, 0);
-    let mut answered = Vec::new();
-    // Unconstrained: polled when the budget of the task is used up, it would be woken by nothing else.
+    let (mut bytes_read, mut bytes_since_yield) = (buffer_len, 0);
+    let mut wakers = Vec::new();
+    // This must be unconstrained. Otherwise it would not register its waker when the task's budget is exhausted.
     let (mut closed, mut is_first) = (pin!(unconstrained(connection.closed())), true);
     loop {
-        // What is here still came before the end, but its time is over: the peer may have connected anew, and said more.
+        // Discard buffered frames after a close: the peer may have reconnected and sent newer signals.
         if connection.is_closed() {
             return connection.closed().await;
         }
         connection.cork();
-        let handled = batch(node, connection, &mut frames, std::mem::take(&mut arrived), &mut answered);
+        let handled = handle_batch(node, connection, &mut frames, std::mem::take(&mut bytes_read), &mut wakers);
         connection.uncork(*handled.as_ref().unwrap_or(&0));
-        // All at once: told one by one, they would wake another worker several times, which finds one of them each time.
-        answered.drain(..).for_each(Waker::wake);
+        // Wake the callers together. Waking them one by one would rouse another worker repeatedly, for one task each
+        // time.
+        wakers.drain(..).for_each(Waker::wake);
         match handled {
-            Ok(count) if count >= BATCH => {
-                since = 0;
+            Ok(count) if count >= FRAMES_PER_YIELD => {
+                bytes_since_yield = 0;
                 tokio::task::yield_now().await;
                 continue;
             }
-            Ok(_) if since >= TURN => {
-                since = 0;
+            Ok(_) if bytes_since_yield >= BYTES_PER_YIELD => {
+                bytes_since_yield = 0;
                 tokio::task::yield_now().await;
             }
             Ok(_) => {}
@@ -60,7 +64,7 @@ pub(super) async fn run(
             if let Poll::Ready(read) = read.as_mut().poll(context) {
                 return Poll::Ready(Ok(read));
             }
-            // A task is woken the same way all its life, so it is enough to ask once, and then to look.
+            // A task's waker never changes, so register it once and only check the flag after that.
             if std::mem::take(&mut is_first) || connection.is_closed() {
                 return closed.as_mut().poll(context).map(Err);
             }
@@ -68,8 +72,8 @@ pub(super) async fn run(
         });
         match read.await {
             Ok(Ok(count)) if count > 0 => {
-                arrived = count;
-                since += count;
+                bytes_read = count;
+                bytes_since_yield += count;
                 connection.hear();
             }
             Ok(_) => return DownReason::ConnectionClosed,
@@ -78,34 +82,33 @@ pub(super) async fn run(
     }
 }
 
-/// After so many frames others have their turn. A frame takes a microsecond or less; one that calls a quick function may
-/// take twenty.
-const BATCH: usize = 256;
+/// The reader yields after this many frames. A frame takes up to 1 µs, or up to 20 µs if it calls a function inline.
+const FRAMES_PER_YIELD: usize = 256;
 
-/// After so many bytes, too: who gets them shall take them while they are in the processor's cache, and their memory shall be
-/// free for the next.
-const TURN: usize = 256 << 10;
+/// The reader also yields after this many bytes, so that receivers handle the data while it is in the CPU cache and its
+/// memory can be reused.
+const BYTES_PER_YIELD: usize = 256 << 10;
 
-/// Handles the frames that are there, and says how many.
-fn batch(
+/// Handles the buffered frames and returns their number.
+fn handle_batch(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
     frames: &mut Reader,
-    arrived: usize,
-    answered: &mut Vec<Waker>,
+    bytes_read: usize,
+    wakers: &mut Vec<Waker>,
 ) -> Result<usize, DownReason> {
-    let (mut count, mut ticks, mut clock, mut ends) = (0, 0, None, node.waiting.ends());
-    while count + ticks < BATCH {
+    let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, node.waiting.completer());
+    while count + ticks < FRAMES_PER_YIELD {
         if let Some(answer) = frames.next_answer()
-            && dispatch::answer(node, answer, &mut ends, answered)
+            && dispatch::answer(node, answer, &mut completer, wakers)
         {
             count += 1;
             continue;
         }
-        ends.release();
+        completer.release();
         let message = match frames.next_frame() {
             Ok(Some(Frame::Message(message))) => message,
-            // It stays where it was put: a move would wait until it is there.
+            // Borrow it in place. A move would stall until the CPU has finished storing it.
             Ok(Some(Frame::Execute(ref execute))) => {
                 count += 1;
                 dispatch::execute(node, connection, execute, &mut clock)?;
@@ -120,12 +123,12 @@ fn batch(
                 continue;
             }
             Ok(None) => break,
-            Err(error) => return Err(DownReason::Protocol(error.to_string())),
+            Err(error) => return Err(DownReason::Protocol(ErrorChain(&error).to_string())),
         };
         count += 1;
         dispatch::message(node, connection, message, &mut clock)
             .map_err(|what| DownReason::Protocol(what.to_owned()))?;
     }
-    connection.metrics.read.add(arrived, count, ticks);
+    connection.metrics.read.add(bytes_read, count, ticks);
     Ok(count + ticks)
 }

@@ -1,5 +1,7 @@
-//! Room for what is queued toward a peer, in bytes. While nobody waits for it, it is a number under the queue's own lock, and
-//! costs nothing beside that; who has to wait stands in a line, and goes in the order of asking.
+//! The byte budget of a send queue.
+//!
+//! Without contention it is a plain counter under the queue's lock. Senders that have to wait use a semaphore, and are
+//! served in FIFO order.
 
 use std::sync::Arc;
 
@@ -8,19 +10,19 @@ use tokio::sync::Semaphore;
 #[derive(Debug)]
 pub(super) struct Room {
     size: usize,
-    /// What nobody has taken, while nobody waits.
+    /// The free bytes, while no sender is waiting.
     free: usize,
-    /// How many wait. What becomes free is theirs first.
+    /// The number of waiting senders. Released bytes go to them first.
     waiting: usize,
-    line: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
 }
 
 impl Room {
     pub(super) fn new(size: usize) -> Room {
-        Room { size, free: size, waiting: 0, line: Arc::new(Semaphore::new(0)) }
+        Room { size, free: size, waiting: 0, semaphore: Arc::new(Semaphore::new(0)) }
     }
 
-    /// Takes so much, unless there is less, or others wait.
+    /// Takes `amount` bytes. Returns `false` if too few are free or other senders are waiting.
     pub(super) fn take(&mut self, amount: usize) -> bool {
         let is_free = self.waiting == 0 && amount <= self.free;
         if is_free {
@@ -33,34 +35,33 @@ impl Room {
         if self.waiting == 0 {
             self.free += amount;
         } else if amount > 0 {
-            self.line.add_permits(amount);
+            self.semaphore.add_permits(amount);
         }
     }
 
-    /// Gives the line in which to wait; [`Room::leave`] must follow. Whoever has got what was asked for keeps it by forgetting
-    /// the permit.
+    /// Registers a waiting sender and returns the semaphore to wait on. The sender keeps its bytes by forgetting the
+    /// permit, and must call [`Room::remove_waiter`] afterwards.
     pub(super) fn queue_up(&mut self) -> Arc<Semaphore> {
         self.waiting += 1;
-        self.line.add_permits(std::mem::take(&mut self.free));
-        Arc::clone(&self.line)
+        self.semaphore.add_permits(std::mem::take(&mut self.free));
+        Arc::clone(&self.semaphore)
     }
 
-    /// Somebody waits no more.
-    pub(super) fn leave(&mut self) {
+    pub(super) fn remove_waiter(&mut self) {
         self.waiting -= 1;
         if self.waiting == 0 {
-            self.free += self.line.forget_permits(usize::MAX);
+            self.free += self.semaphore.forget_permits(usize::MAX);
         }
     }
 
-    /// Tells all who wait that there will be none.
+    /// Wakes all waiting senders with an error.
     pub(super) fn close(&mut self) {
-        self.line.close();
+        self.semaphore.close();
     }
 
-    /// How much is taken.
+    /// Returns the number of bytes in use.
     pub(super) fn taken(&self) -> usize {
-        self.size.saturating_sub(self.free + self.line.available_permits())
+        self.size.saturating_sub(self.free + self.semaphore.available_permits())
     }
 }
 
@@ -68,43 +69,43 @@ impl Room {
 mod tests {
     use super::*;
 
-    /// Waits in the line as a task would.
-    async fn wait(line: Arc<Semaphore>, amount: u32) -> usize {
-        let permit = line.acquire_many(amount).await.expect("it is open");
+    /// Waits for capacity like a sender does.
+    async fn wait(semaphore: Arc<Semaphore>, amount: u32) -> usize {
+        let permit = semaphore.acquire_many(amount).await.expect("the semaphore is open");
         permit.forget();
         amount as usize
     }
 
     #[tokio::test]
-    async fn who_waits_goes_first_and_nothing_is_lost() {
-        let mut room = Room::new(100);
-        assert!(room.take(70) && !room.take(40) && room.taken() == 70);
-        let all = tokio::spawn(wait(room.queue_up(), 100));
+    async fn serves_waiters_in_order_without_losing_capacity() {
+        let mut budget = Room::new(100);
+        assert!(budget.take(70) && !budget.take(40) && budget.taken() == 70);
+        let all = tokio::spawn(wait(budget.queue_up(), 100));
         tokio::task::yield_now().await;
-        let few = tokio::spawn(wait(room.queue_up(), 10));
+        let few = tokio::spawn(wait(budget.queue_up(), 10));
         tokio::task::yield_now().await;
-        assert!(!room.take(1), "others were here before");
-        room.give_back(30);
+        assert!(!budget.take(1), "waiting senders go first");
+        budget.give_back(30);
         tokio::task::yield_now().await;
         assert!(!all.is_finished() && !few.is_finished(), "the second waits for the first");
-        room.give_back(40);
+        budget.give_back(40);
         assert_eq!(all.await.unwrap(), 100);
-        room.leave();
-        assert!(!room.take(0), "one waits still");
-        room.give_back(100);
+        budget.remove_waiter();
+        assert!(!budget.take(0), "one sender is still waiting");
+        budget.give_back(100);
         assert_eq!(few.await.unwrap(), 10);
-        room.leave();
-        assert_eq!(room.taken(), 10);
-        assert!(room.take(90) && !room.take(1));
-        room.give_back(100);
-        assert_eq!(room.taken(), 0);
-        // Who gives up leaves what there was.
-        assert!(room.take(60));
-        let given_up = tokio::spawn(wait(room.queue_up(), 50));
+        budget.remove_waiter();
+        assert_eq!(budget.taken(), 10);
+        assert!(budget.take(90) && !budget.take(1));
+        budget.give_back(100);
+        assert_eq!(budget.taken(), 0);
+        // A cancelled sender does not consume capacity.
+        assert!(budget.take(60));
+        let cancelled = tokio::spawn(wait(budget.queue_up(), 50));
         tokio::task::yield_now().await;
-        given_up.abort();
-        assert!(given_up.await.is_err());
-        room.leave();
-        assert!(room.taken() == 60 && room.take(40));
+        cancelled.abort();
+        assert!(cancelled.await.is_err());
+        budget.remove_waiter();
+        assert!(budget.taken() == 60 && budget.take(40));
     }
 }

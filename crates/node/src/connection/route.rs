@@ -1,4 +1,4 @@
-//! The way to a node: its addresses, its port, and a channel.
+//! Finds a node's addresses and port, and opens a channel to it.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use crate::config::Settings;
 use crate::epmd::{Directory, EpmdError};
 use crate::resolver::Route;
 
-/// Where a node listens, as the resolver and epmd say. Calls `at_epmd` when it is epmd's turn.
+/// Looks up a node's socket addresses with the resolver and epmd. Calls `before_epmd` before querying epmd.
 pub(super) async fn find(
     settings: &Settings,
     directory: &Directory,
     peer: &NodeName,
-    at_epmd: impl FnOnce(),
+    before_epmd: impl FnOnce(),
 ) -> Result<Vec<SocketAddr>, Cause> {
     let limit = settings.limits.setup_time;
     let failed = |source| Cause::NotResolvable { host: peer.host().to_owned(), source: Arc::new(source) };
@@ -28,37 +28,37 @@ pub(super) async fn find(
     if route.addresses.is_empty() {
         return Err(failed(std::io::ErrorKind::NotFound.into()));
     }
-    locate(settings, directory, peer, route, at_epmd).await
+    locate(settings, directory, peer, route, before_epmd).await
 }
 
-/// Where a node listens at the addresses of a route, as epmd says unless the port is known.
+/// Adds the node's port to the addresses of a route. Queries epmd unless the port is known.
 pub(super) async fn locate(
     settings: &Settings,
     directory: &Directory,
     peer: &NodeName,
     route: Route,
-    at_epmd: impl FnOnce(),
+    before_epmd: impl FnOnce(),
 ) -> Result<Vec<SocketAddr>, Cause> {
     let limit = settings.limits.setup_time;
-    let at = |port| route.addresses.iter().map(|address| SocketAddr::new(*address, port)).collect::<Vec<_>>();
+    let with_port = |port| route.addresses.iter().map(|address| SocketAddr::new(*address, port)).collect::<Vec<_>>();
     match (route.port.or(settings.peer_port), settings.epmd.lookup_port()) {
-        (Some(port), _) => Ok(at(port)),
+        (Some(port), _) => Ok(with_port(port)),
         (None, Some(epmd_port)) => {
-            let mut epmds = at(epmd_port);
-            // All of 127/8 is this host, whose epmd may listen at the usual address alone.
-            let usual = SocketAddr::from((Ipv4Addr::LOCALHOST, epmd_port));
-            if route.addresses.iter().any(IpAddr::is_loopback) && !epmds.contains(&usual) {
-                epmds.push(usual);
+            let mut epmds = with_port(epmd_port);
+            // All of 127/8 is this host, but its epmd may only listen on 127.0.0.1.
+            let localhost = SocketAddr::from((Ipv4Addr::LOCALHOST, epmd_port));
+            if route.addresses.iter().any(IpAddr::is_loopback) && !epmds.contains(&localhost) {
+                epmds.push(localhost);
             }
-            at_epmd();
-            let port = directory.port(&epmds, &Name::from(peer), limit).await.map_err(not_found)?;
-            Ok(at(port))
+            before_epmd();
+            let port = directory.port(&epmds, &Name::from(peer), limit).await.map_err(lookup_failure)?;
+            Ok(with_port(port))
         }
         (None, None) => Err(Cause::NotRegistered { registered: Vec::new() }),
     }
 }
 
-/// Opens a channel to a node that listens there. Each address has `limit` to accept it.
+/// Opens a channel to the first address that accepts it. `limit` is the connect timeout for each.
 pub(super) async fn open(
     settings: &Settings,
     peer: &NodeName,
@@ -75,8 +75,7 @@ pub(super) async fn open(
     Err(last.unwrap_or(Cause::NotRegistered { registered: Vec::new() }))
 }
 
-/// Why epmd did not tell a port.
-fn not_found(error: EpmdError) -> Cause {
+fn lookup_failure(error: EpmdError) -> Cause {
     match error {
         EpmdError::NotRegistered { registered, .. } => {
             Cause::NotRegistered { registered: registered.iter().map(|name| name.as_str().to_owned()).collect() }

@@ -1,8 +1,8 @@
-//! How signals get into the queue, and what holds their senders back.
+//! Queuing signals, with backpressure.
 //!
-//! Messages and calls wait for room, in the order of their asking. What answers a peer, or tells it of an end, may not wait
-//! and has a reserve; a peer that lets even that fill up does not read what it asked for, and is cut. Answers of called
-//! functions may be large, so their tasks wait for room too, and then end.
+//! Messages and calls wait for queue capacity in FIFO order. Acknowledgements and exit signals cannot wait, so they use
+//! a reserve. A peer that lets the reserve fill up is not reading the replies to its own requests, and is disconnected.
+//! Function results can be large, so their tasks wait for capacity before they exit.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -20,20 +20,20 @@ use super::queue::{Cost, SHARED};
 use super::{Closed, Connection};
 use crate::events::DownReason;
 
-/// What a control message counts for beside its payload.
-const CONTROL: usize = 96;
+/// The size charged for a control message, in addition to its payload.
+const CONTROL_SIZE: usize = 96;
 
-/// What a message is written as: large binaries stay where they are.
+/// Encodes a message without copying large binaries.
 pub(crate) fn payload(message: &(impl Serialize + ?Sized)) -> Result<Payload, Error> {
     to_rope(message, SHARED).map(Payload::from)
 }
 
-/// Why a message was not queued.
+/// The reason why a message was not queued.
 #[derive(Debug)]
 pub(crate) enum Unsent {
     /// The connection is closed.
     Closed,
-    /// It is larger than a message can be.
+    /// The message exceeds the maximum size.
     TooLarge(FrameError),
 }
 
@@ -43,14 +43,14 @@ impl From<Closed> for Unsent {
     }
 }
 
-/// Room in the queue for one message, given back when dropped.
+/// Queue capacity reserved for one message. Dropping it releases the capacity.
 pub(crate) struct Taken<'a> {
     connection: &'a Connection,
     cost: Cost,
 }
 
 impl Taken<'_> {
-    /// Leaves the room to what is put into the queue.
+    /// Transfers the capacity to the message that is being queued.
     fn spend(mut self) -> Cost {
         std::mem::take(&mut self.cost)
     }
@@ -59,13 +59,13 @@ impl Taken<'_> {
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
         if self.cost != Cost::default() {
-            // Nothing was written, so nobody is told that something was.
+            // Nothing was written, so there is no need to notify `large_done`.
             self.connection.lock().give_back(self.cost);
         }
     }
 }
 
-/// Someone in the line of those who wait for room.
+/// A guard that counts a sender as waiting for capacity.
 struct InLine<'a> {
     connection: &'a Connection,
     is_large: bool,
@@ -73,14 +73,14 @@ struct InLine<'a> {
 
 impl Drop for InLine<'_> {
     fn drop(&mut self) {
-        self.connection.lock().room(self.is_large).leave();
+        self.connection.lock().budget(self.is_large).remove_waiter();
     }
 }
 
 impl Connection {
-    /// Sends a message, when there is room for it. When this returns it will be written, unless the connection breaks.
+    /// Queues a message, waiting for capacity if necessary. It will be written unless the connection closes.
     pub(crate) async fn deliver(&self, control: &Control, payload: &Payload) -> Result<(), Unsent> {
-        // A sender that never has to wait lets others have their turn, after 128 small messages or 128 KiB.
+        // A sender that never has to wait still yields after 128 small messages or 128 KiB.
         for _ in 0..=payload.len().min(WHOLE) / 1024 {
             tokio::task::coop::consume_budget().await;
         }
@@ -96,12 +96,13 @@ impl Connection {
                 return sent;
             }
             drop(room);
-            // A large message of the same sender to the same receiver is still on its way.
+            // A large message between the same two processes is still being written.
             done.await;
         }
     }
 
-    /// Queues a message in the room that `take` gives. `None` if there is none, or the message has to wait for an earlier one.
+    /// Queues a message using the capacity that `take` returns. Returns `None` if there is no capacity, or if the
+    /// message must wait for an earlier one.
     fn push(
         &self,
         control: &Control,
@@ -116,7 +117,7 @@ impl Connection {
             return None;
         }
         let spent = take(&mut outlet)?;
-        let kept = self.leave_half(&mut outlet, spent);
+        let kept = self.cap_at_half(&mut outlet, spent);
         if let Err(error) = outlet.queue.push(control, payload, |_| kept) {
             outlet.give_back(kept);
             return Some(Err(Unsent::TooLarge(error)));
@@ -127,16 +128,15 @@ impl Connection {
         Some(Ok(()))
     }
 
-    /// What a message keeps of the room that it has taken: one that is larger than all of it leaves half to those that are just
-    /// large.
-    fn leave_half(&self, outlet: &mut Outlet, taken: Cost) -> Cost {
+    /// Shrinks a reservation to half of the large budget, so that a huge message does not block other large messages.
+    fn cap_at_half(&self, outlet: &mut Outlet, taken: Cost) -> Cost {
         let excess = taken.large.saturating_sub(self.limits.queue_bytes / 2);
         outlet.give_back(Cost { large: excess, ..Cost::default() });
         Cost { large: taken.large - excess, ..taken }
     }
 
-    /// As [`Connection::deliver`], of a payload of `length` bytes that is written now. `None` if it is not small, or has to
-    /// wait for something; nothing has happened then.
+    /// Like [`Connection::deliver`], but encodes a payload of `length` bytes in place. Returns `None`, with no effect,
+    /// if the payload is not small or would have to wait.
     pub(crate) fn try_deliver(
         &self,
         signal: &impl Signal,
@@ -147,7 +147,7 @@ impl Connection {
         if length >= SHARED || outlet.closed || outlet.queue.holds(signal) {
             return None;
         }
-        let spent = outlet.take_room(length + CONTROL, false)?;
+        let spent = outlet.take_room(length + CONTROL_SIZE, false)?;
         if outlet.queue.write(signal, payload, |_| spent).is_err() {
             outlet.give_back(spent);
             return None;
@@ -158,8 +158,10 @@ impl Connection {
         Some(())
     }
 
-    /// Queues what answers a call whose function is done, with a reason of `length` bytes. `None` if that is not small, or there
-    /// is no room for it; nothing has happened then. It waits for no earlier signal: nobody knows the process.
+    /// Queues the reply to a completed function call, with an exit reason of `length` bytes. Returns `None`, with no
+    /// effect, if the reason is not small or there is no capacity.
+    ///
+    /// The reply cannot be blocked by an earlier signal, because the peer has not seen this pid yet.
     pub(crate) fn try_answer(
         &self,
         request: &Execute,
@@ -171,7 +173,7 @@ impl Connection {
         if length >= SHARED || outlet.closed {
             return None;
         }
-        let spent = outlet.take_room(length + 2 * CONTROL, false)?;
+        let spent = outlet.take_room(length + 2 * CONTROL_SIZE, false)?;
         if outlet.queue.answer(request, process, reason, spent).is_err() {
             outlet.give_back(spent);
             return None;
@@ -182,101 +184,101 @@ impl Connection {
         Some(())
     }
 
-    /// How much room a message with a payload of this size takes, and whether of that for large ones. One that is larger than
-    /// all the room takes all of it: it passes when the queue is empty.
+    /// Returns the capacity that a payload of this size needs, and whether it counts as large. A message that exceeds
+    /// the budget needs all of it, so it is accepted once the queue is empty.
     fn size_of(&self, payload: usize) -> (usize, bool) {
-        ((payload + CONTROL).min(self.limits.queue_bytes).min(u32::MAX as usize), payload > WHOLE)
+        ((payload + CONTROL_SIZE).min(self.limits.queue_bytes).min(u32::MAX as usize), payload > WHOLE)
     }
 
-    /// Waits for room for one message with a payload of this size.
+    /// Waits for and reserves capacity for a payload of this size.
     pub(crate) async fn room(&self, payload: usize) -> Result<Taken<'_>, Closed> {
         let (size, is_large) = self.size_of(payload);
-        let (line, _in_line) = {
+        let (semaphore, _ticket) = {
             let mut outlet = self.lock();
             if let Some(cost) = outlet.take_room(size, is_large) {
                 return Ok(Taken { connection: self, cost });
             }
             self.metrics.queue_bytes.set(outlet.queued() as f64);
-            (outlet.room(is_large).queue_up(), InLine { connection: self, is_large })
+            (outlet.budget(is_large).queue_up(), InLine { connection: self, is_large })
         };
-        line.acquire_many(size as u32).await.map_err(|_| Closed)?.forget();
+        semaphore.acquire_many(size as u32).await.map_err(|_| Closed)?.forget();
         Ok(Taken { connection: self, cost: Cost::of(size, is_large) })
     }
 
-    /// As [`Connection::room`], at once or not at all.
+    /// Like [`Connection::room`], but does not wait.
     pub(crate) fn try_room(&self, payload: usize) -> Option<Taken<'_>> {
         let (size, is_large) = self.size_of(payload);
         let cost = self.lock().take_room(size, is_large)?;
         Some(Taken { connection: self, cost })
     }
 
-    /// Waits for room for an answer of this size. A peer for which too much waits is cut.
+    /// Reserves capacity for a reply of this size. Closes the connection if too much reply data is already waiting.
     pub(crate) async fn room_for_answer(&self, payload: usize) -> Result<Taken<'_>, Closed> {
         if let Some(room) = self.try_room(payload) {
             return Ok(room);
         }
-        let _waiting = Waiting::new(self, payload + TASK);
+        let _waiting = WaitingReply::new(self, payload + TASK_OVERHEAD);
         self.room(payload).await
     }
 
-    /// Sends a message at once, if there is room for it.
+    /// Queues a message if there is capacity for it right now.
     pub(crate) fn offer(&self, control: &Control, payload: &Bytes) -> Option<()> {
         let written = self.try_deliver(control, payload.len(), |out| out.extend_from_slice(payload));
         if written.is_none() {
             let _promise = self.promise(self.try_room(payload.len())?);
-            // What no frame can hold is dropped, as if its process were not there.
+            // A message that is too large for a frame is dropped, as if the receiver did not exist.
             let _ = self.send_bytes(control, payload);
         }
         Some(())
     }
 
-    /// Gives room that was taken to the signals that follow at once: for an answer that goes out as a signal which may not
-    /// wait. What they leave is given back when this is dropped.
+    /// Makes a reservation available to the signals that are sent next, for replies that go out as signals that cannot
+    /// wait. Unused capacity is released when the guard is dropped.
     pub(crate) fn promise(&self, room: Taken<'_>) -> Promise<'_> {
         let mut outlet = self.lock();
-        let cost = self.leave_half(&mut outlet, room.spend());
+        let cost = self.cap_at_half(&mut outlet, room.spend());
         outlet.promised += cost;
         drop(outlet);
         Promise { connection: self, cost }
     }
 
-    /// Queues a signal at once. For answers, acknowledgements and ends, which may not wait; a peer that lets them pile up is
-    /// cut.
+    /// Queues a signal that cannot wait, such as a reply, acknowledgement or exit signal. Closes the connection if too
+    /// many of them accumulate.
     pub(crate) fn send(&self, signal: &impl Signal, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
-        self.insist(|outlet| {
+        self.push_urgent(|outlet| {
             let Outlet { queue, promised, reserved, .. } = outlet;
-            queue.write(signal, payload, |size| reserve(promised, reserved, size, size > WHOLE))
+            queue.write(signal, payload, |size| charge(promised, reserved, size, size > WHOLE))
         })
     }
 
-    /// As [`Connection::send`], with a payload that is at hand.
+    /// Like [`Connection::send`], with an already encoded payload.
     pub(crate) fn send_bytes(&self, control: &Control, payload: &Bytes) -> Result<(), FrameError> {
         let payload = Payload::from(payload.clone());
-        self.insist(|outlet| {
+        self.push_urgent(|outlet| {
             let Outlet { queue, promised, reserved, .. } = outlet;
-            queue.push(control, &payload, |size| reserve(promised, reserved, size, payload.len() > WHOLE))
+            queue.push(control, &payload, |size| charge(promised, reserved, size, payload.len() > WHOLE))
         })
     }
 
-    /// Whether a signal with a payload of this size would take of the second half of the reserve: what can wait leaves that to
-    /// what cannot.
+    /// Returns whether a payload of this size would use the second half of the reserve. Signals that can wait must
+    /// leave that half free.
     pub(crate) fn is_strained(&self, payload: usize) -> bool {
         let Outlet { promised, reserved, .. } = &*self.lock();
         let (drawn, promised, reserve) = match payload > WHOLE {
             true => (reserved.large_reserve, promised.large, self.limits.max_message),
             false => (reserved.reserve, promised.small, self.limits.queue_reserve),
         };
-        let size = payload + CONTROL;
+        let size = payload + CONTROL_SIZE;
         size > promised && drawn + size > reserve / 2
     }
 
-    /// Lets the signals that follow go out in one write, when what this gives is dropped.
+    /// Holds back the following signals until the guard is dropped, so that they go out in one write.
     pub(crate) fn together(&self) -> Together<'_> {
         self.lock().cork();
         Together(self)
     }
 
-    fn insist(&self, push: impl FnOnce(&mut Outlet) -> Result<(), FrameError>) -> Result<(), FrameError> {
+    fn push_urgent(&self, push: impl FnOnce(&mut Outlet) -> Result<(), FrameError>) -> Result<(), FrameError> {
         let mut outlet = self.lock();
         if outlet.closed {
             return Ok(());
@@ -286,7 +288,7 @@ impl Connection {
         let now = outlet.reserved;
         let next = outlet.next();
         drop(outlet);
-        // A single one that is larger than the reserve passes when nothing else is there.
+        // A single signal can exceed the reserve if the reserve was empty.
         let is_flooded = now.reserve > self.limits.queue_reserve && before.reserve > 0
             || now.large_reserve > self.limits.max_message && before.large_reserve > 0;
         if is_flooded {
@@ -297,7 +299,7 @@ impl Connection {
     }
 }
 
-/// Signals that go out in one write.
+/// A guard that combines signals into one write.
 pub(crate) struct Together<'a>(&'a Connection);
 
 impl Drop for Together<'_> {
@@ -307,7 +309,7 @@ impl Drop for Together<'_> {
     }
 }
 
-/// Room that was taken for signals that are about to follow.
+/// Queue capacity set aside for the signals that are sent next.
 pub(crate) struct Promise<'a> {
     connection: &'a Connection,
     cost: Cost,
@@ -317,7 +319,7 @@ impl Drop for Promise<'_> {
     fn drop(&mut self) {
         let mut outlet = self.connection.lock();
         let promised = &mut outlet.promised;
-        // Signals of others may have used it, and left theirs.
+        // The pool is shared, so other senders may have used our share and left theirs.
         let left = Cost {
             small: self.cost.small.min(promised.small),
             large: self.cost.large.min(promised.large),
@@ -329,8 +331,8 @@ impl Drop for Promise<'_> {
     }
 }
 
-/// What so many bytes take: of what was promised, as far as that goes, else of the reserve.
-fn reserve(promised: &mut Cost, reserved: &mut Cost, size: usize, is_large: bool) -> Cost {
+/// Charges `size` bytes to the capacity that was set aside, and the remainder to the reserve.
+fn charge(promised: &mut Cost, reserved: &mut Cost, size: usize, is_large: bool) -> Cost {
     let (pool, used) = match is_large {
         true => (&mut promised.large, &mut reserved.large_reserve),
         false => (&mut promised.small, &mut reserved.reserve),
@@ -345,30 +347,30 @@ fn reserve(promised: &mut Cost, reserved: &mut Cost, size: usize, is_large: bool
     }
 }
 
-/// What the task of an answer takes beside it: many that are small would else wait as if they were nothing.
-const TASK: usize = 1 << 10;
+/// The size charged for the task of a waiting reply. Without it, small replies could accumulate almost without limit.
+const TASK_OVERHEAD: usize = 1 << 10;
 
-/// An answer that waits for room.
+/// A guard that accounts for a reply that is waiting for queue capacity.
 #[derive(Debug)]
-pub(crate) struct Waiting<C: Deref<Target = Connection>> {
+pub(crate) struct WaitingReply<C: Deref<Target = Connection>> {
     connection: C,
     size: usize,
 }
 
-/// One that waits with its process.
-pub(crate) type Held = Waiting<Arc<Connection>>;
+/// A [`WaitingReply`] guard that can be stored with a process.
+pub(crate) type Held = WaitingReply<Arc<Connection>>;
 
-impl<C: Deref<Target = Connection>> Waiting<C> {
-    pub(crate) fn new(connection: C, size: usize) -> Waiting<C> {
+impl<C: Deref<Target = Connection>> WaitingReply<C> {
+    pub(crate) fn new(connection: C, size: usize) -> WaitingReply<C> {
         let before = connection.waiting_answers.fetch_add(size, Ordering::Relaxed);
         if before > 0 && before + size > connection.limits.max_message {
             connection.close(DownReason::Flooded);
         }
-        Waiting { connection, size }
+        WaitingReply { connection, size }
     }
 }
 
-impl<C: Deref<Target = Connection>> Drop for Waiting<C> {
+impl<C: Deref<Target = Connection>> Drop for WaitingReply<C> {
     fn drop(&mut self) {
         self.connection.waiting_answers.fetch_sub(self.size, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! Which peers are connected, and which connections are being made: at most one of each for a name.
+//! The table of open connections and connection attempts, with at most one of each per node name.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,62 +16,61 @@ use super::incarnations::Incarnations;
 use crate::auto_connect::AutoConnect;
 use crate::cause::{Cause, Step};
 
-/// So many peers are dialed at a time. A node that is told of hundreds would else make them all answer at once, none in time.
-const AT_ONCE: usize = 16;
+/// The limit on concurrent outgoing attempts. Dialing hundreds of peers at once would make all the attempts time out.
+const MAX_CONCURRENT_DIALS: usize = 16;
 
-/// How long who calls us has precedence. Anybody may say that he is a peer, and then say no more.
-const PRECEDENCE: Duration = Duration::from_secs(1);
+/// How long an incoming handshake takes precedence over ours. Any client can claim a peer's name and then stall.
+const INCOMING_PRECEDENCE: Duration = Duration::from_secs(1);
 
-/// The turn of one peer to be dialed, which lasts until it is dropped.
+/// A permit to dial one peer.
 pub(super) type Turn<'a> = SemaphorePermit<'a>;
 
-/// How an attempt to connect ended; `None` while it lasts.
+/// The result of a connection attempt, or `None` while it is in progress.
 pub(crate) type Verdict = Option<Result<(), Cause>>;
 
 pub(crate) struct Slots {
     auto_connect: AutoConnect,
     attempts: Mutex<Attempts>,
-    turns: Semaphore,
-    /// Told when a connection is up, and when a caller has given up, or we have.
-    arrivals: Notify,
+    dial_permits: Semaphore,
+    /// Notified when a connection is established, or an attempt in either direction fails.
+    changed: Notify,
     up: papaya::HashMap<Atom, Arc<Connection>, foldhash::fast::RandomState>,
 }
 
 #[derive(Default)]
 struct Attempts {
-    /// Peers that we dial.
+    /// The outgoing attempts.
     dials: HashMap<NodeName, Dial>,
-    /// Peers that dial us and were welcomed, with the number of their attempts.
-    callers: HashMap<NodeName, usize>,
-    /// Peers that only who asks for it is connected with again.
+    /// The number of accepted incoming handshakes for each peer.
+    incoming: HashMap<NodeName, usize>,
+    /// The peers that are only reconnected on request.
     barred: Barred,
     incarnations: Incarnations,
 }
 
 struct Dial {
     verdict: watch::Receiver<Verdict>,
-    /// Whether the peer may have heard of it. Until then an attempt that comes toward us is the only one.
-    has_called: bool,
-    /// Told when a connection with the peer is up.
+    /// Whether the peer may have seen this attempt. Until then it cannot conflict with an incoming one.
+    has_sent_name: bool,
+    /// Notified when a connection to the peer is established.
     arrived: Arc<Notify>,
-    /// How far it is.
+    /// The current step.
     step: Step,
 }
 
-/// Who wants a connection.
+/// The reason for connecting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wish {
-    /// Somebody who asked for just that.
+    /// An explicit request to connect.
     Asked,
-    /// Something that needs one: a call, a message, a link.
+    /// A call, message or link needs the connection.
     Needed,
-    /// Discovery, or `global`, that wants a lost connection back: not to a peer that has restarted since, unless it has this
-    /// creation.
+    /// Discovery or `global` is restoring a lost connection. A restarted peer is only accepted if it has this creation.
     Restored(Option<Creation>),
 }
 
 impl Wish {
-    /// Whether a peer that has restarted with this creation will do.
+    /// Returns whether to accept a peer that has restarted with this creation.
     pub(super) fn accepts_restarted(self, creation: Creation) -> bool {
         match self {
             Wish::Asked | Wish::Needed => true,
@@ -80,16 +79,16 @@ impl Wish {
     }
 }
 
-/// What [`Slots::begin`] found.
+/// The result of [`Slots::begin`].
 pub(crate) enum Begin {
-    /// Connected already.
+    /// The peer is already connected.
     Up,
-    /// Somebody else dials; wait with them.
+    /// Another task is dialing. Wait for its result.
     Wait(watch::Receiver<Verdict>),
-    /// None is to be made for this wish.
+    /// The auto-connect policy forbids this attempt.
     Refused(Cause),
-    /// The caller is to dial and tell the verdict, unless the peer has `arrived` by itself.
-    Dial { tell: watch::Sender<Verdict>, verdict: watch::Receiver<Verdict>, arrived: Arc<Notify> },
+    /// The caller must dial and send the result, unless the peer connects first.
+    Dial { sender: watch::Sender<Verdict>, verdict: watch::Receiver<Verdict>, arrived: Arc<Notify> },
 }
 
 impl Slots {
@@ -97,8 +96,8 @@ impl Slots {
         Slots {
             auto_connect,
             attempts: Mutex::default(),
-            turns: Semaphore::new(AT_ONCE),
-            arrivals: Notify::default(),
+            dial_permits: Semaphore::new(MAX_CONCURRENT_DIALS),
+            changed: Notify::default(),
             up: papaya::HashMap::default(),
         }
     }
@@ -107,44 +106,45 @@ impl Slots {
         self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a node that is calling us: whether it has become connected. At once false if it is not calling.
+    /// Waits for a peer's incoming handshakes to finish, and returns whether it is connected. Returns immediately if no
+    /// handshake is in progress.
     pub(crate) async fn call_arrives(&self, name: &NodeName) -> bool {
-        self.arrives(name, |slots| !slots.attempts().callers.contains_key(name)).await
+        self.wait_connected_unless(name, |slots| !slots.attempts().incoming.contains_key(name)).await
     }
 
     /// Waits until a node is connected.
     pub(crate) async fn is_up(&self, name: &NodeName) {
-        self.arrives(name, |_| false).await;
+        self.wait_connected_unless(name, |_| false).await;
     }
 
-    async fn arrives(&self, name: &NodeName, is_over: impl Fn(&Slots) -> bool) -> bool {
+    async fn wait_connected_unless(&self, name: &NodeName, is_finished: impl Fn(&Slots) -> bool) -> bool {
         loop {
-            let mut arrival = std::pin::pin!(self.arrivals.notified());
-            // Before the look, so that nothing is missed between the two.
-            arrival.as_mut().enable();
-            // In this order: a call ends after its connection is up.
-            let (is_over, is_up) = (is_over(self), self.get(name.as_atom()).is_some());
-            if is_up || is_over {
+            let mut change = std::pin::pin!(self.changed.notified());
+            // Register before checking, so that no notification is missed.
+            change.as_mut().enable();
+            // The order matters: an attempt finishes after its connection is installed.
+            let (is_finished, is_up) = (is_finished(self), self.get(name.as_atom()).is_some());
+            if is_up || is_finished {
                 return is_up;
             }
-            arrival.await;
+            change.await;
         }
     }
 
-    /// A welcomed attempt has ended, whichever way.
+    /// Records that an accepted incoming handshake has finished, successfully or not.
     pub(crate) fn call_ended(&self, name: &NodeName) {
         let mut attempts = self.attempts();
-        if let Some(count) = attempts.callers.get_mut(name) {
+        if let Some(count) = attempts.incoming.get_mut(name) {
             *count -= 1;
             if *count == 0 {
-                attempts.callers.remove(name);
+                attempts.incoming.remove(name);
             }
         }
         drop(attempts);
-        self.arrivals.notify_waiters();
+        self.changed.notify_waiters();
     }
 
-    /// The connection with a node, if it is up. Takes no lock.
+    /// Returns the connection to a node, without taking a lock.
     pub(crate) fn get(&self, name: &Atom) -> Option<Arc<Connection>> {
         self.up.pin().get(name).cloned()
     }
@@ -162,92 +162,97 @@ impl Slots {
             return Begin::Wait(dial.verdict.clone());
         }
         match (wish, self.auto_connect) {
-            // Also if it comes to nothing: `net_kernel` bars no connection that was never up.
+            // Unblock even if the attempt fails: `net_kernel` does not block a connection that was never established.
             (Wish::Asked | Wish::Restored(_), _) => barred.lift(name),
             (Wish::Needed, AutoConnect::Never) => return Begin::Refused(Cause::NotConnected),
             (Wish::Needed, _) if barred.contains(name) => return Begin::Refused(Cause::Barred),
             (Wish::Needed, _) => {}
         }
-        let (tell, verdict) = watch::channel(None);
+        let (sender, verdict) = watch::channel(None);
         let arrived = Arc::new(Notify::new());
-        let dial =
-            Dial { verdict: verdict.clone(), has_called: false, arrived: Arc::clone(&arrived), step: Step::Resolving };
+        let dial = Dial {
+            verdict: verdict.clone(),
+            has_sent_name: false,
+            arrived: Arc::clone(&arrived),
+            step: Step::Resolving,
+        };
         dials.insert(name.clone(), dial);
-        Begin::Dial { tell, verdict, arrived }
+        Begin::Dial { sender, verdict, arrived }
     }
 
-    /// Whether a peer that tells this creation in its handshake has restarted since it was last connected.
+    /// Returns whether a peer with this creation has restarted since it was last connected.
     pub(super) fn has_restarted(&self, name: &NodeName, creation: Creation) -> bool {
         self.attempts().incarnations.last(name).is_some_and(|last| last != creation)
     }
 
-    /// Whether the connection to a peer was lost less than `age` ago.
+    /// Returns whether the connection to a peer was lost less than `age` ago.
     pub(crate) fn lost_within(&self, name: &NodeName, age: Duration) -> bool {
         self.attempts().incarnations.lost_within(name, age)
     }
 
-    /// Notes how far the attempt to reach a peer is, for who has no more time to wait for it.
+    /// Records the current step of an attempt, so that a call that times out can report it.
     pub(super) fn proceed(&self, name: &NodeName, step: Step) {
         if let Some(dial) = self.attempts().dials.get_mut(name) {
             dial.step = step;
         }
     }
 
-    /// What is under way to reach a peer; `None` if it is not dialed.
+    /// Returns the current step of the attempt, or `None` if the peer is not being dialed.
     pub(crate) fn step(&self, name: &NodeName) -> Option<Step> {
         self.attempts().dials.get(name).map(|dial| dial.step)
     }
 
-    /// Waits until a peer that is to be dialed has its turn.
-    pub(super) async fn turn(&self) -> Option<Turn<'_>> {
-        self.turns.acquire().await.ok()
+    /// Waits for a permit to dial.
+    pub(super) async fn dial_permit(&self) -> Option<Turn<'_>> {
+        self.dial_permits.acquire().await.ok()
     }
 
-    /// Must be asked before a peer hears of our attempt. If it is calling us, that attempt is further than ours: waits for it,
-    /// though not for long, and says whether it has become the connection.
+    /// Waits briefly for an incoming handshake from the peer, which is further along than ours, and returns whether it
+    /// produced a connection. Must be called before we send our name.
     pub(super) async fn has_precedence(&self, name: &NodeName) -> bool {
         let wait = async {
-            while !self.call(name, false) {
+            while !self.try_start_handshake(name, false) {
                 if self.call_arrives(name).await {
                     return true;
                 }
             }
             false
         };
-        timeout(PRECEDENCE, wait).await.unwrap_or_else(|_| !self.call(name, true))
+        timeout(INCOMING_PRECEDENCE, wait).await.unwrap_or_else(|_| !self.try_start_handshake(name, true))
     }
 
-    /// From now on the peer may hear of our attempt; false if it has come by itself, or is calling us and we do not `insist`.
-    fn call(&self, name: &NodeName, insist: bool) -> bool {
-        let Attempts { dials, callers, .. } = &mut *self.attempts();
-        let may_call = self.get(name.as_atom()).is_none() && (insist || !callers.contains_key(name));
+    /// Marks our attempt as visible to the peer. Returns `false` instead if the peer is connected, or if it is
+    /// connecting to us and `force` is not set.
+    fn try_start_handshake(&self, name: &NodeName, force: bool) -> bool {
+        let Attempts { dials, incoming, .. } = &mut *self.attempts();
+        let may_send = self.get(name.as_atom()).is_none() && (force || !incoming.contains_key(name));
         if let Some(dial) = dials.get_mut(name) {
-            dial.has_called |= may_call;
+            dial.has_sent_name |= may_send;
         }
-        may_call
+        may_send
     }
 
-    /// An attempt of which the peer may have heard came to nothing.
+    /// Records that an attempt that the peer may have seen has failed.
     pub(super) fn hung_up(&self, name: &NodeName) {
         if let Some(dial) = self.attempts().dials.get_mut(name) {
-            dial.has_called = false;
+            dial.has_sent_name = false;
         }
-        self.arrivals.notify_waiters();
+        self.changed.notify_waiters();
     }
 
-    /// Waits for an attempt of ours of which a node may have heard, until it is the connection or has come to nothing.
+    /// Waits until an outgoing attempt that the peer may have seen succeeds or fails.
     pub(super) async fn own_call_ends(&self, name: &NodeName) {
-        let is_over = |slots: &Slots| slots.attempts().dials.get(name).is_none_or(|dial| !dial.has_called);
-        self.arrives(name, is_over).await;
+        let is_finished = |slots: &Slots| slots.attempts().dials.get(name).is_none_or(|dial| !dial.has_sent_name);
+        self.wait_connected_unless(name, is_finished).await;
     }
 
     pub(crate) fn end(&self, name: &NodeName) {
         self.attempts().dials.remove(name);
-        self.arrivals.notify_waiters();
+        self.changed.notify_waiters();
     }
 
-    /// How to answer a node that calls. Of two attempts that meet, that of the greater name goes on. Unless it is refused,
-    /// [`Slots::call_ended`] must follow.
+    /// Returns the handshake status for an incoming attempt. Of two simultaneous attempts, the one from the greater
+    /// name wins. If the attempt is accepted, the caller must call [`Slots::call_ended`] afterwards.
     pub(crate) fn answer(&self, own: &NodeName, peer: &NodeName) -> Status {
         let mut attempts = self.attempts();
         if own == peer {
@@ -257,46 +262,50 @@ impl Slots {
             return Status::Alive;
         }
         let status = match attempts.dials.get(peer) {
-            Some(dial) if dial.has_called && own > peer => return Status::Nok,
-            // It goes on until the caller has proven who it is, and gets no further if that is true.
-            Some(dial) if dial.has_called => Status::OkSimultaneous,
+            Some(dial) if dial.has_sent_name && own > peer => return Status::Nok,
+            // Our attempt continues until the client has authenticated. If the client really is the peer, ours gets no
+            // further.
+            Some(dial) if dial.has_sent_name => Status::OkSimultaneous,
             _ => Status::Ok,
         };
-        *attempts.callers.entry(peer.clone()).or_default() += 1;
+        *attempts.incoming.entry(peer.clone()).or_default() += 1;
         status
     }
 
-    /// Makes a connection the one with its peer. `replace` allows it to take the place of an earlier one, which is given
-    /// back; without, an earlier one stays and the new one is refused. `tell` is called with the earlier one, before the
-    /// new one can be taken out: what is told of a peer's coming and going is told in its order.
+    /// Installs a connection, and returns the one that it replaced. Without `replace`, an existing connection is kept
+    /// and this fails.
+    ///
+    /// `notify` is called with the replaced connection while the table is locked, so that a peer's up and down events
+    /// stay in order.
     pub(crate) fn install(
         &self,
         connection: &Arc<Connection>,
         replace: bool,
-        tell: impl FnOnce(Option<&Arc<Connection>>),
+        notify: impl FnOnce(Option<&Arc<Connection>>),
     ) -> Result<Option<Arc<Connection>>, ()> {
         let mut attempts = self.attempts();
         let up = self.up.pin();
         let name = connection.peer.name.as_atom();
         let earlier = up.get(name).cloned();
-        // Of another creation, it is of a peer that is no more.
+        // A connection with a different creation belongs to a dead incarnation, and is always replaced.
         if earlier.as_ref().is_some_and(|earlier| !replace && earlier.peer.creation == connection.peer.creation) {
             return Err(());
         }
         up.insert(name.clone(), Arc::clone(connection));
-        tell(earlier.as_ref());
+        notify(earlier.as_ref());
         attempts.barred.lift(&connection.peer.name);
         attempts.incarnations.connected(&connection.peer.name, connection.peer.creation);
-        // A lesser peer that has heard of our attempt gives up its own for that.
-        if let Some(dial) = attempts.dials.get(&connection.peer.name).filter(|dial| replace || !dial.has_called) {
+        // A peer with a lesser name that has seen our attempt abandons its own, so ours must continue in that case.
+        if let Some(dial) = attempts.dials.get(&connection.peer.name).filter(|dial| replace || !dial.has_sent_name) {
             dial.arrived.notify_one();
         }
-        self.arrivals.notify_waiters();
+        self.changed.notify_waiters();
         Ok(earlier)
     }
 
-    /// Takes a connection out, and calls `tell` before its place can be taken; false if another has it by now.
-    pub(crate) fn remove(&self, connection: &Arc<Connection>, tell: impl FnOnce()) -> bool {
+    /// Removes a connection and calls `notify` while the table is locked. Returns `false` if the connection was already
+    /// replaced.
+    pub(crate) fn remove(&self, connection: &Arc<Connection>, notify: impl FnOnce()) -> bool {
         let mut attempts = self.attempts();
         let up = self.up.pin();
         let name = connection.peer.name.as_atom();
@@ -307,7 +316,7 @@ impl Slots {
         if is_current {
             up.remove(name);
             attempts.incarnations.lost(&connection.peer.name);
-            tell();
+            notify();
         }
         is_current
     }
@@ -340,34 +349,34 @@ mod tests {
         Arc::new(Connection::new(peer, ends, &Limits::default(), metrics))
     }
 
-    /// Polls once, so that it waits, then lets something happen.
-    async fn waits_until(slots: &Slots, happen: impl FnOnce(&Slots)) -> bool {
+    /// Starts waiting for an incoming handshake, runs `action`, and returns the result of the wait.
+    async fn wait_during(slots: &Slots, action: impl FnOnce(&Slots)) -> bool {
         let peer = name("b@h");
-        let mut arrival = std::pin::pin!(slots.call_arrives(&peer));
-        assert!(timeout(Duration::ZERO, &mut arrival).await.is_err());
-        happen(slots);
-        timeout(Duration::from_secs(5), arrival).await.unwrap()
+        let mut change = std::pin::pin!(slots.call_arrives(&peer));
+        assert!(timeout(Duration::ZERO, &mut change).await.is_err());
+        action(slots);
+        timeout(Duration::from_secs(5), change).await.unwrap()
     }
 
     #[tokio::test]
-    async fn whoever_waits_for_a_caller_hears_how_its_call_ended() {
+    async fn reports_result_of_incoming_handshake_to_waiters() {
         let slots = Slots::new(AutoConnect::default());
         let (own, peer) = (name("a@h"), name("b@h"));
-        assert!(!slots.call_arrives(&peer).await, "nobody calls");
+        assert!(!slots.call_arrives(&peer).await, "no handshake is in progress");
         assert_eq!(slots.answer(&own, &peer), Status::Ok);
-        assert!(!waits_until(&slots, |slots| slots.call_ended(&peer)).await);
+        assert!(!wait_during(&slots, |slots| slots.call_ended(&peer)).await);
         assert_eq!(slots.answer(&own, &peer), Status::Ok);
-        assert!(waits_until(&slots, |slots| drop(slots.install(&connection(), false, |_| ()))).await);
-        assert!(slots.call_arrives(&peer).await, "at once");
+        assert!(wait_during(&slots, |slots| drop(slots.install(&connection(), false, |_| ()))).await);
+        assert!(slots.call_arrives(&peer).await, "already connected");
     }
 
     #[tokio::test]
-    async fn of_attempts_that_meet_that_of_the_greater_name_goes_on() {
+    async fn greater_name_wins_simultaneous_attempts() {
         let slots = Slots::new(AutoConnect::default());
         let (own, less, greater) = (name("m@h"), name("a@h"), name("z@h"));
         assert!([&less, &greater].into_iter().all(|peer| matches!(slots.begin(peer, Wish::Asked), Begin::Dial { .. })));
         assert!(matches!(slots.begin(&less, Wish::Needed), Begin::Wait(_)));
-        assert_eq!(slots.answer(&own, &less), Status::Ok, "it has not heard of our attempt");
+        assert_eq!(slots.answer(&own, &less), Status::Ok, "the peer has not seen our attempt");
         slots.call_ended(&less);
         assert!(!slots.has_precedence(&less).await && !slots.has_precedence(&greater).await);
         assert_eq!(slots.answer(&own, &less), Status::Nok);
@@ -380,52 +389,52 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_calls_us_has_precedence_for_a_while() {
+    async fn incoming_handshake_has_precedence_until_timeout() {
         let slots = Slots::new(AutoConnect::default());
         let (own, peer) = (name("a@h"), name("b@h"));
         assert!(matches!(slots.begin(&peer, Wish::Asked), Begin::Dial { .. }));
         assert_eq!(slots.answer(&own, &peer), Status::Ok);
-        let began = Instant::now();
-        assert!(!slots.has_precedence(&peer).await, "it says no more");
-        assert_eq!(began.elapsed().as_secs(), PRECEDENCE.as_secs());
-        assert_eq!(slots.answer(&own, &peer), Status::OkSimultaneous, "we call it now");
+        let started = Instant::now();
+        assert!(!slots.has_precedence(&peer).await, "the client stalled");
+        assert_eq!(started.elapsed().as_secs(), INCOMING_PRECEDENCE.as_secs());
+        assert_eq!(slots.answer(&own, &peer), Status::OkSimultaneous, "our handshake has started");
         slots.install(&connection(), false, |_| ()).unwrap();
-        assert!(slots.has_precedence(&peer).await, "it is there");
+        assert!(slots.has_precedence(&peer).await, "the peer is connected");
     }
 
     #[test]
-    fn who_is_told_of_a_connection_finds_it_as_it_is_told() {
+    fn table_is_updated_before_notification() {
         let (slots, connection) = (Slots::new(AutoConnect::default()), connection());
         let is_up = || slots.get(&atom("b@h")).is_some();
         slots
-            .install(&connection, false, |_| assert!(is_up(), "what is said at once to the new one must reach it"))
+            .install(&connection, false, |_| assert!(is_up(), "the connection must be usable from the callback"))
             .unwrap();
         assert!(slots.remove(&connection, || assert!(!is_up())));
     }
 
     #[test]
-    fn who_was_lost_is_dialed_only_when_asked_for() {
+    fn lost_peer_is_only_redialed_on_request() {
         let slots = Slots::new(AutoConnect::Once);
         let (peer, connection) = (name("b@h"), connection());
         let needed = || slots.begin(&peer, Wish::Needed);
         assert!(matches!(needed(), Begin::Dial { .. }));
         slots.end(&peer);
-        assert!(matches!(needed(), Begin::Dial { .. }), "what was never up is not barred");
+        assert!(matches!(needed(), Begin::Dial { .. }), "a peer that was never connected is not blocked");
         slots.install(&connection, false, |_| ()).unwrap();
         slots.end(&peer);
         assert!(matches!(needed(), Begin::Up));
         assert!(slots.remove(&connection, || ()));
         assert!(matches!(needed(), Begin::Refused(Cause::Barred)));
         assert!(matches!(slots.begin(&peer, Wish::Asked), Begin::Dial { .. }));
-        assert!(matches!(needed(), Begin::Wait(_)), "with whoever asked");
+        assert!(matches!(needed(), Begin::Wait(_)), "joins the explicit attempt");
         slots.end(&peer);
-        assert!(matches!(needed(), Begin::Dial { .. }), "it was asked for, if in vain");
+        assert!(matches!(needed(), Begin::Dial { .. }), "a failed explicit attempt also unblocks the peer");
         slots.end(&peer);
         slots.install(&connection, false, |_| ()).unwrap();
         assert!(slots.remove(&connection, || ()));
         assert!(matches!(needed(), Begin::Refused(Cause::Barred)));
-        assert_eq!(slots.answer(&name("a@h"), &peer), Status::Ok, "it may come by itself");
-        assert!(matches!(needed(), Begin::Refused(Cause::Barred)), "as long as it is not in");
+        assert_eq!(slots.answer(&name("a@h"), &peer), Status::Ok, "incoming connections are allowed");
+        assert!(matches!(needed(), Begin::Refused(Cause::Barred)), "blocked until the handshake finishes");
         slots.install(&connection, false, |_| ()).unwrap();
         assert!(matches!(needed(), Begin::Up));
     }

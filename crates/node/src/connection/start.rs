@@ -1,4 +1,4 @@
-//! The start of a connection whose handshake is done.
+//! Turns a completed handshake into a running connection.
 
 use std::sync::Arc;
 
@@ -14,47 +14,47 @@ use crate::events::DownReason;
 use crate::inner::Inner;
 use crate::transport::Channel;
 
-/// A handshake that is done.
+/// A connection whose handshake is complete but whose tasks have not started yet.
 pub(crate) struct Start {
     pub(crate) peer: Peer,
     pub(crate) stream: Stream,
-    /// The bytes of our last packet of the handshake. All else goes out behind it; it is not waited for, so that there is no
-    /// moment at which the peer has it and we have no connection.
+    /// Our last handshake packet, which is written before anything else. The writer task sends it, so the peer never
+    /// receives it before the connection is installed here.
     pub(crate) last: Vec<u8>,
-    /// Whether it takes the place of an earlier connection: the peer has said that that is stale, or two attempts have met, and
-    /// of these that of the greater name stays, on both sides.
+    /// Whether to replace an existing connection, because the peer reported it as stale or this attempt won a
+    /// simultaneous connect. Both sides keep the attempt from the greater name.
     pub(crate) replace: bool,
-    /// The name that we gave the peer, if it had none; it is kept for the life of the connection.
+    /// The name assigned to the peer if it is a guest. It is held until the connection closes.
     pub(crate) guest: Option<GivenName>,
 }
 
 impl Start {
-    /// Of our own dialing.
+    /// Wraps a completed outgoing handshake.
     pub(crate) fn dialed(peer: Peer, stream: Stream) -> Start {
         Start { peer, stream, last: Vec::new(), replace: false, guest: None }
     }
 
-    /// Makes it the connection with its peer, and starts its tasks in the current span.
+    /// Installs the connection and starts its tasks in the current span.
     ///
     /// # Errors
-    /// There is an earlier connection, which stays.
+    /// Fails if an existing connection takes precedence, or if the node is stopping.
     pub(crate) fn begin(self, node: &Arc<Inner>) -> Result<(), Cause> {
         let Start { peer, stream, last, replace, guest } = self;
         let metrics = node.metrics.connection(&peer);
         let (local, remote) = (stream.channel.local, stream.channel.peer);
         let ends = Ends { port: node.numbers.port(), local, remote };
         let connection = Arc::new(Connection::new(peer, ends, &node.settings.limits, metrics));
-        let tell = |earlier: Option<&Arc<Connection>>| {
+        let notify = |earlier: Option<&Arc<Connection>>| {
             if let Some(earlier) = earlier {
                 node.tell_down(earlier, &DownReason::WaitPending);
             }
             node.tell_up(&connection);
         };
-        if let Some(earlier) = node.slots.install(&connection, replace, tell).map_err(|()| Cause::NameClash)? {
+        if let Some(earlier) = node.slots.install(&connection, replace, notify).map_err(|()| Cause::NameClash)? {
             earlier.close(DownReason::WaitPending);
             node.connection_lost(&earlier);
         }
-        // It stopped meanwhile, and has not seen this one.
+        // The node began to stop during the handshake, and may have missed this connection.
         if node.is_stopping() {
             connection.close(DownReason::Stopped);
             if node.slots.remove(&connection, || ()) {
@@ -67,7 +67,7 @@ impl Start {
         let Stream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
         let (tick_interval, intensity) = (node.settings.tick_interval(), node.settings.net_tickintensity);
         let writer = Arc::clone(&connection);
-        let written = async move {
+        let write_task = async move {
             let sent = tokio::select! {
                 sent = write.write_all(&last) => sent,
                 _ = writer.closed() => return,
@@ -77,9 +77,9 @@ impl Start {
             }
             writer::run(writer, write, tick_interval, intensity).await;
         };
-        node.spawn(written.instrument(span.clone()));
+        node.spawn(write_task.instrument(span.clone()));
         let node_of_task = Arc::clone(node);
-        let until_end = async move {
+        let read_task = async move {
             let _guest = guest;
             let reason = reader::run(&node_of_task, &connection, read, buffer).await;
             connection.close(reason);
@@ -88,7 +88,7 @@ impl Start {
                 node_of_task.connection_lost(&connection);
             }
         };
-        node.spawn(until_end.instrument(span));
+        node.spawn(read_task.instrument(span));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Packets of the handshake on a channel, each with a deadline.
+//! Reads and writes handshake packets, each with a timeout.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -14,17 +14,17 @@ use tokio::time::timeout;
 use crate::cause::{Cause, Step};
 use crate::transport::{Channel, Transport};
 
-/// A channel on which a handshake runs. What arrives behind the handshake's end stays in `buffer`.
+/// A channel during the handshake. Bytes received after the last packet stay in `buffer`.
 pub(crate) struct Stream {
     pub(super) channel: Channel,
     pub(super) buffer: BytesMut,
     framing: Framing,
-    deadline: Duration,
+    packet_timeout: Duration,
 }
 
 impl Stream {
-    pub(super) fn new(channel: Channel, framing: Framing, deadline: Duration) -> Stream {
-        Stream { channel, buffer: BytesMut::new(), framing, deadline }
+    pub(super) fn new(channel: Channel, framing: Framing, packet_timeout: Duration) -> Stream {
+        Stream { channel, buffer: BytesMut::new(), framing, packet_timeout }
     }
 
     /// Opens a channel to `peer` at `address`.
@@ -42,32 +42,32 @@ impl Stream {
         }
     }
 
-    /// The address from which the peer sees us.
+    /// Returns the IP address of our end of the channel.
     pub(crate) fn local_ip(&self) -> IpAddr {
         self.channel.local.ip()
     }
 
-    /// Sends packets in one write: the peer wakes up once.
+    /// Sends packets in a single write, so that the peer only wakes up once.
     pub(super) async fn write(&mut self, packets: &[Vec<u8>]) -> Result<(), Cause> {
         let mut out = Vec::with_capacity(256);
         for packet in packets {
             self.framing.write(packet, &mut out);
         }
-        let written = timeout(self.deadline, self.channel.write.write_all(&out)).await;
-        written.map_err(|_| self.late())?.map_err(broken)
+        let written = timeout(self.packet_timeout, self.channel.write.write_all(&out)).await;
+        written.map_err(|_| self.timed_out())?.map_err(broken)
     }
 
-    /// The bytes of a packet, for whoever writes next.
+    /// Frames a packet without sending it.
     pub(super) fn framed(&self, packet: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
         self.framing.write(packet, &mut out);
         out
     }
 
-    /// The next packet; `None` when the peer closes.
+    /// Reads the next packet. Returns `None` if the peer closed the connection.
     pub(super) async fn read(&mut self) -> Result<Option<Bytes>, Cause> {
-        let deadline = self.deadline;
-        timeout(deadline, async {
+        let packet_timeout = self.packet_timeout;
+        timeout(packet_timeout, async {
             loop {
                 if let Some(packet) = self.framing.next(&mut self.buffer).map_err(|error| cause(&error))? {
                     return Ok(Some(packet));
@@ -78,11 +78,11 @@ impl Stream {
             }
         })
         .await
-        .map_err(|_| self.late())?
+        .map_err(|_| self.timed_out())?
     }
 
-    fn late(&self) -> Cause {
-        Cause::TimedOut { step: Step::Handshake, after: self.deadline }
+    fn timed_out(&self) -> Cause {
+        Cause::TimedOut { step: Step::Handshake, after: self.packet_timeout }
     }
 }
 
@@ -90,7 +90,6 @@ pub(super) fn broken(error: io::Error) -> Cause {
     Cause::Broken(Arc::new(error))
 }
 
-/// The cause behind a failed handshake.
 pub(super) fn cause(error: &HandshakeError) -> Cause {
     Cause::from(error)
 }

@@ -1,4 +1,4 @@
-//! A connection without a node around it, or without a peer.
+//! Tests of a single connection, without a real peer.
 
 use std::io;
 use std::pin::Pin;
@@ -21,9 +21,9 @@ use crate::epmd::Epmd;
 use crate::metrics::NodeMetrics;
 use crate::transport::{Memory, ReadHalf};
 
-const SOON: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-fn to_peer(limits: &Limits) -> Connection {
+fn new_connection(limits: &Limits) -> Connection {
     let peer = Peer { name: "b@h".parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(9) };
     let metrics = NodeMetrics::new(&"a@h".parse().unwrap()).connection(&peer);
     let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -44,26 +44,26 @@ fn queue_bytes(snapshotter: &Snapshotter) -> f64 {
 }
 
 #[tokio::test]
-async fn what_a_peer_does_not_read_is_seen() {
+async fn gauge_shows_bytes_that_peer_has_not_read() {
     let recorder = DebuggingRecorder::new();
     let snapshotter = recorder.snapshotter();
     let limits = Limits { queue_bytes: 10_000, ..Limits::default() };
-    let connection = metrics::with_local_recorder(&recorder, || to_peer(&limits));
+    let connection = metrics::with_local_recorder(&recorder, || new_connection(&limits));
     let (message, payload) = (message(), Bytes::from(vec![106; 6000]));
     let whole_payload = Payload::from(payload.clone());
     connection.deliver(&message, &whole_payload).await.unwrap();
     connection.tick();
     let whole = queue_bytes(&snapshotter);
     assert!((6000.0..7000.0).contains(&whole), "{whole}");
-    // What may not wait counts as well.
+    // Signals that use the reserve count too.
     connection.send_bytes(&message, &payload).unwrap();
     connection.tick();
     assert!(queue_bytes(&snapshotter) >= whole + 6000.0);
-    // Who waits shows it at once, without a tick.
+    // A blocked sender updates the gauge without waiting for a tick.
     connection.metrics.queue_bytes.set(0.0);
     tokio::select! {
         biased;
-        _ = connection.deliver(&message, &whole_payload) => panic!("there is no room"),
+        _ = connection.deliver(&message, &whole_payload) => panic!("the queue should be full"),
         () = std::future::ready(()) => {}
     }
     assert!(queue_bytes(&snapshotter) >= whole + 6000.0);
@@ -74,23 +74,23 @@ async fn what_a_peer_does_not_read_is_seen() {
     assert!((queue_bytes(&snapshotter), connection.queued()) == (0.0, 0));
 }
 
-/// Reads from a socket until the connection is closed, and a while longer.
+/// Runs a reader on the socket, closes the connection, and checks that the reader exits.
 async fn reads_until_closed(socket: ReadHalf) {
     let node = Node::builder("a@h").cookie("secret").epmd(Epmd::None).transport(Memory::new()).start().await.unwrap();
-    let (inner, connection) = (Arc::clone(node.inner()), Arc::new(to_peer(&Limits::default())));
+    let (inner, connection) = (Arc::clone(node.inner()), Arc::new(new_connection(&Limits::default())));
     let read = Arc::clone(&connection);
     let reader = tokio::spawn(async move { reader::run(&inner, &read, socket, BytesMut::new()).await });
     sleep(Duration::from_millis(20)).await;
     connection.close(DownReason::Flooded);
-    assert_eq!(timeout(SOON, reader).await.expect("it reads no more").unwrap(), DownReason::Flooded);
+    assert_eq!(timeout(TIMEOUT, reader).await.expect("the reader exits").unwrap(), DownReason::Flooded);
 }
 
 #[tokio::test]
-async fn what_a_peer_goes_on_sending_is_not_read_once_the_connection_is_closed() {
+async fn reader_exits_on_close_while_peer_keeps_sending() {
     reads_until_closed(Box::pin(tokio::io::repeat(0))).await;
 }
 
-/// So many ticks at once, then nothing. Like a socket, it takes of the budget of its task.
+/// A reader that returns this many ticks and then blocks. It consumes the task's budget like a socket does.
 struct Ticks(usize);
 
 impl AsyncRead for Ticks {
@@ -107,33 +107,33 @@ impl AsyncRead for Ticks {
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_is_seen_also_by_a_reader_that_had_much_to_read() {
+async fn reader_notices_close_after_exhausting_its_budget() {
     for ticks in [100, 200] {
         reads_until_closed(Box::pin(Ticks(ticks))).await;
     }
 }
 
-/// Takes all bytes at once and keeps what the wire does not take, as TLS does.
-struct Keeping {
+/// A transport that accepts whole writes and buffers what it cannot send yet, like TLS.
+struct BufferedTransport {
     wire: DuplexStream,
-    kept: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
-impl AsyncWrite for Keeping {
+impl AsyncWrite for BufferedTransport {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.kept.is_empty() {
+        if !self.buffer.is_empty() {
             ready!(self.as_mut().poll_flush(context))?;
         }
-        self.kept.extend_from_slice(bytes);
+        self.buffer.extend_from_slice(bytes);
         let _ = self.poll_flush(context)?;
         Poll::Ready(Ok(bytes.len()))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Keeping { wire, kept } = &mut *self;
-        while !kept.is_empty() {
-            let count = ready!(Pin::new(&mut *wire).poll_write(context, kept))?;
-            kept.drain(..count);
+        let BufferedTransport { wire, buffer } = &mut *self;
+        while !buffer.is_empty() {
+            let count = ready!(Pin::new(&mut *wire).poll_write(context, buffer))?;
+            buffer.drain(..count);
         }
         Poll::Ready(Ok(()))
     }
@@ -144,26 +144,26 @@ impl AsyncWrite for Keeping {
 }
 
 #[tokio::test]
-async fn what_a_transport_keeps_goes_out_as_soon_as_the_peer_reads() {
-    let connection = Arc::new(to_peer(&Limits::default()));
+async fn flushes_buffered_transport_as_soon_as_peer_reads() {
+    let connection = Arc::new(new_connection(&Limits::default()));
     let (wire, mut peer) = tokio::io::duplex(1000);
-    let socket = Keeping { wire, kept: Vec::new() };
+    let socket = BufferedTransport { wire, buffer: Vec::new() };
     tokio::spawn(writer::run(Arc::clone(&connection), socket, Duration::from_secs(3600), 4));
     sleep(Duration::from_millis(10)).await;
     connection.deliver(&message(), &Bytes::from(vec![106; 5000]).into()).await.unwrap();
     let mut space = [0; 5000];
-    timeout(SOON, peer.read_exact(&mut space)).await.expect("no tick is waited for").unwrap();
+    timeout(TIMEOUT, peer.read_exact(&mut space)).await.expect("the data arrives before the next tick").unwrap();
     connection.close(DownReason::Disconnect);
 }
 
 #[tokio::test]
-async fn a_message_larger_than_all_the_room_leaves_half_of_it() {
+async fn oversized_message_leaves_half_of_budget_free() {
     let huge = Bytes::from(vec![106; 10 << 20]);
-    let connection = to_peer(&Limits::default());
+    let connection = new_connection(&Limits::default());
     connection.deliver(&message(), &huge.clone().into()).await.unwrap();
     assert!(connection.try_room(100_000).is_some());
-    // So does an answer.
-    let connection = to_peer(&Limits::default());
+    // The same applies to a reply.
+    let connection = new_connection(&Limits::default());
     let promise = connection.promise(connection.room_for_answer(huge.len()).await.unwrap());
     connection.send_bytes(&message(), &huge).unwrap();
     drop(promise);

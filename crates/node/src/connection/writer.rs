@@ -1,5 +1,5 @@
-//! The writing side: takes over what a sender could not write at once, gathers where many send, and ticks when there was
-//! nothing to say. Also sees that the peer is silent for too long.
+//! The writer task. It finishes writes that a sender could not complete, batches signals under load, sends ticks on an
+//! idle connection, and detects a silent peer.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -14,20 +14,20 @@ use super::Connection;
 use super::outlet::Sink;
 use crate::events::DownReason;
 
-/// Ends when the connection is closed. A tick goes out after each `part` of the tick time in which
-/// nothing else did; after `intensity` of them a silent peer is down.
+/// Runs until the connection closes. Sends a tick after each `tick_interval` without other output, and closes the
+/// connection after `intensity` intervals without input.
 pub(super) async fn run(
     connection: Arc<Connection>,
     socket: impl AsyncWrite + Send + 'static,
-    part: Duration,
+    tick_interval: Duration,
     intensity: u32,
 ) {
     connection.open(Box::pin(socket));
-    // The ticks of many connections are spread over the time between them.
-    let first = Instant::now() + part.mul_f64(rand::random());
-    let mut ticker = interval_at(first, part);
+    // Start at a random offset, so that many connections do not all tick together.
+    let first = Instant::now() + tick_interval.mul_f64(rand::random());
+    let mut ticker = interval_at(first, tick_interval);
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut silent, turns) = (0, turns());
+    let (mut silent, max_yields) = (0, max_yields());
     let mut writing: Option<Box<Sink>> = None;
     loop {
         tokio::select! {
@@ -49,29 +49,29 @@ pub(super) async fn run(
             break;
         }
         if writing.is_none() {
-            // Who has something to send, and is about to run, shall come first: then it goes out in one write.
-            let mut known = 0;
-            for _ in 0..turns {
-                let Some(queued) = connection.gathered().filter(|queued| *queued > known) else { break };
-                known = queued;
+            // Let runnable senders go first, so that their signals join this write.
+            let mut last_count = 0;
+            for _ in 0..max_yields {
+                let Some(queued) = connection.gathered().filter(|queued| *queued > last_count) else { break };
+                last_count = queued;
                 tokio::task::yield_now().await;
             }
             writing = connection.take();
         }
     }
     if let Some(mut sink) = writing.or_else(|| connection.take_socket()) {
-        // A peer that does not read may not keep us.
+        // Do not wait forever for a peer that is not reading.
         let _ = timeout(connection.limits.setup_time, sink.socket.shutdown()).await;
     }
 }
 
-/// So often others have their turn at most before what they send is written, for as long as more comes. With a single worker
-/// all of them come on its thread, and a turn costs no time in which the peer could have been at work.
-fn turns() -> usize {
+/// Returns how many times the writer yields before a write, as long as the queue keeps growing. With a single worker,
+/// all senders run on the writer's thread, and yielding takes no time that the peer could have used.
+fn max_yields() -> usize {
     if Handle::current().metrics().num_workers() == 1 { 3 } else { 1 }
 }
 
-/// Writes all of a batch. May be given up and begun again at any point.
+/// Writes a whole batch. This is cancel safe.
 async fn write(sink: Option<&mut Sink>, connection: &Connection) -> io::Result<()> {
     let Some(sink) = sink else { return pending().await };
     while !sink.batch.is_empty() {

@@ -1,4 +1,4 @@
-//! One question to the name servers, and how the answers for IPv4 and IPv6 addresses are combined.
+//! Single DNS queries, and merging the IPv4 and IPv6 results.
 
 use std::{
     future::Future,
@@ -19,41 +19,44 @@ use super::{
     Answer, Dns, DnsOptions, DnsReason, names,
     servers::{self, LookupState, NameServers},
 };
+use crate::error_chain::ErrorChain;
 use crate::resolver::Family;
 
-/// How long to wait for the other family when there are addresses of the preferred one: RFC 8305, section 3.
-const OTHER_FAMILY: Duration = Duration::from_millis(50);
+/// How long to wait for the other family once the preferred one has addresses (RFC 8305, section 3).
+const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
-/// How long to wait for the second family when all addresses are wanted, or for the preferred one. Some servers and firewalls drop
-/// AAAA queries.
-const WANTED_FAMILY: Duration = Duration::from_secs(2);
+/// How long to wait for the second family if it is the preferred one, or if all addresses are needed. Some servers and
+/// firewalls drop AAAA queries.
+const SECOND_FAMILY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Beyond that CNAMEs go round in a circle, or may as well.
+/// The maximum length of a CNAME chain. A longer one is treated as a loop.
 const MAX_ALIASES: usize = 8;
 
-/// How many answers are kept, if any.
-const CACHE: u64 = 1024;
+/// The number of cached answers, if caching is enabled.
+const CACHE_SIZE: u64 = 1024;
 
-/// What is wanted of a name.
+/// The kind of lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Question {
     /// All addresses of one family or both.
     Addresses(Option<Family>),
-    /// Addresses to connect to. Those of this family will do, should the others be late or fail.
+    /// Addresses to connect to. This family is enough if the other query is slow or fails.
     Reachable(Family),
-    /// The targets of services.
+    /// The targets of SRV records.
     Targets,
 }
 
 impl Question {
-    fn is_of_discovery(self) -> bool {
+    fn is_discovery(self) -> bool {
         !matches!(self, Self::Reachable(_))
     }
 
-    /// Whether the search list goes on though the server has not answered. It does if the server refuses, as some do with short
-    /// names; for hosts also if it fails, as in the C library. Discovery would take whoever answers for the whole cluster.
+    /// Returns whether to try the next search domain after a server error.
+    ///
+    /// REFUSED always continues, because some servers refuse short names. Host lookups also continue after other
+    /// errors, like the C library. Discovery does not, because it would treat a wrong match as the whole cluster.
     pub(super) fn goes_on_after(self, reason: &DnsReason) -> bool {
-        matches!(reason, DnsReason::Response { code } if code == "refused" || !self.is_of_discovery())
+        matches!(reason, DnsReason::Response { code } if code == "refused" || !self.is_discovery())
     }
 
     pub(super) fn records(self) -> &'static str {
@@ -66,12 +69,12 @@ impl Question {
     }
 }
 
-/// Records of the types that were asked for, and how long they hold.
+/// The records that a query returned, and their expiry time.
 #[derive(Debug)]
 pub(super) struct Found {
     records: Vec<RData>,
     expires: Instant,
-    /// The family for which there was no answer, though the other had one.
+    /// The family whose query failed while the other succeeded.
     failed_family: Option<Family>,
 }
 
@@ -89,7 +92,7 @@ impl Found {
         Answer::new(self.records.iter().filter_map(target).collect(), self.expires)
     }
 
-    fn and(mut self, other: Found) -> Found {
+    fn merge(mut self, other: Found) -> Found {
         self.records.extend(other.records);
         Found { expires: self.expires.min(other.expires), ..self }
     }
@@ -97,31 +100,31 @@ impl Found {
 
 type Result<T = Found> = std::result::Result<T, DnsReason>;
 
-/// The options together with the configuration file.
+/// The effective configuration, from the options and `resolv.conf`.
 #[derive(Debug)]
 pub(super) struct Setup {
-    /// The file, to see when it changes.
+    /// The contents of the file, kept to detect changes.
     pub(super) text: String,
     pub(super) search: Vec<Name>,
     pub(super) ndots: usize,
     pub(super) servers: NameServers,
-    /// The name that discovery last found, and under which one of the search list.
+    /// The name that discovery last resolved, and the search list candidate that matched.
     found: Mutex<Option<(String, Name)>>,
 }
 
 impl Setup {
     pub(super) fn new(options: &DnsOptions, text: String) -> Result<Setup> {
-        let wrong = |text: String| DnsReason::Config { text };
-        // Without any the server is the one on this machine: resolv.conf(5).
-        let none = !text.lines().any(|line| line.trim_start().starts_with("nameserver"));
-        let whole = if none { format!("{text}\nnameserver 127.0.0.1\n") } else { text.clone() };
-        let (file, mut settings) =
-            parse_resolv_conf(whole).map_err(|error| wrong(format!("{}: {error}", options.resolv_conf.display())))?;
+        let invalid = |text: String| DnsReason::Config { text };
+        // The default server is the local machine, see resolv.conf(5).
+        let has_no_server = !text.lines().any(|line| line.trim_start().starts_with("nameserver"));
+        let whole = if has_no_server { format!("{text}\nnameserver 127.0.0.1\n") } else { text.clone() };
+        let (file, mut settings) = parse_resolv_conf(whole)
+            .map_err(|error| invalid(format!("{}: {}", options.resolv_conf.display(), ErrorChain(&error))))?;
         let search = match &options.search {
             Some(domains) => domains
                 .iter()
                 .map(|domain| {
-                    Name::from_str_relaxed(domain).map_err(|_| wrong(format!("{domain:?} is no domain to search")))
+                    Name::from_str_relaxed(domain).map_err(|_| invalid(format!("invalid search domain {domain:?}")))
                 })
                 .collect::<Result<_>>()?,
             None => file.search().to_vec(),
@@ -132,39 +135,39 @@ impl Setup {
         };
         let ndots = options.ndots.unwrap_or(settings.ndots);
         settings.use_hosts_file = ResolveHosts::Never;
-        settings.cache_size = if options.cache { CACHE } else { 0 };
+        settings.cache_size = if options.cache { CACHE_SIZE } else { 0 };
         settings.positive_max_ttl = Some(if options.cache { Dns::LONGEST } else { Duration::ZERO });
-        // Nodes that start together first learn that there are none. They must find each other when they ask again.
+        // Nodes that start together first get a negative answer. Caching it would keep them from finding each other.
         settings.negative_max_ttl = Some(Duration::ZERO);
-        let servers =
-            NameServers::new(&servers, &settings, options.deadline).map_err(|error| wrong(error.to_string()))?;
+        let servers = NameServers::new(&servers, &settings, options.deadline)
+            .map_err(|error| invalid(ErrorChain(&error).to_string()))?;
         Ok(Setup { text, search, ndots, servers, found: Mutex::default() })
     }
 
-    /// The names to ask for, and whether the last of them has answered before.
+    /// Returns the names to query, and whether the last of them has matched before.
     pub(super) fn candidates(&self, name: &str, question: Question) -> Result<(Vec<Name>, bool)> {
         let mut all = names::candidates(name, &self.search, self.ndots)?;
         if let Some((found, candidate)) = &*self.found.lock().unwrap_or_else(PoisonError::into_inner)
-            && question.is_of_discovery()
+            && question.is_discovery()
             && found == name
-            && let Some(place) = all.iter().position(|one| one == candidate)
+            && let Some(index) = all.iter().position(|one| one == candidate)
         {
-            // One before it may have had no records yet.
-            all.truncate(place + 1);
+            // Keep the earlier candidates, which may have gained records since.
+            all.truncate(index + 1);
             return Ok((all, true));
         }
         Ok((all, false))
     }
 
-    /// Notes which candidate has answered. Discovery asks for one name again and again, and none behind it may take its place.
+    /// Remembers the candidate that matched. Discovery polls one name, and a later candidate must not replace this one.
     pub(super) fn found(&self, name: &str, question: Question, candidate: Name) {
-        // A name that ends with a dot has one candidate only.
-        if question.is_of_discovery() && !name.ends_with('.') {
+        // A name that ends with a dot has only one candidate.
+        if question.is_discovery() && !name.ends_with('.') {
             *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some((name.to_owned(), candidate));
         }
     }
 
-    /// Asks for one name. `deadline` is that of the whole look-up.
+    /// Queries one name. `deadline` applies to the whole lookup.
     pub(super) async fn ask(&self, name: &Name, question: Question, state: &LookupState, deadline: Instant) -> Result {
         let addresses = |family| {
             let record_type = if family == Family::V4 { RecordType::A } else { RecordType::AAAA };
@@ -172,17 +175,17 @@ impl Setup {
         };
         match question {
             Question::Addresses(Some(family)) => addresses(family).await,
-            Question::Addresses(None) => both_families(addresses, Family::V4, WANTED_FAMILY, deadline).await,
-            Question::Reachable(family) => both_families(addresses, family, OTHER_FAMILY, deadline).await,
+            Question::Addresses(None) => both_families(addresses, Family::V4, SECOND_FAMILY_TIMEOUT, deadline).await,
+            Question::Reachable(family) => both_families(addresses, family, RESOLUTION_DELAY, deadline).await,
             Question::Targets => self.services(name, state).await,
         }
     }
 
-    /// SRV records, behind CNAMEs too: those hickory follows for other types only.
+    /// Looks up SRV records and follows CNAMEs, which hickory only does for other record types.
     async fn services(&self, name: &Name, state: &LookupState) -> Result {
         let (mut name, mut expires) = (name.clone(), None::<Instant>);
         for _ in 0..MAX_ALIASES {
-            let none = match self.records(&name, RecordType::SRV, state).await {
+            let not_found = match self.records(&name, RecordType::SRV, state).await {
                 Ok(found) => {
                     let expires = expires.map_or(found.expires, |expires| expires.min(found.expires));
                     return Ok(Found { expires, ..found });
@@ -192,11 +195,11 @@ impl Setup {
             };
             let alias = match self.records(&name, RecordType::CNAME, state).await {
                 Ok(alias) => alias,
-                Err(reason) if reason.is_negative() => return Err(none),
+                Err(reason) if reason.is_negative() => return Err(not_found),
                 Err(reason) => return Err(reason),
             };
             expires = Some(expires.map_or(alias.expires, |expires| expires.min(alias.expires)));
-            let Some(RData::CNAME(target)) = alias.records.first() else { return Err(none) };
+            let Some(RData::CNAME(target)) = alias.records.first() else { return Err(not_found) };
             name = target.0.clone();
         }
         Err(DnsReason::Failed { text: format!("more than {MAX_ALIASES} CNAMEs in a row") })
@@ -211,8 +214,8 @@ impl Setup {
     }
 }
 
-/// Asks for both families at once, and puts the addresses of the preferred one first. If only one query succeeds, its addresses are
-/// the answer. Once there are some of the preferred family, the other one may take `other_limit` longer.
+/// Queries both families concurrently, and puts the preferred addresses first. If only one query succeeds, its
+/// addresses are the result. Once the preferred family is answered, the other gets `other_limit` more time.
 async fn both_families<F: Future<Output = Result>>(
     ask: impl Fn(Family) -> F,
     preferred: Family,
@@ -227,19 +230,19 @@ async fn both_families<F: Future<Output = Result>>(
             let second = finish(second, &result, other_limit, deadline).await;
             (result, second)
         }
-        result = &mut second => (finish(first, &result, WANTED_FAMILY, deadline).await, result),
+        result = &mut second => (finish(first, &result, SECOND_FAMILY_TIMEOUT, deadline).await, result),
     };
     match (first, second) {
-        (Ok(one), Ok(other)) => Ok(one.and(other)),
+        (Ok(one), Ok(other)) => Ok(one.merge(other)),
         (Ok(found), Err(reason)) => Ok(Found { failed_family: (!reason.is_negative()).then_some(other), ..found }),
         (Err(reason), Ok(found)) => Ok(Found { failed_family: (!reason.is_negative()).then_some(preferred), ..found }),
-        // That is so for records of every type.
+        // NXDOMAIN applies to all record types.
         (Err(DnsReason::NxDomain), Err(_)) | (Err(_), Err(DnsReason::NxDomain)) => Err(DnsReason::NxDomain),
         (Err(one), Err(other)) => Err(one.max(other)),
     }
 }
 
-/// Waits for the second of two queries: until the deadline if the first one failed, else no longer than the limit.
+/// Waits for the second of two queries: until the deadline if the first failed, and for at most `limit` otherwise.
 async fn finish(second: impl Future<Output = Result>, first: &Result, limit: Duration, deadline: Instant) -> Result {
     let is_answered = first.as_ref().err().is_none_or(DnsReason::is_negative);
     let until = if is_answered { deadline.min(Instant::now() + limit) } else { deadline };

@@ -1,62 +1,66 @@
-//! Why a name could not be looked up.
+//! DNS lookup errors.
 
 use std::{fmt, io, net::SocketAddr};
 
-/// A look-up that found nothing, or could not be made.
+/// The error returned when a DNS lookup fails or finds nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DnsError {
-    /// The name that was looked for.
+    /// The name that was looked up.
     pub name: String,
-    /// Which records: `A`, `AAAA`, `A and AAAA` or `SRV`.
+    /// The record types: `A`, `AAAA`, `A and AAAA` or `SRV`.
     pub records: &'static str,
-    /// The names that were asked for, by the search list.
+    /// The names that were queried, after applying the search list.
     pub asked: Vec<String>,
-    /// The servers to ask.
+    /// The configured name servers.
     pub servers: Vec<SocketAddr>,
-    /// What came back.
+    /// The reason for the failure.
     pub reason: DnsReason,
 }
 
-/// What came back. The order is that of their weight: if several names of the search list failed, the last of these is told.
+/// The reason why a DNS lookup failed.
+///
+/// The variants are ordered by severity. If several names from the search list fail, the most severe reason is
+/// reported.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DnsReason {
-    /// No such name.
+    /// The name does not exist.
     NxDomain,
-    /// The name is there and has no such records.
+    /// The name exists, but has no records of this type.
     NoRecords,
-    /// The server did not answer the question but with this code, such as `servfail` or `refused`.
+    /// The server returned an error code, such as `servfail` or `refused`.
     Response {
-        /// In small letters.
+        /// The code, in lower case.
         code: String,
     },
-    /// No answer in time.
+    /// The query timed out.
     Timeout,
     /// The server cannot be reached.
     Unreachable {
-        /// What the system said.
+        /// The kind of I/O error.
         kind: io::ErrorKind,
     },
-    /// The answer cannot be read, or another failure on the way.
+    /// The response was invalid, or another error occurred.
     Failed {
-        /// What happened.
+        /// A description of the error.
         text: String,
     },
-    /// No name of DNS: a label is empty or longer than 63 bytes, or the whole longer than 255.
+    /// The name is invalid: a label is empty or longer than 63 bytes, or the name is longer than 255 bytes.
     InvalidName,
-    /// The configuration of the system or the program is wrong.
+    /// The system's DNS configuration or the options are invalid.
     Config {
-        /// What is wrong with it.
+        /// A description of the problem.
         text: String,
     },
 }
 
 impl DnsReason {
-    /// One word, as Erlang's resolver has it: `nxdomain`, `timeout`, `servfail`, `refused`, `econnrefused`, ...
+    /// Returns the code that Erlang's resolver uses, such as `nxdomain`, `timeout`, `servfail`, `refused` or
+    /// `econnrefused`.
     pub fn code(&self) -> &str {
         match self {
-            // Erlang does not tell the two apart.
+            // Erlang does not distinguish the two.
             Self::NxDomain | Self::NoRecords => "nxdomain",
             Self::Response { code } => code,
             Self::Timeout => "timeout",
@@ -68,7 +72,7 @@ impl DnsReason {
         }
     }
 
-    /// The answer is that there is nothing, so that others of the search list are worth a try.
+    /// Returns whether the server reported that no records exist, in which case the next search domain should be tried.
     pub(super) fn is_negative(&self) -> bool {
         matches!(self, Self::NxDomain | Self::NoRecords)
     }
@@ -79,11 +83,11 @@ impl fmt::Display for DnsReason {
         match self {
             Self::NxDomain => f.write_str("no such name"),
             Self::NoRecords => f.write_str("the name has no such records"),
-            Self::Response { code } => write!(f, "the server said {code}"),
-            Self::Timeout => f.write_str("no answer in time"),
+            Self::Response { code } => write!(f, "the server returned {code}"),
+            Self::Timeout => f.write_str("the query timed out"),
             Self::Unreachable { kind } => write!(f, "the server cannot be reached: {kind}"),
             Self::Failed { text } | Self::Config { text } => f.write_str(text),
-            Self::InvalidName => f.write_str("not a name of DNS"),
+            Self::InvalidName => f.write_str("invalid DNS name"),
         }
     }
 }
@@ -92,14 +96,14 @@ impl fmt::Display for DnsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, records, asked, servers, reason } = self;
         match reason {
-            DnsReason::InvalidName => return write!(f, "{name:?} is not a name of DNS"),
+            DnsReason::InvalidName => return write!(f, "{name:?} is not a valid DNS name"),
             DnsReason::Config { text } => return f.write_str(text),
             reason => write!(f, "{reason}")?,
         }
         if let [first, more @ ..] = servers.as_slice() {
-            write!(f, "; asked {first}")?;
+            write!(f, " (queried {first}")?;
             more.iter().try_for_each(|server| write!(f, ", {server}"))?;
-            write!(f, " for {records} of {}", asked.join(", "))?;
+            write!(f, " for {records} records of {})", asked.join(", "))?;
         }
         Ok(())
     }

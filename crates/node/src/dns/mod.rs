@@ -1,16 +1,17 @@
-//! Names of hosts without the C library: a client of DNS, and a resolver for nodes that stands on it. Cargo feature `dns`.
+//! A DNS client and a node resolver that do not use the C library. Requires the `dns` feature.
 //!
-//! A program that is linked statically against glibc cannot count on `getaddrinfo`, which loads libraries of the very
-//! version that it was built with; in a container there are none. [`DnsResolver`] needs nothing but `/etc/hosts` and
-//! `/etc/resolv.conf`. [`HostResolver`](crate::HostResolver), the default of a node, therefore is this one in a static
-//! program and the system's in all others, where `nsswitch.conf` may name sources that only the system knows.
+//! A program that links glibc statically cannot rely on `getaddrinfo`, which loads shared libraries of the exact
+//! version that it was built with. A container does not have them. [`DnsResolver`] only needs `/etc/hosts` and
+//! `/etc/resolv.conf`. The default [`HostResolver`](crate::HostResolver) therefore uses it in static programs. Other
+//! programs use the system resolver, because `nsswitch.conf` can list sources that only the system knows.
 //!
-//! [`Dns`] also tells what the system's resolver keeps to itself: how long an answer holds (its TTL), and SRV records.
-//! Discovery by DNS uses it. Queries go out over UDP with EDNS, and again over TCP if the answer was truncated. The servers are
-//! asked in the order of the file, the next one only when the one before it has failed: it did not answer in time, or answered
-//! with an error such as SERVFAIL or REFUSED. While there is another server, each may take a share of the deadline.
+//! [`Dns`] also provides TTLs and SRV records, which the system resolver does not expose and DNS discovery needs.
+//! Queries use UDP with EDNS, and are repeated over TCP if the response is truncated. Servers are tried in the order of
+//! the file. The next one is only used after a timeout or an error such as SERVFAIL or REFUSED. Every server but the
+//! last is limited to a share of the deadline.
 //!
-//! The protocol is hickory's; here are the files, the search list, and which failure is which.
+//! hickory implements the protocol. This module handles the configuration files, the search list and error
+//! classification.
 
 mod ask;
 mod error;
@@ -35,28 +36,30 @@ use crate::resolver::Family;
 use ask::{Found, Question, Setup};
 use servers::LookupState;
 
-/// A deadline beyond this is none, and an [`Instant`] could not hold the longest.
+/// The cap for lookup deadlines, which prevents an overflow of [`Instant`].
 const MAX_DEADLINE: Duration = Duration::from_secs(24 * 3600);
 
-/// Where and how to ask.
+/// The options of a [`Dns`] client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DnsOptions {
-    /// The file that names the servers, the search list and the options `ndots`, `timeout` and `attempts`. Read
-    /// before each look-up, so that a change counts at once. Without one, or without a server in it, the server is the
-    /// one on this machine. Default `/etc/resolv.conf`.
+    /// The file with the name servers, the search list and the `ndots`, `timeout` and `attempts` options. Defaults to
+    /// `/etc/resolv.conf`.
+    ///
+    /// It is read before each lookup, so changes apply immediately. If it is missing or lists no server, the server on
+    /// this machine is used.
     pub resolv_conf: PathBuf,
-    /// Servers to ask in place of the file's, port included. Default none.
+    /// The name servers to use instead of those in the file. Empty by default.
     pub nameservers: Vec<SocketAddr>,
-    /// Domains to try in place of the file's. Default `None`: the file's.
+    /// The search domains to use instead of those in the file. Defaults to `None`.
     pub search: Option<Vec<String>>,
-    /// A name with so many dots is asked as it stands first and with the search list after; one with fewer the other way
-    /// round. Default `None`: as the file has it, else 1.
+    /// A name with at least this many dots is tried as it is before the search list, and any other name after it.
+    /// Defaults to `None`, which uses the file's value or 1.
     pub ndots: Option<usize>,
-    /// How long one look-up may take, the whole search list included. Default 10 s.
+    /// The timeout for one lookup, including the whole search list. Defaults to 10 s.
     pub deadline: Duration,
-    /// Whether an answer is cached until its TTL has run out, or for [`LONGEST`](Dns::LONGEST) if that is shorter. That a name or
-    /// its records do not exist is never cached. Default false, as in the system's resolver.
+    /// Whether to cache answers for their TTL, up to [`Dns::LONGEST`]. Negative answers are never cached. Defaults to
+    /// `false`, like the system resolver.
     pub cache: bool,
 }
 
@@ -73,26 +76,26 @@ impl Default for DnsOptions {
     }
 }
 
-/// What a name stands for.
+/// The result of a successful lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Answer<T> {
-    /// One at least.
+    /// The records. There is at least one.
     pub records: Vec<T>,
-    /// Until when they hold, by the shortest of their TTLs.
+    /// The expiry time, based on the shortest TTL.
     pub expires: Instant,
-    /// If both families were asked for and the query for one of them failed: that family. There may be more addresses then.
+    /// The family whose query failed, if both were requested. In that case the list may be incomplete.
     pub failed_family: Option<Family>,
 }
 
 impl<T> Answer<T> {
-    /// These records, which hold until then.
+    /// Creates an answer from records and their expiry time.
     pub fn new(records: Vec<T>, expires: Instant) -> Self {
         Self { records, expires, failed_family: None }
     }
 }
 
-/// A client of DNS. Clones share what is cached.
+/// A DNS client. Clones share the cache.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), beamline_node::dns::DnsError> {
@@ -110,36 +113,41 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// The longest time for which an answer is cached if [`DnsOptions::cache`] is set. Some servers give each answer a TTL of many
-    /// minutes.
+    /// The longest time that an answer is cached if [`DnsOptions::cache`] is set. Some servers give every answer a TTL
+    /// of many minutes.
     pub const LONGEST: Duration = Duration::from_secs(30);
 
-    /// Asks by these.
+    /// Creates a client with these options.
     pub fn new(options: DnsOptions) -> Self {
         Self { options: Arc::new(options), current: Arc::default() }
     }
 
-    /// How it asks.
+    /// Returns the client's options.
     pub fn options(&self) -> &DnsOptions {
         &self.options
     }
 
-    /// The addresses of a host: of this family, or both. CNAMEs are followed. A name that ends with a dot is asked as it
-    /// stands alone. If the query for one family fails (SERVFAIL, NOTIMP, REFUSED, no answer in time), the addresses of the other
-    /// are the answer, and [`failed_family`](Answer::failed_family) says so.
+    /// Looks up a host's addresses, for one family or both, and follows CNAMEs.
+    ///
+    /// A name that ends with a dot bypasses the search list. If the query for one family fails (SERVFAIL, NOTIMP,
+    /// REFUSED or a timeout), the other family's addresses are returned and [`failed_family`](Answer::failed_family) is
+    /// set.
     ///
     /// # Errors
-    /// There are none, or it could not be found out. The search list is for names that are not there: a server that fails to answer
-    /// for one says nothing of the next, where a wildcard may stand for anything; one that refuses is passed over. A name that once
-    /// had an answer under one domain is not asked for under those behind it, until `resolv.conf` changes.
+    /// Fails if the name has no addresses or the lookup cannot be completed.
+    ///
+    /// The search only moves on to the next domain if a name has no records or the server refuses the query. Other
+    /// failures stop it, because a later domain could have a wildcard that matches anything. Once a name has resolved
+    /// in one domain, later domains are not tried until `resolv.conf` changes.
     pub async fn addresses(&self, name: &str, family: Option<Family>) -> Result<Answer<IpAddr>, DnsError> {
         Ok(self.find(name, Question::Addresses(family)).await?.addresses())
     }
 
-    /// The targets of the SRV records of a name, without the dot at their end. As with [`addresses`](Dns::addresses).
+    /// Looks up the targets of a name's SRV records, without their trailing dots. Searches like
+    /// [`addresses`](Dns::addresses).
     ///
     /// # Errors
-    /// There are none, or it could not be found out.
+    /// Fails if the name has no SRV records or the lookup cannot be completed.
     pub async fn targets(&self, name: &str) -> Result<Answer<String>, DnsError> {
         Ok(self.find(name, Question::Targets).await?.targets())
     }
@@ -159,7 +167,7 @@ impl Dns {
                         setup.found(name, question, candidate);
                         return Ok(found);
                     }
-                    // There is nothing under this name, or it is not the one that is known.
+                    // This candidate does not exist, or the one that matched before is still to be tried.
                     Err(reason) if is_known || reason.is_negative() || question.goes_on_after(&reason) => {
                         failure = failure.max(reason)
                     }
@@ -172,7 +180,7 @@ impl Dns {
         result.map_err(|reason| DnsError { name: name.to_owned(), records: question.records(), asked, servers, reason })
     }
 
-    /// What the file says at this moment.
+    /// Returns the configuration, reloading it if the file has changed.
     async fn setup(&self) -> Result<Arc<Setup>, DnsReason> {
         let path = &self.options.resolv_conf;
         let text = read(path).await.or_else(|error| match error.kind() {
@@ -189,7 +197,7 @@ impl Dns {
     }
 }
 
-/// A small file of the system, off the threads that serve connections.
+/// Reads a small system file on a blocking thread.
 async fn read(path: &Path) -> io::Result<String> {
     let path = path.to_owned();
     let bytes = spawn_blocking(move || std::fs::read(path)).await.map_err(io::Error::other)??;

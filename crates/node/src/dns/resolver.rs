@@ -1,4 +1,4 @@
-//! The way to a node by `/etc/hosts` and DNS.
+//! A node resolver based on `/etc/hosts` and DNS.
 
 use std::{
     io,
@@ -11,10 +11,10 @@ use beamline_proto::NodeName;
 use super::{Answer, Dns, ask::Question, names, read};
 use crate::resolver::{BoxFuture, Family, Resolver, Route};
 
-/// Finds hosts without the C library; see the [module](super) for when that is needed.
+/// A resolver that does not use the C library. The [module documentation](super) explains when you need it.
 ///
-/// In this order: an address stands for itself; a name in the file of hosts is what that file says; `localhost` is this
-/// machine; all else is asked of DNS, for both families, with the search list. Nothing is cached.
+/// An IP address is returned as it is. A name is looked up in the hosts file first. Otherwise `localhost` resolves to
+/// loopback, and any other name is looked up in DNS, for both families and with the search list. Nothing is cached.
 ///
 /// ```
 /// use beamline_node::{Node, dns::DnsResolver};
@@ -24,11 +24,11 @@ use crate::resolver::{BoxFuture, Family, Resolver, Route};
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct DnsResolver {
-    /// Which addresses come first.
+    /// The family whose addresses come first.
     pub family: Family,
-    /// The file that goes before DNS, read for each look-up. It need not be there. Default `/etc/hosts`.
+    /// The hosts file, which is read for each lookup and can be missing. Defaults to `/etc/hosts`.
     pub hosts: PathBuf,
-    /// Whom to ask.
+    /// The DNS client.
     pub dns: Dns,
 }
 
@@ -39,10 +39,11 @@ impl Default for DnsResolver {
 }
 
 impl DnsResolver {
-    /// The addresses of a host, at least one.
+    /// Resolves a host to at least one address.
     ///
     /// # Errors
-    /// There are none, or they could not be found out; a [`DnsError`](super::DnsError) is inside.
+    /// Fails if the host has no addresses or the lookup cannot be completed. The error wraps a
+    /// [`DnsError`](super::DnsError).
     pub async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);

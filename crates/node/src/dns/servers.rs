@@ -1,4 +1,5 @@
-//! The name servers, asked in the order of `resolv.conf`: the next one only when the one before it has failed.
+//! Failover between name servers. They are tried in the order of `resolv.conf`, each only after the previous one has
+//! failed.
 
 use std::{
     net::SocketAddr,
@@ -19,33 +20,34 @@ use hickory_resolver::{
 use tokio::time::timeout;
 
 use super::DnsReason;
+use crate::error_chain::ErrorChain;
 
 /// The name servers of one configuration.
 #[derive(Debug)]
 pub(super) struct NameServers {
     servers: Vec<NameServer>,
-    /// How long a server may take while there is another one to ask.
+    /// The timeout for every server but the last.
     time_limit: Duration,
 }
 
 #[derive(Debug)]
 struct NameServer {
     address: SocketAddr,
-    /// Sends EDNS, so that a long answer fits into one datagram and is not cut to a few records.
+    /// Uses EDNS, so that a long response fits into one datagram without being truncated.
     resolver: TokioResolver,
     /// For servers that reject EDNS (RFC 6891, section 7).
     resolver_without_edns: TokioResolver,
 }
 
-/// Which servers are still worth asking during one look-up, which may ask for several names of the search list.
+/// The failover state of one lookup, shared by its queries for different search domains.
 #[derive(Debug, Default)]
 pub(super) struct LookupState {
-    /// The servers before this one did not answer in time.
+    /// The index of the first server that has not timed out.
     first: AtomicUsize,
 }
 
 impl NameServers {
-    /// `deadline` is that of a whole look-up; each server gets a share of it.
+    /// Creates the servers. Each gets a share of `deadline`, the timeout for a whole lookup.
     pub(super) fn new(
         servers: &[NameServerConfig],
         options: &ResolverOpts,
@@ -61,7 +63,7 @@ impl NameServers {
         self.servers.iter().map(|server| server.address).collect()
     }
 
-    /// The answer of the first server that gives one. That a name or its records do not exist is an answer too.
+    /// Returns the first answer, including a negative one.
     pub(super) async fn lookup(
         &self,
         name: &Name,
@@ -119,7 +121,7 @@ impl NameServer {
     }
 }
 
-/// The server at this address.
+/// Returns the configuration for a server at this address.
 pub(super) fn config(address: SocketAddr) -> NameServerConfig {
     let mut server = NameServerConfig::udp_and_tcp(address.ip());
     for connection in &mut server.connections {
@@ -139,6 +141,6 @@ fn reason(error: &NetError) -> DnsReason {
         NetError::Dns(DnsError::ResponseCode(code)) => response(*code),
         NetError::Timeout => DnsReason::Timeout,
         NetError::Io(error) => DnsReason::Unreachable { kind: error.kind() },
-        other => DnsReason::Failed { text: other.to_string() },
+        other => DnsReason::Failed { text: ErrorChain(other).to_string() },
     }
 }

@@ -1,37 +1,37 @@
-//! The flags in environment variables, in the order in which `erl` would get them, and which of them count.
+//! Builds the command line that `erl` would get from environment variables, and selects the flags that take effect.
 //!
-//! `erl` puts `ERL_AFLAGS` before its command line, and `ERL_FLAGS` and `ERL_ZFLAGS` after it. In a release the command line is
-//! `ELIXIR_ERL_OPTIONS`, then `-setcookie $RELEASE_COOKIE`, then `-sname $RELEASE_NODE` or `-name $RELEASE_NODE`. If a flag is
-//! repeated, OTP 25 to 29 decide by flag: see [`Repeated`].
+//! `erl` puts `ERL_AFLAGS` before its command line, and `ERL_FLAGS` and `ERL_ZFLAGS` after it. In a release, the
+//! command line is `ELIXIR_ERL_OPTIONS`, then `-setcookie $RELEASE_COOKIE`, then `-sname $RELEASE_NODE` or
+//! `-name $RELEASE_NODE`. In OTP 25 to 29, the effect of repeating a flag depends on the flag: see [`Repeated`].
 
 use std::path::Path;
 
 use super::EnvironmentError;
 use super::erl_flags::{ErlFlagError, Escapes, words};
 
-/// How deeply `-args_file` files may refer to each other.
+/// The maximum nesting depth of `-args_file`.
 const MAX_FILE_DEPTH: usize = 8;
 
 /// One flag with its values.
 ///
-/// No `Debug`: a value may be the cookie.
+/// It does not implement `Debug`, because a value may be the cookie.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Flag {
-    /// The variable, or a file that it refers to.
+    /// The variable or file that contains the flag.
     pub(super) source: String,
-    /// As `-hidden`, `+S`, or `-kernel net_ticktime`.
+    /// For example `-hidden`, `+S` or `-kernel net_ticktime`.
     pub(super) name: String,
     pub(super) values: Vec<String>,
 }
 
-/// Which one counts if a flag is repeated.
+/// The occurrence that takes effect when a flag is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Repeated {
     First,
     Last,
-    /// None of them, as if the flag were not given.
+    /// All occurrences are ignored.
     Neither,
-    /// Each: it says something about another node.
+    /// All occurrences apply, because each is about a different node.
     All,
 }
 
@@ -50,12 +50,12 @@ impl Flag {
         }
     }
 
-    /// Whether both set the same thing.
+    /// Returns whether both flags control the same setting.
     fn is_same(&self, other: &Flag) -> bool {
         self.name == other.name && self.repeated() == other.repeated()
     }
 
-    /// Whether this flag asks for TLS between nodes.
+    /// Returns whether this flag enables TLS between nodes.
     pub(super) fn wants_encryption(&self) -> bool {
         match self.name.as_str() {
             "-ssl_dist_opt" | "-ssl_dist_optfile" => true,
@@ -65,7 +65,7 @@ impl Flag {
     }
 }
 
-/// All flags, in order.
+/// Reads all flags, in order.
 pub(super) fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Flag>, EnvironmentError> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
     let mut flags = Vec::new();
@@ -76,7 +76,7 @@ pub(super) fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Flag
     };
     erl("ERL_AFLAGS", &mut flags)?;
     if let Some(text) = set("ELIXIR_ERL_OPTIONS") {
-        // Split by the shell, for which quotation marks in a variable are ordinary characters.
+        // The shell splits this variable, and treats quotes in it as ordinary characters.
         let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
         split("ELIXIR_ERL_OPTIONS", &words, &mut flags, 0)?;
     }
@@ -103,7 +103,7 @@ fn flag_error(source: &str, error: ErlFlagError) -> EnvironmentError {
     EnvironmentError::Flag { source_name: source.to_owned(), error }
 }
 
-/// Splits words into flags: the values of a flag end at the next word that starts with a dash or a plus sign.
+/// Groups words into flags. A flag's values end at the next word that starts with `-` or `+`.
 fn split(source: &str, words: &[String], flags: &mut Vec<Flag>, depth: usize) -> Result<(), EnvironmentError> {
     let is_flag = |word: &String| word.starts_with(['-', '+']);
     let mut rest = words;
@@ -112,7 +112,7 @@ fn split(source: &str, words: &[String], flags: &mut Vec<Flag>, depth: usize) ->
         let end = after.iter().position(is_flag).unwrap_or(after.len());
         let (values, next) = after.split_at(end);
         match name.as_str() {
-            // What follows is for the application.
+            // The remaining words belong to the application.
             "-extra" => return Ok(()),
             "-kernel" => split_kernel(source, values, flags),
             "-args_file" => read_file(source, values, flags, depth)?,
@@ -123,7 +123,7 @@ fn split(source: &str, words: &[String], flags: &mut Vec<Flag>, depth: usize) ->
     Ok(())
 }
 
-/// `-kernel` has pairs of a parameter and its value. The first counts if one `-kernel` repeats a parameter.
+/// Splits the parameter-value pairs of `-kernel`. If one `-kernel` repeats a parameter, the first value wins.
 fn split_kernel(source: &str, values: &[String], flags: &mut Vec<Flag>) {
     let mut seen = Vec::new();
     for pair in values.chunks(2) {
@@ -134,7 +134,7 @@ fn split_kernel(source: &str, values: &[String], flags: &mut Vec<Flag>) {
     }
 }
 
-/// `-args_file FILE` stands for the flags in that file, which may have comments.
+/// Reads the flags from `-args_file FILE`, ignoring comments.
 fn read_file(source: &str, values: &[String], flags: &mut Vec<Flag>, depth: usize) -> Result<(), EnvironmentError> {
     let Some(path) = values.first() else {
         return Err(flag_error(source, ErlFlagError::Missing("-args_file".to_owned())));
@@ -142,7 +142,7 @@ fn read_file(source: &str, values: &[String], flags: &mut Vec<Flag>, depth: usiz
     let unreadable =
         |error| EnvironmentError::ArgumentsFile { source_name: source.to_owned(), path: path.into(), error };
     if depth >= MAX_FILE_DEPTH {
-        return Err(unreadable(std::io::Error::other("too many files refer to each other")));
+        return Err(unreadable(std::io::Error::other("files are nested too deeply")));
     }
     let text = std::fs::read_to_string(Path::new(path)).map_err(unreadable)?;
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
@@ -151,16 +151,16 @@ fn read_file(source: &str, values: &[String], flags: &mut Vec<Flag>, depth: usiz
     split(path, &words, flags, depth + 1)
 }
 
-/// The flags that count, and those that do not because they are repeated.
+/// Splits flags into those that take effect and those that are ignored because they are repeated.
 pub(super) fn select(flags: Vec<Flag>) -> (Vec<Flag>, Vec<Flag>) {
-    let counts = |place: usize, flag: &Flag| match flag.repeated() {
+    let applies = |index: usize, flag: &Flag| match flag.repeated() {
         Repeated::All => true,
-        Repeated::First => !flags[..place].iter().any(|other| other.is_same(flag)),
-        Repeated::Last => !flags[place + 1..].iter().any(|other| other.is_same(flag)),
+        Repeated::First => !flags[..index].iter().any(|other| other.is_same(flag)),
+        Repeated::Last => !flags[index + 1..].iter().any(|other| other.is_same(flag)),
         Repeated::Neither => flags.iter().filter(|other| other.is_same(flag)).count() == 1,
     };
-    let counted: Vec<bool> = flags.iter().enumerate().map(|(place, flag)| counts(place, flag)).collect();
-    let (used, repeated): (Vec<_>, Vec<_>) = flags.into_iter().zip(counted).partition(|(_, counts)| *counts);
+    let effective: Vec<bool> = flags.iter().enumerate().map(|(index, flag)| applies(index, flag)).collect();
+    let (used, repeated): (Vec<_>, Vec<_>) = flags.into_iter().zip(effective).partition(|(_, applies)| *applies);
     let flags_of = |pairs: Vec<(Flag, bool)>| pairs.into_iter().map(|(flag, _)| flag).collect();
     (flags_of(used), flags_of(repeated))
 }

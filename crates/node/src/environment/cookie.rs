@@ -1,10 +1,9 @@
-//! Where programs take the cookie from, in this order: `--cookie`, `--cookie-file`, `BEAMLINE_COOKIE`, `RELEASE_COOKIE` or
-//! `-setcookie` in `ERL_FLAGS` and its like, `~/.erlang.cookie`, and Erlang's place under `XDG_CONFIG_HOME`.
+//! Finds the cookie. The sources are, in order: `--cookie`, `--cookie-file`, `BEAMLINE_COOKIE`, `RELEASE_COOKIE` or
+//! `-setcookie` in `ERL_FLAGS` and related variables, `~/.erlang.cookie`, and Erlang's file under `XDG_CONFIG_HOME`.
 //!
-//! If there are several of `RELEASE_COOKIE` and `-setcookie`, none of them counts: so it is in Erlang.
+//! Like in Erlang, `RELEASE_COOKIE` and `-setcookie` are all ignored if they set the cookie more than once.
 //!
-//! A cookie file is read by Erlang's rules (the `auth` module of kernel). The
-//! cookie itself is never printed.
+//! Cookie files follow the rules of Erlang's `auth` module. The cookie itself is never printed.
 
 use std::path::{Path, PathBuf};
 
@@ -13,38 +12,39 @@ use tracing::warn;
 
 use super::command_line;
 
-/// Why there is no cookie.
+/// The error returned when no usable cookie is found.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CookieError {
-    /// None of the places has one.
-    #[error("no cookie: give --cookie, set BEAMLINE_COOKIE, or put one into {}", .0.display())]
+    /// No source has a cookie. Holds the path of the default cookie file.
+    #[error("no cookie found; pass --cookie, set BEAMLINE_COOKIE, or create {}", .0.display())]
     Nowhere(PathBuf),
-    /// A file that cannot be read.
-    #[error("cookie file {}: {error}", .path.display())]
+    /// The cookie file cannot be read.
+    #[error("cannot read cookie file {}: {error}", .path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         error: std::io::Error,
     },
-    /// A file that others than its owner can read.
+    /// Other users have access to the cookie file.
     #[error("cookie file {} can be read by others (mode {mode:03o}); run: chmod 400 {}", .path.display(), .path.display())]
     Open {
         /// The file.
         path: PathBuf,
-        /// Its permissions.
+        /// The file's permissions.
         mode: u32,
     },
-    /// A file with more than a cookie in it.
-    #[error("cookie file {} holds characters that a cookie cannot have", .0.display())]
+    /// The cookie file contains invalid characters.
+    #[error("cookie file {} contains invalid characters; use one line of printable ASCII", .0.display())]
     Characters(PathBuf),
-    /// An empty file.
+    /// The cookie file is empty.
     #[error("cookie file {} is empty", .0.display())]
     Empty(PathBuf),
 }
 
-/// Finds the cookie: the one given, that of the file given, or one in the usual places. `variable` reads the environment.
+/// Returns `given` if it is set, otherwise the cookie in `file`, otherwise one from the default sources. `variable`
+/// looks up an environment variable.
 pub fn find(
     given: Option<&str>,
     file: Option<&Path>,
@@ -54,7 +54,7 @@ pub fn find(
         return Ok(Cookie::from(cookie));
     }
     if let Some(file) = file {
-        return read(file, MOUNTED);
+        return read(file, OTHERS);
     }
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
     if let Some(cookie) = set("BEAMLINE_COOKIE") {
@@ -63,14 +63,15 @@ pub fn find(
     if let Some((_, cookie)) = command_line_cookie(&variable) {
         return Ok(cookie);
     }
-    let places = usual_places(set);
-    match places.iter().find(|place| place.exists()) {
-        Some(place) => read(place, OWN),
-        None => Err(CookieError::Nowhere(places[0].clone())),
+    let paths = default_paths(set);
+    match paths.iter().find(|path| path.exists()) {
+        Some(path) => read(path, GROUP_AND_OTHERS),
+        None => Err(CookieError::Nowhere(paths[0].clone())),
     }
 }
 
-/// All that [`find`] may find, in its order, each with its place in words: the first counts. For tools that tell what is set up.
+/// Returns every cookie that [`find`] considers, in order of precedence, each with a description of its source. For
+/// tools that show the configuration.
 pub fn survey(
     given: Option<&str>,
     file: Option<&Path>,
@@ -82,47 +83,47 @@ pub fn survey(
         found.push(("--cookie".to_owned(), Ok(Cookie::from(cookie))));
     }
     if let Some(file) = file {
-        found.push((file.display().to_string(), read(file, MOUNTED)));
+        found.push((file.display().to_string(), read(file, OTHERS)));
     }
     let variables = [set("BEAMLINE_COOKIE").map(|cookie| ("BEAMLINE_COOKIE".to_owned(), Cookie::from(cookie)))];
     let variables = variables.into_iter().chain([command_line_cookie(&variable)]).flatten();
     found.extend(variables.map(|(name, cookie)| (format!("the variable {name}"), Ok(cookie))));
-    for place in usual_places(set).into_iter().filter(|place| place.exists()) {
-        found.push((place.display().to_string(), read(&place, OWN)));
+    for path in default_paths(set).into_iter().filter(|path| path.exists()) {
+        found.push((path.display().to_string(), read(&path, GROUP_AND_OTHERS)));
     }
     found
 }
 
-/// The cookie that `erl` would find on its command line, and the variable that has it. A program reports invalid flags when it
-/// reads the [`Environment`](super::Environment).
+/// Returns the cookie on `erl`'s command line and the variable that sets it. Invalid flags are ignored here, and
+/// reported when the program reads the [`Environment`](super::Environment).
 fn command_line_cookie(variable: impl Fn(&str) -> Option<String>) -> Option<(String, Cookie)> {
     let (flags, repeated) = command_line::select(command_line::read(variable).ok()?);
     if let Some(flag) = repeated.iter().find(|flag| flag.name == "-setcookie") {
-        warn!("the cookie in {} is ignored, because another variable has one too; erl does the same", flag.source);
+        warn!("ignoring the cookie in {} because the cookie is set more than once (erl does the same)", flag.source);
     }
     let mut cookies = flags.into_iter().filter(|flag| flag.name == "-setcookie" && flag.values.len() == 1);
     cookies.next().map(|flag| (flag.source, Cookie::from(flag.values.concat())))
 }
 
-/// Where Erlang looks.
-fn usual_places(set: impl Fn(&str) -> Option<String>) -> [PathBuf; 2] {
+/// Returns the paths of Erlang's cookie files.
+fn default_paths(set: impl Fn(&str) -> Option<String>) -> [PathBuf; 2] {
     let home = PathBuf::from(set("HOME").unwrap_or_else(|| "/".to_owned()));
     let config = set("XDG_CONFIG_HOME").map_or_else(|| home.join(".config"), PathBuf::from);
     [home.join(".erlang.cookie"), config.join("erlang/.erlang.cookie")]
 }
 
-/// Who may not read a file in one of Erlang's places, as Erlang has it.
-const OWN: u32 = 0o077;
+/// The permission bits that Erlang forbids on its default cookie files.
+const GROUP_AND_OTHERS: u32 = 0o077;
 
-/// Who may not read one that is named: the files of a Kubernetes Secret belong to root, and a program that is not root reads them
-/// by its group.
-const MOUNTED: u32 = 0o007;
+/// The permission bits that are forbidden on an explicit cookie file. Group access is allowed, because Kubernetes
+/// Secret files belong to root and a non-root program reads them through its group.
+const OTHERS: u32 = 0o007;
 
-fn read(path: &Path, others: u32) -> Result<Cookie, CookieError> {
+fn read(path: &Path, forbidden: u32) -> Result<Cookie, CookieError> {
     let unreadable = |error| CookieError::Unreadable { path: path.to_owned(), error };
-    check_mode(path, others)?;
+    check_mode(path, forbidden)?;
     let bytes = std::fs::read(path).map_err(unreadable)?;
-    // Erlang takes the printable start, and lets only blanks and ends of lines follow it.
+    // Erlang uses the printable prefix, and only allows spaces and line breaks after it.
     let length = bytes.iter().take_while(|byte| (b' '..=b'~').contains(*byte)).count();
     let (cookie, rest) = bytes.split_at(length);
     if rest.iter().any(|byte| !matches!(byte, b'\n' | b'\r' | b' ')) {
@@ -135,11 +136,11 @@ fn read(path: &Path, others: u32) -> Result<Cookie, CookieError> {
 }
 
 #[cfg(unix)]
-fn check_mode(path: &Path, others: u32) -> Result<(), CookieError> {
+fn check_mode(path: &Path, forbidden: u32) -> Result<(), CookieError> {
     use std::os::unix::fs::PermissionsExt;
     let unreadable = |error| CookieError::Unreadable { path: path.to_owned(), error };
     let mode = std::fs::metadata(path).map_err(unreadable)?.permissions().mode() & 0o777;
-    if mode & others == 0 { Ok(()) } else { Err(CookieError::Open { path: path.to_owned(), mode }) }
+    if mode & forbidden == 0 { Ok(()) } else { Err(CookieError::Open { path: path.to_owned(), mode }) }
 }
 
 #[cfg(not(unix))]
@@ -161,33 +162,33 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_by_erlangs_rules() {
+    fn parses_file_like_erlang() {
         let folder = tempfile::tempdir().unwrap();
         for (text, length) in [("SECRET", 6), ("SECRET\n", 6), ("SECRET\r\n", 6), (" SECRET \n\n", 8)] {
             let path = file(folder.path(), text, 0o400);
-            assert_eq!(read(&path, OWN).unwrap().len(), length, "{text:?}");
+            assert_eq!(read(&path, GROUP_AND_OTHERS).unwrap().len(), length, "{text:?}");
             std::fs::remove_file(path).unwrap();
         }
         let path = file(folder.path(), "two\nlines", 0o600);
-        assert!(matches!(read(&path, OWN), Err(CookieError::Characters(_))));
+        assert!(matches!(read(&path, GROUP_AND_OTHERS), Err(CookieError::Characters(_))));
         let path = file(folder.path(), "\n", 0o600);
-        assert!(matches!(read(&path, OWN), Err(CookieError::Empty(_))));
+        assert!(matches!(read(&path, GROUP_AND_OTHERS), Err(CookieError::Empty(_))));
     }
 
     #[test]
-    fn a_file_that_others_can_read_is_refused_without_telling_it() {
+    fn rejects_world_readable_file_without_leaking_cookie() {
         let folder = tempfile::tempdir().unwrap();
         let path = file(folder.path(), "SECRET", 0o644);
-        for others in [OWN, MOUNTED] {
-            let error = read(&path, others).unwrap_err().to_string();
+        for forbidden in [GROUP_AND_OTHERS, OTHERS] {
+            let error = read(&path, forbidden).unwrap_err().to_string();
             assert!(error.contains("chmod 400") && !error.contains("SECRET"), "{error}");
         }
         let mounted = file(folder.path(), "SECRET", 0o440);
-        assert!(read(&mounted, OWN).is_err() && read(&mounted, MOUNTED).is_ok());
+        assert!(read(&mounted, GROUP_AND_OTHERS).is_err() && read(&mounted, OTHERS).is_ok());
     }
 
     #[test]
-    fn the_order_of_places() {
+    fn searches_sources_in_order() {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().to_str().unwrap().to_owned();
         let variables = |name: &str| match name {

@@ -1,8 +1,8 @@
-//! The flags of `erl` that a Beamline node supports.
+//! The `erl` flags that a Beamline node supports.
 //!
-//! They mean the same as for `erl` (see its manual page and that of `kernel`). Parsing a string, as for `--erl`, rejects every
-//! other flag, so that nobody finds out in production that a setting was ignored. The flags in environment variables are
-//! selected by [`command_line`](super::command_line) first.
+//! They have the meaning described in the `erl` and `kernel` manual pages. Parsing a string, as `--erl` does, rejects
+//! all other flags, so that a setting is never silently ignored. Flags from environment variables are filtered by
+//! [`command_line`](super::command_line) first.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -13,21 +13,22 @@ use beamline_proto::{Cookie, NameError, NodeName};
 use crate::auto_connect::AutoConnect;
 use crate::resolver::Family;
 
-/// The values of the flags; `None` for a flag that is not set.
+/// A set of parsed `erl` flags. A flag that is not set is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ErlFlags {
-    /// `-dist_listen BOOL`: false is a node that only dials out; it is hidden, and epmd does not know it.
+    /// `-dist_listen BOOL`. With `false`, the node only makes outgoing connections, is hidden, and does not register
+    /// with epmd.
     pub dist_listen: Option<bool>,
-    /// `-erl_epmd_port PORT`: ask no epmd, all nodes listen on this port.
+    /// `-erl_epmd_port PORT`: skip epmd lookups, because all nodes listen on this port.
     pub erl_epmd_port: Option<u16>,
-    /// `-start_epmd BOOL`: whether an epmd may be started if none runs.
+    /// `-start_epmd BOOL`: whether to start epmd if it is not running.
     pub start_epmd: Option<bool>,
     /// `-hidden`.
     pub hidden: bool,
     /// `-setcookie COOKIE`.
     pub cookie: Option<Cookie>,
-    /// `-setcookie NODE COOKIE`, as often as there are nodes with cookies of their own.
+    /// `-setcookie NODE COOKIE`, once for each node that uses a different cookie.
     pub cookies: Vec<(NodeName, Cookie)>,
     /// `-proto_dist inet_tcp` or `inet6_tcp`.
     pub family: Option<Family>,
@@ -51,44 +52,45 @@ pub struct ErlFlags {
     pub prevent_overlapping_partitions: Option<bool>,
 }
 
-/// Why the string behind `--erl` is not accepted.
+/// The error returned when `erl` flags cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ErlFlagError {
-    /// A flag, or a parameter of `-kernel`, that a Beamline node does not have.
-    #[error("{0} is not among the flags that --erl takes ({ACCEPTED})")]
+    /// An unsupported flag or `-kernel` parameter.
+    #[error("{0} is not supported by --erl; use one of: {ACCEPTED}")]
     Unknown(String),
     /// A flag without its value.
     #[error("{0} needs a value")]
     Missing(String),
-    /// A flag with a value that it does not take.
+    /// A flag with an invalid value.
     #[error("{flag} takes {wanted}, not {value:?}")]
     Value {
         /// The flag.
         flag: String,
-        /// What it takes.
+        /// A description of the valid values.
         wanted: &'static str,
-        /// What it got.
+        /// The invalid value.
         value: String,
     },
-    /// `-setcookie` with an invalid node name. No longer returned: if the words are in the wrong order, the name is the cookie.
-    #[error("-setcookie: {0}")]
+    /// `-setcookie` with an invalid node name. This is never returned, because it would reveal the cookie if the two
+    /// words were swapped.
+    #[error("invalid node name after -setcookie")]
     Node(#[from] NameError),
-    /// Words that belong to no flag.
-    #[error("{value:?} belongs to no flag")]
+    /// Words that do not belong to any flag.
+    #[error("unexpected argument {value:?}")]
     Stray {
-        /// The first of them.
+        /// The first such word.
         value: String,
     },
-    /// A quotation mark without its partner.
+    /// An unclosed quotation mark.
     #[error("a quotation mark is not closed")]
     Quote,
-    /// `inet_dist_listen_min` above `inet_dist_listen_max`.
-    #[error("inet_dist_listen_min {min} is above inet_dist_listen_max {max}")]
+    /// `inet_dist_listen_min` is greater than `inet_dist_listen_max`.
+    #[error("inet_dist_listen_min {min} is greater than inet_dist_listen_max {max}")]
     Range {
-        /// The lower end.
+        /// The minimum port.
         min: u16,
-        /// The upper end.
+        /// The maximum port.
         max: u16,
     },
 }
@@ -108,10 +110,10 @@ impl FromStr for ErlFlags {
             if !flag.starts_with('-') {
                 return Err(ErlFlagError::Stray { value: flag.clone() });
             }
-            // As erl reads it: the values of a flag go on to the next word that starts with a dash.
+            // Like in `erl`, a flag's values end at the next word that starts with a dash.
             let end = after.iter().position(|word| word.starts_with('-')).unwrap_or(after.len());
             let (values, next) = after.split_at(end);
-            flags.take(flag, values)?;
+            flags.set(flag, values)?;
             rest = next;
         }
         flags.check_range()?;
@@ -120,7 +122,7 @@ impl FromStr for ErlFlags {
 }
 
 impl ErlFlags {
-    /// These flags, and those of `other` that are not set here.
+    /// Returns these flags, with unset ones filled in from `other`.
     pub fn or(self, other: ErlFlags) -> ErlFlags {
         // The two ends of the port range belong together.
         let range = if self.listen_min.or(self.listen_max).is_some() { &self } else { &other };
@@ -131,7 +133,7 @@ impl ErlFlags {
             start_epmd: self.start_epmd.or(other.start_epmd),
             hidden: self.hidden || other.hidden,
             cookie: self.cookie.or(other.cookie),
-            // For the same node the last one counts.
+            // If a node appears twice, the last entry wins.
             cookies: [other.cookies, self.cookies].concat(),
             family: self.family.or(other.family),
             connect_all: self.connect_all.or(other.connect_all),
@@ -156,39 +158,39 @@ impl ErlFlags {
     }
 
     /// Sets one flag.
-    pub(super) fn take(&mut self, flag: &str, values: &[String]) -> Result<(), ErlFlagError> {
+    pub(super) fn set(&mut self, flag: &str, values: &[String]) -> Result<(), ErlFlagError> {
         match flag {
             "-hidden" => {
                 self.hidden = true;
-                return none_left(values);
+                return reject_extra(values);
             }
             "-kernel" => return self.kernel(values),
             "-dist_listen" | "-erl_epmd_port" | "-start_epmd" | "-setcookie" | "-connect_all" | "-proto_dist" => {}
             unknown => return Err(ErlFlagError::Unknown(unknown.to_owned())),
         }
-        let (value, left) = values.split_first().ok_or_else(|| ErlFlagError::Missing(flag.to_owned()))?;
+        let (value, rest) = values.split_first().ok_or_else(|| ErlFlagError::Missing(flag.to_owned()))?;
         match flag {
             "-dist_listen" => self.dist_listen = Some(boolean(flag, value)?),
             "-erl_epmd_port" => self.erl_epmd_port = Some(port(flag, value)?),
             "-start_epmd" => self.start_epmd = Some(boolean(flag, value)?),
             "-connect_all" => self.connect_all = Some(boolean(flag, value)?),
             "-proto_dist" => self.family = Some(family(flag, value)?),
-            _ => return self.set_cookie(value, left),
+            _ => return self.set_cookie(value, rest),
         }
-        none_left(left)
+        reject_extra(rest)
     }
 
-    /// Its words are not shown in errors: one of them is a cookie.
-    fn set_cookie(&mut self, first: &str, left: &[String]) -> Result<(), ErlFlagError> {
-        match left {
+    /// Handles `-setcookie`. Errors never include its values, because one of them is a cookie.
+    fn set_cookie(&mut self, first: &str, rest: &[String]) -> Result<(), ErlFlagError> {
+        match rest {
             [] => self.cookie = Some(Cookie::from(first)),
             [cookie] => match first.parse() {
                 Ok(node) => self.cookies.push((node, Cookie::from(cookie.as_str()))),
-                Err(_) => return Err(wrong("-setcookie", "COOKIE or NODE@HOST COOKIE", "two other words")),
+                Err(_) => return Err(invalid_value("-setcookie", "COOKIE or NODE@HOST COOKIE", "two other words")),
             },
             _ => {
-                let words = format!("{} words", left.len() + 1);
-                return Err(wrong("-setcookie", "COOKIE or NODE@HOST COOKIE", &words));
+                let words = format!("{} words", rest.len() + 1);
+                return Err(invalid_value("-setcookie", "COOKIE or NODE@HOST COOKIE", &words));
             }
         }
         Ok(())
@@ -220,26 +222,26 @@ impl ErlFlags {
     }
 }
 
-fn none_left(values: &[String]) -> Result<(), ErlFlagError> {
+fn reject_extra(values: &[String]) -> Result<(), ErlFlagError> {
     match values.first() {
         None => Ok(()),
         Some(value) => Err(ErlFlagError::Stray { value: value.clone() }),
     }
 }
 
-fn wrong(flag: &str, wanted: &'static str, value: &str) -> ErlFlagError {
+fn invalid_value(flag: &str, wanted: &'static str, value: &str) -> ErlFlagError {
     ErlFlagError::Value { flag: flag.to_owned(), wanted, value: value.to_owned() }
 }
 
 fn boolean(flag: &str, value: &str) -> Result<bool, ErlFlagError> {
-    value.parse().map_err(|_| wrong(flag, "true or false", value))
+    value.parse().map_err(|_| invalid_value(flag, "true or false", value))
 }
 
 fn port(flag: &str, value: &str) -> Result<u16, ErlFlagError> {
-    value.parse().ok().filter(|port| *port > 0).ok_or_else(|| wrong(flag, "a port, 1 to 65535", value))
+    value.parse().ok().filter(|port| *port > 0).ok_or_else(|| invalid_value(flag, "a port from 1 to 65535", value))
 }
 
-/// An address as an Erlang tuple: `{10,0,0,1}`, or eight numbers for IPv6, which may be hexadecimal (`16#fdaa`).
+/// Parses an Erlang address tuple: `{10,0,0,1}`, or eight numbers for IPv6, which can be hexadecimal (`16#fdaa`).
 fn address(flag: &str, value: &str) -> Result<IpAddr, ErlFlagError> {
     let number = |text: &str| match text.trim().strip_prefix("16#") {
         Some(digits) => u16::from_str_radix(digits, 16).ok(),
@@ -253,25 +255,27 @@ fn address(flag: &str, value: &str) -> Result<IpAddr, ErlFlagError> {
         return Ok(Ipv6Addr::from(groups).into());
     }
     let bytes = v4().and_then(|bytes| <[u8; 4]>::try_from(bytes).ok());
-    bytes.map(|bytes| Ipv4Addr::from(bytes).into()).ok_or_else(|| wrong(flag, "an address such as {127,0,0,1}", value))
+    bytes
+        .map(|bytes| Ipv4Addr::from(bytes).into())
+        .ok_or_else(|| invalid_value(flag, "an address such as {127,0,0,1}", value))
 }
 
-fn seconds(flag: &str, value: &str, most: u32) -> Result<Duration, ErlFlagError> {
-    let seconds = value.parse::<u32>().ok().filter(|seconds| (1..=most).contains(seconds));
-    let wanted = if most == 120 { "a number of seconds, 1 to 120" } else { "a number of seconds above 0" };
-    Ok(Duration::from_secs(seconds.ok_or_else(|| wrong(flag, wanted, value))?.into()))
+fn seconds(flag: &str, value: &str, max: u32) -> Result<Duration, ErlFlagError> {
+    let seconds = value.parse::<u32>().ok().filter(|seconds| (1..=max).contains(seconds));
+    let wanted = if max == 120 { "a number of seconds from 1 to 120" } else { "a number of seconds above 0" };
+    Ok(Duration::from_secs(seconds.ok_or_else(|| invalid_value(flag, wanted, value))?.into()))
 }
 
 fn intensity(flag: &str, value: &str) -> Result<u32, ErlFlagError> {
     let ticks = value.parse().ok().filter(|ticks| (4..=1000).contains(ticks));
-    ticks.ok_or_else(|| wrong(flag, "a number, 4 to 1000", value))
+    ticks.ok_or_else(|| invalid_value(flag, "a number from 4 to 1000", value))
 }
 
 fn family(flag: &str, value: &str) -> Result<Family, ErlFlagError> {
     match value {
         "inet_tcp" => Ok(Family::V4),
         "inet6_tcp" => Ok(Family::V6),
-        _ => Err(wrong(flag, "inet_tcp or inet6_tcp", value)),
+        _ => Err(invalid_value(flag, "inet_tcp or inet6_tcp", value)),
     }
 }
 
@@ -279,16 +283,16 @@ fn auto_connect(flag: &str, value: &str) -> Result<AutoConnect, ErlFlagError> {
     match value {
         "never" => Ok(AutoConnect::Never),
         "once" => Ok(AutoConnect::Once),
-        _ => Err(wrong(flag, "never or once", value)),
+        _ => Err(invalid_value(flag, "never or once", value)),
     }
 }
 
-/// What a backslash means.
+/// The meaning of a backslash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Escapes {
-    /// Itself.
+    /// It is an ordinary character.
     Literal,
-    /// Outside of quotation marks it takes the special meaning from the next character, as in `ERL_FLAGS`.
+    /// Outside quotation marks, it escapes the next character, like in `ERL_FLAGS`.
     NextCharacter,
 }
 
@@ -328,13 +332,13 @@ mod tests {
     }
 
     #[test]
-    fn the_articles_line() {
+    fn parses_flags_for_epmdless_client() {
         let flags = read("-dist_listen false -erl_epmd_port 9000").unwrap();
         assert_eq!(flags, ErlFlags { dist_listen: Some(false), erl_epmd_port: Some(9000), ..ErlFlags::default() });
     }
 
     #[test]
-    fn everything_that_is_accepted() {
+    fn parses_all_supported_flags() {
         let flags = read(
             "-start_epmd false -hidden -setcookie 'a b' -connect_all false \
              -kernel inet_dist_listen_min 9000 inet_dist_listen_max 9010 -kernel net_ticktime 15 \
@@ -369,8 +373,8 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_named() {
-        for (text, named) in [
+    fn errors_name_the_invalid_input() {
+        for (text, expected) in [
             ("-proto_dist inet_tls", "-proto_dist"),
             ("-proto_dist", "-proto_dist needs a value"),
             ("-kernel net_tickintensity 3", "4 to 1000"),
@@ -390,15 +394,15 @@ mod tests {
             ("-dist_listen false true", "\"true\""),
             ("stray", "\"stray\""),
             ("-setcookie 'open", "quotation mark"),
-            ("-kernel inet_dist_listen_min 2 inet_dist_listen_max 1", "2 is above"),
+            ("-kernel inet_dist_listen_min 2 inet_dist_listen_max 1", "2 is greater than"),
         ] {
             let error = read(text).unwrap_err().to_string();
-            assert!(error.contains(named), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
     #[test]
-    fn a_cookie_is_never_shown() {
+    fn never_prints_cookie() {
         assert!(!format!("{:?}", read("-setcookie hush")).contains("hush"));
         for text in ["-setcookie a@b hush", "-setcookie a@b hush hush", "-setcookie ab hush", "-setcookie hush a@b"] {
             assert!(!format!("{:?}", read(text)).contains("hush"), "{text}");

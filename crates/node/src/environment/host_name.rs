@@ -1,17 +1,17 @@
-//! The host part of a node's name when none is given, by the rules of Erlang's `inet_config` on Linux.
+//! The default host part of a node name, following Erlang's `inet_config` on Linux.
 //!
-//! If the machine's host name has no domain, Erlang looks it up and takes the canonical name that it finds: with
-//! `127.0.0.1 localhost pc` in `/etc/hosts`, the node `app` on `pc` is `app@localhost`. Only the hosts file is read here; DNS
-//! seldom gives another name than the one that was looked up.
+//! If the machine's host name has no domain, Erlang looks it up and uses the canonical name. With
+//! `127.0.0.1 localhost pc` in `/etc/hosts`, the node `app` on `pc` is `app@localhost`. This module only reads the
+//! hosts file, because DNS rarely returns a different name.
 
 use std::net::IpAddr;
 
-/// This machine's host name for a node with a short name.
+/// Returns this machine's host name as used in short node names.
 pub fn short_host() -> String {
     full_host().split('.').next().unwrap_or_default().to_owned()
 }
 
-/// This machine's host name with its domain, for a node with a long name; `None` if it has no domain.
+/// Returns this machine's fully qualified host name as used in long node names, or `None` if it has no domain.
 pub fn long_host() -> Option<String> {
     Some(full_host()).filter(|host| host.contains('.'))
 }
@@ -25,12 +25,12 @@ fn full_host() -> String {
     canonical_name(&hosts, &host).unwrap_or(&host).to_owned()
 }
 
-/// The first name on the first line that has this host.
+/// Returns the first name on the first line that lists this host.
 fn canonical_name<'h>(hosts: &'h str, host: &str) -> Option<&'h str> {
     hosts.lines().find_map(|line| {
         let mut words = line.split('#').next()?.split_whitespace();
         let address: IpAddr = words.next()?.parse().ok()?;
-        // Erlang asks for an IPv4 address, and the system's resolver answers with `::1` as 127.0.0.1 only.
+        // Erlang requests IPv4. The only IPv6 entry that the system resolver returns for that is `::1`, as 127.0.0.1.
         let is_found = address.is_ipv4() || address.is_loopback();
         let canonical = words.next()?;
         let mut names = words.chain([canonical]);
@@ -42,7 +42,7 @@ fn canonical_name<'h>(hosts: &'h str, host: &str) -> Option<&'h str> {
 mod tests {
     use super::*;
 
-    /// What Erlang 25 calls itself with these files on a machine that is called `pc`.
+    /// The expected names are those that Erlang 25 picks on a machine named `pc`.
     #[test]
     fn takes_the_canonical_name_from_the_hosts_file() {
         for (hosts, expected) in [

@@ -1,16 +1,16 @@
-//! Settings from environment variables, as `erl` and the start script of `mix release` read them.
+//! Settings from the environment variables that `erl` and the `mix release` start script read.
 //!
-//! They let a Rust service deploy with the same `env.sh` as its Elixir siblings. [`Node::from_env`] is all that most programs
-//! need; [`Environment`] also says where each setting came from.
+//! With these, a Rust service can be deployed with the same `env.sh` as your Elixir services. Most programs only need
+//! [`Node::from_env`]. [`Environment`] also reports where each setting came from.
 //!
 //! | variable | meaning |
 //! | --- | --- |
-//! | `RELEASE_NODE` | the node's name, with or without a host; default `RELEASE_NAME` |
+//! | `RELEASE_NODE` | the node's name, with or without a host; defaults to `RELEASE_NAME` |
 //! | `RELEASE_DISTRIBUTION` | `sname` (default) for a short host name, `name` for a full one, `none` for no name |
 //! | `RELEASE_COOKIE` | the cookie |
-//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | flags of `erl`: those of [`ErlFlags`], and `-name` and `-sname` |
+//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name` and `-sname` |
 //!
-//! Other flags are ignored, except those that ask for TLS: they are an error, because connections are not encrypted.
+//! Other flags are ignored. The exception is TLS flags, which cause an error because connections are not encrypted.
 
 mod command_line;
 pub mod cookie;
@@ -24,13 +24,14 @@ use beamline_proto::{NameError, NodeName};
 
 use crate::builder::NodeBuilder;
 use crate::epmd::Epmd;
+use crate::error_chain::ErrorChain;
 use crate::node::Node;
 use command_line::Flag;
 pub use cookie::CookieError;
 pub use erl_flags::{ErlFlagError, ErlFlags};
 pub use host_name::{long_host, short_host};
 
-/// What the environment variables of `erl` and `mix release` set.
+/// The settings read from the environment variables of `erl` and `mix release`.
 ///
 /// ```
 /// use beamline_node::environment::Environment;
@@ -51,7 +52,7 @@ pub use host_name::{long_host, short_host};
 pub struct Environment {
     flags: ErlFlags,
     name: Option<NameFlag>,
-    /// The name and the source of each flag that counts.
+    /// The name and source of each flag that takes effect.
     used: Vec<(String, String)>,
     ignored: Vec<IgnoredFlag>,
 }
@@ -64,34 +65,35 @@ struct NameFlag {
     source: String,
 }
 
-/// A flag that has no effect. Its values are left out, since they may be secrets of the application.
+/// A flag that has no effect. Its values are omitted, because they may contain application secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct IgnoredFlag {
     /// The flag, such as `+S` or `-kernel logger_level`.
     pub flag: String,
-    /// The variable or file that has it.
+    /// The variable or file that contains it.
     pub source: String,
-    /// Whether it is ignored because it is repeated: `erl` ignores it too. Otherwise Beamline does not support it.
+    /// `true` if the flag is ignored because it is repeated, as `erl` would do. `false` if Beamline does not support
+    /// it.
     pub is_repeated: bool,
 }
 
-/// Why the environment variables cannot be used.
+/// The error returned when the environment variables are invalid or incomplete.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnvironmentError {
     /// A flag with an invalid value.
-    #[error("{source_name}: {error}")]
+    #[error("{source_name}: {}", ErrorChain(error))]
     Flag {
         /// The variable or file.
         source_name: String,
-        /// What is wrong with the flag.
+        /// The problem with the flag.
         error: ErlFlagError,
     },
-    /// A flag that asks for encrypted connections.
+    /// A flag requests encrypted connections.
     #[error(
-        "{source_name} has {flag}, which asks for TLS between nodes. Beamline does not support TLS yet, and does not start, \
-         because it would connect without encryption"
+        "{source_name}: {flag} requires TLS between nodes, which Beamline does not support yet; remove the flag only \
+         if unencrypted connections are acceptable"
     )]
     Encryption {
         /// The variable or file.
@@ -99,20 +101,20 @@ pub enum EnvironmentError {
         /// The flag.
         flag: String,
     },
-    /// A file behind `-args_file` that cannot be read.
-    #[error("{source_name}: cannot read the file {} of -args_file: {error}", .path.display())]
+    /// The file passed to `-args_file` cannot be read.
+    #[error("{source_name}: cannot read -args_file {}: {error}", .path.display())]
     ArgumentsFile {
         /// The variable or file that refers to it.
         source_name: String,
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The OS error.
         error: io::Error,
     },
     /// An invalid `RELEASE_DISTRIBUTION`.
     #[error("RELEASE_DISTRIBUTION must be name, sname or none, not {value:?}")]
     Distribution {
-        /// Its value.
+        /// The invalid value.
         value: String,
     },
     /// An invalid node name.
@@ -120,13 +122,13 @@ pub enum EnvironmentError {
     Name {
         /// The variable or file.
         source_name: String,
-        /// What is wrong with the name.
+        /// The problem with the name.
         error: NameError,
     },
-    /// A short name with a host that has dots or is an address.
+    /// The host of a short name contains dots or is an IP address.
     #[error(
-        "{source_name}: {name} has a full host name, but the node has a short name (sname). Set RELEASE_DISTRIBUTION=name, or use \
-         -name"
+        "{source_name}: {name} has a full host name, but the node uses short names (sname); set \
+         RELEASE_DISTRIBUTION=name or use -name"
     )]
     LongHost {
         /// The variable or file.
@@ -134,41 +136,39 @@ pub enum EnvironmentError {
         /// The name.
         name: String,
     },
-    /// A long name without a host on a machine whose domain is not known.
-    #[error("{source_name}: {name} has no host, and this machine's host name has no domain. Write it as {name}@HOST")]
+    /// A long name has no host, and this machine's domain is unknown.
+    #[error("{source_name}: {name} has no host, and this machine's host name has no domain; use {name}@HOST")]
     NoDomain {
         /// The variable or file.
         source_name: String,
         /// The name.
         name: String,
     },
-    /// The name `undefined`, with which `erl` asks another node for a name.
-    #[error(
-        "{source_name}: a node that is named undefined gets its name from another node; use `Node::guest` for that"
-    )]
+    /// The name is `undefined`, which makes `erl` request a dynamic name from another node.
+    #[error("{source_name}: the name undefined requests a dynamic node name; use `Node::guest` instead")]
     Undefined {
         /// The variable or file.
         source_name: String,
     },
-    /// No variable has a name for the node.
-    #[error("no node name in the environment: set RELEASE_NODE, and RELEASE_DISTRIBUTION to name or sname")]
+    /// No variable sets the node's name.
+    #[error("no node name in the environment; set RELEASE_NODE, and set RELEASE_DISTRIBUTION to name or sname")]
     NoName,
     /// An invalid `ERL_EPMD_PORT`.
-    #[error("ERL_EPMD_PORT must be a port, 1 to 65535, not {value:?}")]
+    #[error("ERL_EPMD_PORT must be a port from 1 to 65535, not {value:?}")]
     EpmdPort {
-        /// Its value.
+        /// The invalid value.
         value: String,
     },
-    /// No cookie.
+    /// No usable cookie was found.
     #[error(transparent)]
     Cookie(#[from] CookieError),
 }
 
 impl Environment {
-    /// Reads the variables of this process.
+    /// Reads this program's environment variables.
     ///
     /// # Errors
-    /// A value is invalid, or a flag asks for TLS.
+    /// Fails if a value is invalid or a flag requests TLS.
     pub fn read() -> Result<Environment, EnvironmentError> {
         Environment::from_variables(process_variable)
     }
@@ -176,10 +176,10 @@ impl Environment {
     /// Reads variables from a function that returns their values.
     ///
     /// # Errors
-    /// As [`read`](Environment::read).
+    /// Fails if a value is invalid or a flag requests TLS.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Environment, EnvironmentError> {
         let flags = command_line::read(variable)?;
-        // Even if another flag overrides it: whoever wrote it expects encryption.
+        // Fail even if another flag overrides it, because the user expects encryption.
         if let Some(flag) = flags.iter().find(|flag| flag.wants_encryption()) {
             return Err(EnvironmentError::Encryption { source_name: flag.source.clone(), flag: flag.name.clone() });
         }
@@ -223,9 +223,9 @@ impl Environment {
             (name, values) => match name.strip_prefix("-kernel ") {
                 Some(parameter) => {
                     let pair = [&[parameter.to_owned()], values].concat();
-                    self.flags.take("-kernel", &pair)
+                    self.flags.set("-kernel", &pair)
                 }
-                None => self.flags.take(name, values),
+                None => self.flags.set(name, values),
             },
         };
         match applied {
@@ -236,10 +236,10 @@ impl Environment {
         Ok(())
     }
 
-    /// The node's full name; `None` if the variables have none.
+    /// Returns the node's full name, or `None` if no variable sets it.
     ///
     /// # Errors
-    /// The name is invalid, or of the wrong kind for `RELEASE_DISTRIBUTION`.
+    /// Fails if the name is invalid or does not match `RELEASE_DISTRIBUTION`.
     pub fn node_name(&self) -> Result<Option<NodeName>, EnvironmentError> {
         let Some(NameFlag { is_long, name, source }) = &self.name else { return Ok(None) };
         let (source_name, short) = (source.clone(), name.clone());
@@ -261,22 +261,22 @@ impl Environment {
         }
     }
 
-    /// The variable or file that has the node's name.
+    /// Returns the variable or file that sets the node's name.
     pub fn name_source(&self) -> Option<&str> {
         self.name.as_ref().map(|name| name.source.as_str())
     }
 
-    /// The flags that count.
+    /// Returns the flags that take effect.
     pub fn flags(&self) -> &ErlFlags {
         &self.flags
     }
 
-    /// The variable or file from which a flag was taken. `flag` is written as `-connect_all` or `-kernel net_ticktime`.
+    /// Returns the variable or file that sets a flag, such as `-connect_all` or `-kernel net_ticktime`.
     pub fn source(&self, flag: &str) -> Option<&str> {
         self.used.iter().find(|(used, _)| used == flag).map(|(_, source)| source.as_str())
     }
 
-    /// The flags that have no effect.
+    /// Returns the flags that have no effect.
     pub fn ignored(&self) -> &[IgnoredFlag] {
         &self.ignored
     }
@@ -291,9 +291,10 @@ fn process_variable(name: &str) -> Option<String> {
 }
 
 impl Node {
-    /// Sets up a node as the environment says, with the variables of `mix release` and `erl`: see
-    /// [`environment`](crate::environment). The cookie may also come from a file ([`cookie::find`]), and `ERL_EPMD_PORT` and
-    /// `ERL_EPMD_ADDRESS` have their usual meaning.
+    /// Creates a builder from the [environment variables](crate::environment) of `mix release` and `erl`.
+    ///
+    /// The cookie can also come from a file (see [`cookie::find`]). `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` have their
+    /// usual meaning.
     ///
     /// ```no_run
     /// # use beamline_node::Node;
@@ -305,7 +306,7 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// There is no name or no cookie, a value is invalid, or a flag asks for TLS.
+    /// Fails if the name or cookie is missing, a value is invalid, or a flag requests TLS.
     pub fn from_env() -> Result<NodeBuilder, EnvironmentError> {
         let environment = Environment::read()?;
         let name = environment.node_name()?.ok_or(EnvironmentError::NoName)?;

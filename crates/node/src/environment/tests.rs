@@ -1,4 +1,4 @@
-//! The precedence of the variables. `tests/tests/it/environment.rs` compares it with a real `erl`.
+//! Tests of variable precedence. `tests/tests/it/environment.rs` compares it with a real `erl`.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn name(variables: &[(&str, &str)]) -> Result<Option<String>, String> {
 }
 
 #[test]
-fn without_variables_nothing_is_set() {
+fn empty_variables_set_nothing() {
     let environment = read(&[("RELEASE_NODE", ""), ("ERL_FLAGS", "  ")]).unwrap();
     assert_eq!(environment.flags(), &ErlFlags::default());
     assert!(environment.node_name().unwrap().is_none() && environment.ignored().is_empty());
@@ -43,13 +43,13 @@ fn reads_the_variables_of_the_flyio_template() {
 }
 
 #[test]
-fn selects_the_name_as_a_release_does() {
+fn selects_name_like_a_release() {
     let short = |name: &str| Ok(Some(format!("{name}@{}", short_host())));
     assert_eq!(name(&[("RELEASE_NODE", "shop")]), short("shop"));
     assert_eq!(name(&[("RELEASE_NAME", "base"), ("RELEASE_NODE", "shop")]), short("shop"));
     assert_eq!(name(&[("RELEASE_NAME", "base")]), short("base"));
     assert_eq!(name(&[("RELEASE_NODE", "shop"), ("RELEASE_DISTRIBUTION", "none")]), Ok(None));
-    // A short name comes before a long one, and the first of each kind counts.
+    // A short name takes precedence over a long one, and the first of each kind wins.
     assert_eq!(name(&[("RELEASE_NODE", "shop"), ("ERL_AFLAGS", "-sname first@h")]), Ok(Some("first@h".to_owned())));
     assert_eq!(name(&[("RELEASE_NODE", "shop@h"), ("ERL_FLAGS", "-sname last@h")]), Ok(Some("shop@h".to_owned())));
     let both = [("RELEASE_NODE", "a@10.0.0.1"), ("RELEASE_DISTRIBUTION", "name"), ("ERL_FLAGS", "-sname last@h")];
@@ -69,7 +69,7 @@ fn rejects_invalid_values_and_names_the_variable() {
         ("ERL_AFLAGS", "-kernel inet_dist_listen_min 2 inet_dist_listen_max 1", "ERL_AFLAGS: inet_dist_listen_min 2"),
         ("ELIXIR_ERL_OPTIONS", "-proto_dist quic", "ELIXIR_ERL_OPTIONS: -proto_dist takes"),
         ("ERL_FLAGS", "-setcookie 'open", "ERL_FLAGS: a quotation mark"),
-        ("ERL_FLAGS", "-args_file /nonexistent", "ERL_FLAGS: cannot read the file /nonexistent"),
+        ("ERL_FLAGS", "-args_file /nonexistent", "ERL_FLAGS: cannot read -args_file /nonexistent"),
     ] {
         let error = name(&[(variable, value)]).unwrap_err();
         assert!(error.contains(expected), "{variable}={value}: {error}");
@@ -77,10 +77,10 @@ fn rejects_invalid_values_and_names_the_variable() {
 }
 
 #[test]
-fn refuses_to_run_without_the_encryption_that_a_flag_asks_for() {
+fn rejects_tls_flags() {
     for flag in ["-proto_dist inet_tls", "-proto_dist inet6_tls", "-ssl_dist_optfile /f", "-ssl_dist_opt server_a b"] {
         for variable in ["ERL_AFLAGS", "ELIXIR_ERL_OPTIONS", "ERL_FLAGS", "ERL_ZFLAGS"] {
-            // Also if another flag overrides it.
+            // Even if another flag overrides it.
             let other = if variable == "ERL_AFLAGS" { "ERL_FLAGS" } else { "ERL_AFLAGS" };
             let error = read(&[(other, "-proto_dist inet_tcp"), (variable, flag)]).unwrap_err();
             let text = error.to_string();
@@ -91,7 +91,7 @@ fn refuses_to_run_without_the_encryption_that_a_flag_asks_for() {
 }
 
 #[test]
-fn ignores_flags_of_the_emulator_and_hides_their_values() {
+fn ignores_emulator_flags_and_hides_their_values() {
     let flags = "+S 4:4 +sbwt none -mode embedded -noshell -myapp password hush -kernel logger_level debug";
     let environment = read(&[("ERL_FLAGS", flags)]).unwrap();
     let ignored: Vec<&str> = environment.ignored().iter().map(|flag| flag.flag.as_str()).collect();
@@ -114,7 +114,7 @@ fn never_shows_a_cookie() {
 }
 
 #[test]
-fn two_cookies_on_the_command_line_count_as_none() {
+fn ignores_cookie_that_is_set_twice() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path().to_string_lossy().into_owned();
     let find = |variables: &[(&str, &str)]| {
@@ -131,7 +131,7 @@ fn two_cookies_on_the_command_line_count_as_none() {
 }
 
 #[test]
-fn flags_of_a_program_come_before_those_of_the_environment() {
+fn program_flags_override_environment() {
     let own: ErlFlags = "-kernel inet_dist_listen_min 9000 -connect_all false".parse().unwrap();
     let flags =
         "-kernel inet_dist_listen_min 1 inet_dist_listen_max 2 net_ticktime 15 inet_dist_use_interface {127,0,0,1}";

@@ -1,7 +1,7 @@
-//! Questions to an epmd.
+//! An epmd client.
 //!
-//! One connection a question, as the protocol wants it. Every question has a deadline, 10 s unless set, over all its
-//! steps; what comes back is bounded before it is kept.
+//! The protocol uses one connection per request. Each request has an overall timeout, 10 s by default, and the size of
+//! replies is limited.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -14,13 +14,13 @@ use tokio::{
 
 use super::EpmdError;
 
-/// The deadline of a question unless set: that of Erlang's nodes.
+/// The default request timeout, the same as in Erlang.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The longest list of names or dump that is taken.
+/// The maximum size of a name list or dump.
 const MAX_TEXT: usize = 4 << 20;
 
-/// The daemon at one address.
+/// A client for the epmd at one address.
 #[derive(Debug, Clone)]
 pub struct Client {
     address: SocketAddr,
@@ -28,32 +28,32 @@ pub struct Client {
 }
 
 impl Client {
-    /// Of the daemon at `address`, with [`DEFAULT_DEADLINE`].
+    /// Creates a client for the epmd at `address`, with [`DEFAULT_DEADLINE`].
     pub fn new(address: SocketAddr) -> Self {
         Self { address, deadline: DEFAULT_DEADLINE }
     }
 
-    /// Of the daemon on this port of this host.
+    /// Creates a client for the epmd on this port of the local host.
     pub fn local(port: u16) -> Self {
         Self::new(super::local(port))
     }
 
-    /// With this deadline for each question.
+    /// Sets the timeout for each request.
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline, ..self }
     }
 
-    /// The address.
+    /// Returns the address of the epmd.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Where is the node of this name?
+    /// Looks up the node with this name.
     pub async fn lookup(&self, name: &Name) -> Result<NodeInfo, EpmdError> {
         let found = self
-            .within(async {
-                let mut stream = self.ask(&Request::PortPlease2(name.clone())).await?;
-                self.answer(&mut stream, response::decode_port).await
+            .with_timeout(async {
+                let mut stream = self.send_request(&Request::PortPlease2(name.clone())).await?;
+                self.read_reply(&mut stream, response::decode_port).await
             })
             .await?;
         match found {
@@ -61,26 +61,26 @@ impl Client {
             None => Err(EpmdError::NotRegistered {
                 address: self.address,
                 name: name.clone(),
-                // A help only: without it the answer is as true.
+                // The list only improves the message, so ignore a failure to fetch it.
                 registered: self.names().await.unwrap_or_default().into_iter().map(|node| node.name).collect(),
             }),
         }
     }
 
-    /// Which nodes are there? The latest first.
+    /// Lists the registered nodes, most recent first.
     pub async fn names(&self) -> Result<Vec<Listed>, EpmdError> {
         let text = self.text(&Request::Names).await?;
         let (_, nodes) = response::decode_names(&text).map_err(|source| self.not_epmd(source))?;
         Ok(nodes)
     }
 
-    /// The answer to DUMP without epmd's port: its records, for people to read.
+    /// Returns epmd's records as human-readable text: the reply to DUMP, without the leading port.
     pub async fn dump(&self) -> Result<String, EpmdError> {
         let text = self.text(&Request::Dump).await?;
         Ok(String::from_utf8_lossy(text.get(4..).unwrap_or_default()).into_owned())
     }
 
-    /// Ends the daemon, which it refuses while nodes are registered.
+    /// Stops the daemon. It refuses while nodes are registered.
     pub async fn kill(&self) -> Result<(), EpmdError> {
         match &*self.text(&Request::Kill).await? {
             response::KILLED => Ok(()),
@@ -90,28 +90,28 @@ impl Client {
         }
     }
 
-    /// Unregisters the node of this name; false if there is none. A daemon that was not started with relaxed checks
-    /// refuses, with [`EpmdError::Closed`].
+    /// Unregisters the node with this name, and returns whether it was registered. Fails with [`EpmdError::Closed`]
+    /// unless the daemon was started with relaxed command checks.
     pub async fn stop(&self, name: &Name) -> Result<bool, EpmdError> {
         match &*self.text(&Request::Stop(name.clone())).await? {
             response::STOPPED => Ok(true),
             [] => Err(EpmdError::Closed { address: self.address }),
-            // The original answers NOEXISTSTOPPED.
+            // Erlang's epmd replies with NOEXISTSTOPPED.
             other if other.starts_with(response::STOP_UNKNOWN) => Ok(false),
             other => Err(self.not_epmd(ResponseError::Code(other[0]))),
         }
     }
 
-    /// Registers a node; it stays so while the returned connection is open. Nothing may be written to it.
+    /// Registers a node for as long as the returned connection is open. The caller must not write to it.
     pub(crate) async fn alive(&self, info: &NodeInfo) -> Result<(TcpStream, u32), EpmdError> {
-        let (stream, answer) = self
-            .within(async {
-                let mut stream = self.ask(&Request::Alive2(info.clone())).await?;
-                let answer = self.answer(&mut stream, Alive::decode).await?;
-                Ok((stream, answer))
+        let (stream, reply) = self
+            .with_timeout(async {
+                let mut stream = self.send_request(&Request::Alive2(info.clone())).await?;
+                let reply = self.read_reply(&mut stream, Alive::decode).await?;
+                Ok((stream, reply))
             })
             .await?;
-        match answer {
+        match reply {
             Alive::Registered { creation } => Ok((stream, creation)),
             Alive::Refused { .. } => {
                 drop(stream);
@@ -125,32 +125,32 @@ impl Client {
         }
     }
 
-    async fn within<T>(&self, question: impl Future<Output = Result<T, EpmdError>>) -> Result<T, EpmdError> {
-        timeout(self.deadline, question)
+    async fn with_timeout<T>(&self, request: impl Future<Output = Result<T, EpmdError>>) -> Result<T, EpmdError> {
+        timeout(self.deadline, request)
             .await
             .unwrap_or(Err(EpmdError::TimedOut { address: self.address, after: self.deadline }))
     }
 
-    async fn ask(&self, request: &Request) -> Result<TcpStream, EpmdError> {
+    async fn send_request(&self, request: &Request) -> Result<TcpStream, EpmdError> {
         let mut stream = TcpStream::connect(self.address).await.map_err(|error| self.unreachable(error))?;
-        stream.write_all(&request.encode()).await.map_err(|error| self.lost(error))?;
+        stream.write_all(&request.encode()).await.map_err(|error| self.io_error(error))?;
         Ok(stream)
     }
 
-    /// Reads until `decode` has the answer.
-    async fn answer<T>(
+    /// Reads until `decode` returns a complete reply.
+    async fn read_reply<T>(
         &self,
         stream: &mut TcpStream,
         decode: impl Fn(&[u8]) -> Result<Option<T>, ResponseError>,
     ) -> Result<T, EpmdError> {
-        // Above the longest answer, a node's with both texts at their longest.
+        // Larger than the longest reply, which is a node record with both strings at their maximum length.
         let mut buffer = [0; 4096];
         let mut filled = 0;
         loop {
-            let read = stream.read(&mut buffer[filled..]).await.map_err(|error| self.lost(error))?;
+            let read = stream.read(&mut buffer[filled..]).await.map_err(|error| self.io_error(error))?;
             filled += read;
-            if let Some(answer) = decode(&buffer[..filled]).map_err(|source| self.not_epmd(source))? {
-                return Ok(answer);
+            if let Some(reply) = decode(&buffer[..filled]).map_err(|source| self.not_epmd(source))? {
+                return Ok(reply);
             }
             if read == 0 {
                 return Err(EpmdError::Closed { address: self.address });
@@ -158,16 +158,16 @@ impl Client {
         }
     }
 
-    /// Reads until the daemon closes.
+    /// Sends a request and reads until the daemon closes the connection.
     async fn text(&self, request: &Request) -> Result<Vec<u8>, EpmdError> {
-        self.within(async {
-            let stream = self.ask(request).await?;
+        self.with_timeout(async {
+            let stream = self.send_request(request).await?;
             let mut text = Vec::new();
             match stream.take(MAX_TEXT as u64).read_to_end(&mut text).await {
                 Ok(_) => Ok(text),
-                // What a daemon that ends at once may leave behind its answer.
+                // A daemon that exits immediately may reset the connection after its reply.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionReset && !text.is_empty() => Ok(text),
-                Err(error) => Err(self.lost(error)),
+                Err(error) => Err(self.io_error(error)),
             }
         })
         .await
@@ -177,8 +177,8 @@ impl Client {
         EpmdError::Unreachable { address: self.address, source: Arc::new(error) }
     }
 
-    /// A connection that broke after it was there: whoever accepted it did not like what it read.
-    fn lost(&self, error: io::Error) -> EpmdError {
+    /// Classifies an error on an established connection. A reset means that the server rejected the request.
+    fn io_error(&self, error: io::Error) -> EpmdError {
         match error.kind() {
             io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => EpmdError::Closed { address: self.address },
             _ => self.unreachable(error),

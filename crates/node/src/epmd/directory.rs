@@ -1,7 +1,8 @@
-//! Looking up many nodes at once.
+//! Coalescing concurrent epmd lookups.
 //!
-//! An epmd takes a connection a question, and of thousands that come at once it answers few in time. So a node asks each epmd one
-//! question at a time. Who wants to know something meanwhile waits, and then one list of all names answers everybody.
+//! epmd needs one connection per request, and most requests time out if thousands arrive together. A node therefore
+//! sends each epmd one request at a time. Lookups that queue up during a request are all served by a single request for
+//! the list of names.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,81 +16,81 @@ use tokio::time::timeout;
 
 use super::{Client, EpmdError};
 
-/// Where the nodes of all hosts listen, as their epmds say. Nothing is remembered: an answer is never older than its question.
+/// A client that looks up node ports on any number of hosts. It does not cache: a result is never older than its
+/// request.
 #[derive(Debug, Default)]
 pub struct Directory {
-    /// The epmds that are being asked.
-    desks: Mutex<HashMap<SocketAddr, Weak<Desk>>>,
+    /// The epmds that have lookups in progress.
+    queues: Mutex<HashMap<SocketAddr, Weak<EpmdQueue>>>,
 }
 
-/// The line in front of one epmd.
+/// The queue of lookups for one epmd.
 #[derive(Debug, Default)]
-struct Desk {
-    /// How many have come.
-    came: AtomicU64,
-    /// Held by who asks.
-    last: tokio::sync::Mutex<Answer>,
+struct EpmdQueue {
+    /// The number of lookups that have joined the queue.
+    tickets: AtomicU64,
+    /// Locked during a request.
+    last: tokio::sync::Mutex<NamesReply>,
 }
 
-/// What the epmd said when it was last asked for all names.
+/// The latest reply to a request for all names.
 #[derive(Debug)]
-struct Answer {
-    /// It is for the first so many that came.
-    until: u64,
+struct NamesReply {
+    /// The last lookup that this reply is fresh enough for.
+    last_ticket: u64,
     names: Result<Vec<Listed>, EpmdError>,
 }
 
-impl Default for Answer {
-    fn default() -> Answer {
-        Answer { until: 0, names: Ok(Vec::new()) }
+impl Default for NamesReply {
+    fn default() -> NamesReply {
+        NamesReply { last_ticket: 0, names: Ok(Vec::new()) }
     }
 }
 
 impl Directory {
-    /// Asks the daemons at the addresses of a host, one after another, until one answers: on which port does the node of this
-    /// name listen?
+    /// Looks up a node's port. Tries the host's epmd at each address in turn until one replies.
     ///
     /// # Errors
-    /// The last daemon did not answer within `deadline`, which is for each, or knows no such node.
+    /// Fails if the node is not registered, or if no address replies. `deadline` is the timeout for each address.
     pub async fn port(&self, addresses: &[SocketAddr], name: &Name, deadline: Duration) -> Result<u16, EpmdError> {
         let mut last = EpmdError::Unreachable {
             address: super::local(0),
-            source: Arc::new(io::Error::new(io::ErrorKind::InvalidInput, "no address to ask at")),
+            source: Arc::new(io::Error::new(io::ErrorKind::InvalidInput, "no address to query")),
         };
         for &address in addresses {
             let client = Client::new(address).deadline(deadline);
-            let asked = timeout(deadline, self.desk(address).port(&client, name)).await;
-            match asked.unwrap_or(Err(EpmdError::TimedOut { address, after: deadline })) {
-                // Another address is another way to the same daemon, or to the only one that runs.
+            let result = timeout(deadline, self.queue(address).port(&client, name)).await;
+            match result.unwrap_or(Err(EpmdError::TimedOut { address, after: deadline })) {
+                // The next address may reach the same daemon, or the only one that is running.
                 Err(error @ (EpmdError::Unreachable { .. } | EpmdError::TimedOut { .. })) => last = error,
-                answer => return answer,
+                result => return result,
             }
         }
         Err(last)
     }
 
-    fn desk(&self, address: SocketAddr) -> Arc<Desk> {
-        let mut desks = self.desks.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(desk) = desks.get(&address).and_then(Weak::upgrade) {
-            return desk;
+    fn queue(&self, address: SocketAddr) -> Arc<EpmdQueue> {
+        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(queue) = queues.get(&address).and_then(Weak::upgrade) {
+            return queue;
         }
-        desks.retain(|_, desk| desk.strong_count() > 0);
-        let desk = Arc::default();
-        desks.insert(address, Arc::downgrade(&desk));
-        desk
+        queues.retain(|_, queue| queue.strong_count() > 0);
+        let queue = Arc::default();
+        queues.insert(address, Arc::downgrade(&queue));
+        queue
     }
 }
 
-impl Desk {
+impl EpmdQueue {
     async fn port(&self, client: &Client, name: &Name) -> Result<u16, EpmdError> {
-        let own = self.came.fetch_add(1, Ordering::Relaxed) + 1;
+        let ticket = self.tickets.fetch_add(1, Ordering::Relaxed) + 1;
         let mut last = self.last.lock().await;
-        if last.until < own {
-            let until = self.came.load(Ordering::Relaxed);
-            if until == own {
+        if last.last_ticket < ticket {
+            let last_ticket = self.tickets.load(Ordering::Relaxed);
+            if last_ticket == ticket {
                 return client.lookup(name).await.map(|node| node.port);
             }
-            *last = Answer { until, names: client.names().await };
+            *last = NamesReply { last_ticket, names: client.names().await };
         }
         let names = last.names.as_ref().map_err(EpmdError::clone)?;
         let found = names.iter().find(|node| node.name == *name).map(|node| node.port);

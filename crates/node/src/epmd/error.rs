@@ -1,82 +1,82 @@
-//! What can go wrong with an epmd, told so that a user knows the next step.
+//! epmd errors, with advice on what to try next.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use beamline_proto::epmd::{Name, ResponseError};
 
-/// Why a question to epmd, or a registration, or serving failed.
+/// The error returned when querying, registering with or running epmd fails.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum EpmdError {
-    /// No connection to the daemon.
-    #[error("no epmd answers at {address} ({source}); is it running, and is the port open?")]
+    /// The connection to epmd failed.
+    #[error("cannot reach epmd at {address}; check that it is running and the port is open")]
     Unreachable {
-        /// Where it was looked for.
+        /// The address that was tried.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: Arc<io::Error>,
     },
-    /// The daemon, or whatever listens there, did not answer in time.
-    #[error("epmd at {address} did not answer within {after:?}")]
+    /// The request timed out.
+    #[error("epmd at {address} did not reply within {after:?}")]
     TimedOut {
         /// The address.
         address: SocketAddr,
-        /// The deadline that passed.
+        /// The timeout.
         after: Duration,
     },
-    /// No node of this name is registered.
-    #[error("epmd at {address} knows no node {name:?}; it knows {}", list(registered))]
+    /// No node with this name is registered.
+    #[error("{name:?} is not registered with epmd at {address} (registered: {})", list(registered))]
     NotRegistered {
-        /// The daemon that was asked.
+        /// The address of the epmd.
         address: SocketAddr,
-        /// The name that it does not know.
+        /// The name that was looked up.
         name: Name,
-        /// The names that it does know, the latest first.
+        /// The registered names, most recent first.
         registered: Vec<Name>,
     },
     /// Another node has this name.
-    #[error("the name {name:?} is taken at epmd {address}{}; choose another name or stop that node", by(*port))]
+    #[error("the name {name:?} is already registered with epmd at {address}{}; choose another name or stop that node", describe_owner(*port))]
     NameTaken {
-        /// The daemon that refused.
+        /// The address of the epmd.
         address: SocketAddr,
         /// The name.
         name: Name,
-        /// The port of the node that has it, if epmd told.
+        /// The other node's port, if epmd reported it.
         port: Option<u16>,
     },
-    /// Something answered that is no epmd.
+    /// Another program is listening on epmd's port.
     #[error(
-        "port {} of {} is taken by a program that is not epmd ({source}); stop that program, \
-         or give all nodes another epmd port (ERL_EPMD_PORT)",
+        "port {} on {} is used by a program that is not epmd; stop that program, or set a different ERL_EPMD_PORT on \
+         all nodes",
         address.port(), address.ip()
     )]
     NotEpmd {
         /// The address.
         address: SocketAddr,
-        /// What it answered.
+        /// The problem with its reply.
         source: ResponseError,
     },
-    /// The connection was closed before the answer was whole.
+    /// The connection closed before the reply was complete.
     #[error(
-        "epmd at {address} closed the connection without an answer; if it is not epmd that listens there, \
-             give all nodes another epmd port (ERL_EPMD_PORT)"
+        "epmd at {address} closed the connection without replying; if another program uses that port, set a \
+         different ERL_EPMD_PORT on all nodes"
     )]
     Closed {
         /// The address.
         address: SocketAddr,
     },
-    /// The daemon refused to end, since nodes are registered.
-    #[error("epmd at {address} does not end while nodes are registered")]
+    /// The daemon refused to stop because nodes are registered.
+    #[error("cannot stop epmd at {address} while nodes are registered")]
     KillRefused {
         /// The address.
         address: SocketAddr,
     },
-    /// Serving failed: the address cannot be listened on.
-    #[error("cannot serve epmd at {address}: {source}")]
+    /// The server cannot listen on an address.
+    #[error("cannot start epmd on {address}")]
     Bind {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: Arc<io::Error>,
     },
 }
@@ -88,6 +88,6 @@ fn list(names: &[Name]) -> String {
     }
 }
 
-fn by(port: Option<u16>) -> String {
+fn describe_owner(port: Option<u16>) -> String {
     port.map(|port| format!(" by the node on port {port}")).unwrap_or_default()
 }

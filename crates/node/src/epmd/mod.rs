@@ -1,13 +1,13 @@
-//! epmd, the daemon that tells on which port a node of a host listens: using one, being one.
+//! A client and server for epmd, the daemon that maps the node names on a host to ports.
 //!
-//! - [`client`]: registering, looking up, listing; each with a deadline;
-//! - [`directory`]: looking up many nodes at once;
-//! - [`server`]: the daemon itself, for a task of this process or for a program of its own;
-//! - [`registration`]: what a running node holds: it stays registered, through restarts of the daemon, and in the
-//!   manner of [`Epmd`] sees to it that there is a daemon at all.
+//! - [`client`] registers, looks up and lists nodes, with a timeout for each request.
+//! - [`directory`] coalesces concurrent lookups.
+//! - [`server`] is the daemon itself, which runs as a task or as a standalone program.
+//! - [`registration`] keeps a node registered across restarts of the daemon, and starts a daemon if the [`Epmd`]
+//!   setting allows it.
 //!
-//! The protocol is `beamline_proto::epmd`. A node registers only with the epmd of its own host, never with one elsewhere.
-//! Environment variables are read by [`Epmd::from_env`], and `ERL_EPMD_ADDRESS` also when a daemon is started.
+//! The protocol is implemented in `beamline_proto::epmd`. A node only registers with the epmd on its own host.
+//! [`Epmd::from_env`] reads the environment variables, and `ERL_EPMD_ADDRESS` is also read when a daemon is started.
 
 pub mod client;
 pub mod directory;
@@ -27,49 +27,50 @@ pub use error::EpmdError;
 pub use registration::{Registrant, Registration, register};
 pub use server::{Server, ServerOptions};
 
-/// Which epmd a node uses.
+/// The setting that selects which epmd a node uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Epmd {
-    /// The one that runs on this host; if none does, start one. The default.
+    /// Use the epmd on this host, and start one if none is running. This is the default.
     Auto(Auto),
-    /// The one at this address, which must run already.
+    /// Use the epmd at this address, which must already be running.
     External(SocketAddr),
-    /// None is needed, since every peer listens on a port known beforehand (`-erl_epmd_port`). If one runs on this
-    /// port of the host, the node registers with it; if not, no matter.
+    /// Register with the local epmd if it is running, but do not require it. For clusters in which every peer listens
+    /// on a known port (`-erl_epmd_port`).
     IfRunning {
         /// The daemon's port.
         port: u16,
     },
-    /// None at all: the node is not registered anywhere.
+    /// Do not use epmd. The node is not registered.
     None,
 }
 
-/// How [`Epmd::Auto`] finds or starts a daemon.
+/// The options with which [`Epmd::Auto`] finds or starts a daemon.
 ///
-/// First the one that listens on the port is used. Else the system's `epmd -daemon` is started, if there is one. Else
-/// this process serves, for all nodes of the host, and when it ends another Beamline node takes over.
+/// A daemon that is already listening on the port is used first. Otherwise the node runs `epmd -daemon`, if it is
+/// installed. As a last resort, this program serves epmd for all nodes on the host, and another Beamline node takes
+/// over when it exits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Auto {
-    /// The daemon's port; [`DEFAULT_PORT`] unless set. All nodes that shall meet must use the same.
+    /// The daemon's port, which must be the same across the cluster. Defaults to [`DEFAULT_PORT`].
     pub port: u16,
-    /// The addresses on which a daemon that is started listens, in addition to loopback. `None`: those in `ERL_EPMD_ADDRESS`, else
-    /// all addresses of the host, as for a daemon that Erlang starts.
+    /// The addresses that a newly started daemon listens on, in addition to loopback. With `None`, it uses
+    /// `ERL_EPMD_ADDRESS` or all of the host's addresses, like a daemon started by Erlang.
     pub addresses: Option<Vec<IpAddr>>,
-    /// The system's daemon.
+    /// The epmd executable to start.
     pub daemon: Daemon,
 }
 
-/// Whether [`Epmd::Auto`] may start the system's daemon.
+/// The epmd executable that [`Epmd::Auto`] starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Daemon {
     /// The `epmd` on the `PATH`, if any.
     OnPath,
-    /// This program.
+    /// The executable at this path.
     Program(PathBuf),
-    /// Never: serve from this process.
+    /// Do not start an executable. Serve epmd from this program instead.
     Never,
 }
 
@@ -80,7 +81,7 @@ impl Default for Auto {
 }
 
 impl Auto {
-    /// The usual, on this port.
+    /// Returns the default options with this port.
     pub fn on_port(port: u16) -> Self {
         Self { port, ..Self::default() }
     }
@@ -93,8 +94,8 @@ impl Default for Epmd {
 }
 
 impl Epmd {
-    /// [`Epmd::Auto`] with `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` as Erlang's programs read them. Values that make no
-    /// sense count as not set.
+    /// Returns [`Epmd::Auto`], configured from `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` like in Erlang. Invalid values
+    /// are ignored.
     pub fn from_env() -> Self {
         let port = std::env::var("ERL_EPMD_PORT").ok();
         Self::Auto(Auto {
@@ -104,12 +105,12 @@ impl Epmd {
         })
     }
 
-    /// [`Epmd::Auto`] on this port.
+    /// Returns [`Epmd::Auto`] with this port.
     pub fn on_port(port: u16) -> Self {
         Self::Auto(Auto::on_port(port))
     }
 
-    /// The port of this host's daemon.
+    /// Returns the port of the local daemon.
     pub(crate) fn port(&self) -> u16 {
         match self {
             Self::Auto(auto) => auto.port,
@@ -119,8 +120,8 @@ impl Epmd {
         }
     }
 
-    /// The port at which peers' daemons are asked too, since all hosts of a cluster use the same; `None` if nothing is
-    /// to be looked up.
+    /// Returns the port for querying epmd on peers' hosts, or `None` if lookups are disabled. It equals the local port,
+    /// because all hosts in a cluster use the same one.
     pub fn lookup_port(&self) -> Option<u16> {
         match self {
             Self::Auto(auto) => Some(auto.port),
@@ -130,17 +131,17 @@ impl Epmd {
     }
 }
 
-/// The addresses in `ERL_EPMD_ADDRESS`.
+/// Returns the addresses in `ERL_EPMD_ADDRESS`.
 fn addresses_from_env() -> Option<Vec<IpAddr>> {
     std::env::var("ERL_EPMD_ADDRESS").ok().filter(|list| !list.is_empty()).and_then(|list| parse_addresses(&list).ok())
 }
 
-/// Reads a comma list of addresses, as `-address` and `ERL_EPMD_ADDRESS` have it.
+/// Parses a comma-separated list of addresses, the format of `-address` and `ERL_EPMD_ADDRESS`.
 pub fn parse_addresses(list: &str) -> Result<Vec<IpAddr>, std::net::AddrParseError> {
     list.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::parse).collect()
 }
 
-/// The daemon of this host.
+/// Returns the address of the local daemon.
 pub(crate) fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn no_look_ups_where_the_port_is_known() {
+    fn skips_lookups_when_peer_port_is_known() {
         assert_eq!(Epmd::on_port(5).lookup_port(), Some(5));
         assert_eq!(Epmd::External(local(6)).lookup_port(), Some(6));
         assert_eq!(Epmd::IfRunning { port: 7 }.lookup_port(), None);

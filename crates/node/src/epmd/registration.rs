@@ -1,12 +1,12 @@
-//! A node's registration, kept for as long as the node runs.
+//! Keeps a node registered with epmd for as long as it runs.
 //!
-//! As Erlang's nodes do: the connection to epmd is never written to; when it is lost, the node registers again with the
-//! same name and port, every 2 s until it succeeds, and goes on with the creation it has. With [`Epmd::Auto`] each try
-//! also starts a daemon if there is none, and that is how another node takes over when the one that served ends: all
-//! lose their connection at once, one of them gets the port, the others find it there.
+//! Like in Erlang, nothing is written to the connection after registering. If it closes, the node registers the same
+//! name and port again, retries every 2 s, and keeps its creation. With [`Epmd::Auto`], each attempt also starts a
+//! daemon if none is running. This is how another node takes over when the serving node exits: all nodes lose their
+//! connection together, one binds the port, and the others register with it.
 //!
-//! A daemon that is started listens on all addresses, as one that Erlang starts, also if the node itself is on loopback: it may
-//! outlive the node, and others of this host register with it that must be found by the host's name.
+//! A newly started daemon listens on all addresses like one started by Erlang, even if the node only uses loopback. It
+//! may outlive the node, and other nodes that register with it must be reachable by the host's name.
 
 use std::{
     io,
@@ -29,49 +29,52 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
+use crate::error_chain::ErrorChain;
 use crate::resolver::Family;
 
 use super::{Auto, Client, Daemon, Epmd, EpmdError, Server, ServerOptions, client};
 
-/// Between two tries to register again.
-const RETRY: Duration = Duration::from_secs(2);
+/// The delay between attempts to register again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long epmd may take to let a node go.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// How long to wait for epmd to release the name.
+const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a daemon that was started may always take until it listens: who gives up too soon becomes the host's epmd instead.
-const DAEMON_START: Duration = Duration::from_secs(5);
+/// The minimum time that a new daemon gets to start listening. A node that gives up too early becomes the host's epmd
+/// instead.
+const DAEMON_START_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who registers.
+/// The details of the node to register.
 #[derive(Debug, Clone)]
 pub struct Registrant {
-    /// The node.
+    /// The node's name.
     pub name: NodeName,
     /// The port on which the node listens.
     pub port: u16,
-    /// Whether it is hidden.
+    /// Whether the node is hidden.
     pub hidden: bool,
-    /// Whether the node listens on IPv4 or IPv6: epmd is met at the loopback address of that family.
+    /// The family that the node listens on. epmd is contacted on that family's loopback address.
     pub family: Family,
-    /// For each question to epmd, and, if it is more than 5 s, for a daemon that is started to listen;
-    /// [`client::DEFAULT_DEADLINE`] is usual.
+    /// The timeout for each epmd request. A newly started daemon also gets this long to listen, but at least 5 s.
+    /// Defaults to [`client::DEFAULT_DEADLINE`].
     pub deadline: Duration,
 }
 
 impl Registrant {
-    /// A visible node with the usual deadline.
+    /// Describes a visible node, with the default timeout.
     pub fn new(name: NodeName, port: u16) -> Self {
         Self { family: Family::of(name.host()), name, port, hidden: false, deadline: client::DEFAULT_DEADLINE }
     }
 }
 
-/// Keeps a node registered. Dropping it unregisters the node, and ends the daemon if this node serves it.
+/// A handle that keeps a node registered. Dropping it unregisters the node, and stops the daemon if this node is
+/// serving it.
 #[derive(Debug)]
 pub struct Registration {
     creation: Option<u32>,
-    /// The keeper ends when this is gone.
+    /// The task exits when this receiver is dropped.
     state: watch::Receiver<State>,
-    keeper: Option<JoinHandle<()>>,
+    task: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,35 +84,35 @@ struct State {
 }
 
 impl Registration {
-    /// The creation that epmd gave at the first registration; `None` if none was asked or it did not matter, and then
-    /// the node chooses a random one.
+    /// Returns the creation that epmd assigned at the first registration. Returns `None` if the node did not register,
+    /// in which case it picks a random creation.
     pub fn creation(&self) -> Option<u32> {
         self.creation
     }
 
-    /// Whether the node is registered at this moment.
+    /// Returns whether the node is currently registered.
     pub fn is_registered(&self) -> bool {
         self.state.borrow().registered
     }
 
-    /// Whether this process is the host's epmd at this moment.
+    /// Returns whether this program is currently serving epmd for the host.
     pub fn is_serving(&self) -> bool {
         self.state.borrow().serving
     }
 
-    /// Unregisters, and returns when the name is free.
+    /// Unregisters the node and waits until its name is free.
     pub async fn unregister(self) {
-        let Registration { state, keeper, .. } = self;
+        let Registration { state, task, .. } = self;
         drop(state);
-        if let Some(keeper) = keeper {
-            let _ = keeper.await;
+        if let Some(task) = task {
+            let _ = task.await;
         }
     }
 }
 
-/// Registers a node in the manner of `epmd`, and keeps it registered.
+/// Registers a node according to the `epmd` setting, and keeps it registered.
 pub async fn register(epmd: &Epmd, node: &Registrant) -> Result<Registration, EpmdError> {
-    let mut keeper = Keeper {
+    let mut task = RegistrationTask {
         epmd: epmd.clone(),
         deadline: node.deadline,
         family: node.family,
@@ -118,26 +121,30 @@ pub async fn register(epmd: &Epmd, node: &Registrant) -> Result<Registration, Ep
     };
     let registered = match epmd {
         Epmd::None => None,
-        Epmd::IfRunning { .. } => keeper.try_once().await.inspect_err(|error| debug!(%error, "no epmd")).ok(),
-        Epmd::Auto(_) | Epmd::External(_) => Some(keeper.first().await?),
+        Epmd::IfRunning { .. } => task
+            .try_once()
+            .await
+            .inspect_err(|error| debug!(error = %ErrorChain(error), "continuing without epmd"))
+            .ok(),
+        Epmd::Auto(_) | Epmd::External(_) => Some(task.register_first().await?),
     };
-    let (state, watched) = watch::channel(State { registered: registered.is_some(), serving: keeper.server.is_some() });
+    let (state, receiver) = watch::channel(State { registered: registered.is_some(), serving: task.server.is_some() });
     let creation = registered.as_ref().map(|(_, creation)| *creation);
-    let keeper = registered.map(|(stream, _)| tokio::spawn(keeper.keep(stream, state)));
-    Ok(Registration { creation, state: watched, keeper })
+    let task = registered.map(|(stream, _)| tokio::spawn(task.run(stream, state)));
+    Ok(Registration { creation, state: receiver, task })
 }
 
-struct Keeper {
+struct RegistrationTask {
     epmd: Epmd,
     deadline: Duration,
     info: NodeInfo,
     family: Family,
-    /// The daemon, if this process is it.
+    /// The daemon, if this program is serving it.
     server: Option<Server>,
 }
 
-impl Keeper {
-    /// The daemon of this host.
+impl RegistrationTask {
+    /// Returns the address of the local daemon.
     fn local(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.family.loopback(), port)
     }
@@ -156,41 +163,41 @@ impl Keeper {
         self.client().alive(&self.info).await
     }
 
-    /// Registers; where nothing listens yet and the settings allow it, starts what does.
-    async fn first(&mut self) -> Result<(TcpStream, u32), EpmdError> {
+    /// Registers for the first time. Starts a daemon if none is running and the settings allow it.
+    async fn register_first(&mut self) -> Result<(TcpStream, u32), EpmdError> {
         let missing = match self.try_once().await {
             Err(error) if is_missing(&error) => error,
-            answer => return answer,
+            result => return result,
         };
         let Epmd::Auto(auto) = self.epmd.clone() else {
             return Err(missing);
         };
         if self.start_daemon(&auto).await {
             let since = Instant::now();
-            while since.elapsed() < self.deadline.max(DAEMON_START) {
+            while since.elapsed() < self.deadline.max(DAEMON_START_TIMEOUT) {
                 match self.try_once().await {
                     Err(EpmdError::Unreachable { .. }) => sleep(Duration::from_millis(20)).await,
-                    answer => return answer,
+                    result => return result,
                 }
             }
-            warn!(port = auto.port, "the epmd that was started does not listen");
+            warn!(port = auto.port, "started epmd, but it is not listening");
         }
         self.serve_or_register(&auto).await
     }
 
-    /// Registers with the daemon that listens, or becomes it.
+    /// Registers with the running daemon, or starts serving epmd.
     async fn serve_or_register(&mut self, auto: &Auto) -> Result<(TcpStream, u32), EpmdError> {
         let options = ServerOptions { port: auto.port, addresses: addresses(auto), ..ServerOptions::default() };
-        // Somebody else may take the port, and lose it again, between two steps; a few turns settle it.
+        // Another node can bind or release the port between these steps, so retry a few times.
         let mut last = None;
         for _ in 0..5 {
             match self.try_once().await {
                 Err(error) if is_missing(&error) => {}
-                answer => return answer,
+                result => return result,
             }
             match Server::bind(options.clone()).await {
                 Ok(server) => {
-                    info!(port = auto.port, "no epmd on this host: serving it from this process");
+                    info!(port = auto.port, "no epmd is running on this host, starting the built-in one");
                     self.server = Some(server);
                     return self.try_once().await;
                 }
@@ -203,11 +210,11 @@ impl Keeper {
         }
         match self.try_once().await {
             Err(error @ EpmdError::Unreachable { .. }) => Err(last.unwrap_or(error)),
-            answer => answer,
+            result => result,
         }
     }
 
-    /// Starts the system's daemon; whether there is one to start.
+    /// Starts the system's epmd, and returns whether that succeeded.
     async fn start_daemon(&self, auto: &Auto) -> bool {
         let program = match &auto.daemon {
             Daemon::OnPath => Path::new("epmd"),
@@ -224,79 +231,80 @@ impl Keeper {
             command.args(["-address", &list.join(",")]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // It goes into the background by itself, so this is short; the deadline is for one that does not.
+        // epmd forks into the background and returns quickly. The timeout covers a program that does not.
         let started = tokio::task::spawn_blocking(move || command.status());
-        let started = timeout(self.deadline.max(DAEMON_START), started).await;
+        let started = timeout(self.deadline.max(DAEMON_START_TIMEOUT), started).await;
         match started {
             Ok(Ok(Ok(status))) => status.success(),
             Ok(Ok(Err(error))) => {
-                debug!(%error, "no system epmd");
+                debug!(%error, "cannot run the system's epmd");
                 false
             }
             Ok(Err(_)) | Err(_) => false,
         }
     }
 
-    /// Holds the registration, and gets it back when it is lost, for as long as somebody wants it.
-    async fn keep(mut self, mut stream: TcpStream, state: watch::Sender<State>) {
+    /// Holds the registration, and restores it when it is lost, until the handle is dropped.
+    async fn run(mut self, mut stream: TcpStream, state: watch::Sender<State>) {
         let name = self.info.name.clone();
         loop {
             let since = Instant::now();
             tokio::select! {
-                // epmd sends nothing more: whatever happens here is the end of the connection.
+                // epmd sends nothing after the reply, so any result means that the connection has closed.
                 _ = stream.read_u8() => drop(stream),
-                () = state.closed() => return leave(stream).await,
+                () = state.closed() => return unregister(stream).await,
             }
             state.send_modify(|state| state.registered = false);
-            warn!(%name, "lost the connection to epmd; registering again");
-            let again = async {
-                // At once, so that another node takes over quickly; unless it is epmd that keeps throwing us out.
-                sleep(RETRY.saturating_sub(since.elapsed())).await;
-                self.again().await
+            warn!(%name, "lost the connection to epmd, registering again");
+            let reregister = async {
+                // Retry immediately for a quick takeover, unless epmd keeps closing the connection.
+                sleep(RETRY_INTERVAL.saturating_sub(since.elapsed())).await;
+                self.reregister().await
             };
             stream = tokio::select! {
-                stream = again => stream,
+                stream = reregister => stream,
                 () = state.closed() => return,
             };
             let serving = self.server.is_some();
             state.send_replace(State { registered: true, serving });
-            info!(%name, "registered again at epmd");
+            info!(%name, "registered with epmd again");
         }
     }
 
-    async fn again(&mut self) -> TcpStream {
-        // A daemon of ours that was ended by a client is of no use any more.
+    async fn reregister(&mut self) -> TcpStream {
+        // Drop our own daemon, which a client may have killed.
         self.server = None;
         loop {
-            let tried = match self.epmd.clone() {
+            let result = match self.epmd.clone() {
                 Epmd::Auto(auto) => self.serve_or_register(&auto).await,
                 _ => self.try_once().await,
             };
-            match tried {
-                // The creation is new, the node is not: it keeps the one it has.
+            match result {
+                // Ignore the new creation, because the node has not restarted.
                 Ok((stream, _)) => return stream,
-                Err(error) => debug!(%error, "not registered yet"),
+                Err(error) => debug!(error = %ErrorChain(&error), "cannot register with epmd yet"),
             }
-            sleep(RETRY).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 }
 
-/// Where a daemon listens that is started now.
+/// Returns the addresses that a new daemon should listen on.
 fn addresses(auto: &Auto) -> Option<Vec<IpAddr>> {
     auto.addresses.clone().or_else(super::addresses_from_env)
 }
 
-/// Ends a registration. epmd closes its side when the name is free; before that another node of this name is refused.
-async fn leave(mut stream: TcpStream) {
+/// Closes a registration. epmd closes its side once the name is free, and rejects other nodes with that name until
+/// then.
+async fn unregister(mut stream: TcpStream) {
     let end = async {
         stream.shutdown().await?;
         stream.read_u8().await
     };
-    let _ = timeout(FAREWELL, end).await;
+    let _ = timeout(UNREGISTER_TIMEOUT, end).await;
 }
 
-/// Whether there is no daemon, or none any more: the question may have been on its way to one that ended.
+/// Returns whether no daemon is running. That includes one that exited during the request.
 fn is_missing(error: &EpmdError) -> bool {
     matches!(error, EpmdError::Unreachable { .. } | EpmdError::Closed { .. })
 }

@@ -1,8 +1,8 @@
-//! The daemon: what `epmd` is to Erlang, as a task of this process.
+//! An epmd server that runs as a task in this program.
 //!
-//! The rules are `beamline_proto::epmd::Registry`'s; here are its sockets. Whatever connects is hostile until it has
-//! asked something: a request has a deadline, only so many connections may be without one (the oldest goes first, so
-//! that silence cannot keep a node out), and no connection is read further than one request.
+//! `beamline_proto::epmd::Registry` implements the rules, and this module handles the sockets. Clients are untrusted:
+//! each request has a timeout, and only one request is read per connection. The number of unregistered connections is
+//! limited, and the oldest is dropped first, so that silent clients cannot lock out a node.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -25,26 +25,26 @@ use tracing::debug;
 
 use super::EpmdError;
 
-/// How a daemon listens and what it allows.
+/// The addresses and limits of an epmd [`Server`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct ServerOptions {
-    /// The port; 0 lets the system choose (for tests).
+    /// The port. Use 0 to pick a free port, for example in tests.
     pub port: u16,
-    /// Where to listen: all addresses of the host if `None`, else these and loopback, which is always added.
+    /// The addresses to listen on, in addition to loopback. `None` means all of the host's addresses.
     pub addresses: Option<Vec<IpAddr>>,
-    /// Lets clients unregister any node and end the daemon while nodes are registered.
+    /// Whether clients can unregister any node, and stop the daemon while nodes are registered.
     pub relaxed: bool,
-    /// How many connections may be open that have not registered a node. The oldest is closed for a new one.
+    /// The maximum number of connections that have not registered a node. At the limit, the oldest is closed.
     pub max_pending: usize,
-    /// How many nodes may be registered.
+    /// The maximum number of registered nodes.
     pub max_nodes: usize,
-    /// How long a connection may take to send its request, and a client to take the answer.
+    /// The timeout for a client to send its request, and to read the reply.
     pub idle: Duration,
 }
 
 impl Default for ServerOptions {
-    /// Port 4369 of all addresses, strict, 512 pending connections, 4096 nodes, 60 s.
+    /// Returns port 4369 on all addresses, strict checks, 512 pending connections, 4096 nodes and a 60 s timeout.
     fn default() -> Self {
         Self {
             port: DEFAULT_PORT,
@@ -57,7 +57,7 @@ impl Default for ServerOptions {
     }
 }
 
-/// A running daemon. Dropping it ends it: its sockets close, and nodes registered with it will look for another.
+/// A running epmd server. Dropping it closes its sockets, and the registered nodes then look for another daemon.
 #[derive(Debug)]
 pub struct Server {
     addresses: Vec<SocketAddr>,
@@ -66,8 +66,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Listens on all that the options ask for, or on nothing. An address of the other family that this host does not
-    /// have is passed over.
+    /// Starts the server. Fails unless all requested addresses can be bound, except that unavailable IPv6 addresses are
+    /// skipped.
     pub async fn bind(options: ServerOptions) -> Result<Self, EpmdError> {
         let mut port = options.port;
         let mut listeners = Vec::new();
@@ -79,7 +79,7 @@ impl Server {
                     listeners.push(listener);
                 }
                 Err(error) if ip.is_ipv6() && no_such_address(&error) => {
-                    debug!(%address, %error, "no IPv6 here")
+                    debug!(%address, %error, "skipping unavailable IPv6 address")
                 }
                 Err(error) => {
                     return Err(EpmdError::Bind { address, source: Arc::new(error) });
@@ -105,24 +105,25 @@ impl Server {
         Ok(Self { addresses, killed, _listeners: tasks })
     }
 
-    /// Where it listens.
+    /// Returns the addresses that the server listens on.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Its port.
+    /// Returns the port that the server listens on.
     pub fn port(&self) -> u16 {
         self.addresses.first().map_or(0, SocketAddr::port)
     }
 
-    /// Waits until a client has ended the daemon (KILL). Otherwise it serves until it is dropped.
+    /// Waits until a client stops the server with a KILL request. Without one, the server runs until it is dropped.
     pub async fn killed(&mut self) {
-        // An error means that all tasks are gone, which is the same.
+        // An error means that all tasks have exited, which also counts.
         let _ = self.killed.wait_for(|killed| *killed).await;
     }
 }
 
-/// Loopback first: it decides who serves this host, so that two that start at once do not each get a part.
+/// Returns the addresses to bind. Loopback is always first, so that two servers that start together cannot each get
+/// some of the addresses.
 fn addresses_to_bind(given: Option<&[IpAddr]>) -> Vec<IpAddr> {
     let Some(given) = given else {
         return vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
@@ -143,7 +144,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;
     if address.is_ipv6() {
-        // The IPv4 side has a listener of its own.
+        // IPv4 has a separate listener.
         socket.set_only_v6(true)?;
     }
     socket.set_nonblocking(true)?;
@@ -170,7 +171,7 @@ struct Shared {
 struct State {
     registry: Registry,
     next: ConnectionId,
-    /// Connections that have not registered anything, the oldest first.
+    /// The connections that have not registered a node, oldest first.
     pending: BTreeMap<ConnectionId, AbortHandle>,
     registered: HashMap<ConnectionId, AbortHandle>,
 }
@@ -189,8 +190,8 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => admit(stream, &shared, &mut connections),
                 Err(error) => {
-                    // Out of file descriptors, most likely: wait for some to be closed.
-                    debug!(%error, "epmd cannot accept");
+                    // Most likely out of file descriptors. Wait for some to be closed.
+                    debug!(%error, "epmd cannot accept a connection");
                     sleep(Duration::from_millis(50)).await;
                 }
             },
@@ -210,13 +211,13 @@ fn admit(stream: TcpStream, shared: &Arc<Shared>, connections: &mut JoinSet<()>)
     state.next += 1;
     let id = state.next;
     let shared = Arc::clone(shared);
-    // The task cannot run ahead of this entry: it takes the lock first. A runtime that shuts down drops it here and now, so
-    // what takes the lock when it is dropped is made by the task.
+    // The task needs the lock, so it cannot run before the entry is inserted. `Connection` takes the lock on drop and
+    // must be created inside the task, because a runtime that is shutting down drops the future right here.
     let task = connections.spawn(async move { Connection { id, shared }.serve(stream).await });
     state.pending.insert(id, task);
 }
 
-/// One connection; when it is dropped, by its end or from outside, its name is free.
+/// A client connection. Dropping it, on close or abort, releases its name.
 struct Connection {
     id: ConnectionId,
     shared: Arc<Shared>,
@@ -228,7 +229,7 @@ impl Drop for Connection {
         state.pending.remove(&self.id);
         state.registered.remove(&self.id);
         if let Some(name) = state.registry.closed(self.id) {
-            debug!(%name, "unregistered at epmd");
+            debug!(%name, "unregistered from epmd");
         }
     }
 }
@@ -261,7 +262,8 @@ impl Connection {
         }
         match reply.then {
             Then::Registered => {
-                // Any byte, or the end: the node is gone. Its name is free before it sees our end, for which it may wait.
+                // Any byte or EOF ends the registration. Release the name before closing, because the node may be
+                // waiting for the close.
                 let _ = stream.read_u8().await;
                 drop(self);
             }
@@ -287,13 +289,14 @@ fn is_registration(request: &Parsed) -> bool {
     matches!(request, Ok(Request::Alive2(_)))
 }
 
-/// Whether the other end is on this host, as the original tells it: it has a loopback address, or the one that it asked.
+/// Returns whether the client is local, by the same rule as Erlang's epmd: its address is loopback, or equals the
+/// address that it connected to.
 fn is_from_this_host(stream: &TcpStream) -> bool {
     let ips = stream.peer_addr().and_then(|peer| Ok((peer.ip(), stream.local_addr()?.ip())));
     ips.is_ok_and(|(peer, own)| peer.is_loopback() || peer == own)
 }
 
-/// `None` if the connection ended first.
+/// Reads one request. Returns `None` if the connection closes first.
 async fn read_request(stream: &mut TcpStream) -> Option<Parsed> {
     let mut parser = RequestParser::default();
     let mut buffer = [0; 512];

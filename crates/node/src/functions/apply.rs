@@ -1,6 +1,8 @@
-//! `erlang:apply/3`. It is taken apart here, and is no function of the table, so that who calls it is who calls the function,
-//! and gets no further than by calling it directly. Arguments stay encoded, and however long they are, this takes no longer:
-//! it is done where the reader of a connection stands.
+//! Unwraps calls to `erlang:apply/3`.
+//!
+//! It is not in the function table, so the target function sees the original caller and the same access rules as in a
+//! direct call. This runs in the connection's reader task, so the arguments stay encoded and the cost does not depend
+//! on their size.
 
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{DecodeError, atom};
@@ -8,15 +10,15 @@ use bytes::{Buf, Bytes};
 
 use super::FunctionName;
 
-/// So many may stand in one another. Nobody has a use for more than two; what is deeper is not called.
-const DEEPEST: usize = 8;
+/// The maximum nesting of `apply` calls. Deeper calls fail, and real ones need at most two levels.
+const MAX_DEPTH: usize = 8;
 
-/// What `erlang:apply/3` with these arguments names.
+/// Returns the function and arguments that `erlang:apply/3` would call.
 pub(super) fn applied(mut arguments: Bytes) -> Result<(FunctionName, Bytes), DecodeError> {
     let mut name = FunctionName { module: atom("erlang"), function: atom("apply") };
-    for _ in 0..DEEPEST {
+    for _ in 0..MAX_DEPTH {
         let mut decoder = Decoder::new(&arguments);
-        if name.module != "erlang" || name.function != "apply" || !decoder.pass_bytes(THREE) {
+        if name.module != "erlang" || name.function != "apply" || !decoder.pass_bytes(LIST_OF_THREE) {
             break;
         }
         name = FunctionName { module: decoder.atom()?, function: decoder.atom()? };
@@ -27,10 +29,10 @@ pub(super) fn applied(mut arguments: Bytes) -> Result<(FunctionName, Bytes), Dec
     Ok((name, arguments))
 }
 
-/// How a list of three elements begins.
-const THREE: &[u8] = &[tag::LIST, 0, 0, 0, 3];
+/// The header of a list with three elements.
+const LIST_OF_THREE: &[u8] = &[tag::LIST, 0, 0, 0, 3];
 
-/// The last element of an encoded list, which begins there: behind it is the end of the list.
+/// Returns the last element of an encoded list, given the offset at which it starts.
 pub(crate) fn last_element(mut list: Bytes, start: usize) -> Result<Bytes, DecodeError> {
     list.advance(start);
     match list.split_last() {
@@ -40,10 +42,10 @@ pub(crate) fn last_element(mut list: Bytes, start: usize) -> Result<Bytes, Decod
     Ok(list)
 }
 
-/// How many elements an encoded list has, whichever way it is written.
+/// Returns the length of an encoded list, in any of its encodings.
 pub(super) fn length(list: &Bytes) -> Result<usize, DecodeError> {
     match **list {
-        // Bytes alone.
+        // A list of bytes.
         [tag::STRING, high, low, ref bytes @ ..] if bytes.len() == usize::from(u16::from_be_bytes([high, low])) => {
             Ok(bytes.len())
         }
@@ -61,7 +63,7 @@ mod tests {
     use super::super::{Module, Raise, Table};
     use super::*;
 
-    /// `m:f(1)`, called by `erlang:apply/3` so many times over.
+    /// Encodes `m:f(x)` wrapped in `depth` calls of `erlang:apply/3`.
     fn nested(depth: usize) -> Bytes {
         let mut out = Vec::new();
         let open = |out: &mut Vec<u8>, module: &'static str, function: &'static str| {
@@ -82,35 +84,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_calls_what_it_names_and_looks_only_so_deep() {
-        let mut wanted = Vec::new();
-        encode::atom(&mut wanted, &atom("x"));
-        for depth in [1, 2, DEEPEST] {
-            assert_eq!(call(nested(depth)).await.as_ref(), Ok(&wanted), "{depth}");
+    async fn unwraps_nested_applies_up_to_limit() {
+        let mut expected = Vec::new();
+        encode::atom(&mut expected, &atom("x"));
+        for depth in [1, 2, MAX_DEPTH] {
+            assert_eq!(call(nested(depth)).await.as_ref(), Ok(&expected), "{depth}");
         }
-        let undefined = call(nested(DEEPEST + 1)).await.unwrap_err().exit_reason().to_string();
+        let undefined = call(nested(MAX_DEPTH + 1)).await.unwrap_err().exit_reason().to_string();
         assert!(undefined.starts_with("{:undef, [{:erlang, :apply, [:m, :f, [:x]], "), "{undefined}");
     }
 
     #[tokio::test]
-    async fn a_deep_nest_takes_no_time() {
+    async fn rejects_deep_nesting_quickly() {
         let nest = nested(100_000);
-        let began = Instant::now();
+        let started = Instant::now();
         let deep = call(nest).await;
-        assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
+        assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
         deep.unwrap_err();
     }
 
     #[test]
-    fn a_list_is_counted_by_its_head() {
-        let of = |term: Term| {
+    fn reads_length_from_list_header() {
+        let length_of = |term: Term| {
             let mut out = Vec::new();
             encode::term(&mut out, &term);
             length(&out.into()).ok()
         };
-        assert_eq!(of(Term::nil()), Some(0));
-        assert_eq!(of(Term::charlist("ab")), Some(2));
-        assert_eq!(of(Term::list([Term::atom("x"), 1.into(), 2.into()])), Some(3));
-        assert_eq!(of(Term::tuple([1.into(), 2.into()])), None);
+        assert_eq!(length_of(Term::nil()), Some(0));
+        assert_eq!(length_of(Term::charlist("ab")), Some(2));
+        assert_eq!(length_of(Term::list([Term::atom("x"), 1.into(), 2.into()])), Some(3));
+        assert_eq!(length_of(Term::tuple([1.into(), 2.into()])), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Async closures with typed arguments as functions of a module.
+//! Exporting async closures with typed arguments.
 
 use std::borrow::Cow;
 use std::future::Future;
@@ -13,17 +13,17 @@ use bytes::Bytes;
 use super::{Answer, Raise};
 use crate::process::Mfa;
 
-/// A closure that can be exported: up to eight arguments that can be read from terms, and an async result
-/// `Result<T, Raise>` that can be written as one.
+/// An async closure that can be exported. It takes up to eight deserializable arguments and returns `Result<T, Raise>`,
+/// where `T` is serializable.
 pub trait Function<Arguments>: Send + Sync + 'static {
-    /// How many arguments it takes.
+    /// The number of arguments.
     const ARITY: usize;
 
     #[doc(hidden)]
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> Answer;
 }
 
-/// A list of bytes (`[5]` arrives as the string "\x05") rewritten as a list of integers; other lists as they are.
+/// Rewrites a byte list (`[5]` arrives as the string "\x05") as a list of integers. Other lists are returned unchanged.
 fn plain_list(arguments: &Bytes) -> Cow<'_, Bytes> {
     if arguments.first() != Some(&tag::STRING) {
         return Cow::Borrowed(arguments);
@@ -49,14 +49,14 @@ macro_rules! function {
 
             #[allow(non_snake_case, reason = "type names double as variables")]
             fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> Answer {
-                // All that the user wrote runs when this is polled, reading the arguments included.
+                // All user code, including deserialization, runs only when this future is polled.
                 Box::pin(async move {
                     let future = (|| {
                         let list = plain_list(&arguments);
                         let mut decoder = Decoder::new(&list);
                         decoder.list_header().map_err(|_| Raise::arguments())?;
                         $(let $name: $name = serde::read(&mut decoder).map_err(|_| Raise::arguments())?;)*
-                        // `[1 | x]` is no list of arguments, as only its end tells.
+                        // An improper list such as `[1 | x]` can only be detected at its tail.
                         if $arity > 0 && decoder.list_header() != Ok(0) {
                             return Err(Raise::error(atom("badarg")));
                         }
@@ -108,14 +108,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn arguments_choose_the_function_and_are_typed() {
+    async fn dispatches_by_arity_and_decodes_arguments() {
         assert_eq!(call(("m", "world"), Term::nil()).await, Ok(Term::atom("world")));
         assert_eq!(call(("m", "add"), Term::charlist("\u{5}\u{6}")).await, Ok(11.into()));
         assert_eq!(call(("m", "greet"), Term::list(["x".into()])).await, Ok("hello x".into()));
     }
 
     #[tokio::test]
-    async fn failures_are_those_of_erlang() {
+    async fn fails_with_same_reasons_as_erlang() {
         let undefined = call(("m", "nothing"), Term::list([1.into()])).await.unwrap_err();
         assert_eq!(undefined.exit_reason().to_string(), "{:undef, [{:m, :nothing, [1], []}]}");
         let clause = call(("m", "add"), Term::list([atom("x").into(), 1.into()])).await.unwrap_err();

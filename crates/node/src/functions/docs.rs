@@ -1,11 +1,11 @@
-//! What modules and functions say of themselves: to `h` of a shell, and to everybody who calls `code:get_doc/1`, in the form of
-//! [EEP 48](https://www.erlang.org/eeps/eep-0048).
+//! Module and function documentation for the shell's `h` and for `code:get_doc/1`, in the format of [EEP
+//! 48](https://www.erlang.org/eeps/eep-0048).
 
 use beamline_term::{Atom, Term, atom};
 
 use super::{HashMap, Module, Table};
 
-/// The texts of a module.
+/// The documentation of a module and its functions.
 #[derive(Clone, Default)]
 pub(super) struct Docs {
     about: Option<&'static str>,
@@ -13,7 +13,7 @@ pub(super) struct Docs {
 }
 
 impl Docs {
-    /// What a module says that is added to one of the same name.
+    /// Merges in the documentation of a module that was exported later under the same name.
     pub(super) fn extend(&mut self, newer: Docs) {
         self.about = newer.about.or(self.about);
         self.functions.extend(newer.functions);
@@ -21,9 +21,10 @@ impl Docs {
 }
 
 impl Module {
-    /// Documents what was added last: a function, or before there is any the module. Markdown; the first line is what lists show.
+    /// Documents the most recently added function, or the module if it has no functions yet. The text is Markdown, and
+    /// its first line is the summary.
     ///
-    /// `h` of a shell shows it, and `:code.get_doc(AppA)` gives it.
+    /// The shell's `h` shows it, and `:code.get_doc(AppA)` returns it.
     ///
     /// ```
     /// use beamline_node::Module;
@@ -31,7 +32,7 @@ impl Module {
     /// let module = Module::new("Elixir.Sum")
     ///     .doc("Adds numbers.")
     ///     .function("add", |a: i64, b: i64| async move { Ok(a + b) })
-    ///     .doc("The sum of two integers.");
+    ///     .doc("Returns the sum of two integers.");
     /// ```
     pub fn doc(mut self, text: &'static str) -> Module {
         match self.last {
@@ -45,7 +46,7 @@ impl Module {
 }
 
 impl Table {
-    /// `{docs_v1, ..}` of a module, if there is one.
+    /// Returns a module's `{docs_v1, ..}` record, if the module exists.
     pub(crate) fn docs(&self, module: &Atom) -> Option<Term> {
         let modules = self.0.load();
         let module = modules.get(module.as_str())?;
@@ -75,11 +76,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_belongs_to_what_was_added_last() {
+    fn doc_applies_to_last_added_item() {
         let nothing = || async { Ok(1) };
         let one = Module::new("m").doc("All.").function("a", nothing).doc("The a.").function("b", nothing);
         let two = Module::new("m").function("c", nothing).doc("The c.");
-        let docs = Table::new([one, two]).docs(&atom("m")).expect("a module").to_string();
+        let docs = Table::new([one, two]).docs(&atom("m")).expect("the module exists").to_string();
         for part in ["\"en\" => \"All.\"", "{:function, :a, 0}, 0, [\"a/0\"], %{\"en\" => \"The a.\"}"] {
             assert!(docs.contains(part), "{docs}");
         }

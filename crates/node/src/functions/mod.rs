@@ -1,7 +1,7 @@
-//! The function table: what peers, shells and pages can call on this node, and nothing else.
+//! The function table. Peers, shells and pages can only call the functions in it.
 //!
-//! Functions stand under module, name and arity, as on any Erlang node. Their arguments and results pass as encoded terms:
-//! a call from a peer is decoded straight into the types of the closure that serves it.
+//! Functions are identified by module, name and arity, like on any Erlang node. Arguments and results are passed as
+//! encoded terms, so a call from a peer is decoded directly into the closure's argument types.
 
 mod apply;
 mod closure;
@@ -27,25 +27,25 @@ pub(crate) use pace::Pace;
 pub use raise::{Kind, Raise};
 
 pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<Vec<u8>, Raise>> + Send>>;
-/// Seeded anew for each table, and cheaper than the standard one.
+/// A map with a randomly seeded hasher that is faster than the standard one.
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 #[derive(Clone)]
 enum Handler {
     Plain(Arc<dyn Fn(Mfa, Bytes) -> Answer + Send + Sync>),
-    /// It wants to know who calls.
-    Told(Arc<dyn Fn(Origin, Mfa, Bytes) -> Answer + Send + Sync>),
+    /// A function that also receives its caller.
+    WithOrigin(Arc<dyn Fn(Origin, Mfa, Bytes) -> Answer + Send + Sync>),
 }
 
-/// Who may call the functions of a module.
+/// The access rule that decides which nodes can call a module's functions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Access {
     /// Every node that knows the cookie.
     #[default]
     Everybody,
-    /// These nodes, and this one.
+    /// The listed nodes and this node.
     Nodes(Vec<NodeName>),
-    /// This node alone.
+    /// Only this node.
     Local,
 }
 
@@ -59,20 +59,20 @@ impl Access {
     }
 }
 
-/// Who calls a function, for those that want to know: see [`Module::function_from`].
+/// Information about the caller of a function. See [`Module::function_from`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Origin {
-    /// The name of the node that calls; empty where the old form of a call does not say it.
+    /// The name of the calling node. Empty if a legacy `rpc` request does not include it.
     pub node: Atom,
-    /// Who does the input and output of the caller, if the call says it.
+    /// The caller's group leader, if the request includes it.
     pub group_leader: Option<Pid>,
-    /// The process in which the function runs, if it has one of its own.
+    /// The process that runs the function, if there is one.
     pub process: Option<Pid>,
 }
 
 impl Origin {
-    /// A caller at this node of whom nothing else is known, for tests of your own code.
+    /// Creates an origin with only a node name, for use in tests.
     pub fn new(node: Atom) -> Origin {
         Origin { node, group_leader: None, process: None }
     }
@@ -96,22 +96,23 @@ pub struct Module {
     access: Access,
     functions: HashMap<(&'static str, usize), Entry>,
     docs: docs::Docs,
-    /// What was added last.
+    /// The most recently added function.
     last: Option<(&'static str, usize)>,
 }
 
-/// A function, and who may call it: another module of the same name may open its own, and not these.
+/// A function and its access rule. The rule is stored per function, so that exporting another module with the same name
+/// cannot change it.
 #[derive(Clone)]
 struct Entry {
     function: Arc<Exported>,
     access: Access,
 }
 
-/// A function of the table.
+/// An exported function.
 pub(crate) struct Exported {
     mfa: Mfa,
     handler: Handler,
-    /// None for one that needs its process.
+    /// `None` if the function needs a process and can never run inline.
     pace: Option<Pace>,
 }
 
@@ -121,26 +122,26 @@ impl Exported {
     }
 }
 
-/// Who calls, as far as it is known.
+/// The available information about a caller.
 #[derive(Clone, Copy)]
 pub(crate) struct By<'a> {
-    /// The name of a node.
+    /// The calling node.
     pub(crate) node: &'a Atom,
-    /// Asked for only by who wants to know.
+    /// Evaluated lazily, because few functions need it.
     pub(crate) group_leader: &'a dyn Fn() -> Option<Pid>,
     /// The process that the function will run in.
     pub(crate) process: Option<&'a Pid>,
 }
 
-/// A call that has begun.
+/// A call that has been dispatched.
 pub(crate) struct Begun {
     pub(crate) answer: Answer,
-    /// The function, if there is one.
+    /// The function, if it was found.
     pub(crate) function: Option<Arc<Exported>>,
 }
 
 impl Begun {
-    /// What a process runs that does this.
+    /// Returns the initial call to report for the process that runs this call.
     pub(crate) fn code(&self) -> Code {
         self.function.as_ref().map_or(Code::service("undefined"), |function| Code::Function(function.mfa))
     }
@@ -159,7 +160,7 @@ impl std::fmt::Debug for Module {
 }
 
 impl Module {
-    /// An empty module. Elixir's `AppB` is called `Elixir.AppB`.
+    /// Creates an empty module. The Elixir module `AppB` is named `Elixir.AppB`.
     pub fn new(name: &'static str) -> Module {
         Module {
             name,
@@ -170,12 +171,13 @@ impl Module {
         }
     }
 
-    /// Adds a function. Its arity and the types of its arguments are the closure's.
+    /// Adds a function, with the arity and argument types of the closure.
     ///
-    /// One that has answered within some 20 µs of late is run by the task that reads the connection: what it does then holds up all
-    /// that comes from that peer, ticks included. So it must never block a thread, not even now and then: no `std::thread::sleep`,
-    /// no file or database without `await`, no lock that others hold for long, no long computation. Such work belongs in
-    /// [`tokio::task::spawn_blocking`]; what waits by `await` goes on in a task of its own.
+    /// The function must never block its thread, not even occasionally. If its recent calls finished within about 20
+    /// µs, it runs in the connection's reader task, where blocking delays all traffic from that peer, including ticks.
+    /// Avoid `std::thread::sleep`, synchronous file or database access, contended locks and long computations, and use
+    /// [`tokio::task::spawn_blocking`] for such work. Waiting with `.await` is fine: the call then moves to a separate
+    /// task.
     ///
     /// ```
     /// # use beamline_node::{Module, Raise};
@@ -201,7 +203,7 @@ impl Module {
         self.functions.insert(name, Entry { function, access: self.access.clone() });
     }
 
-    /// Adds a function that is told who calls it; it gets its arguments as they are, `arity` of them.
+    /// Adds a function that receives its caller's [`Origin`], and its `arity` arguments as untyped terms.
     ///
     /// ```
     /// use beamline_node::{Module, Origin};
@@ -216,23 +218,24 @@ impl Module {
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, told(function), Some(Pace::default()));
+        self.insert(name, arity, origin_handler(function), Some(Pace::default()));
         self
     }
 
-    /// As [`function_from`](Module::function_from), for a function that runs for long in the process that was asked for, and
-    /// receives there: it is never run where the reader stands.
+    /// Like [`function_from`](Module::function_from), for a long-running function that receives messages in the spawned
+    /// process. It never runs in the reader task.
     pub(crate) fn process<F, Fut>(mut self, name: &'static str, arity: usize, function: F) -> Module
     where
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, told(function), None);
+        self.insert(name, arity, origin_handler(function), None);
         self
     }
 
-    /// Says who may call its functions, those of this value and not others that the node has under its name. By default everybody
-    /// who knows the cookie.
+    /// Sets which nodes can call the functions in this `Module` value. Defaults to every node that knows the cookie.
+    ///
+    /// Other functions that the node exports under the same module name are not affected.
     pub fn access(mut self, access: Access) -> Module {
         self.functions.values_mut().for_each(|entry| entry.access = access.clone());
         self.access = access;
@@ -240,22 +243,22 @@ impl Module {
     }
 }
 
-/// A function that gets its arguments as they are.
-fn told<F, Fut>(function: F) -> Handler
+/// Wraps a function that takes an [`Origin`] and untyped arguments.
+fn origin_handler<F, Fut>(function: F) -> Handler
 where
     F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
 {
     let function = Arc::new(function);
-    Handler::Told(Arc::new(move |origin, mfa: Mfa, arguments: Bytes| -> Answer {
+    Handler::WithOrigin(Arc::new(move |origin, mfa: Mfa, arguments: Bytes| -> Answer {
         let function = Arc::clone(&function);
         Box::pin(async move {
             let list = Decoder::new(&arguments).term().ok().and_then(|list| Some(list.as_list()?.to_vec()));
-            let answer = match list {
+            let result = match list {
                 Some(list) => function(origin, list).await,
                 None => Err(Raise::arguments()),
             };
-            let value = answer.map_err(|raise| raise.located(mfa, arguments))?;
+            let value = result.map_err(|raise| raise.located(mfa, arguments))?;
             let mut out = Vec::new();
             encode::term(&mut out, &value);
             Ok(out)
@@ -263,10 +266,10 @@ where
     }))
 }
 
-/// What a call names: a module and a function.
+/// The module and function name of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FunctionName {
-    /// The module, `Elixir.AppB` or `erlang`.
+    /// The module, such as `Elixir.AppB` or `erlang`.
     pub module: Atom,
     /// The function.
     pub function: Atom,
@@ -284,7 +287,7 @@ impl From<(Atom, Atom)> for FunctionName {
     }
 }
 
-/// The same, where it stands in a request: most functions are found without a copy.
+/// A [`FunctionName`] borrowed from a request, so that most lookups need no copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Named<'a> {
     pub(crate) module: &'a str,
@@ -292,7 +295,7 @@ pub(crate) struct Named<'a> {
 }
 
 impl Named<'_> {
-    /// `None` if they are no atoms.
+    /// Returns `None` if the names are not valid atoms.
     fn to_name(self) -> Option<FunctionName> {
         Some(FunctionName { module: Atom::new(self.module).ok()?, function: Atom::new(self.function).ok()? })
     }
@@ -304,7 +307,7 @@ impl<'a> From<&'a FunctionName> for Named<'a> {
     }
 }
 
-/// All modules of a node.
+/// The table of a node's exported modules.
 pub(crate) struct Table(ArcSwap<HashMap<&'static str, Module>>);
 
 impl Table {
@@ -314,7 +317,7 @@ impl Table {
         table
     }
 
-    /// Adds a module; functions of a module of the same name stay beside the new ones, for those who may call them.
+    /// Adds a module. If one with this name exists, its other functions are kept, with their access rules.
     pub(crate) fn add(&self, module: Module) {
         self.0.rcu(|modules| {
             let mut modules = HashMap::clone(modules);
@@ -330,7 +333,7 @@ impl Table {
         });
     }
 
-    /// Lets go of all functions, and of what they hold.
+    /// Drops all functions and the values that they capture.
     pub(crate) fn clear(&self) {
         self.0.store(Arc::default());
     }
@@ -339,31 +342,31 @@ impl Table {
         self.0.load().contains_key(name.as_str())
     }
 
-    /// Every exported function with its arity.
+    /// Returns the name and arity of each function in a module.
     pub(crate) fn exports(&self, module: &Atom) -> Vec<(Atom, usize)> {
         let atoms =
             |module: &Module| module.functions.keys().map(|(name, arity)| (Atom::from_static(name), *arity)).collect();
         self.0.load().get(module.as_str()).map(atoms).unwrap_or_default()
     }
 
-    /// Every exported module.
+    /// Returns the names of all modules.
     pub(crate) fn modules(&self) -> Vec<Atom> {
         self.0.load().keys().map(|name| Atom::from_static(name)).collect()
     }
 
     /// Calls a function. `arguments` is an encoded list.
-    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, own: &Atom) -> Answer {
+    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> Answer {
         let by = By { node: caller, group_leader: &|| None, process: None };
-        self.start(name.into(), arguments, by, own).answer
+        self.start(name.into(), arguments, by, local_node).answer
     }
 
-    /// As [`Table::call`], and says how the function was known before.
-    pub(crate) fn start(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, own: &Atom) -> Begun {
+    /// Like [`Table::call`], but also returns the function, whose timing history decides where it runs.
+    pub(crate) fn start(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, local_node: &Atom) -> Begun {
         if named.module != "erlang" || named.function != "apply" {
-            return self.start_named(named, arguments, by, own);
+            return self.start_named(named, arguments, by, local_node);
         }
         match apply::applied(arguments) {
-            Ok((name, arguments)) => self.start_named((&name).into(), arguments, by, own),
+            Ok((name, arguments)) => self.start_named((&name).into(), arguments, by, local_node),
             Err(_) => {
                 let answer: Answer = Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) });
                 answer.into()
@@ -371,7 +374,7 @@ impl Table {
         }
     }
 
-    fn start_named(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, own: &Atom) -> Begun {
+    fn start_named(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, local_node: &Atom) -> Begun {
         let caller = by.node;
         let undefined = |arguments: Bytes| -> Begun {
             let answer: Answer = match named.to_name() {
@@ -386,22 +389,22 @@ impl Table {
         };
         let modules = self.0.load();
         let Some(module) = modules.get(named.module) else { return undefined(arguments) };
-        // Keys that live as long as the name asked for do too.
+        // Shorten the keys' lifetime, so that they can be compared with the borrowed name.
         let functions: &HashMap<(&str, usize), _> = &module.functions;
         let Some(Entry { function, access }) = functions.get(&(named.function, arity)) else {
             return undefined(arguments);
         };
-        if caller != own && !access.allows(caller) {
+        if caller != local_node && !access.allows(caller) {
             let raise = Raise::error(beamline_term::atom("access_denied"));
             let answer: Answer = Box::pin(async move { Err(raise) });
             return answer.into();
         }
-        // Who does not answer at once keeps them.
+        // A slow function would keep the whole read buffer alive, so detach its arguments.
         let is_quick = function.pace().is_some_and(Pace::is_quick);
         let arguments = if is_quick { arguments } else { detached(arguments) };
         let answer = match &function.handler {
             Handler::Plain(handler) => handler(function.mfa, arguments),
-            Handler::Told(handler) => {
+            Handler::WithOrigin(handler) => {
                 let (node, group_leader, process) = (caller.clone(), (by.group_leader)(), by.process.cloned());
                 let origin = Origin { node, group_leader, process };
                 handler(origin, function.mfa, arguments)

@@ -1,39 +1,42 @@
-//! How long a function takes at its first poll, learned from its calls. One that answers at once, again and again, needs no
-//! task: the reader may run it where it stands. So that no user's code holds up a connection, a function pays for the time
-//! that it takes with the trust that it has earned: on average it holds the reader no longer than [`QUICK`] a call.
+//! Decides from the duration of past calls whether a function can run inline in the reader task.
+//!
+//! A function that consistently finishes in its first poll needs no task. Quick calls raise its score and slow calls
+//! lower it in proportion to their duration, so on average user code holds up the reader for no longer than [`QUICK`]
+//! per call.
 
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-/// A call that takes less is quick. Starting a task takes a tenth of it, waking one on another core more than all.
+/// The threshold for a quick call. Spawning a task takes a tenth of this, and waking one on another core takes longer
+/// than this.
 const QUICK: Duration = Duration::from_micros(20);
-/// So many quick calls make a quick function.
-const TRUST: i32 = 16;
-/// What more of them earn at most: a call that was held up by the machine does not end the trust at once.
-const MOST: i32 = 64;
-/// What a call costs that has to wait for something.
-const WAIT: i32 = 32;
-/// However long a call took, after so many quick ones a function is tried again.
-const LEAST: i32 = -1000;
+/// The score from which a function runs inline. Each quick call adds one.
+const INLINE_SCORE: i32 = 16;
+/// The highest score. The margin absorbs a single call that the OS delayed.
+const MAX_SCORE: i32 = 64;
+/// The penalty for a call that does not finish in its first poll.
+const PENDING_PENALTY: i32 = 32;
+/// The lowest score, so that a function can recover from any single slow call.
+const MIN_SCORE: i32 = -1000;
 
-/// What is known of one function.
+/// The score that decides whether a function runs inline.
 #[derive(Debug, Default)]
 pub(crate) struct Pace(AtomicI32);
 
 impl Pace {
-    /// Whether it answers at once, as far as is known.
+    /// Returns whether the function is expected to finish immediately.
     pub(crate) fn is_quick(&self) -> bool {
-        self.0.load(Ordering::Relaxed) >= TRUST
+        self.0.load(Ordering::Relaxed) >= INLINE_SCORE
     }
 
-    /// Learns from a call whose first poll took so long: it `answered`, or had to wait.
-    pub(crate) fn learn(&self, took: Duration, answered: bool) {
-        let known = self.0.load(Ordering::Relaxed);
-        let times = took.as_nanos() / QUICK.as_nanos();
-        let cost = i32::try_from(times).unwrap_or(i32::MAX).saturating_add(if answered { 0 } else { WAIT });
-        let now = if cost == 0 { (known + 1).min(MOST) } else { known.saturating_sub(cost).max(LEAST) };
-        if now != known {
-            self.0.store(now, Ordering::Relaxed);
+    /// Records how long a call's first poll took, and whether it completed.
+    pub(crate) fn learn(&self, elapsed: Duration, completed: bool) {
+        let score = self.0.load(Ordering::Relaxed);
+        let times = elapsed.as_nanos() / QUICK.as_nanos();
+        let cost = i32::try_from(times).unwrap_or(i32::MAX).saturating_add(if completed { 0 } else { PENDING_PENALTY });
+        let new_score = if cost == 0 { (score + 1).min(MAX_SCORE) } else { score.saturating_sub(cost).max(MIN_SCORE) };
+        if new_score != score {
+            self.0.store(new_score, Ordering::Relaxed);
         }
     }
 }
@@ -42,22 +45,25 @@ impl Pace {
 mod tests {
     use super::*;
 
-    fn after(calls: &[(i32, Duration, bool)]) -> bool {
+    fn is_quick_after(calls: &[(i32, Duration, bool)]) -> bool {
         let pace = Pace::default();
-        for (count, took, answered) in calls {
-            (0..*count).for_each(|_| pace.learn(*took, *answered));
+        for (count, elapsed, completed) in calls {
+            (0..*count).for_each(|_| pace.learn(*elapsed, *completed));
         }
         pace.is_quick()
     }
 
     #[test]
-    fn trust_is_earned_and_spent() {
+    fn score_rises_with_quick_calls_and_falls_with_slow_ones() {
         let (quick, slow) = (Duration::from_micros(1), Duration::from_millis(1));
-        assert!(!after(&[(TRUST - 1, quick, true)]));
-        assert!(after(&[(TRUST, quick, true)]));
-        assert!(!after(&[(1000, quick, true), (1, slow, true)]));
-        assert!(after(&[(1000, quick, true), (1, 2 * QUICK, true)]), "once a little slow is forgiven");
-        assert!(!after(&[(1000, quick, true), (2, quick, false)]), "who waits needs a task");
-        assert!(after(&[(1, Duration::from_secs(3600), true), (1000 + TRUST, quick, true)]), "nobody is lost for ever");
+        assert!(!is_quick_after(&[(INLINE_SCORE - 1, quick, true)]));
+        assert!(is_quick_after(&[(INLINE_SCORE, quick, true)]));
+        assert!(!is_quick_after(&[(1000, quick, true), (1, slow, true)]));
+        assert!(is_quick_after(&[(1000, quick, true), (1, 2 * QUICK, true)]), "one slightly slow call is tolerated");
+        assert!(!is_quick_after(&[(1000, quick, true), (2, quick, false)]), "a function that waits needs a task");
+        assert!(
+            is_quick_after(&[(1, Duration::from_secs(3600), true), (1000 + INLINE_SCORE, quick, true)]),
+            "the score can recover"
+        );
     }
 }

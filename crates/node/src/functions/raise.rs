@@ -1,4 +1,4 @@
-//! How a function fails, as Erlang has it: an error, a throw or an exit.
+//! Function failures in Erlang's model: errors, throws and exits.
 
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Term};
@@ -6,10 +6,11 @@ use bytes::Bytes;
 
 use super::FunctionName;
 use crate::error::{CallError, SendError};
+use crate::error_chain::ErrorChain;
 use crate::process::Mfa;
 use crate::reason::Reason;
 
-/// The three ways.
+/// The class of an exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `raise` and runtime errors.
@@ -20,10 +21,10 @@ pub enum Kind {
     Exit,
 }
 
-/// A function's failure, which its caller sees as if an Erlang function had failed in this way.
+/// The error type of exported functions. The caller sees it as an Erlang exception.
 ///
-/// `?` makes one of what goes wrong in a function. How a function failed that this one calls is passed on as it is; what else
-/// kept a call, a message or the disk from working is an Elixir `RuntimeError` with the text of that error.
+/// The `?` operator converts common errors. An exception from a nested call is passed on unchanged. Any other call,
+/// send or I/O error becomes an Elixir `RuntimeError` with the error's message.
 ///
 /// ```
 /// # use beamline_node::{Module, Node, NodeName};
@@ -40,7 +41,7 @@ pub enum Kind {
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Raise {
-    /// Which way.
+    /// The class of the exception.
     pub kind: Kind,
     /// The reason or value.
     pub reason: Term,
@@ -50,29 +51,30 @@ pub struct Raise {
 #[derive(Clone, Debug, PartialEq)]
 enum Stack {
     Unknown,
-    /// Of a function that this one called.
-    Told(Term),
+    /// The stack trace from a nested call.
+    Forwarded(Term),
     Arity(FunctionName, usize),
     Arguments(FunctionName, Bytes),
 }
 
 impl Raise {
-    /// An error, as Erlang's `error/1`. Text is a binary here, and in [`exit`](Raise::exit) an atom, as in all exit reasons.
+    /// Creates an error, like Erlang's `error/1`. A string becomes a binary here, but an atom in [`exit`](Raise::exit)
+    /// and all other exit reasons.
     pub fn error(reason: impl Into<Term>) -> Raise {
         Raise { kind: Kind::Error, reason: reason.into(), stack: Stack::Unknown }
     }
 
-    /// A throw.
+    /// Creates a throw, like Erlang's `throw/1`.
     pub fn throw(value: impl Into<Term>) -> Raise {
         Raise { kind: Kind::Throw, ..Raise::error(value) }
     }
 
-    /// An exit.
+    /// Creates an exit, like Erlang's `exit/1`.
     pub fn exit(reason: impl Into<Reason>) -> Raise {
         Raise { kind: Kind::Exit, ..Raise::error(reason.into()) }
     }
 
-    /// An Elixir exception of the type `RuntimeError` with this message.
+    /// Creates an Elixir `RuntimeError` with this message.
     pub fn runtime_error(message: impl Into<String>) -> Raise {
         Raise::error(Term::map([
             (Term::atom("__struct__"), Term::atom("Elixir.RuntimeError")),
@@ -85,12 +87,12 @@ impl Raise {
         Raise { stack: Stack::Arguments(name, arguments), ..Raise::error(Term::atom("undef")) }
     }
 
-    /// The arguments are not of the types that the function takes.
+    /// Creates the error for arguments of the wrong type.
     pub(crate) fn arguments() -> Raise {
         Raise::error(Term::atom("function_clause"))
     }
 
-    /// What a function of the table raised that was called with these.
+    /// Adds a stack frame for the function that raised this, unless there is a stack trace already.
     pub(crate) fn located(self, mfa: Mfa, arguments: Bytes) -> Raise {
         let Mfa { module, function, arity } = mfa;
         let name = || FunctionName::from((module, function));
@@ -101,11 +103,12 @@ impl Raise {
         }
     }
 
-    /// The stack as Erlang shows it: where the function failed, with its arguments if they were at fault.
+    /// Returns the stack trace in Erlang's format: the function that failed, with its arguments if they caused the
+    /// failure.
     pub fn stack(&self) -> Term {
         let (name, last) = match &self.stack {
             Stack::Unknown => return Term::nil(),
-            Stack::Told(stack) => return stack.clone(),
+            Stack::Forwarded(stack) => return stack.clone(),
             Stack::Arity(name, arity) => (name, Term::Integer(*arity as i64)),
             Stack::Arguments(name, arguments) => (name, Decoder::new(arguments).term().unwrap_or_else(|_| Term::nil())),
         };
@@ -113,7 +116,7 @@ impl Raise {
         Term::list([entry])
     }
 
-    /// Appends what follows the reference in an answer of `erpc`.
+    /// Appends the elements that follow the reference in an `erpc` result.
     pub(crate) fn write_erpc(&self, out: &mut Vec<u8>) {
         let kind = match self.kind {
             Kind::Error => "error",
@@ -127,7 +130,7 @@ impl Raise {
         }
     }
 
-    /// The reason with which a process ends that runs the function.
+    /// Returns the exit reason of a process that runs the function.
     pub(crate) fn exit_reason(&self) -> Term {
         match self.kind {
             Kind::Error => (self.reason.clone(), self.stack()).into(),
@@ -136,7 +139,7 @@ impl Raise {
         }
     }
 
-    /// What `rpc` gives for it: `{badrpc, Reason}`.
+    /// Returns the result that `rpc` reports: `{badrpc, Reason}`, or the value of a throw.
     pub(crate) fn badrpc(&self) -> Term {
         let reason = match self.kind {
             Kind::Throw => return self.reason.clone(),
@@ -149,25 +152,25 @@ impl Raise {
 impl From<CallError> for Raise {
     fn from(error: CallError) -> Raise {
         match error {
-            CallError::Raised { reason, stack, .. } => Raise { stack: Stack::Told(stack), ..Raise::error(reason) },
+            CallError::Raised { reason, stack, .. } => Raise { stack: Stack::Forwarded(stack), ..Raise::error(reason) },
             CallError::Thrown { value, .. } => Raise::throw(value),
             CallError::Exited { reason, .. } => Raise::exit(reason),
-            other => Raise::runtime_error(other.to_string()),
+            other => Raise::runtime_error(ErrorChain(&other).to_string()),
         }
     }
 }
 
-macro_rules! told {
+macro_rules! impl_from_error {
     ($($error:ty)*) => {
         $(impl From<$error> for Raise {
             fn from(error: $error) -> Raise {
-                Raise::runtime_error(error.to_string())
+                Raise::runtime_error(ErrorChain(&error).to_string())
             }
         })*
     };
 }
 
-told!(beamline_term::serde::Error SendError std::io::Error);
+impl_from_error!(beamline_term::serde::Error SendError std::io::Error);
 
 impl From<Atom> for Raise {
     fn from(reason: Atom) -> Raise {
@@ -184,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_call_within_a_function_fails_with_is_passed_on() {
+    fn forwards_failures_of_nested_calls() {
         let node = || "b@h".parse().unwrap();
         let stack = Term::list([atom("there").into()]);
         let raised = CallError::Raised { node: node(), reason: atom("oops").into(), stack: stack.clone() };
@@ -194,7 +197,7 @@ mod tests {
         assert_eq!(Raise::from(thrown), Raise::throw(1));
         let exited = CallError::Exited { node: node(), reason: atom("noproc").into() };
         assert_eq!(Raise::from(exited), Raise::exit("noproc"));
-        let late = CallError::Timeout { node: node(), after: Duration::from_secs(5) };
-        assert_eq!(Raise::from(late), Raise::runtime_error("no answer from b@h within 5s"));
+        let timed_out = CallError::Timeout { node: node(), after: Duration::from_secs(5) };
+        assert_eq!(Raise::from(timed_out), Raise::runtime_error("no reply from b@h within 5s"));
     }
 }

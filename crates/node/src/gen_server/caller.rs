@@ -1,4 +1,4 @@
-//! Who waits for an answer.
+//! The handle for replying to a server call.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use serde::Serialize;
 use crate::inner::Inner;
 use crate::process::Cell;
 
-/// Who waits for the answer to a call. It can be kept, sent to other tasks, and answered once.
+/// A handle for replying to a call. You can store it or move it to another task, and reply once.
 pub struct Caller<R> {
     node: Arc<Inner>,
-    own: Arc<Cell>,
+    server: Arc<Cell>,
     from: Pid,
     tag: Term,
-    answer: PhantomData<fn(R)>,
+    reply: PhantomData<fn(R)>,
 }
 
 impl<R> std::fmt::Debug for Caller<R> {
@@ -26,45 +26,49 @@ impl<R> std::fmt::Debug for Caller<R> {
 }
 
 impl<R> Caller<R> {
-    pub(super) fn new(node: &Arc<Inner>, own: &Arc<Cell>, from: Pid, tag: Term) -> Caller<R> {
-        Caller { node: Arc::clone(node), own: Arc::clone(own), from, tag, answer: PhantomData }
+    pub(super) fn new(node: &Arc<Inner>, server: &Arc<Cell>, from: Pid, tag: Term) -> Caller<R> {
+        Caller { node: Arc::clone(node), server: Arc::clone(server), from, tag, reply: PhantomData }
     }
 
     pub(super) fn again(&self) -> Caller<R> {
-        Caller::new(&self.node, &self.own, self.from.clone(), self.tag.clone())
+        Caller::new(&self.node, &self.server, self.from.clone(), self.tag.clone())
     }
 
-    pub(super) fn reply_term(self, answer: &Term) {
-        self.reply_encoded(&crate::process::encoded(answer));
+    pub(super) fn reply_term(self, reply: &Term) {
+        self.reply_encoded(&crate::process::encoded(reply));
     }
 
-    pub(super) fn reply_encoded(self, answer: &Bytes) {
-        self.node.reply(&self.own, &self.from, &self.tag, answer);
+    pub(super) fn reply_encoded(self, reply: &Bytes) {
+        self.node.reply(&self.server, &self.from, &self.tag, reply);
     }
 
-    /// Who calls: a process, or the node for calls that no process makes. The latter never ends, so that watching it tells
-    /// nothing; see [`Server::called_by`](crate::Server::by).
+    /// Returns the caller's pid.
+    ///
+    /// A call that is not made by a process carries a pid of the calling node that never exits, so monitoring it is not
+    /// useful. See [`Server::called_by`](crate::Server::called_by).
     pub fn pid(&self) -> &Pid {
         &self.from
     }
 }
 
 impl<R: Serialize> Caller<R> {
-    /// Answers. A caller that has given up meanwhile does not hear it. Toward one that is slow to read the answer is kept until
-    /// there is room for it; when much is kept, the server handles no other call until that has left.
+    /// Sends the reply. It is discarded if the caller has stopped waiting.
+    ///
+    /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the server
+    /// handles no further calls until it has been sent.
     ///
     /// # Errors
-    /// The answer cannot be written as a term; nothing was sent.
-    pub fn reply(self, answer: &R) -> Result<(), beamline_term::serde::Error> {
-        let answer = encode(answer)?;
-        self.reply_encoded(&answer);
+    /// Fails if the reply cannot be encoded as a term. Nothing is sent in that case.
+    pub fn reply(self, reply: &R) -> Result<(), beamline_term::serde::Error> {
+        let reply = encode(reply)?;
+        self.reply_encoded(&reply);
         Ok(())
     }
 }
 
-/// Writes an answer as a term.
-pub(super) fn encode(answer: &impl Serialize) -> Result<Bytes, beamline_term::serde::Error> {
+/// Encodes a reply as a term.
+pub(super) fn encode(reply: &impl Serialize) -> Result<Bytes, beamline_term::serde::Error> {
     let mut out = Vec::new();
-    beamline_term::serde::write(answer, &mut out)?;
+    beamline_term::serde::write(reply, &mut out)?;
     Ok(out.into())
 }

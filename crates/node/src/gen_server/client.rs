@@ -1,4 +1,4 @@
-//! Starting servers, and talking with them.
+//! Starting servers and sending requests to them.
 
 use std::future::IntoFuture;
 use std::marker::PhantomData;
@@ -21,20 +21,22 @@ use crate::node::Node;
 use crate::process::{Cell, Code, Down, NameTaken, Process, Tie, encoded, reason_term};
 use crate::reason::Reason;
 
-/// A server of any node, by pid or name. Cheap to clone; dropping it does not stop the server.
+/// A typed handle to a local or remote server, identified by pid or name. It is cheap to clone, and dropping it does
+/// not stop the server.
 ///
-/// What it is asked comes from the node, unless the server was started by a [`Process`] or is asked [called by](Server::called_by) one.
+/// Requests are sent on behalf of the node, unless the handle came from [`Process::start_server`] or
+/// [`called_by`](Server::called_by).
 pub struct Server<S> {
     node: Arc<Inner>,
-    /// In whose name it is asked.
-    own: Arc<Cell>,
+    /// The process that requests are sent from.
+    sender: Arc<Cell>,
     to: Destination,
     server: PhantomData<fn() -> S>,
 }
 
 impl<S> Clone for Server<S> {
     fn clone(&self) -> Server<S> {
-        self.of(&self.own)
+        self.with_sender(&self.sender)
     }
 }
 
@@ -45,14 +47,16 @@ impl<S> std::fmt::Debug for Server<S> {
 }
 
 impl<S> Server<S> {
-    fn of(&self, own: &Arc<Cell>) -> Server<S> {
-        Server { node: Arc::clone(&self.node), own: Arc::clone(own), to: self.to.clone(), server: PhantomData }
+    fn with_sender(&self, sender: &Arc<Cell>) -> Server<S> {
+        Server { node: Arc::clone(&self.node), sender: Arc::clone(sender), to: self.to.clone(), server: PhantomData }
     }
 }
 
 impl<S: GenServer> Server<S> {
-    /// The same server, asked in the name of a process of this node: [`Caller::pid`](crate::Caller::pid) is that process, which
-    /// the server can watch and send to, and what it is asked arrives in order with what the process sends it.
+    /// Returns a handle that sends requests on behalf of a local process.
+    ///
+    /// [`Caller::pid`](crate::Caller::pid) is then that process, so the server can monitor it and send to it. Requests
+    /// stay in order with the process's other messages to the server.
     ///
     /// ```
     /// # use beamline_node::{GenServer, Process, Server};
@@ -63,7 +67,7 @@ impl<S: GenServer> Server<S> {
     /// # }
     /// ```
     pub fn called_by(&self, process: &Process) -> Server<S> {
-        self.of(&process.cell)
+        self.with_sender(&process.cell)
     }
 
     /// The old name of [`called_by`](Server::called_by).
@@ -72,7 +76,7 @@ impl<S: GenServer> Server<S> {
         self.called_by(me)
     }
 
-    /// Its pid, unless it is known by name only.
+    /// Returns the server's pid, or `None` if this handle refers to it by name.
     pub fn pid(&self) -> Option<&Pid> {
         match &self.to {
             Destination::Pid(pid) => Some(pid),
@@ -80,47 +84,50 @@ impl<S: GenServer> Server<S> {
         }
     }
 
-    /// Calls it: sends a request and waits for the answer, for as long as [`timeout`](Call::timeout) says; default
-    /// [`Limits::call_timeout`](crate::Limits::call_timeout), 5 s unless set.
+    /// Sends a request and waits for the reply, like `GenServer.call`. The [`timeout`](Call::timeout) defaults to
+    /// [`Limits::call_timeout`](crate::Limits::call_timeout), which is 5 s.
     ///
-    /// The server hears that the node calls, which it cannot watch, unless this is [called by](Server::called_by) a process. One that calls
-    /// itself gets [`CallError::Exited`](crate::CallError::Exited) with `calling_self`, as its answer could never come; two that
-    /// call each other, or a task that it started and waits for, wait until the time is over.
+    /// The server can only monitor the caller if you use [`called_by`](Server::called_by). A server that calls itself
+    /// would deadlock, so it gets [`CallError::Exited`](crate::CallError::Exited) with the reason `calling_self`.
+    /// Indirect deadlocks, such as two servers calling each other or a server awaiting a task that calls it, last until
+    /// the timeout.
     pub fn call(&self, request: &S::Call) -> Call<S::Reply>
     where
         S::Call: Serialize,
         S::Reply: DeserializeOwned + 'static,
     {
         let call = Call::to(&self.node, self.to.clone(), request);
-        // The node's own name costs calls nothing.
-        if Arc::ptr_eq(&self.own, &self.node.caller_cell) { call } else { call.in_name_of(self.own.pid.clone()) }
+        // The default sender needs no allocation for options.
+        if Arc::ptr_eq(&self.sender, &self.node.caller_cell) { call } else { call.in_name_of(self.sender.pid.clone()) }
     }
 
-    /// Casts: sends a request that is not answered.
+    /// Sends a request without waiting for a reply, like `GenServer.cast`.
     ///
     /// # Errors
-    /// It could not be sent.
+    /// Fails if the request cannot be encoded or the server's node cannot be reached.
     pub async fn cast(&self, request: &S::Cast) -> Result<(), SendError>
     where
         S::Cast: Serialize,
     {
-        self.node.send_from(&self.own, self.to.clone(), cast_message(request)?.into()).await
+        self.node.send_from(&self.sender, self.to.clone(), cast_message(request)?.into()).await
     }
 
-    /// Stops it with this reason, and waits until it has ended, however long that takes: bound it by [`tokio::time::timeout`].
-    /// Gives the reason with which it ended, `noproc` if it was not there, and `noconnection` if its node is out of reach, where it
-    /// may live on; `None` if the node itself stops meanwhile.
+    /// Stops the server with this reason and waits until it has exited. There is no timeout, so use
+    /// [`tokio::time::timeout`] if you need one.
     ///
-    /// `"normal"` and `"shutdown"` are no failures. A server does not stop itself by this, which gives `calling_self` then, but by
-    /// [`Next::Stop`](crate::Next::Stop).
+    /// The result holds the exit reason: `noproc` if the server did not exist, or `noconnection` if its node is
+    /// unreachable, in which case it may still be running. Returns `None` if this node stops first.
+    ///
+    /// The reasons `"normal"` and `"shutdown"` are not treated as failures. A server stops itself by returning
+    /// [`Next::Stop`](crate::Next::Stop). If it calls this method on itself, it gets `calling_self`.
     pub async fn stop(&self, reason: impl Into<Reason>) -> Option<Down> {
-        ended(&self.node, self.to.clone(), Some(reason.into())).await
+        wait_for_exit(&self.node, self.to.clone(), Some(reason.into())).await
     }
 
-    /// Waits until it has ended, and says why, as [`stop`](Server::stop) does: `noproc` if that was before, `noconnection` if its
-    /// node is out of reach.
+    /// Waits until the server has exited. The result is the same as for [`stop`](Server::stop): `noproc` if it had
+    /// already exited, or `noconnection` if its node is unreachable.
     pub async fn stopped(&self) -> Option<Down> {
-        ended(&self.node, self.to.clone(), None).await
+        wait_for_exit(&self.node, self.to.clone(), None).await
     }
 
     /// The old name of [`stopped`](Server::stopped).
@@ -130,15 +137,16 @@ impl<S: GenServer> Server<S> {
     }
 }
 
-/// Waits until a process has ended. With a reason it is told to stop for that, if it answers system messages.
-pub(crate) async fn ended(node: &Arc<Inner>, to: Destination, stop: Option<Reason>) -> Option<Down> {
-    if let Some(own) = node.itself(&to) {
-        tracing::warn!(pid = ?own, "a server waits for its own end, which cannot come meanwhile");
-        return Some(Down::new(node.numbers.reference().0, own, atom("calling_self")));
+/// Waits until a process has exited. If `stop` is set, first sends a system message that asks it to stop with that
+/// reason.
+pub(crate) async fn wait_for_exit(node: &Arc<Inner>, to: Destination, stop: Option<Reason>) -> Option<Down> {
+    if let Some(pid) = node.itself(&to) {
+        tracing::warn!(pid = ?pid, "a server cannot wait for its own exit");
+        return Some(Down::new(node.numbers.reference().0, pid, atom("calling_self")));
     }
-    let (mut tell, told) = oneshot::channel();
+    let (mut result_tx, result_rx) = oneshot::channel();
     node.spawn_process(&node.caller_cell, Tie::None, Code::service("ended"), move |mut me| {
-        // Watched at once: of an end that comes first the reason would be lost.
+        // Monitor before the task runs, or the reason of an earlier exit would be lost.
         let monitor = me.monitor(to.clone());
         if let Some(Reason(reason)) = stop {
             let from: Term = (me.pid().clone(), monitor.clone()).into();
@@ -148,18 +156,18 @@ pub(crate) async fn ended(node: &Arc<Inner>, to: Destination, stop: Option<Reaso
         async move {
             let down = tokio::select! {
                 down = me.receive_down(&monitor) => down,
-                // Nobody waits for it any more.
-                () = tell.closed() => None,
+                // The caller stopped waiting.
+                () = result_tx.closed() => None,
             };
             if let Some(down) = down {
-                let _ = tell.send(down);
+                let _ = result_tx.send(down);
             }
         }
     });
-    told.await.ok()
+    result_rx.await.ok()
 }
 
-/// `{'$gen_cast', Request}`
+/// Encodes `{'$gen_cast', Request}`.
 fn cast_message(request: &impl Serialize) -> Result<Bytes, beamline_term::serde::Error> {
     let mut out = Vec::new();
     encode::tuple_header(&mut out, 2);
@@ -168,23 +176,25 @@ fn cast_message(request: &impl Serialize) -> Result<Bytes, beamline_term::serde:
     Ok(out.into())
 }
 
-/// Why a server did not start. Nothing is left behind.
+/// The error returned when a server cannot start. Nothing is left running.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartServerError {
-    /// It could not have its name.
+    /// The name could not be registered.
     #[error(transparent)]
     Name(#[from] NameTaken),
-    /// Its `init` stopped, or failed.
-    #[error("the server stopped in its init: {reason}")]
+    /// `init` stopped the server or panicked.
+    #[error("the server exited during init: {reason}")]
     Init {
         /// The reason.
         reason: Term,
     },
 }
 
-/// A server that has not been started: `.await` it, or give it a [`name`](StartServer::name) first. Given up before its `init` is
-/// done, as by [`tokio::time::timeout`], it ends, and its name is free.
+/// A builder that starts a server when you `.await` it. Use [`name`](StartServer::name) to register it.
+///
+/// If the future is dropped before `init` finishes, for example by [`tokio::time::timeout`], the server exits and its
+/// name is released.
 #[must_use = "a server is not started until this is awaited"]
 pub struct StartServer<S> {
     node: Arc<Inner>,
@@ -201,13 +211,13 @@ impl<S> std::fmt::Debug for StartServer<S> {
 }
 
 impl Node {
-    /// Starts a server, as `GenServer.start`.
+    /// Starts a server, like `GenServer.start`.
     pub fn start_server<S: GenServer>(&self, state: S) -> StartServer<S> {
         let (node, parent) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_cell));
         StartServer { node, parent, tie: Tie::None, state, name: None }
     }
 
-    /// A server that runs already, here or on another node.
+    /// Returns a handle to a server that is already running, on this node or another.
     ///
     /// ```no_run
     /// # use beamline_node::{GenServer, Node, Server};
@@ -216,14 +226,14 @@ impl Node {
     /// # }
     /// ```
     pub fn server<S: GenServer>(&self, server: impl Into<Destination>) -> Server<S> {
-        let (node, own) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_cell));
-        Server { node, own, to: server.into(), server: PhantomData }
+        let (node, sender) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_cell));
+        Server { node, sender, to: server.into(), server: PhantomData }
     }
 }
 
 impl Process {
-    /// Starts a server that is linked with this process, as `GenServer.start_link`. What it gives asks in the name of this process,
-    /// as [`Server::called_by`].
+    /// Starts a server that is linked to this process, like `GenServer.start_link`. The handle sends requests on behalf
+    /// of this process, as with [`Server::called_by`].
     pub fn start_server<S: GenServer>(&self, state: S) -> StartServer<S> {
         let (node, parent) = (Arc::clone(&self.node), Arc::clone(&self.cell));
         StartServer { node, parent, tie: Tie::Link, state, name: None }
@@ -231,7 +241,7 @@ impl Process {
 }
 
 impl<S> StartServer<S> {
-    /// Registers it under this name.
+    /// Registers the server under this name.
     pub fn name(mut self, name: impl Into<String>) -> StartServer<S> {
         self.name = Some(name.into());
         self
@@ -245,31 +255,32 @@ impl<S: GenServer> IntoFuture for StartServer<S> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let StartServer { node, parent, tie, state, name } = self;
-            let ((tell, told), mut ended) = (oneshot::channel(), None);
+            let ((result_tx, result_rx), mut exited) = (oneshot::channel(), None);
             let (pid, _) = node.spawn_process(&parent, tie, Code::server::<S>(), |me| {
-                ended = Some(me.cell.when_ended());
+                exited = Some(me.cell.when_ended());
                 async move {
                     if let Some(name) = name
                         && let Err(error) = me.register(name)
                     {
-                        // A process that saw the name may have ended this one already, and then that reason is the answer.
+                        // A process that saw the name may have killed this one already. That exit reason is then
+                        // reported instead.
                         if !matches!(error, NameTaken::NoProcess { .. }) {
-                            let _ = tell.send(Err(error.into()));
+                            let _ = result_tx.send(Err(error.into()));
                         }
                         return;
                     }
-                    let begun = |outcome: Result<(), Term>| {
-                        let _ = tell.send(outcome.map_err(|reason| StartServerError::Init { reason }));
+                    let on_init = |outcome: Result<(), Term>| {
+                        let _ = result_tx.send(outcome.map_err(|reason| StartServerError::Init { reason }));
                     };
-                    run::run(state, me, begun).await;
+                    run::run(state, me, on_init).await;
                 }
             });
-            match node.begun(&parent, &pid, told, "kill").await {
-                Some(Ok(())) => Ok(Server { node, own: parent, to: Destination::Pid(pid), server: PhantomData }),
+            match node.begun(&parent, &pid, result_rx, "kill").await {
+                Some(Ok(())) => Ok(Server { node, sender: parent, to: Destination::Pid(pid), server: PhantomData }),
                 Some(Err(error)) => Err(error),
-                // It panicked, or was ended, before it had begun.
+                // The server panicked or was killed before `init` finished.
                 None => {
-                    let reason = async { ended?.await.ok() }.await;
+                    let reason = async { exited?.await.ok() }.await;
                     let reason = reason.map_or_else(|| Term::atom("killed"), |reason| reason_term(&reason));
                     Err(StartServerError::Init { reason })
                 }

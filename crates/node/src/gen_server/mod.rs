@@ -1,8 +1,9 @@
-//! Servers in the manner of OTP's `gen_server`: a state, and what it does on calls, casts and other messages.
+//! Servers modelled on OTP's `gen_server`: a state with callbacks for calls, casts and other messages.
 //!
-//! Any process of any node can call them, `GenServer.call` and `GenServer.cast` of Elixir among them. Answers go to the alias
-//! in the caller's tag if there is one, and give the tag back as it came: `[alias | Ref]`, `[[alias | Ref] | Term]`,
-//! `{Ref, Node}` and plain references alike. System messages (`:sys.get_state`, `:sys.suspend`, ...) are answered.
+//! Any process on any node can call them, including with Elixir's `GenServer.call` and `GenServer.cast`. A reply goes
+//! to the alias in the caller's tag if there is one, and echoes the tag unchanged, whether it is `[alias | Ref]`,
+//! `[[alias | Ref] | Term]`, `{Ref, Node}` or a plain reference. Servers also handle system messages such as
+//! `:sys.get_state` and `:sys.suspend`.
 
 mod caller;
 mod client;
@@ -18,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use caller::Caller;
-pub(crate) use client::ended;
+pub(crate) use client::wait_for_exit;
 pub use client::{Server, StartServer, StartServerError};
 pub use multi_call::{MultiCall, Replies};
 pub(crate) use run::is_orderly;
@@ -27,7 +28,7 @@ pub(crate) use system::System;
 use crate::process::Process;
 use crate::reason::Reason;
 
-/// A server: its state is `self`.
+/// The callbacks of a server process, like Elixir's `GenServer`. The implementing type is the server's state.
 ///
 /// ```
 /// use beamline_node::{Answer, Caller, GenServer, Next, Process};
@@ -37,19 +38,19 @@ use crate::reason::Reason;
 ///
 /// #[derive(Serialize, Deserialize)]
 /// #[serde(rename_all = "snake_case")]
-/// enum Ask {
+/// enum Command {
 ///     Get, // :get
 ///     Add(i64), // {:add, number}
 /// }
 ///
 /// impl GenServer for Counter {
-///     type Call = Ask;
+///     type Call = Command;
 ///     type Reply = i64;
 ///     type Cast = i64;
 ///     type Info = ();
 ///
-///     async fn call(&mut self, request: Ask, _: Caller<i64>, _: &mut Process) -> Answer<i64> {
-///         if let Ask::Add(number) = request {
+///     async fn call(&mut self, request: Command, _: Caller<i64>, _: &mut Process) -> Answer<i64> {
+///         if let Command::Add(number) = request {
 ///             self.0 += number;
 ///         }
 ///         self.0.into()
@@ -67,18 +68,18 @@ use crate::reason::Reason;
 /// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
 /// let counter = node.start_server(Counter(0)).name("counter").await?;
 /// counter.cast(&1).await?;
-/// assert_eq!(counter.call(&Ask::Add(2)).await?, 3);
+/// assert_eq!(counter.call(&Command::Add(2)).await?, 3);
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// A server hears of the end of others, if it watches them, as of any other message. Who calls can be watched if it is a process;
-/// see [`Server::called_by`].
+/// A server receives the notifications from its monitors like any other message. It can monitor a caller if that is a
+/// process: see [`Server::called_by`].
 ///
 /// ```
 /// # use beamline_node::{Answer, Caller, Down, GenServer, Next, Process};
 /// # use std::collections::HashMap;
-/// /// Who is in the room.
+/// /// The members of a chat room.
 /// struct Room(HashMap<beamline_term::Reference, String>);
 ///
 /// impl GenServer for Room {
@@ -99,28 +100,29 @@ use crate::reason::Reason;
 /// }
 /// ```
 ///
-/// One that is sent other things too takes `#[serde(untagged)] enum Info { Down(Down), Tick(Tick) }`, and one that [traps
-/// exits](Process::trap_exit) has an [`Exit`](crate::Exit) there.
+/// To receive several kinds of messages, use `#[serde(untagged)] enum Info { Down(Down), Tick(Tick) }`. If the server
+/// [traps exits](Process::trap_exit), add a variant for [`Exit`](crate::Exit).
 ///
-/// A call that is none of [`Call`](GenServer::Call) is answered with `{:error, {:badarg, why}}`, and other messages that do
-/// not fit are logged and dropped: no peer can end a server by what it sends. (OTP's would end with `function_clause`.)
+/// A peer cannot crash a server by sending an invalid message, whereas an OTP server would exit with `function_clause`.
+/// A call that cannot be decoded as [`Call`](GenServer::Call) gets the reply `{:error, {:badarg, message}}`. Other
+/// invalid messages are logged and dropped.
 pub trait GenServer: Sized + Send + 'static {
-    /// What it is called with. `Term` takes anything.
+    /// The type of call requests. Use `Term` to accept anything.
     type Call: DeserializeOwned + Send;
-    /// What calls are answered with.
+    /// The type of replies to calls.
     type Reply: Serialize + Send;
-    /// What it is cast.
+    /// The type of cast requests.
     type Cast: DeserializeOwned + Send;
-    /// Other messages.
+    /// The type of all other messages.
     type Info: DeserializeOwned + Send;
 
-    /// Comes first, in the new process; who starts the server waits for it.
+    /// Initialises the server in its new process. Starting the server waits for this to finish.
     fn init(&mut self, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = me;
         ready(Next::Wait)
     }
 
-    /// A call. To answer it later, keep `caller` and give [`Answer::later`].
+    /// Handles a call. To reply later, keep `caller` and return [`Answer::later`].
     fn call(
         &mut self,
         request: Self::Call,
@@ -128,66 +130,69 @@ pub trait GenServer: Sized + Send + 'static {
         me: &mut Process,
     ) -> impl Future<Output = Answer<Self::Reply>> + Send;
 
-    /// A cast.
+    /// Handles a cast.
     fn cast(&mut self, request: Self::Cast, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = (request, me);
         ready(Next::Wait)
     }
 
-    /// Any other message: of timers, of monitors, of `send`.
+    /// Handles any other message, for example from a timer, a monitor or `send`.
     fn info(&mut self, message: Self::Info, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = (message, me);
         ready(Next::Wait)
     }
 
-    /// No message came within [`Next::Timeout`].
+    /// Runs when no message has arrived within a [`Next::Timeout`].
     fn timeout(&mut self, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = me;
         ready(Next::Wait)
     }
 
-    /// What [`Next::Continue`] asked for, before the next message.
+    /// Handles a [`Next::Continue`] before the next message, like `handle_continue` in OTP.
     fn resume(&mut self, what: Term, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = (what, me);
         ready(Next::Wait)
     }
 
-    /// The server stops: by [`Next::Stop`], by [`Server::stop`] or Elixir's `GenServer.stop`, or because its parent ends and it
-    /// traps exits. A signal that it does not trap, `kill` and a panic end it without this, and so does `init` if it stops.
+    /// Cleans up before the server exits.
+    ///
+    /// It runs after [`Next::Stop`], [`Server::stop`] or Elixir's `GenServer.stop`, and when the parent exits while the
+    /// server traps exits. It does not run after an untrapped exit signal, `kill`, a panic, or a stop from `init`.
     fn terminate(&mut self, reason: &Term, me: &mut Process) -> impl Future<Output = ()> + Send {
         let _ = (reason, me);
         ready(())
     }
 
-    /// The state that `:sys.get_state` of other nodes is shown; `None`, unless told otherwise, keeps it private.
+    /// Returns the state that other nodes see with `:sys.get_state`. The default, `None`, keeps it private.
     fn state(&self) -> Option<Term> {
         None
     }
 }
 
-/// What a server does next.
+/// The action that a server takes after a callback.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub enum Next {
-    /// Waits for the next message.
+    /// Wait for the next message.
     #[default]
     Wait,
-    /// The same, and does [`GenServer::timeout`] if none comes for so long.
+    /// Wait for the next message, and call [`GenServer::timeout`] if none arrives within this time.
     Timeout(Duration),
-    /// Does [`GenServer::resume`] with this.
+    /// Call [`GenServer::resume`] with this value.
     Continue(Term),
-    /// Stops, with this reason: `Next::Stop("shutdown".into())`. `normal` and `shutdown` are no failures.
+    /// Stop with this reason, for example `Next::Stop("shutdown".into())`. `normal` and `shutdown` are not treated as
+    /// failures.
     Stop(Reason),
 }
 
 impl Next {
-    /// Stops as a server does whose work is done.
+    /// Stops the server with the reason `normal`.
     pub fn stop() -> Next {
         Next::Stop("normal".into())
     }
 }
 
-/// The answer to a call, if it is known now, and what comes next. A value turns into its answer: `value.into()`.
+/// The result of [`GenServer::call`]: an optional reply and the next action. `value.into()` replies with that value.
 #[derive(Debug)]
 pub struct Answer<R> {
     reply: Option<R>,
@@ -201,17 +206,18 @@ impl<R> From<R> for Answer<R> {
 }
 
 impl<R> Answer<R> {
-    /// This answer.
+    /// Replies immediately.
     pub fn now(reply: R) -> Answer<R> {
         reply.into()
     }
 
-    /// None yet: [`Caller::reply`] gives it.
+    /// Defers the reply. Send it later with [`Caller::reply`].
     pub fn later() -> Answer<R> {
         Answer { reply: None, next: Next::Wait }
     }
 
-    /// What comes after it. A server that stops answers when its [`terminate`](GenServer::terminate) is done.
+    /// Sets the next action. A server that stops sends the reply after [`terminate`](GenServer::terminate) has
+    /// finished.
     pub fn then(mut self, next: Next) -> Answer<R> {
         self.next = next;
         self

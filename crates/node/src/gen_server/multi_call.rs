@@ -1,4 +1,4 @@
-//! One request to the servers of a name on many nodes, as `GenServer.multi_call`.
+//! Calling a registered server on several nodes, like `GenServer.multi_call`.
 
 use std::future::IntoFuture;
 use std::pin::Pin;
@@ -15,7 +15,7 @@ use crate::destination::Destination;
 use crate::error::CallError;
 use crate::node::Node;
 
-/// A call to many that has not begun: `.await` it, or set a [`timeout`](MultiCall::timeout) first.
+/// A call to several nodes. The requests are sent when you `.await` it, so set a [`timeout`](MultiCall::timeout) first.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct MultiCall<T> {
     calls: Vec<(NodeName, Call<T>)>,
@@ -28,18 +28,18 @@ impl<T> std::fmt::Debug for MultiCall<T> {
     }
 }
 
-/// What came of a call to many, in no order.
+/// The results of a [`MultiCall`], in no particular order.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Replies<T> {
-    /// The answers.
+    /// The nodes that replied, with their replies.
     pub replies: Vec<(NodeName, T)>,
-    /// Nodes that gave none, and why.
+    /// The nodes whose call failed, with the errors.
     pub failed: Vec<(NodeName, CallError)>,
 }
 
 impl Node {
-    /// Calls the servers of this name on all these nodes at once.
+    /// Calls the server registered as `name` on all these nodes concurrently, like `GenServer.multi_call`.
     ///
     /// ```no_run
     /// # async fn example(node: beamline_node::Node) {
@@ -62,7 +62,8 @@ impl Node {
 }
 
 impl<T> MultiCall<T> {
-    /// How long to wait for all answers. Default [`Limits::call_timeout`](crate::Limits::call_timeout), 5 s unless set.
+    /// Sets how long to wait for all replies. Defaults to [`Limits::call_timeout`](crate::Limits::call_timeout), which
+    /// is 5 s.
     pub fn timeout(mut self, timeout: Duration) -> MultiCall<T> {
         self.timeout = timeout;
         self
@@ -83,9 +84,9 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for MultiCall<T> {
             let mut outcome = Replies { replies: Vec::new(), failed: Vec::new() };
             while let Some(joined) = running.join_next().await {
                 match joined {
-                    Ok((node, Ok(answer))) => outcome.replies.push((node, answer)),
+                    Ok((node, Ok(reply))) => outcome.replies.push((node, reply)),
                     Ok((node, Err(error))) => outcome.failed.push((node, error)),
-                    // A call neither panics nor is aborted while this waits.
+                    // The tasks do not panic, and are not aborted while we wait.
                     Err(_) => {}
                 }
             }

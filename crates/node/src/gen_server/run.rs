@@ -1,4 +1,4 @@
-//! The loop of a server.
+//! A server's message loop.
 
 use std::pin::pin;
 
@@ -11,12 +11,13 @@ use tracing::{error, warn};
 use super::caller::encode;
 use super::system::System;
 use super::{Answer, Caller, GenServer, Next};
+use crate::error_chain::ErrorChain;
 use crate::process::{Message, Process, caught_as_term, encoded};
 use crate::reason::Reason;
 use crate::request::Request;
 
-/// What a message is to a server.
-enum Kind<S: GenServer> {
+/// A decoded message to a server.
+enum ServerMessage<S: GenServer> {
     Call(Pid, Term, Result<S::Call, beamline_term::serde::Error>),
     Cast(S::Cast),
     System(Request),
@@ -24,16 +25,16 @@ enum Kind<S: GenServer> {
     Info(S::Info),
 }
 
-/// Serves until the state says stop, then ends the process with its reason. `begun` is told what came of `init`.
-pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, begun: impl FnOnce(Result<(), Term>)) {
+/// Runs the server until it stops, then exits the process with that reason. `on_init` receives the result of `init`.
+pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: impl FnOnce(Result<(), Term>)) {
     let mut next = state.init(&mut me).await;
     if let Next::Stop(Reason(reason)) = next {
-        // First, so that its name is free for who tries again.
+        // Exit first, so that the name is free if the caller retries.
         me.cell.end(encoded(&reason));
-        return begun(Err(reason));
+        return on_init(Err(reason));
     }
-    begun(Ok(()));
-    let (mut system, mut last) = (System::default(), None);
+    on_init(Ok(()));
+    let (mut system, mut final_reply) = (System::default(), None);
     let reason = loop {
         next = match next {
             Next::Stop(Reason(reason)) => break reason,
@@ -47,96 +48,99 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, begun: impl
                 match received {
                     None => state.timeout(&mut me).await,
                     Some(None) => return,
-                    // What the state did not see does not change what it waits for.
+                    // A message that no callback saw leaves the timeout setting unchanged.
                     Some(Some(message)) => {
-                        let after = message_arrived(&mut state, &mut me, &message, &mut system).await;
-                        after.map_or(next, |after| {
-                            last = after.reply;
-                            after.next
+                        let handled = handle_message(&mut state, &mut me, &message, &mut system).await;
+                        handled.map_or(next, |handled| {
+                            final_reply = handled.reply;
+                            handled.next
                         })
                     }
                 }
             }
         };
     };
-    // Who waits for an answer gets it also if this panics.
+    // Send the final reply even if `terminate` panics.
     let terminated = caught_as_term(pin!(state.terminate(&reason, &mut me))).await;
     let reason = terminated.err().unwrap_or(reason);
-    if let Some((caller, answer)) = last {
-        caller.reply_encoded(&answer);
+    if let Some((caller, reply)) = final_reply {
+        caller.reply_encoded(&reply);
     }
     if !is_orderly(&reason) {
-        error!(pid = ?me.pid(), "a server stops: {reason}");
+        error!(pid = ?me.pid(), "server terminating: {reason}");
     }
     me.exit(reason).await;
 }
 
-/// Whether a process that ends for this reason has not failed.
+/// Returns whether this exit reason is a clean shutdown rather than a failure.
 pub(crate) fn is_orderly(reason: &Term) -> bool {
     let is_shutdown = |tuple: &[Term]| matches!(tuple, [head, _] if head.is_atom("shutdown"));
     reason.is_atom("normal") || reason.is_atom("shutdown") || reason.as_tuple().is_some_and(is_shutdown)
 }
 
-/// What comes after a message.
-struct After<S: GenServer> {
+/// The result of handling a message.
+struct Handled<S: GenServer> {
     next: Next,
-    /// The answer to the call with which the server stops, and who waits for it until `terminate` is done.
+    /// The reply to the call that stops the server. It is sent after `terminate`.
     reply: Option<(Caller<S::Reply>, Bytes)>,
 }
 
-impl<S: GenServer> From<Next> for After<S> {
-    fn from(next: Next) -> After<S> {
-        After { next, reply: None }
+impl<S: GenServer> From<Next> for Handled<S> {
+    fn from(next: Next) -> Handled<S> {
+        Handled { next, reply: None }
     }
 }
 
-/// What comes after a message; `None` if the state did not see it.
-async fn message_arrived<S: GenServer>(
+/// Handles a message. Returns `None` if no callback saw it.
+async fn handle_message<S: GenServer>(
     state: &mut S,
     me: &mut Process,
     message: &Message,
     system: &mut System,
-) -> Option<After<S>> {
-    let next = match kind::<S>(me, message) {
-        Ok(Kind::Call(from, tag, request)) => {
+) -> Option<Handled<S>> {
+    let next = match decode_message::<S>(me, message) {
+        Ok(ServerMessage::Call(from, tag, request)) => {
             let caller = Caller::new(&me.node, &me.cell, from, tag);
             match request {
                 Ok(request) => return Some(call(state, me, caller, request).await),
                 Err(error) => {
-                    let why = (atom("badarg"), error.to_string());
-                    caller.reply_term(&(atom("error"), Term::from(why)).into());
+                    let reason = (atom("badarg"), ErrorChain(&error).to_string());
+                    caller.reply_term(&(atom("error"), Term::from(reason)).into());
                     return None;
                 }
             }
         }
-        Ok(Kind::Cast(request)) => state.cast(request, me).await,
-        Ok(Kind::Info(message)) => state.info(message, me).await,
-        Ok(Kind::ParentExit(reason)) => Next::Stop(reason.into()),
-        Ok(Kind::System(request)) => Next::Stop(system.answer(me, state.state(), &request)?.into()),
+        Ok(ServerMessage::Cast(request)) => state.cast(request, me).await,
+        Ok(ServerMessage::Info(message)) => state.info(message, me).await,
+        Ok(ServerMessage::ParentExit(reason)) => Next::Stop(reason.into()),
+        Ok(ServerMessage::System(request)) => Next::Stop(system.handle(me, state.state(), &request)?.into()),
         Err(error) => {
-            warn!(pid = ?me.pid(), "a server drops a message that it does not understand: {error}");
+            warn!(pid = ?me.pid(), "server dropped a message that it cannot decode: {}", ErrorChain(&error));
             return None;
         }
     };
     Some(next.into())
 }
 
-async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::Reply>, request: S::Call) -> After<S> {
+async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::Reply>, request: S::Call) -> Handled<S> {
     let Answer { reply, next } = state.call(request, caller.again(), me).await;
     let Some(reply) = reply else { return next.into() };
     match encode(&reply) {
-        Ok(answer) if matches!(next, Next::Stop(_)) => After { next, reply: Some((caller, answer)) },
-        Ok(answer) => {
-            caller.reply_encoded(&answer);
+        Ok(reply) if matches!(next, Next::Stop(_)) => Handled { next, reply: Some((caller, reply)) },
+        Ok(reply) => {
+            caller.reply_encoded(&reply);
             next.into()
         }
-        // Who called hears of the end, and why.
-        Err(error) => Next::Stop(("badarg", error.to_string()).into()).into(),
+        // The caller gets the error as the exit reason.
+        Err(error) => Next::Stop(("badarg", ErrorChain(&error).to_string()).into()).into(),
     }
 }
 
-/// Reads a message as far as its kind needs.
-fn kind<S: GenServer>(me: &Process, message: &Message) -> Result<Kind<S>, beamline_term::serde::Error> {
+/// Classifies a message and decodes its contents.
+fn decode_message<S: GenServer>(
+    me: &Process,
+    message: &Message,
+) -> Result<ServerMessage<S>, beamline_term::serde::Error> {
     let mut decoder = Decoder::new(message.encoded());
     if let Ok(arity @ (2 | 3)) = decoder.tuple_header()
         && let Ok(tag) = decoder.atom()
@@ -144,32 +148,32 @@ fn kind<S: GenServer>(me: &Process, message: &Message) -> Result<Kind<S>, beamli
         match (tag.as_str(), arity) {
             ("$gen_call", 3) => {
                 if let Some((from, tag)) = from(&mut decoder) {
-                    return Ok(Kind::Call(from, tag, beamline_term::serde::read(&mut decoder)));
+                    return Ok(ServerMessage::Call(from, tag, beamline_term::serde::read(&mut decoder)));
                 }
             }
-            ("$gen_cast", 2) => return beamline_term::serde::read(&mut decoder).map(Kind::Cast),
+            ("$gen_cast", 2) => return beamline_term::serde::read(&mut decoder).map(ServerMessage::Cast),
             ("system", 3) => {
                 if let Some((from, tag)) = from(&mut decoder)
                     && let Ok(body) = decoder.term()
                 {
-                    return Ok(Kind::System(Request { from, tag, body }));
+                    return Ok(ServerMessage::System(Request { from, tag, body }));
                 }
             }
             ("EXIT", 3) => {
                 if let Some(exit) = message.as_exit()
                     && me.parent() == Some(&exit.from)
                 {
-                    return Ok(Kind::ParentExit(exit.reason));
+                    return Ok(ServerMessage::ParentExit(exit.reason));
                 }
             }
             _ => {}
         }
     }
     let info = message.decode().or_else(|error| message.without_reason().ok_or(error)?.decode());
-    info.map(Kind::Info)
+    info.map(ServerMessage::Info)
 }
 
-/// `{Pid, Tag}`
+/// Decodes `{Pid, Tag}`.
 fn from(decoder: &mut Decoder<'_>) -> Option<(Pid, Term)> {
     if decoder.tuple_header().ok()? != 2 {
         return None;

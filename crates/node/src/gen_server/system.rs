@@ -1,11 +1,11 @@
-//! System messages, as the module `sys` sends them to servers and supervisors. Code and state are never replaced.
+//! The system messages that `sys` sends to servers and supervisors. Replacing code or state is not supported.
 
 use beamline_term::{Atom, Term, atom};
 
 use crate::process::{Message, Process, alias};
 use crate::request::Request;
 
-/// What system messages have made of a process.
+/// The part of a process's state that system messages control.
 #[derive(Debug, Default)]
 pub(crate) struct System {
     suspended: bool,
@@ -16,25 +16,25 @@ impl System {
         self.suspended
     }
 
-    /// The next message for the process. One that is suspended hears nothing but system messages and the end of its parent.
+    /// Receives the next message. A suspended process only receives system messages and its parent's exit.
     pub(crate) async fn receive(&self, me: &mut Process) -> Option<Message> {
         if !self.suspended {
             return me.receive().await;
         }
         let parent = me.parent().cloned();
-        let is_heard = |message: &Message| {
+        let is_allowed = |message: &Message| {
             message.is_tagged("system", 3)
                 || message.as_exit().is_some_and(|exit| parent.as_ref().is_some_and(|parent| exit.from == *parent))
         };
-        me.receive_matching(is_heard).await
+        me.receive_matching(is_allowed).await
     }
 
-    /// Answers a system message. Gives the reason with which the process has to stop, if it has to.
-    pub(crate) fn answer(&mut self, me: &Process, state: Option<Term>, request: &Request) -> Option<Term> {
+    /// Handles a system message. Returns the exit reason if the process must stop.
+    pub(crate) fn handle(&mut self, me: &Process, state: Option<Term>, request: &Request) -> Option<Term> {
         let mut stop = None;
-        let answer = match (request.body.as_atom().map(Atom::as_str), request.body.as_tuple()) {
+        let reply = match (request.body.as_atom().map(Atom::as_str), request.body.as_tuple()) {
             (Some("get_state"), _) => match state {
-                Some(state) if is_of_otp_25(request) => state,
+                Some(state) if is_from_otp_25(request) => state,
                 Some(state) => (atom("ok"), state).into(),
                 None => (atom("error"), atom("private")).into(),
             },
@@ -53,11 +53,11 @@ impl System {
             }
             _ => (atom("error"), Term::from((atom("unknown_system_msg"), request.body.clone()))).into(),
         };
-        me.reply(request, answer);
+        me.reply(request, reply);
         stop
     }
 
-    /// `{status, Pid, {module, Module}, [Dictionary, running | suspended, Parent, Debug, Misc]}`
+    /// Returns `{status, Pid, {module, Module}, [Dictionary, running | suspended, Parent, Debug, Misc]}`.
     fn status(&self, me: &Process, state: Option<Term>) -> Term {
         let running = Term::atom(if self.suspended { "suspended" } else { "running" });
         let parent = me.parent().unwrap_or(me.pid()).clone();
@@ -67,8 +67,8 @@ impl System {
     }
 }
 
-/// Whether the tag is an alias as OTP 25 makes them, of three words. Where `sys` has changed since, the message does not say
-/// which is meant.
-fn is_of_otp_25(request: &Request) -> bool {
+/// Returns whether the tag is a three-word alias, which OTP 25 uses. The reply format of `sys` changed in later
+/// releases, and the message has no other sign of the version.
+fn is_from_otp_25(request: &Request) -> bool {
     alias(&request.tag).is_some_and(|alias| alias.words().len() == 3)
 }

@@ -1,4 +1,4 @@
-//! What the node knows of one local process: its mailbox, its ties, whether it traps exits, and how it is to end.
+//! The shared state of a local process: its mailbox, links, monitors, flags and exit reason.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,25 +21,26 @@ use super::{Message, NameTaken};
 use crate::destination::Destination;
 use crate::functions::FunctionName;
 
+/// The state of a local process, shared between its task and everything that sends it signals.
 #[derive(Debug)]
 pub(crate) struct Cell {
     pub(crate) pid: Pid,
-    /// Its number in the node's table.
+    /// The key in the process table.
     pub(crate) number: u64,
     pub(super) mailbox: Mailbox,
-    /// Whether signals of this process wait to leave; senders look here before they take the lock.
+    /// Whether the process has pending outgoing signals. Senders check this before they take the lock.
     pub(super) has_parked: AtomicBool,
-    /// Who started it.
+    /// The process that spawned this one.
     pub(crate) parent: Pid,
     pub(crate) code: Code,
-    /// What its task takes.
+    /// The size of the task's future.
     task_bytes: AtomicUsize,
-    /// Told when it has ended.
-    over: Notify,
+    /// Notified when the process has exited.
+    exited: Notify,
     state: Mutex<State>,
 }
 
-/// With what a process begins.
+/// The initial attributes of a process.
 #[derive(Debug)]
 pub(crate) struct Birth {
     pub(crate) parent: Pid,
@@ -48,69 +49,67 @@ pub(crate) struct Birth {
 }
 
 impl Birth {
-    /// As the child of a process of this node.
+    /// Returns the attributes for a child of a local process.
     pub(crate) fn of(parent: &Cell, code: Code) -> Birth {
         Birth { parent: parent.pid.clone(), group_leader: parent.group_leader(), code }
     }
 }
 
-/// What a node tells of one of its processes.
+/// A snapshot of a local process, returned by [`Node::process_info`](crate::Node::process_info).
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct ProcessInfo {
-    /// Its registered name.
+    /// The registered name.
     pub name: Option<Atom>,
-    /// Whom it is linked with.
+    /// The processes that it is linked to.
     pub links: Vec<Pid>,
-    /// How many links, monitors in both directions and aliases it has, removals of links that are not acknowledged yet
-    /// included.
+    /// The total number of links, monitors in both directions and aliases, including unacknowledged unlinks.
     pub ties: usize,
-    /// Whom it watches.
+    /// The processes that it monitors.
     pub monitors: Vec<Destination>,
-    /// Who watches it, once for each monitor.
+    /// The processes that monitor it, with one entry per monitor.
     pub monitored_by: Vec<Pid>,
-    /// How many messages wait for it.
+    /// The number of queued messages.
     pub message_queue_len: usize,
-    /// How much waits for it, in bytes, as its limit counts it.
+    /// The size of the queued messages in bytes, as counted for the mailbox limit.
     pub mailbox_bytes: usize,
-    /// How many messages it has taken out of its mailbox.
+    /// The number of messages that it has taken from its mailbox.
     pub handled: u64,
-    /// What the node knows that it takes, in bytes: its mailbox, its task and the node's entry of it. Not what its code has
-    /// allocated, which nobody counts.
+    /// The size in bytes of its mailbox, task and table entry. Memory that its code allocates is not tracked.
     pub memory: usize,
-    /// What it runs, with its arity: of a closure the module and function in which it stands, of a `GenServer` its type and
-    /// `init`, of a call the function that was called.
+    /// The function that it runs, with its arity. This is the enclosing function for a closure, the type's `init` for a
+    /// `GenServer`, and the called function for a call.
     pub initial_call: (FunctionName, usize),
-    /// Who started it; a process of another node for what that node has called here.
+    /// The process that spawned it. For a call from a peer, this is a remote pid.
     pub parent: Pid,
     /// Whether exit signals arrive as messages.
     pub trap_exit: bool,
-    /// Who does its input and output.
+    /// The group leader, which handles its input and output.
     pub group_leader: Pid,
 }
 
-/// All that is not the mailbox. Signals that follow from a change of the ties are queued while its lock is held, so that
-/// they leave in the order of the changes.
+/// The mutable state of a process, other than its mailbox. Signals caused by a change to links or monitors are queued
+/// under this lock, so that they are sent in the order of the changes.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) ties: Ties<Line>,
     pub(super) parked: Parked,
     group_leader: Pid,
     trap_exit: bool,
-    /// The reason, once it is to end.
-    ended: Option<Bytes>,
+    /// Set once the process is exiting.
+    exit_reason: Option<Bytes>,
     name: Option<Atom>,
     task: Option<AbortHandle>,
-    /// Who of the node itself waits for the end.
-    told: Option<oneshot::Sender<Bytes>>,
+    /// Receives the exit reason, for code inside the node.
+    exit_sender: Option<oneshot::Sender<Bytes>>,
 }
 
-/// What is left of a process that has ended.
+/// The data needed to clean up after a process has exited.
 pub(super) struct Finished {
     pub(super) reason: Bytes,
     pub(super) farewell: Farewell<Line>,
     pub(super) name: Option<Atom>,
-    pub(super) told: Option<oneshot::Sender<Bytes>>,
+    pub(super) exit_sender: Option<oneshot::Sender<Bytes>>,
 }
 
 impl Cell {
@@ -121,26 +120,26 @@ impl Cell {
             parked: Parked::default(),
             group_leader,
             trap_exit: false,
-            ended: None,
+            exit_reason: None,
             name: None,
             task: None,
-            told: None,
+            exit_sender: None,
         };
         let (mailbox, has_parked) = (Mailbox::new(mailbox_bytes), AtomicBool::new(false));
         let (task_bytes, state) = (AtomicUsize::new(0), Mutex::new(state));
-        Cell { pid, number, mailbox, has_parked, parent, code, task_bytes, over: Notify::new(), state }
+        Cell { pid, number, mailbox, has_parked, parent, code, task_bytes, exited: Notify::new(), state }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Works on the state, also when the process has ended. If `work` gives it a reason to end, its task runs no further.
-    fn change<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+    /// Runs `work` on the state, even if the process has exited. Aborts the task if `work` sets an exit reason.
+    fn update<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.lock();
-        let had_ended = state.is_ended();
+        let was_exiting = state.is_ended();
         let result = work(&mut state);
-        if state.is_ended() && !had_ended {
+        if state.is_ended() && !was_exiting {
             let task = state.task.clone();
             drop(state);
             self.mailbox.close();
@@ -151,22 +150,22 @@ impl Cell {
         result
     }
 
-    /// Works on the state; `None` when the process has ended or is about to, which `work` then does not see.
+    /// Runs `work` on the state. Returns `None` without running it if the process is exiting or has exited.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> Option<T> {
-        self.change(|state| (!state.is_ended()).then(|| work(state)))
+        self.update(|state| (!state.is_ended()).then(|| work(state)))
     }
 
-    /// Works on what waits to leave, which it does also when the process has ended.
+    /// Runs `work` on the pending signals, which are sent even after the process has exited.
     pub(super) fn with_parked<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
-        self.change(|state| {
+        self.update(|state| {
             let result = work(state);
             self.has_parked.store(!state.parked.is_empty(), Ordering::Release);
             result
         })
     }
 
-    /// Works on two processes of the node at once. The lower number is locked first, so that two such pieces of work never
-    /// wait for each other. It must end neither.
+    /// Runs `work` on two local processes. The lower number is locked first, to avoid deadlocks. `work` must not set an
+    /// exit reason on either.
     pub(crate) fn with_both<T>(own: &Cell, other: &Cell, work: impl FnOnce(&mut State, &mut State) -> T) -> T {
         let (mut a, mut b);
         if own.number < other.number {
@@ -179,49 +178,50 @@ impl Cell {
         work(&mut a, &mut b)
     }
 
-    /// Takes a message in. Never waits.
+    /// Puts a message in the mailbox without waiting.
     pub(crate) fn message(&self, message: Message) {
         if self.mailbox.push(message).is_err() {
             self.end(reason("message_queue_limit"));
         }
     }
 
-    /// Takes in a message that follows from a change of the state, before anybody can see that change: what a process has
-    /// taken back does not arrive afterwards.
+    /// Delivers a message caused by a state change while the lock is held, so that it cannot arrive after an unlink or
+    /// demonitor.
     pub(super) fn hear(&self, state: &mut State, message: Message) {
         if self.mailbox.push(message).is_err() {
-            state.ended.get_or_insert_with(|| reason("message_queue_limit"));
+            state.exit_reason.get_or_insert_with(|| reason("message_queue_limit"));
         }
     }
 
-    /// What an exit signal does to the process that it reaches. As [`Cell::hear`].
+    /// Applies an exit signal while the lock is held, like [`Cell::hear`].
     pub(super) fn hear_exit(&self, state: &mut State, from: &Pid, why: &Bytes) {
         if state.trap_exit {
             self.hear(state, Message::exit_of(from, why));
         } else if !is_atom(why, "normal") {
-            state.ended.get_or_insert_with(|| why.clone());
+            state.exit_reason.get_or_insert_with(|| why.clone());
         }
     }
 
-    /// This moment in its mailbox.
+    /// Returns the current position in the mailbox.
     pub(crate) fn mark(&self) -> Mark {
         self.mailbox.mark()
     }
 
-    /// An exit signal of `exit/2`.
+    /// Handles a signal from `exit/2`.
     pub(crate) fn exit(&self, from: &Pid, why: Bytes) {
         if is_atom(&why, "kill") {
             return self.end(reason("killed"));
         }
-        // A process may end itself with `normal`, others may not.
-        let own = *from == self.pid && is_atom(&why, "normal");
-        if own && !self.lock().trap_exit {
+        // The reason `normal` only terminates a process that sent the signal to itself.
+        let is_self_exit = *from == self.pid && is_atom(&why, "normal");
+        if is_self_exit && !self.lock().trap_exit {
             return self.end(why);
         }
         self.exit_signal(from, why);
     }
 
-    /// An exit signal over a link that was not unlinked. `line` is the connection over which it came.
+    /// Handles an exit signal from a linked process, if the link still exists. `line` is the connection that it arrived
+    /// on.
     pub(crate) fn linked_exit(&self, from: &Pid, line: Option<&Line>, why: &Bytes) {
         self.with(|state| {
             if state.ties.exited(from, line) {
@@ -230,7 +230,7 @@ impl Cell {
         });
     }
 
-    /// An exit signal that follows from no change of the ties.
+    /// Handles an exit signal that does not change any link.
     pub(crate) fn exit_signal(&self, from: &Pid, why: Bytes) {
         self.with(|state| self.hear_exit(state, from, &why));
     }
@@ -247,14 +247,14 @@ impl Cell {
         self.lock().group_leader = leader;
     }
 
-    /// Lets the process end: its task runs no further. The first reason counts.
+    /// Terminates the process by aborting its task. Only the first reason is kept.
     pub(crate) fn end(&self, reason: Bytes) {
-        self.with(|state| state.ended = Some(reason));
+        self.with(|state| state.exit_reason = Some(reason));
     }
 
-    /// Says with which reason a process ends whose code has run to its end. An earlier reason counts.
+    /// Sets the exit reason of a process whose code has finished, unless it already has one.
     pub(crate) fn conclude(&self, reason: Bytes) {
-        self.lock().ended.get_or_insert(reason);
+        self.lock().exit_reason.get_or_insert(reason);
     }
 
     pub(crate) fn info(&self) -> Option<ProcessInfo> {
@@ -282,47 +282,47 @@ impl Cell {
         })
     }
 
-    /// What the node knows that the process takes, in bytes.
+    /// Returns the memory that the node tracks for this process, in bytes.
     pub(crate) fn memory(&self) -> usize {
         size_of::<Cell>() + self.task_bytes.load(Ordering::Relaxed) + self.mailbox.bytes()
     }
 
-    /// How many messages came and were taken.
+    /// Returns the numbers of delivered and handled messages.
     pub(crate) fn traffic(&self) -> Traffic {
         self.mailbox.traffic()
     }
 
-    /// Whether it has handled all its messages and waits for more. One that never received any counts as idle: it may be a
-    /// background task that runs for as long as the node.
+    /// Returns whether the process has handled all its messages and is waiting for more. A process that has never
+    /// received one counts as idle, because it may be a background task that runs forever.
     pub(crate) fn is_idle(&self) -> bool {
         self.mailbox.is_idle()
     }
 
-    /// The registered name, if the process lives.
+    /// Returns the registered name, or `None` if the process has exited.
     pub(crate) fn name(&self) -> Option<Option<Atom>> {
         self.with(|state| state.name.clone())
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        self.lock().ended.is_none()
+        self.lock().exit_reason.is_none()
     }
 
-    /// The task that runs it, which may be told to end already.
+    /// Attaches the task, and aborts it if the process is already exiting.
     pub(crate) fn set_task(&self, task: AbortHandle, bytes: usize) {
         self.task_bytes.store(bytes, Ordering::Relaxed);
-        let ended = {
+        let is_exiting = {
             let mut state = self.lock();
             state.task = Some(task.clone());
-            state.ended.is_some()
+            state.exit_reason.is_some()
         };
-        if ended {
+        if is_exiting {
             task.abort();
         }
     }
 
     pub(super) fn set_name(&self, name: &Atom) -> Result<(), NameTaken> {
         let mut state = self.lock();
-        if state.ended.is_some() {
+        if state.exit_reason.is_some() {
             return Err(NameTaken::NoProcess { pid: self.pid.clone() });
         }
         if let Some(name) = &state.name {
@@ -336,40 +336,42 @@ impl Cell {
         self.lock().name = None;
     }
 
-    /// Marks the end for good and gives what must now be told to others.
+    /// Marks the process as exited, and returns the data needed to notify others.
     pub(super) fn finish(&self, fallback: &'static str) -> Finished {
-        let (reason, ties, name, told) = {
+        let (reason, ties, name, exit_sender) = {
             let mut state = self.lock();
-            let reason = state.ended.get_or_insert_with(|| reason(fallback)).clone();
+            let reason = state.exit_reason.get_or_insert_with(|| reason(fallback)).clone();
             state.task = None;
             let ties = std::mem::take(&mut state.ties);
-            (reason, ties, state.name.take(), state.told.take())
+            (reason, ties, state.name.take(), state.exit_sender.take())
         };
         self.mailbox.close();
-        self.over.notify_waiters();
-        Finished { reason, farewell: ties.end(), name, told }
+        self.exited.notify_waiters();
+        Finished { reason, farewell: ties.end(), name, exit_sender }
     }
 
-    /// Waits until it has ended.
-    pub(crate) async fn over(&self) {
-        let mut over = pin!(self.over.notified());
-        // Before the look, so that no end is missed.
-        over.as_mut().enable();
+    /// Waits until the process has exited.
+    pub(crate) async fn exited(&self) {
+        let mut exited = pin!(self.exited.notified());
+        // Register before checking, so that the exit cannot be missed.
+        exited.as_mut().enable();
         if self.is_alive() {
-            over.await;
+            exited.await;
         }
     }
 
-    /// Tells its reason when the process has ended and all have been told. To be asked for before it runs, by one.
+    /// Returns a receiver that gets the exit reason after all links and monitors have been notified. Call this at most
+    /// once, before the process runs.
     pub(crate) fn when_ended(&self) -> oneshot::Receiver<Bytes> {
-        let (tell, told) = oneshot::channel();
-        self.lock().told = Some(tell);
-        told
+        let (sender, receiver) = oneshot::channel();
+        self.lock().exit_sender = Some(sender);
+        receiver
     }
 }
 
 impl State {
-    /// Whether ties over this connection can be made: it is not lost. Puts the process on its roll.
+    /// Registers the process with a connection before it adds a link or monitor. Returns `false` if the connection is
+    /// closed.
     pub(crate) fn join(&mut self, line: &Line, number: u64) -> bool {
         if !self.ties.enroll(line) || line.roll().join(number) {
             return true;
@@ -379,15 +381,15 @@ impl State {
     }
 
     pub(super) fn is_ended(&self) -> bool {
-        self.ended.is_some()
+        self.exit_reason.is_some()
     }
 
-    /// The reason, once the process is to end.
-    pub(super) fn ended(&self) -> Option<&Bytes> {
-        self.ended.as_ref()
+    /// Returns the exit reason, once the process is exiting.
+    pub(super) fn exit_reason(&self) -> Option<&Bytes> {
+        self.exit_reason.as_ref()
     }
 
-    /// Whether an alias of this process is in use.
+    /// Returns whether the reference is an active alias of this process.
     pub(crate) fn is_alias(&self, reference: &Reference) -> bool {
         self.ties.is_alias(reference)
     }

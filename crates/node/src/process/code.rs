@@ -1,10 +1,10 @@
-//! What a process runs, as others are told: BEAM's tools show each process by a module, a function and an arity.
+//! The entry point of a process. BEAM tools show it as a module, function and arity.
 
 use beamline_term::Atom;
 
 use crate::functions::FunctionName;
 
-/// A function that is known when the program is compiled.
+/// A module, function and arity that are known at compile time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mfa {
     pub(crate) module: &'static str,
@@ -12,68 +12,67 @@ pub(crate) struct Mfa {
     pub(crate) arity: usize,
 }
 
-/// What a process runs.
+/// The code that a process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Code {
-    /// A closure or function of Rust, by the path of its type.
+    /// The type name of a Rust closure or function.
     Closure(&'static str),
-    /// A `GenServer`, by the path of its type.
+    /// The type name of a `GenServer`.
     Server(&'static str),
     Function(Mfa),
 }
 
 impl Code {
-    /// The code of a closure.
+    /// Returns the entry point for a closure.
     pub(crate) fn of<F>() -> Code {
         Code::Closure(std::any::type_name::<F>())
     }
 
-    /// That of a server.
+    /// Returns the entry point for a server.
     pub(crate) fn server<S>() -> Code {
         Code::Server(std::any::type_name::<S>())
     }
 
-    /// That of one of the node's own services.
+    /// Returns the entry point for a built-in service.
     pub(crate) const fn service(function: &'static str) -> Code {
         Code::Function(Mfa { module: "beamline", function, arity: 0 })
     }
 
-    /// Whether it is one of the node's own services.
+    /// Returns whether this is a built-in service.
     pub(crate) fn is_service(self) -> bool {
         matches!(self, Code::Function(Mfa { module: "beamline", .. }))
     }
 
-    /// Whether it is a `GenServer` or a supervisor, which shut down when a system message asks for it.
+    /// Returns whether this is a `GenServer` or a supervisor, which a system message can shut down.
     pub(crate) fn is_server(self) -> bool {
         matches!(self, Code::Server(_) | Code::Function(Mfa { module: "supervisor", .. }))
     }
 
-    /// Its name and arity. That of a closure is the path of the function it stands in; that of a server its type's `init`.
+    /// Returns the name and arity: the enclosing function for a closure, and the type's `init` for a server.
     pub(crate) fn initial_call(self) -> (FunctionName, usize) {
         let (module, function, arity) = match self {
             Code::Closure(path) => {
-                let (module, function) = place(path);
+                let (module, function) = enclosing_function(path);
                 (module, function, 1)
             }
-            Code::Server(path) => (plain(path), "init", 1),
+            Code::Server(path) => (strip_generics(path), "init", 1),
             Code::Function(Mfa { module, function, arity }) => (module, function, arity),
         };
         (FunctionName { module: atom_of(module), function: atom_of(function) }, arity)
     }
 }
 
-/// The path of a type without what makes it generic.
-fn plain(path: &str) -> &str {
+fn strip_generics(path: &str) -> &str {
     path.find('<').filter(|at| *at > 0).map_or(path, |at| path.get(..at).unwrap_or(path)).trim_end_matches(':')
 }
 
-/// The module and the function in which a closure stands: `app::counter::run::{{closure}}` is `run` of `app::counter`.
-fn place(path: &str) -> (&str, &str) {
-    let path = plain(path.split("::{{closure}}").next().unwrap_or(path));
+/// Splits a closure's type name into module and function: `app::counter::run::{{closure}}` is `run` in `app::counter`.
+fn enclosing_function(path: &str) -> (&str, &str) {
+    let path = strip_generics(path.split("::{{closure}}").next().unwrap_or(path));
     path.rsplit_once("::").unwrap_or(("rust", path))
 }
 
-/// Paths can be longer than an atom.
+/// Converts a path to an atom, truncating it if it is too long.
 fn atom_of(text: &str) -> Atom {
     Atom::new(text).unwrap_or_else(|_| {
         let short: String = text.chars().take(255).collect();
@@ -85,7 +84,7 @@ fn atom_of(text: &str) -> Atom {
 mod tests {
     use super::*;
 
-    fn told(code: Code) -> String {
+    fn display(code: Code) -> String {
         let (FunctionName { module, function }, arity) = code.initial_call();
         format!("{module}:{function}/{arity}")
     }
@@ -95,25 +94,25 @@ mod tests {
     }
 
     #[test]
-    fn a_closure_is_the_function_that_it_stands_in() {
-        let own = "beamline_node::process::code::tests:a_closure_is_the_function_that_it_stands_in/1";
-        assert_eq!(told(of_value(|| ())), own);
-        assert_eq!(told(of_value(|| async {})), own);
-        assert_eq!(told(of_value(told)), "beamline_node::process::code::tests:told/1");
-        assert_eq!(told(of_value(of_value::<u8>)), "beamline_node::process::code::tests:of_value/1");
+    fn closure_reports_enclosing_function() {
+        let expected = "beamline_node::process::code::tests:closure_reports_enclosing_function/1";
+        assert_eq!(display(of_value(|| ())), expected);
+        assert_eq!(display(of_value(|| async {})), expected);
+        assert_eq!(display(of_value(display)), "beamline_node::process::code::tests:display/1");
+        assert_eq!(display(of_value(of_value::<u8>)), "beamline_node::process::code::tests:of_value/1");
     }
 
     #[test]
-    fn a_server_is_its_type() {
-        assert_eq!(told(Code::server::<Vec<u8>>()), "alloc::vec::Vec:init/1");
-        assert_eq!(told(Code::service("rex")), "beamline:rex/0");
+    fn server_reports_its_type() {
+        assert_eq!(display(Code::server::<Vec<u8>>()), "alloc::vec::Vec:init/1");
+        assert_eq!(display(Code::service("rex")), "beamline:rex/0");
     }
 
     #[test]
-    fn what_is_longer_than_an_atom_is_cut() {
+    fn truncates_path_to_atom_length() {
         let path: &'static str = Box::leak("é".repeat(300).into_boxed_str());
         let (name, _) = Code::Server(path).initial_call();
         assert_eq!(name.module.as_str().chars().count(), 255);
-        assert_eq!(told(Code::Closure("<impl T>::f")), "<impl T>:f/1");
+        assert_eq!(display(Code::Closure("<impl T>::f")), "<impl T>:f/1");
     }
 }

@@ -1,4 +1,4 @@
-//! Signals that come over a connection, each to the process that it is for. None of these waits.
+//! Handlers for signals from peers to local processes. They never block.
 
 use std::sync::Arc;
 
@@ -21,14 +21,15 @@ impl Inner {
         let line = Line(Arc::clone(connection));
         let linked = self.cell(&to).and_then(|cell| {
             cell.with(|state| {
-                // If the connection is lost by now, the peer knows as well.
+                // If the connection has closed, the peer knows that too.
                 if !state.join(&line, cell.number) {
                     return;
                 }
                 if state.ties.linked(&from, Some(line)) {
                     cell.hear_exit(state, &from, &reason("noconnection"));
                 }
-                // Two that meet make one link: ours need not go out. It must if the peer's is from before our last unlink.
+                // Simultaneous link requests form one link, so drop our pending one. Keep it if the peer's request
+                // predates our last unlink.
                 if state.ties.is_linked(&from) {
                     state.parked.unlink(&from);
                 }
@@ -48,7 +49,7 @@ impl Inner {
         let done = self.cell(&to).and_then(|cell| {
             cell.with(|state| {
                 state.ties.unlinked(&from, &line);
-                // Before the lock is given up: nothing else may go out to that process first.
+                // Acknowledge under the lock, so that no other signal to that process is sent first.
                 acknowledge(&from, &to);
             })
         });
@@ -70,7 +71,7 @@ impl Inner {
         }
     }
 
-    /// `exit/2` of a peer, to a pid, a name or an alias.
+    /// Handles a peer's `exit/2` to a pid, name or alias.
     pub(crate) fn exit_arrives(&self, from: &Pid, to: &Destination, why: Bytes) {
         let cell = match to {
             Destination::Pid(pid) => self.cell(pid),
@@ -108,14 +109,15 @@ impl Inner {
         let line = Line(Arc::clone(connection));
         let unwatch = |cell: Arc<Cell>| cell.with(|state| state.ties.unwatched(reference, Some(&line))) == Some(true);
         let found = self.target(to).0.is_some_and(unwatch);
-        // The name has gone to another process; the one that had it is on the roll of this connection.
+        // The name has moved to another process. Its previous owner is among the processes registered with this
+        // connection.
         if !found && matches!(to, Target::Name(_)) {
             connection.roll.members().into_iter().filter_map(|number| self.processes.get(number)).any(unwatch);
         }
     }
 
     pub(crate) fn down_arrives(&self, connection: &Arc<Connection>, to: &Pid, reference: &Reference, why: Bytes) {
-        // Calls are made in the name of processes, but it is the call that waits.
+        // A call uses the pid of a process, but its DOWN belongs to the pending call.
         if self.waiting.settle(&self.numbers, reference, Outcome::Down(why.clone())) {
             return;
         }
@@ -124,7 +126,7 @@ impl Inner {
         }
     }
 
-    /// A message to an alias: to the call that waits for it, or to the process that has it.
+    /// Delivers a message to the pending call or the process that owns an alias.
     pub(crate) fn through_alias(&self, alias: &Reference, payload: Bytes) {
         let Some(number) = self.numbers.number_of(alias) else { return };
         let Some(cell) = self.processes.by_alias(number) else {
@@ -135,7 +137,7 @@ impl Inner {
             let through = state.ties.through(alias)?;
             if through.spent {
                 self.processes.remove_alias(number);
-                // Its monitor may not have gone out yet.
+                // The monitor signal may still be pending.
                 state.parked.demonitor(alias);
             }
             cell.hear(state, Message::arrived(payload));
@@ -146,7 +148,7 @@ impl Inner {
         }
     }
 
-    /// Tells each process what it lost with a connection.
+    /// Fires all links and monitors of a closed connection with the reason `noconnection`.
     pub(crate) fn ties_lost(&self, connection: &Arc<Connection>) {
         let line = Line(Arc::clone(connection));
         let noconnection = reason("noconnection");

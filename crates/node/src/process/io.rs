@@ -1,22 +1,23 @@
-//! Printing where the group leader is, by the Erlang I/O protocol.
+//! Printing through the group leader, using the Erlang I/O protocol.
 
 use beamline_term::{Term, atom};
 
 use super::{Message, Process};
 
 impl Process {
-    /// Prints a line on the group leader's device: the console of whoever started this process, on whatever node.
+    /// Prints a line through the group leader, like `IO.puts`. It appears on the console of the local or remote caller
+    /// that started this process.
     ///
     /// ```
     /// # async fn example(mut me: beamline_node::Process) {
     /// if let Err(reason) = me.puts("hello").await {
-    ///     eprintln!("nobody prints it: {reason}");
+    ///     eprintln!("cannot print: {reason}");
     /// }
     /// # }
     /// ```
     ///
     /// # Errors
-    /// The group leader has ended or is out of reach (its DOWN's reason), or what it said instead of `ok`.
+    /// Returns the DOWN reason if the group leader has exited or is unreachable, or its reply if that is not `ok`.
     pub async fn puts(&mut self, line: &str) -> Result<(), Term> {
         let leader = self.group_leader();
         let mark = self.mark();
@@ -40,8 +41,8 @@ impl Process {
         }
         self.demonitor_flush(&request).await;
         match reply.term().ok().as_ref().and_then(Term::as_tuple) {
-            Some([_, _, answer]) if answer.is_atom("ok") => Ok(()),
-            Some([_, _, answer]) => Err(answer.clone()),
+            Some([_, _, result]) if result.is_atom("ok") => Ok(()),
+            Some([_, _, result]) => Err(result.clone()),
             _ => Err(atom("badarg").into()),
         }
     }

@@ -1,4 +1,4 @@
-//! The beginning and the end of processes.
+//! Spawning processes and cleaning up after they exit.
 
 use std::any::Any;
 use std::cell;
@@ -25,30 +25,30 @@ use crate::call::Outcome;
 use crate::destination::Destination;
 use crate::inner::Inner;
 
-/// Ends a process in the tables and for its peers, however its task ends.
-struct End {
+/// A guard that unregisters a process and notifies its links and monitors, however its task finishes.
+struct ExitGuard {
     node: Arc<Inner>,
     cell: Arc<Cell>,
-    /// Whether its code ran to its end. If it did not and nobody gave a reason, the runtime was shut down around it.
+    /// Whether the code ran to completion. If not, and there is no exit reason, the runtime was shut down.
     done: bool,
 }
 
-impl Drop for End {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         self.node.process_ended(&self.cell, if self.done { "normal" } else { "killed" });
     }
 }
 
 thread_local! {
-    /// Where the cell of the process is whose code this thread runs; 0 outside of processes.
+    /// The address of the state of the process that this thread is polling, or 0 outside a process.
     static RUNNING: cell::Cell<usize> = const { cell::Cell::new(0) };
 }
 
-/// Runs the code of the process whose cell is there.
-async fn as_process<T>(own: usize, code: impl Future<Output = T>) -> T {
+/// Polls a process's code with [`RUNNING`] set to `address`.
+async fn as_process<T>(address: usize, code: impl Future<Output = T>) -> T {
     let mut code = pin!(code);
     poll_fn(|context| {
-        let before = RUNNING.replace(own);
+        let before = RUNNING.replace(address);
         let polled = code.as_mut().poll(context);
         RUNNING.set(before);
         polled
@@ -56,27 +56,27 @@ async fn as_process<T>(own: usize, code: impl Future<Output = T>) -> T {
     .await
 }
 
-/// A process whose start somebody waits for. If nobody does any more it ends, and its name is free for who tries again.
-struct Expected<'a> {
+/// A guard that terminates a starting process if the caller stops waiting, so that its name is free for a retry.
+struct PendingStart<'a> {
     node: &'a Arc<Inner>,
     parent: &'a Arc<Cell>,
     pid: Option<&'a Pid>,
-    /// With which reason it ends then.
+    /// The exit reason to use in that case.
     reason: &'static str,
 }
 
-impl Drop for Expected<'_> {
+impl Drop for PendingStart<'_> {
     fn drop(&mut self) {
-        // A parent that has ended itself ends it over their link, with its own reason.
+        // If the parent has exited, the link already terminates the child with the parent's reason.
         if let Some(pid) = self.pid.filter(|_| self.parent.is_alive()) {
-            // Who gave it up is not to end with it.
+            // Unlink first, so that the parent does not exit too.
             self.node.unlink(self.parent, pid);
             self.node.exit(self.parent, pid, &Term::atom(self.reason));
         }
     }
 }
 
-/// How a process begins: tied to the one that starts it, or not.
+/// Whether a parent links to or monitors the process that it spawns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tie {
     None,
@@ -96,13 +96,13 @@ impl Tie {
 }
 
 impl Inner {
-    /// A process that has no task yet.
+    /// Creates a process that has no task yet.
     pub(crate) fn new_cell(&self, birth: Birth) -> Arc<Cell> {
         self.insert_cell(self.numbers.pid(), birth)
     }
 
-    /// One of the node's own services, with a pid if it must have that one. Any message that a connection takes has room in
-    /// its mailbox.
+    /// Creates the process for a built-in service, optionally with a fixed pid. Its mailbox can hold the largest
+    /// message that a connection accepts.
     pub(crate) fn service_cell(&self, function: &'static str, pid: Option<Pid>) -> Arc<Cell> {
         let pid = pid.unwrap_or_else(|| self.numbers.pid());
         let cell = self.insert_cell(pid, Birth::of(&self.caller_cell, Code::service(function)));
@@ -118,7 +118,7 @@ impl Inner {
         cell
     }
 
-    /// Starts a process whose parent is `parent`.
+    /// Spawns a child of `parent`.
     pub(crate) fn spawn_process<F, Fut>(
         self: &Arc<Self>,
         parent: &Arc<Cell>,
@@ -131,37 +131,38 @@ impl Inner {
         Fut: Future<Output = ()> + Send + 'static,
     {
         let cell = self.new_cell(Birth::of(parent, code));
-        let mut end = End { node: Arc::clone(self), cell: Arc::clone(&cell), done: false };
+        let mut guard = ExitGuard { node: Arc::clone(self), cell: Arc::clone(&cell), done: false };
         let monitor = self.tie(parent, &cell.pid, tie);
         let mut process = Process::of(self, &cell);
         process.parent = tie.links().then(|| parent.pid.clone());
-        // Code that fails before its first wait has failed as any process does, not its parent.
+        // A panic before the first await crashes the new process, not its parent.
         match catch_unwind(AssertUnwindSafe(|| run(process))) {
-            Ok(future) => self.drive(end, future),
+            Ok(future) => self.drive(guard, future),
             Err(panic) => {
-                end.done = true;
+                guard.done = true;
                 cell.end(panic_reason(panic.as_ref()));
             }
         }
         (cell.pid.clone(), monitor)
     }
 
-    /// What a process tells that was started, when it has begun; `None` if it ended before. Given up, it ends the process with
-    /// this reason.
+    /// Waits for a new process to report that it has started. Returns `None` if it exits first. If this future is
+    /// dropped, the process is terminated with `reason`.
     pub(crate) async fn begun<T>(
         self: &Arc<Self>,
         parent: &Arc<Cell>,
         pid: &Pid,
-        told: oneshot::Receiver<T>,
+        result: oneshot::Receiver<T>,
         reason: &'static str,
     ) -> Option<T> {
-        let mut expected = Expected { node: self, parent, pid: Some(pid), reason };
-        let told = told.await.ok();
-        expected.pid = None;
-        told
+        let mut pending = PendingStart { node: self, parent, pid: Some(pid), reason };
+        let result = result.await.ok();
+        pending.pid = None;
+        result
     }
 
-    /// The server whose code runs here, if that is meant: it would wait for itself. Other processes may serve while they ask.
+    /// Returns the pid if `to` is the server that is currently running, which would deadlock by waiting for itself.
+    /// Plain processes are excluded, because they can receive while they wait.
     pub(crate) fn itself(&self, to: &Destination) -> Option<Pid> {
         let running = RUNNING.get();
         let cell = match to {
@@ -175,7 +176,7 @@ impl Inner {
         cell.filter(is_itself).map(|cell| cell.pid.clone())
     }
 
-    /// Ties a process to one that begins; the monitor, if that is one.
+    /// Links to or monitors a new process, and returns the monitor reference if there is one.
     pub(crate) fn tie(self: &Arc<Self>, own: &Arc<Cell>, pid: &Pid, tie: Tie) -> Option<Reference> {
         if tie.links() {
             self.link(own, pid);
@@ -183,22 +184,22 @@ impl Inner {
         tie.monitors().then(|| self.monitor(own, pid.into(), None, None))
     }
 
-    /// Gives a process its task.
+    /// Spawns the task of a process.
     pub(crate) fn run(self: &Arc<Self>, cell: Arc<Cell>, future: impl Future<Output = ()> + Send + 'static) -> Pid {
         let pid = cell.pid.clone();
-        self.drive(End { node: Arc::clone(self), cell, done: false }, future);
+        self.drive(ExitGuard { node: Arc::clone(self), cell, done: false }, future);
         pid
     }
 
-    fn drive(self: &Arc<Self>, end: End, future: impl Future<Output = ()> + Send + 'static) {
-        let cell = Arc::clone(&end.cell);
+    fn drive(self: &Arc<Self>, guard: ExitGuard, future: impl Future<Output = ()> + Send + 'static) {
+        let cell = Arc::clone(&guard.cell);
         let bytes = size_of_val(&future);
         let task = self.runtime().spawn(async move {
-            let mut end = end;
-            let (own, future) = (Arc::as_ptr(&end.cell).addr(), pin!(future));
-            match as_process(own, caught(future)).await {
-                Ok(()) => end.done = true,
-                Err(reason) => end.cell.end(reason),
+            let mut guard = guard;
+            let (address, future) = (Arc::as_ptr(&guard.cell).addr(), pin!(future));
+            match as_process(address, caught(future)).await {
+                Ok(()) => guard.done = true,
+                Err(reason) => guard.cell.end(reason),
             }
         });
         cell.set_task(task.abort_handle(), bytes);
@@ -207,51 +208,58 @@ impl Inner {
         }
     }
 
-    /// Takes a process out of the tables and tells whom its end concerns; the second time there is nobody left to tell.
+    /// Unregisters a process and notifies its links and monitors. A second call has no effect.
     pub(crate) fn process_ended(self: &Arc<Self>, cell: &Arc<Cell>, fallback: &'static str) {
         self.processes.remove(cell.number);
-        let Finished { reason, farewell, name, told } = cell.finish(fallback);
+        let Finished { reason, farewell, name, exit_sender } = cell.finish(fallback);
         if let Some(name) = name {
             self.processes.unregister_from(&name, cell);
         }
-        let (own, mut late) = (&cell.pid, Late::new());
+        let (pid, mut deferred) = (&cell.pid, Late::new());
         for alias in farewell.aliases {
             self.forget_alias(&alias);
         }
         for (peer, line) in farewell.links {
             match line {
                 Some(line) => {
-                    let control = Control::Exit { from: own.clone(), to: peer };
-                    self.post_end(cell, &mut late, line, control, &reason);
+                    let control = Control::Exit { from: pid.clone(), to: peer };
+                    self.post_end(cell, &mut deferred, line, control, &reason);
                 }
                 None => {
                     if let Some(peer) = self.cell(&peer) {
-                        peer.linked_exit(own, None, &reason);
+                        peer.linked_exit(pid, None, &reason);
                     }
                 }
             }
         }
         for (reference, watcher) in farewell.watchers {
-            self.tell_watcher(cell, &mut late, reference, watcher, &reason);
+            self.notify_monitor(cell, &mut deferred, reference, watcher, &reason);
         }
-        self.post_late(cell, late, &reason);
+        self.post_late(cell, deferred, &reason);
         for (reference, watch) in farewell.watches {
-            self.unwatch(own, watch, reference);
+            self.unwatch(pid, watch, reference);
         }
         for line in farewell.lines {
             line.roll().leave(cell.number);
         }
-        if let Some(told) = told {
-            // Nobody listens when the node has stopped.
-            let _ = told.send(reason);
+        if let Some(exit_sender) = exit_sender {
+            // The receiver is gone if the node has stopped.
+            let _ = exit_sender.send(reason);
         }
     }
 
-    fn tell_watcher(&self, cell: &Cell, late: &mut Late, reference: Reference, watcher: Watcher<Line>, reason: &Bytes) {
+    fn notify_monitor(
+        &self,
+        cell: &Cell,
+        deferred: &mut Late,
+        reference: Reference,
+        watcher: Watcher<Line>,
+        reason: &Bytes,
+    ) {
         match watcher.line {
             Some(line) => {
                 let from = watcher.name.map_or_else(|| Target::Pid(cell.pid.clone()), Target::Name);
-                self.post_end(cell, late, line, Control::MonitorExit { from, to: watcher.pid, reference }, reason);
+                self.post_end(cell, deferred, line, Control::MonitorExit { from, to: watcher.pid, reference }, reason);
             }
             None => {
                 if !self.waiting.settle(&self.numbers, &reference, Outcome::Down(reason.clone()))
@@ -263,7 +271,7 @@ impl Inner {
         }
     }
 
-    /// Ends all processes, at the end of the node.
+    /// Kills all processes when the node stops.
     pub(crate) fn end_processes(&self) {
         for cell in self.processes.all() {
             cell.end(reason("killed"));
@@ -271,7 +279,7 @@ impl Inner {
     }
 }
 
-/// Runs code until it is done, or panics, which is a reason.
+/// Runs a future, and converts a panic into an exit reason.
 pub(crate) async fn caught<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, Bytes> {
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
         Ok(poll) => poll.map(Ok),
@@ -280,12 +288,12 @@ pub(crate) async fn caught<T>(mut future: Pin<&mut impl Future<Output = T>>) -> 
     .await
 }
 
-/// As [`caught`], with the reason as a term.
+/// Like [`caught`], but returns the reason as a term.
 pub(crate) async fn caught_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
     caught(future).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
 }
 
-/// `{panic, Message}`
+/// Logs a panic and encodes it as `{panic, Message}`.
 pub(crate) fn panic_reason(panic: &(dyn Any + Send)) -> Bytes {
     let text = match (panic.downcast_ref::<&'static str>(), panic.downcast_ref::<String>()) {
         (Some(text), _) => text,

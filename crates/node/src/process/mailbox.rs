@@ -1,5 +1,5 @@
-//! A mailbox in two halves, as on the BEAM: senders push into one under a lock; its process takes all of that at once into
-//! the other, which is its own, and looks there without a lock.
+//! A mailbox with two queues, like on the BEAM. Senders push to a locked queue. The process moves all its messages to a
+//! private queue in one step, and searches that without a lock.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -9,41 +9,43 @@ use tokio::sync::Notify;
 
 use super::Message;
 
-/// What a message costs beside its bytes, so that many small ones reach the limit too.
+/// The size charged for each message in addition to its bytes, so that many small messages also reach the limit.
 const OVERHEAD: usize = size_of::<Entry>();
 
-/// Its number, which grows with the order of arrival, and the message.
+/// A message with its sequence number.
 type Entry = (u64, Message);
 
-/// For so many messages an empty half keeps its memory.
-const KEPT: usize = 4096;
+/// The largest capacity that an empty queue keeps.
+const MAX_IDLE_CAPACITY: usize = 4096;
 
-/// The memory of an empty half that has grown by a burst, which it is not to keep for as long as its process lives.
-fn outgrown(half: &mut VecDeque<Entry>) -> VecDeque<Entry> {
-    if half.is_empty() && half.capacity() > KEPT { std::mem::take(half) } else { VecDeque::new() }
+/// Takes the buffer of an empty queue that grew during a burst, so that the caller can free it.
+fn take_if_oversized(queue: &mut VecDeque<Entry>) -> VecDeque<Entry> {
+    if queue.is_empty() && queue.capacity() > MAX_IDLE_CAPACITY { std::mem::take(queue) } else { VecDeque::new() }
 }
 
-/// A moment in a mailbox: what arrived before it cannot be the answer to what was asked after it.
+/// A position in a mailbox, created by [`Process::mark`](crate::Process::mark). The reply to a later request can only
+/// arrive after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Mark(u64);
 
-/// The half that senders see.
+/// The shared side of a mailbox, which senders push to.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     incoming: Mutex<Incoming>,
-    /// Bytes in both halves.
+    /// The size of both queues.
     bytes: AtomicUsize,
     limit: AtomicUsize,
-    /// How many messages the process has taken; it alone writes this.
+    /// The number of messages that the process has taken. Only the process writes this.
     handled: AtomicU64,
-    /// Set under the lock of `incoming`. Nothing comes in any more, and who receives gets nothing.
+    /// Set under the `incoming` lock. A closed mailbox accepts and returns no messages.
     closed: AtomicBool,
     arrived: Notify,
-    /// The process waits for a message and has seen all that came before. Changes before `incoming` is locked to take more.
+    /// Whether the process has seen all messages and is waiting for more. Cleared before it locks `incoming` to take
+    /// more.
     is_waiting: AtomicBool,
 }
 
-/// What went through a mailbox.
+/// The message counters of a mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) received: u64,
@@ -51,7 +53,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// How many wait.
+    /// Returns the number of queued messages.
     pub(crate) fn waiting(self) -> usize {
         usize::try_from(self.received.saturating_sub(self.handled)).unwrap_or(usize::MAX)
     }
@@ -63,27 +65,27 @@ struct Incoming {
     next: u64,
 }
 
-/// Marks a process as waiting until it goes on or gives up.
-struct Waiting<'a>(&'a AtomicBool);
+/// A guard that marks a process as waiting until it resumes or cancels the receive.
+struct WaitingGuard<'a>(&'a AtomicBool);
 
-impl Waiting<'_> {
-    fn new(flag: &AtomicBool) -> Waiting<'_> {
+impl WaitingGuard<'_> {
+    fn new(flag: &AtomicBool) -> WaitingGuard<'_> {
         flag.store(true, Ordering::Relaxed);
-        Waiting(flag)
+        WaitingGuard(flag)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
     }
 }
 
-/// The half of the process.
+/// The private side of a mailbox, owned by the process.
 #[derive(Debug, Default)]
 pub(crate) struct Taken(VecDeque<Entry>);
 
-/// The message does not fit.
+/// The error returned when a message exceeds the mailbox limit.
 #[derive(Debug)]
 pub(crate) struct Full;
 
@@ -118,7 +120,7 @@ impl Mailbox {
         incoming.queue.push_back((number, message));
         let was_empty = incoming.queue.len() == 1;
         drop(incoming);
-        // The process takes all that there is: one call wakes it for all.
+        // The process takes all messages together, so one wake-up is enough.
         if was_empty {
             self.arrived.notify_one();
         }
@@ -130,22 +132,21 @@ impl Mailbox {
     }
 
     pub(crate) fn traffic(&self) -> Traffic {
-        // In this order: what is taken in between is not taken before it came.
+        // Read `handled` first, so that it cannot exceed `received`.
         let handled = self.handled.load(Ordering::Relaxed);
         Traffic { received: self.lock().next, handled }
     }
 
-    /// Whether the process has seen all messages and waits for more, or never took one.
+    /// Returns whether the process has seen all messages and is waiting for more, or has never taken one.
     pub(crate) fn is_idle(&self) -> bool {
         let incoming = self.lock();
         let is_waiting = self.is_waiting.load(Ordering::Relaxed) || self.handled.load(Ordering::Relaxed) == 0;
         incoming.queue.is_empty() && is_waiting
     }
 
-    /// A message has left.
-    fn took(&self, message: &Message) {
+    fn record_handled(&self, message: &Message) {
         self.bytes.fetch_sub(message.len() + OVERHEAD, Ordering::Relaxed);
-        // One writer, so this needs no locked instruction.
+        // There is only one writer, so an atomic increment is not needed.
         self.handled.store(self.handled.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 
@@ -157,7 +158,7 @@ impl Mailbox {
         Mark(self.lock().next)
     }
 
-    /// Takes no more messages, and gives none out; drops those that the process has not seen.
+    /// Closes the mailbox and drops the messages that the process has not seen.
     pub(crate) fn close(&self) {
         let queue = {
             let mut incoming = self.lock();
@@ -168,24 +169,24 @@ impl Mailbox {
         self.arrived.notify_one();
     }
 
-    /// Waits for the first message since `mark` that is wanted; the others stay, in their order. Each is looked at once.
-    /// `None` when the mailbox is closed.
+    /// Waits for the first matching message after `mark`. Each message is tested once, and the others stay queued in
+    /// order. Returns `None` if the mailbox is closed.
     pub(crate) async fn receive(
         &self,
         taken: &mut Taken,
         mark: Mark,
         mut wanted: impl FnMut(&Message) -> bool,
     ) -> Option<Message> {
-        let mut looked = taken.0.partition_point(|(number, _)| *number < mark.0);
+        let mut scanned = taken.0.partition_point(|(number, _)| *number < mark.0);
         loop {
             let arrived = self.arrived.notified();
             if self.closed.load(Ordering::Relaxed) {
                 return None;
             }
-            while looked == taken.0.len() {
+            while scanned == taken.0.len() {
                 let mut incoming = self.lock();
                 if incoming.queue.is_empty() {
-                    let burst = (outgrown(&mut incoming.queue), outgrown(&mut taken.0));
+                    let burst = (take_if_oversized(&mut incoming.queue), take_if_oversized(&mut taken.0));
                     drop(incoming);
                     drop(burst);
                     break;
@@ -196,37 +197,37 @@ impl Mailbox {
                     taken.0.append(&mut incoming.queue);
                 }
                 drop(incoming);
-                looked += taken.0.range(looked..).take_while(|(number, _)| *number < mark.0).count();
+                scanned += taken.0.range(scanned..).take_while(|(number, _)| *number < mark.0).count();
             }
-            while let Some((_, message)) = taken.0.get(looked) {
+            while let Some((_, message)) = taken.0.get(scanned) {
                 if wanted(message)
-                    && let Some((_, message)) = taken.0.remove(looked)
+                    && let Some((_, message)) = taken.0.remove(scanned)
                 {
-                    self.took(&message);
+                    self.record_handled(&message);
                     return Some(message);
                 }
-                looked += 1;
+                scanned += 1;
             }
-            let _waiting = Waiting::new(&self.is_waiting);
+            let _waiting = WaitingGuard::new(&self.is_waiting);
             arrived.await;
         }
     }
 }
 
 impl Mailbox {
-    /// The next message, if it arrived before a moment.
+    /// Returns the next message, if it arrived before `mark`.
     pub(crate) fn receive_before(&self, taken: &mut Taken, mark: Mark) -> Option<Message> {
         if taken.0.is_empty() {
             std::mem::swap(&mut taken.0, &mut self.lock().queue);
         }
         let (_, message) = taken.0.pop_front_if(|(number, _)| *number < mark.0)?;
-        self.took(&message);
+        self.record_handled(&message);
         Some(message)
     }
 }
 
 impl Mark {
-    /// Before everything.
+    /// The position before the first message.
     pub(crate) const START: Mark = Mark(0);
 }
 
@@ -249,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_wanted_stays_in_its_order() {
+    async fn selective_receive_keeps_other_messages_in_order() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..6);
         let odd = |message: &Message| number(message) % 2 == 1;
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_came_and_went_is_counted() {
+    async fn counts_received_and_handled_messages() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..6);
         mailbox.receive(&mut taken, Mark::START, |message| number(message) == 3).await.unwrap();
@@ -274,11 +275,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_message_is_looked_at_once_while_one_waits() {
+    async fn tests_each_message_once_per_receive() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
-        let mut looked = 0;
+        let mut scanned = 0;
         let receive = mailbox.receive(&mut taken, Mark::START, |message| {
-            looked += 1;
+            scanned += 1;
             number(message) == -1
         });
         let feed = async {
@@ -289,62 +290,63 @@ mod tests {
             push(&mailbox, [-1]);
         };
         let (found, ()) = timeout(Duration::from_secs(5), async { tokio::join!(receive, feed) }).await.unwrap();
-        assert_eq!((number(&found.unwrap()), looked), (-1, 1001));
+        assert_eq!((number(&found.unwrap()), scanned), (-1, 1001));
     }
 
     #[tokio::test]
-    async fn a_mark_passes_over_what_came_before() {
+    async fn mark_skips_earlier_messages() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..1000);
         assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, |_| true).await.unwrap()), 0);
         push(&mailbox, 1000..1010);
         let mark = mailbox.mark();
         push(&mailbox, [5]);
-        let mut looked = 0;
+        let mut scanned = 0;
         let found = mailbox.receive(&mut taken, mark, |_| {
-            looked += 1;
+            scanned += 1;
             true
         });
-        assert_eq!((number(&found.await.unwrap()), looked), (5, 1));
+        assert_eq!((number(&found.await.unwrap()), scanned), (5, 1));
     }
 
     #[test]
-    fn what_arrived_before_a_mark_can_be_had_at_once() {
+    fn receive_before_stops_at_mark() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..2);
         let mark = mailbox.mark();
         push(&mailbox, 2..3);
-        let mut had = std::iter::from_fn(|| mailbox.receive_before(&mut taken, mark)).map(|message| number(&message));
-        assert_eq!((had.next(), had.next(), had.next()), (Some(0), Some(1), None));
+        let mut received =
+            std::iter::from_fn(|| mailbox.receive_before(&mut taken, mark)).map(|message| number(&message));
+        assert_eq!((received.next(), received.next(), received.next()), (Some(0), Some(1), None));
         assert_eq!(number(&mailbox.receive_before(&mut taken, mailbox.mark()).unwrap()), 2);
     }
 
     #[tokio::test]
-    async fn a_receive_that_is_given_up_loses_nothing() {
+    async fn cancelled_receive_loses_no_messages() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..3);
         let never = mailbox.receive(&mut taken, Mark::START, |_| false);
         assert!(timeout(Duration::from_millis(1), never).await.is_err());
-        for wanted in 0..3 {
-            assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, |_| true).await.unwrap()), wanted);
+        for expected in 0..3 {
+            assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, |_| true).await.unwrap()), expected);
         }
     }
 
     #[tokio::test]
-    async fn a_burst_leaves_no_memory_behind() {
+    async fn frees_memory_after_burst() {
         let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
         push(&mailbox, 0..10_000);
         mailbox.receive_before(&mut taken, mailbox.mark()).unwrap();
         push(&mailbox, 0..10_000);
         while mailbox.receive_before(&mut taken, mailbox.mark()).is_some() {}
-        assert!(taken.0.capacity() > KEPT && mailbox.lock().queue.capacity() > KEPT);
+        assert!(taken.0.capacity() > MAX_IDLE_CAPACITY && mailbox.lock().queue.capacity() > MAX_IDLE_CAPACITY);
         let more = mailbox.receive(&mut taken, Mark::START, |_| true);
         assert!(timeout(Duration::from_millis(1), more).await.is_err());
         assert_eq!((taken.0.capacity(), mailbox.lock().queue.capacity()), (0, 0));
     }
 
     #[test]
-    fn small_messages_fill_it_too() {
+    fn small_messages_count_towards_limit() {
         let mailbox = Mailbox::new(64 << 20);
         mailbox.set_limit(10 * OVERHEAD);
         let fit = (0..100).take_while(|_| mailbox.push(Message::of(&Term::from(1))).is_ok()).count();
@@ -352,9 +354,9 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is wanted and in whatever pieces it arrives: the first match in order of arrival is taken.
+        /// For any interleaving of sends and receives, the oldest matching message is returned.
         #[test]
-        fn it_takes_what_a_list_would(steps in prop::collection::vec((any::<bool>(), 0..4i64), 1..80)) {
+        fn behaves_like_a_list(steps in prop::collection::vec((any::<bool>(), 0..4i64), 1..80)) {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             runtime.block_on(async {
                 let (mailbox, mut taken, mut model) = (Mailbox::new(64 << 20), Taken::default(), Vec::new());
@@ -362,9 +364,9 @@ mod tests {
                     if send {
                         push(&mailbox, [value]);
                         model.push(value);
-                    } else if let Some(place) = model.iter().position(|other| *other == value) {
+                    } else if let Some(index) = model.iter().position(|other| *other == value) {
                         let found = mailbox.receive(&mut taken, Mark::START, |message| number(message) == value).await;
-                        assert_eq!(number(&found.unwrap()), model.remove(place));
+                        assert_eq!(number(&found.unwrap()), model.remove(index));
                     }
                 }
                 for value in model {

@@ -1,4 +1,4 @@
-//! Messages, and the shapes that the runtime itself sends: DOWN and EXIT.
+//! Messages, including the DOWN and EXIT messages that the runtime sends.
 
 use beamline_proto::control::Target;
 use beamline_term::codec::{Decoder, encode};
@@ -8,57 +8,59 @@ use serde::de::{Deserialize, Deserializer, Error};
 
 use crate::reason::Reason;
 
-/// What is smaller is copied out of the memory that it was read into.
-const SMALL: usize = 16 << 10;
+/// Payloads below this size are copied out of the read buffer.
+const COPY_THRESHOLD: usize = 16 << 10;
 
-/// The reason of an end whose own cannot be read.
+/// The replacement for an exit reason that cannot be decoded.
 const UNKNOWN: &str = "unknown";
 
-/// What came off a connection, for who may keep it for long. Something small gets memory of its own: else it would keep all that
-/// was read with it, of which no limit knows.
+/// Prepares a received payload for long-term storage. A small one is copied, because it would otherwise keep the whole
+/// read buffer alive, and no limit accounts for that.
 pub(crate) fn detached(payload: Bytes) -> Bytes {
-    if payload.len() < SMALL { Bytes::copy_from_slice(&payload) } else { payload }
+    if payload.len() < COPY_THRESHOLD { Bytes::copy_from_slice(&payload) } else { payload }
 }
 
-/// A message in a mailbox, decoded when it is looked at.
+/// A received message. It is decoded on demand.
 #[derive(Clone, Debug)]
 pub struct Message {
     payload: Bytes,
 }
 
-/// A watched process has ended, is not there, or cannot be reached. Can be read from the message `{'DOWN', Ref, process, Object,
-/// Reason}`, as a server's [`Info`](crate::GenServer::Info) for one. (In an untagged enum serde makes lists of tuples, those in
-/// the reason among them.)
+/// A notification that a monitored process has exited, does not exist or is unreachable.
+///
+/// It deserializes from `{'DOWN', Ref, process, Object, Reason}`, so it can be a server's
+/// [`Info`](crate::GenServer::Info) type. Inside an untagged enum, serde turns tuples into lists, including those in
+/// the reason.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Down {
-    /// The monitor, which has ended with this.
+    /// The monitor that fired. It is no longer active.
     pub reference: Reference,
-    /// What was watched: a pid, or `{name, node}`.
+    /// The monitored process: a pid or `{name, node}`.
     pub object: Term,
-    /// Why: its exit reason, `noproc` or `noconnection`.
+    /// The exit reason, `noproc` or `noconnection`.
     pub reason: Term,
 }
 
-/// An exit signal that a process which traps exits got as a message, `{'EXIT', From, Reason}`. Can be read as [`Down`] can.
+/// An exit signal received by a process that traps exits. It deserializes from `{'EXIT', From, Reason}`, like [`Down`].
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Exit {
-    /// The linked process, or who called `exit/2`.
+    /// The linked process, or the process that called `exit/2`.
     pub from: Pid,
-    /// Its reason; `noproc` for a process that was not there, `noconnection` for a lost node.
+    /// The exit reason. It is `noproc` if the process did not exist, and `noconnection` if its node is unreachable.
     pub reason: Term,
 }
 
 impl Down {
-    /// What a process hears of a monitor, for tests of your own code.
+    /// Creates a notification, for use in tests.
     pub fn new(reference: Reference, object: impl Into<Term>, reason: impl Into<Reason>) -> Down {
         Down { reference, object: object.into(), reason: reason.into().0 }
     }
 }
 
 impl Exit {
-    /// What a process that traps exits hears, for tests of your own code.
+    /// Creates an exit signal, for use in tests.
     pub fn new(from: Pid, reason: impl Into<Reason>) -> Exit {
         Exit { from, reason: reason.into().0 }
     }
@@ -74,7 +76,7 @@ impl<'de> Deserialize<'de> for Down {
                 };
                 Ok(Down { reference: reference.clone(), object, reason: reason.clone() })
             }
-            _ => Err(D::Error::custom("no {'DOWN', Ref, process, Object, Reason}")),
+            _ => Err(D::Error::custom("expected {'DOWN', Ref, process, Object, Reason}")),
         }
     }
 }
@@ -85,12 +87,12 @@ impl<'de> Deserialize<'de> for Exit {
             [tag, Term::Pid(from), reason] if tag.is_atom("EXIT") => {
                 Ok(Exit { from: from.clone(), reason: reason.clone() })
             }
-            _ => Err(D::Error::custom("no {'EXIT', From, Reason}")),
+            _ => Err(D::Error::custom("expected {'EXIT', From, Reason}")),
         }
     }
 }
 
-/// Those of a tuple, which is a list where serde has kept it for later.
+/// Returns the elements of a tuple. Also accepts a list, because serde turns buffered tuples into lists.
 fn elements(term: Term) -> Vec<Term> {
     match term {
         Term::Tuple(tuple) => tuple.into_vec(),
@@ -104,7 +106,7 @@ impl Message {
         Message { payload }
     }
 
-    /// A message off a connection.
+    /// Creates a message from a payload in a connection's read buffer.
     pub(crate) fn arrived(payload: Bytes) -> Message {
         Message { payload: detached(payload) }
     }
@@ -113,7 +115,7 @@ impl Message {
         Message { payload: encoded(term) }
     }
 
-    /// `{Tag, Reference, process, Object, Reason}` with the reason as it came.
+    /// Creates `{Tag, Reference, process, Object, Reason}` without decoding the reason.
     pub(super) fn down(tag: Option<&Term>, reference: &Reference, object: (&Target, &Atom), reason: &Bytes) -> Message {
         let mut out = Vec::with_capacity(96 + reason.len());
         encode::tuple_header(&mut out, 5);
@@ -135,7 +137,7 @@ impl Message {
         Message { payload: out.into() }
     }
 
-    /// `{'EXIT', From, Reason}`
+    /// Creates `{'EXIT', From, Reason}`.
     pub(super) fn exit_of(from: &Pid, reason: &Bytes) -> Message {
         let mut out = Vec::with_capacity(64 + reason.len());
         encode::tuple_header(&mut out, 3);
@@ -145,23 +147,24 @@ impl Message {
         Message { payload: out.into() }
     }
 
-    /// The message as a term. An end whose reason cannot be read has `unknown` in its place.
+    /// Decodes the message as a term. If the reason in a DOWN or EXIT message cannot be decoded, it is replaced with
+    /// `unknown`.
     ///
     /// # Errors
-    /// What the peer sent is no term.
+    /// Fails if the peer sent an invalid term.
     pub fn term(&self) -> Result<Term, DecodeError> {
-        self.whole().or_else(|error| self.without_reason().ok_or(error)?.whole())
+        self.decode_term().or_else(|error| self.without_reason().ok_or(error)?.decode_term())
     }
 
-    fn whole(&self) -> Result<Term, DecodeError> {
+    fn decode_term(&self) -> Result<Term, DecodeError> {
         let mut decoder = Decoder::new(&self.payload);
         let term = decoder.term()?;
         decoder.finish()?;
         Ok(term)
     }
 
-    /// A DOWN or an exit signal whose reason cannot be read, as one that is longer than a decoder takes, with an atom in its
-    /// place. A peer chooses reasons as it likes, and nobody may wait for ever for an end that was told. `None` of all others.
+    /// If this is a DOWN or EXIT message whose reason cannot be decoded, for example because it is too large, returns a
+    /// copy with the reason `unknown`. A peer can send any reason, and that must not make a process miss the exit.
     pub(crate) fn without_reason(&self) -> Option<Message> {
         let mut decoder = Decoder::new(&self.payload);
         match decoder.tuple_header().ok()? {
@@ -179,13 +182,13 @@ impl Message {
         }
         let mut out = self.payload.get(..decoder.position())?.to_vec();
         encode::atom_str(&mut out, UNKNOWN);
-        self.whole().is_err().then(|| Message { payload: out.into() })
+        self.decode_term().is_err().then(|| Message { payload: out.into() })
     }
 
-    /// The message as a value of a type.
+    /// Deserializes the message.
     ///
     /// # Errors
-    /// It does not fit the type.
+    /// Fails if the message does not match the type.
     pub fn decode<'de, T: Deserialize<'de>>(&'de self) -> Result<T, beamline_term::serde::Error> {
         let mut decoder = Decoder::new(&self.payload);
         let value = beamline_term::serde::read(&mut decoder)?;
@@ -193,12 +196,12 @@ impl Message {
         Ok(value)
     }
 
-    /// The DOWN that it is, if it is one; with the reason `unknown` if its own cannot be read.
+    /// Decodes the message if it is a DOWN message. A reason that cannot be decoded becomes `unknown`.
     pub fn as_down(&self) -> Option<Down> {
         self.is_tagged("DOWN", 5).then(|| self.read_down(|_| true))?
     }
 
-    /// The DOWN of this monitor, if it is that, also with a tag of its own.
+    /// Decodes the message if it is this monitor's DOWN message, even with a custom tag.
     pub(crate) fn as_down_of(&self, monitor: &Reference) -> Option<Down> {
         self.read_down(|reference| reference == monitor)
     }
@@ -215,7 +218,7 @@ impl Message {
         Some(Down { reference, object, reason: decoder.term().unwrap_or_else(|_| Term::atom(UNKNOWN)) })
     }
 
-    /// The exit signal that it is, if it is one; with the reason `unknown` if its own cannot be read.
+    /// Decodes the message if it is an EXIT message. A reason that cannot be decoded becomes `unknown`.
     pub fn as_exit(&self) -> Option<Exit> {
         if !self.is_tagged("EXIT", 3) {
             return None;
@@ -226,23 +229,24 @@ impl Message {
         }
     }
 
-    /// Whether it is a tuple of so many elements that begins with this atom. Looks no further than that.
+    /// Returns whether the message is a tuple of `arity` elements that starts with the atom `tag`. The other elements
+    /// are not decoded.
     pub fn is_tagged(&self, tag: &str, arity: usize) -> bool {
         let mut decoder = Decoder::new(&self.payload);
         decoder.tuple_header() == Ok(arity) && decoder.atom().is_ok_and(|atom| atom.as_str() == tag)
     }
 
-    /// The encoded term, without its version byte: for who reads it in parts, with a [`Decoder`].
+    /// Returns the encoded term without its version byte, for incremental decoding with a [`Decoder`].
     pub fn encoded(&self) -> &Bytes {
         &self.payload
     }
 
-    /// Its size in bytes.
+    /// Returns the encoded size in bytes.
     pub fn len(&self) -> usize {
         self.payload.len()
     }
 
-    /// Whether it has no bytes, which no term has.
+    /// Returns whether the message has no bytes, which is never true of a valid term.
     pub fn is_empty(&self) -> bool {
         self.payload.is_empty()
     }
@@ -254,14 +258,14 @@ pub(crate) fn encoded(term: &Term) -> Bytes {
     out.into()
 }
 
-/// An atom as an encoded reason.
+/// Encodes an atom as an exit reason.
 pub(crate) fn reason(text: &'static str) -> Bytes {
     let mut out = Vec::with_capacity(text.len() + 2);
     encode::atom_str(&mut out, text);
     out.into()
 }
 
-/// An encoded reason as a term.
+/// Decodes an exit reason.
 pub(crate) fn reason_term(reason: &Bytes) -> Term {
     Decoder::new(reason).term().unwrap_or_else(|_| Term::atom(UNKNOWN))
 }
@@ -277,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_are_read_as_values_too() {
+    fn deserializes_down_and_exit() {
         #[derive(serde::Deserialize, Debug, PartialEq)]
         #[serde(untagged)]
         enum Info {
@@ -305,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_heard_also_if_its_reason_cannot_be_read() {
+    fn replaces_undecodable_exit_reason() {
         let origin = Origin::new(atom("a@h"), Creation::new(1));
         let (pid, reference) = (Pid::at(&origin, 1, 2), Reference::at(&origin, &[1, 2, 3]).unwrap());
         let long = encoded(&Term::from(BigInt::from(1) << 530_000));
@@ -320,18 +324,18 @@ mod tests {
                 assert!(down.term().unwrap().as_tuple().unwrap()[4].is_atom("unknown"));
             }
             let other = [&[104, 2, 97, 1][..], &reason].concat();
-            assert!(Message::new(other.into()).term().is_err(), "what is no end is not changed");
+            assert!(Message::new(other.into()).term().is_err(), "other messages are not changed");
         }
         assert!(Message::exit_of(&pid, &reason("normal")).without_reason().is_none());
     }
 
     #[test]
-    fn a_small_message_does_not_keep_what_was_read_with_it() {
+    fn small_message_does_not_retain_read_buffer() {
         let read = Bytes::from(vec![106; 100_000]);
         let small = Message::arrived(read.slice(..20));
         assert_eq!(small.encoded(), &read[..20]);
         assert!(read.is_unique());
         let large = Message::arrived(read.slice(..90_000));
-        assert!(!read.is_unique(), "of the {} bytes no copy is made", large.len());
+        assert!(!read.is_unique(), "a message of {} bytes is not copied", large.len());
     }
 }

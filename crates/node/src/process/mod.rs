@@ -1,19 +1,19 @@
-//! Processes: a task with a pid and a mailbox, which other processes of any node can send to, link and monitor.
+//! Processes: tasks with a pid and a mailbox, which processes on any node can send to, link to and monitor.
 //!
-//! [`Process`] is what the code of a process holds. The rest is the node's side of it:
+//! [`Process`] is the handle that a process's code uses. The submodules implement the node's side:
 //!
-//! | module | what |
+//! | module | contents |
 //! | --- | --- |
-//! | [`cell`] | what is known of one process; its lock is the only one that a signal takes |
-//! | [`code`] | what a process runs, as others are told |
-//! | [`mailbox`] | the two halves of a mailbox, selective receive |
-//! | [`life`] | how processes begin and end |
-//! | [`outgoing`], [`post`], [`parked`] | signals to others; how they leave; those that wait for a connection or for room |
-//! | [`incoming`], [`roll`] | signals that come over a connection; who hears of its loss |
-//! | [`io`] | printing by the group leader |
-//! | [`node`] | processes as a [`Node`](crate::Node) shows them |
+//! | [`cell`] | the shared state of one process; its lock is the only one that a signal takes |
+//! | [`code`] | the entry point that tools show |
+//! | [`mailbox`] | the mailbox and selective receive |
+//! | [`life`] | spawning and exiting |
+//! | [`outgoing`], [`post`], [`parked`] | outgoing signals, sending them to peers, and holding them until that is possible |
+//! | [`incoming`], [`roll`] | signals from peers, and the processes to notify when a connection closes |
+//! | [`io`] | printing through the group leader |
+//! | [`node`] | the process methods of [`Node`](crate::Node) |
 //!
-//! The rules of links, monitors and aliases are `beamline_proto::ties`.
+//! The rules for links, monitors and aliases are in `beamline_proto::links`.
 
 mod cell;
 mod code;
@@ -67,44 +67,45 @@ use crate::inner::Inner;
 use crate::reason::Reason;
 use crate::timer::Timer;
 
-/// A task of tokio has 128 steps in a turn. With one for each receive, a process would take fewer messages a turn than the
-/// reader of one connection hands over in one of its own, and fall behind it.
-const RECEIVES_A_STEP: u8 = 8;
+/// A tokio task has a budget of 128 units per turn. At one unit per receive, a process would handle fewer messages per
+/// turn than one connection's reader delivers, and would fall behind.
+const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
 
-/// The inside of a process: what its task holds.
+/// The handle through which a process receives, sends, links and monitors.
 ///
 /// ```
 /// # use beamline_node::{Epmd, Listen, Node};
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
-/// let (tell, told) = tokio::sync::oneshot::channel();
+/// let (sender, receiver) = tokio::sync::oneshot::channel();
 /// let pid = node.spawn(|mut me| async move {
 ///     let mut sum = 0;
 ///     while let Some(message) = me.receive().await {
 ///         match message.decode::<i64>() {
 ///             Ok(number) => sum += number,
-///             Err(_) => break, // anything else ends it
+///             Err(_) => break, // exit on any other message
 ///         }
 ///     }
-///     let _ = tell.send(sum);
+///     let _ = sender.send(sum);
 /// });
 /// node.send(&pid, &1).await?;
 /// node.send(&pid, &2).await?;
 /// node.send(&pid, "sum").await?;
-/// assert_eq!(told.await?, 3);
+/// assert_eq!(receiver.await?, 3);
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// It runs as a tokio task. When it is to end, by an exit signal or with its node, its code stops at the `.await` where it is.
+/// A process runs as a tokio task. When an exit signal terminates it or its node stops, its code is cancelled at the
+/// current `.await`.
 pub struct Process {
     pub(crate) node: Arc<Inner>,
     pub(crate) cell: Arc<Cell>,
     pub(crate) taken: Taken,
-    /// How often it began to receive.
+    /// The number of receives so far, for cooperative yielding.
     pub(crate) receives: u8,
-    /// Who started it with a link.
+    /// The parent, if it spawned this process with a link.
     pub(crate) parent: Option<Pid>,
 }
 
@@ -115,7 +116,7 @@ impl std::fmt::Debug for Process {
 }
 
 impl Process {
-    /// The inside of a process that is started by the node itself.
+    /// Creates the handle for a process that the node itself starts.
     pub(crate) fn of(node: &Arc<Inner>, cell: &Arc<Cell>) -> Process {
         Process { node: Arc::clone(node), cell: Arc::clone(cell), taken: Taken::default(), receives: 0, parent: None }
     }
@@ -123,21 +124,23 @@ impl Process {
 
 /// Receiving.
 impl Process {
-    /// The next message, in the order of arrival. Waits for one; `None` once the process is to end. Its task is stopped then at
-    /// its next `await`, so what there is to clean up belongs into a `Drop`, or the process [traps exits](Process::trap_exit).
+    /// Waits for the next message, in order of arrival.
     ///
-    /// Giving up the future (with `tokio::time::timeout`, in a `select!`) loses nothing.
+    /// Returns `None` once the process is exiting. Its task is then cancelled at the next `.await`, so do any cleanup
+    /// in a `Drop` implementation or [trap exits](Process::trap_exit).
+    ///
+    /// This method is cancel safe: using it with `tokio::time::timeout` or `select!` loses no messages.
     pub async fn receive(&mut self) -> Option<Message> {
         self.receive_since(Mark::START, |_| true).await
     }
 
-    /// The next message; `None` if none comes in time, or the process is to end.
+    /// Waits up to `time` for the next message. Returns `None` on timeout, or if the process is exiting.
     pub async fn receive_within(&mut self, time: Duration) -> Option<Message> {
         self.receive_matching_within(time, |_| true).await
     }
 
-    /// The first message that is wanted. The others stay in the mailbox, in their order, and each is looked at once while
-    /// this waits.
+    /// Waits for the first message that matches a predicate. Each message is tested once, and the others stay in the
+    /// mailbox in order.
     ///
     /// ```
     /// # async fn example(me: &mut beamline_node::Process) {
@@ -148,7 +151,8 @@ impl Process {
         self.receive_since(Mark::START, wanted).await
     }
 
-    /// The first message that is wanted; `None` if none comes in time, or the process is to end.
+    /// Waits up to `time` for the first message that matches a predicate. Returns `None` on timeout, or if the process
+    /// is exiting.
     pub async fn receive_matching_within(
         &mut self,
         time: Duration,
@@ -157,47 +161,50 @@ impl Process {
         within(time, self.receive_matching(wanted)).await.flatten()
     }
 
-    /// Notes this moment: with it, [`receive_since`](Process::receive_since) passes over all that is in the mailbox now.
+    /// Returns the current end of the mailbox, so that [`receive_since`](Process::receive_since) can skip all earlier
+    /// messages.
     pub fn mark(&self) -> Mark {
         self.cell.mailbox.mark()
     }
 
-    /// The first message that is wanted of those that arrived after a moment. For answers: what arrived before the question
-    /// was asked need not be looked at, however much it is.
+    /// Waits for the first matching message that arrived after `mark`. Use this for replies, to avoid scanning the
+    /// messages that were queued before the request.
     pub async fn receive_since(&mut self, mark: Mark, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
         self.node.eased(&self.cell).await;
-        // With a full mailbox this would never wait, so nobody else had a turn and no signal could end it.
+        // With a busy mailbox this would never yield, which would starve other tasks and keep exit signals from
+        // terminating the process.
         self.receives = self.receives.wrapping_add(1);
-        if self.receives.is_multiple_of(RECEIVES_A_STEP) {
+        if self.receives.is_multiple_of(RECEIVES_PER_BUDGET_UNIT) {
             consume_budget().await;
         }
         self.cell.mailbox.receive(&mut self.taken, mark, wanted).await
     }
 
-    /// The next message, if there is one that arrived before a moment.
+    /// Returns the next message, if it arrived before `mark`.
     pub(crate) fn receive_before(&mut self, mark: Mark) -> Option<Message> {
         self.cell.mailbox.receive_before(&mut self.taken, mark)
     }
 
-    /// Waits for the DOWN of a monitor.
+    /// Waits for a monitor's DOWN message. Returns `None` if this process is exiting.
     pub async fn receive_down(&mut self, monitor: &Reference) -> Option<Down> {
         self.receive_matching(|message| message.as_down_of(monitor).is_some()).await?.as_down_of(monitor)
     }
 
-    /// How many bytes of messages may wait for this process, each counted with some 50 bytes over its own length.
-    /// Default [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), 64 MiB unless set. A process that is sent more ends with
-    /// the reason `message_queue_limit`.
+    /// Sets the size limit of the mailbox. If it is exceeded, the process exits with the reason `message_queue_limit`.
+    ///
+    /// Each message counts as its encoded size plus about 50 bytes. Defaults to
+    /// [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), which is 64 MiB.
     pub fn set_mailbox_limit(&self, bytes: usize) {
         self.cell.mailbox.set_limit(bytes);
     }
 }
 
-/// What comes of this in time; in none, what is there already, for which a timer would take a millisecond.
+/// Runs a future with a timeout. A zero timeout polls it once, because a timer would take a millisecond.
 async fn within<T>(time: Duration, future: impl Future<Output = T>) -> Option<T> {
     if !time.is_zero() {
         return tokio::time::timeout(time, future).await.ok();
     }
-    // Who asks again and again gives others a turn here, and is ended here if it is to end.
+    // A process that polls in a loop must still yield, so that other tasks run and it can be terminated.
     consume_budget().await;
     let mut future = pin!(unconstrained(future));
     poll_fn(|context| match future.as_mut().poll(context) {
@@ -207,34 +214,36 @@ async fn within<T>(time: Duration, future: impl Future<Output = T>) -> Option<T>
     .await
 }
 
-/// Sending and calling, in the name of this process: what it sends to another arrives in the order in which it was sent.
+/// Sending and calling. Signals from this process to another one arrive in the order in which they were sent.
 impl Process {
-    /// Its pid.
+    /// Returns the pid of this process.
     pub fn pid(&self) -> &Pid {
         &self.cell.pid
     }
 
-    /// The name of its node.
+    /// Returns the name of the node that this process runs on.
     pub fn node_name(&self) -> &NodeName {
         &self.node.name
     }
 
-    /// Who started it, if that was with a link.
+    /// Returns the parent's pid, if it spawned this process with a link.
     pub fn parent(&self) -> Option<&Pid> {
         self.parent.as_ref()
     }
 
-    /// Sends a message, connecting first if need be; waits while the queue toward that node is full. Who does not exist gets
-    /// nothing, as in Erlang. Bound it by [`tokio::time::timeout`]: dropped while it waits, it has sent nothing. Large binaries
-    /// are sent without a copy, as by [`Node::send`](crate::Node::send).
+    /// Sends a message from this process, like [`Node::send`](crate::Node::send).
+    ///
+    /// This connects first if necessary and waits while the send queue is full, so use [`tokio::time::timeout`] to
+    /// limit it. If the future is dropped while waiting, nothing is sent. Like in Erlang, a message to a process that
+    /// does not exist is dropped. Large binaries are sent without copying.
     ///
     /// # Errors
-    /// It could not be sent.
+    /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
     pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
         self.node.send_from(&self.cell, to.into(), connection::payload(message)?).await
     }
 
-    /// Calls a function on a node, as [`Node::call`](crate::Node::call).
+    /// Calls a function on a node, like [`Node::call`](crate::Node::call).
     pub fn call<T: DeserializeOwned + Send + 'static>(
         &self,
         peer: &NodeName,
@@ -244,8 +253,8 @@ impl Process {
         Call::function(&self.node, peer, function.into(), &arguments).in_name_of(self.pid().clone())
     }
 
-    /// Calls a `GenServer` of any node, as [`Node::call_server`](crate::Node::call_server). The reply does not pass through the
-    /// mailbox.
+    /// Calls a local or remote `GenServer`, like [`Node::call_server`](crate::Node::call_server). The reply bypasses
+    /// the mailbox.
     pub fn call_server<T: DeserializeOwned + Send + 'static>(
         &self,
         server: impl Into<Destination>,
@@ -270,20 +279,22 @@ impl Process {
     /// # use std::time::Duration;
     /// # async fn example(me: &mut beamline_node::Process) {
     /// let timer = me.send_after(Duration::from_millis(500), me.pid(), "tick");
-    /// let left = timer.cancel(); // None: it has fired
+    /// let left = timer.cancel(); // None if it has already fired
     /// # }
     /// ```
     pub fn send_after(&self, time: Duration, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Timer {
         Timer::start(&self.node, Arc::clone(&self.cell), time, to.into(), message)
     }
 
-    /// Answers a `GenServer.call` that arrived as a message; see [`Request`](crate::Request). An answer to a peer that is slow to
-    /// read is kept until there is room for it; a process that has answered more than it can send receives when it has.
-    pub fn reply(&self, request: &crate::Request, answer: impl Into<Term>) {
-        self.node.reply(&self.cell, &request.from, &request.tag, &encoded(&answer.into()));
+    /// Replies to a `GenServer.call` that was received as a plain message. See [`Request`](crate::Request).
+    ///
+    /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
+    /// receive waits until it has been sent.
+    pub fn reply(&self, request: &crate::Request, reply: impl Into<Term>) {
+        self.node.reply(&self.cell, &request.from, &request.tag, &encoded(&reply.into()));
     }
 
-    /// Makes a reference that leads here: a message to it arrives as one to the pid would, until the alias is taken away.
+    /// Creates an alias: a reference that delivers messages to this process until it is deactivated.
     pub fn alias(&self, kind: AliasKind) -> Reference {
         let (reference, number) = self.node.numbers.reference();
         let rule = match kind {
@@ -294,7 +305,8 @@ impl Process {
         reference
     }
 
-    /// Takes an alias away; what is sent to it from now on is lost. False if it is none of this process.
+    /// Deactivates an alias, so that later messages to it are dropped. Returns `false` if it is not an active alias of
+    /// this process.
     pub fn unalias(&self, alias: &Reference) -> bool {
         if let Some(number) = self.node.numbers.number_of(alias)
             && self.cell.with(|state| state.ties.unalias(alias)) == Some(true)
@@ -306,16 +318,18 @@ impl Process {
     }
 }
 
-/// Links, monitors, exits.
+/// Links, monitors and exit signals.
 impl Process {
-    /// Watches a process of any node, by pid or by name: when it ends, is not there or cannot be reached,
-    /// `{'DOWN', reference, process, pid | {name, node}, reason}` arrives, once. See [`Message::as_down`].
+    /// Monitors a local or remote process, by pid or by name.
+    ///
+    /// When it exits, does not exist or is unreachable, this process receives one
+    /// `{'DOWN', reference, process, pid | {name, node}, reason}` message. See [`Message::as_down`].
     ///
     /// ```
     /// # async fn example(mut me: beamline_node::Process, pid: beamline_term::Pid) {
     /// let monitor = me.monitor(&pid);
     /// if let Some(down) = me.receive_down(&monitor).await {
-    ///     println!("{pid:?} ended: {}", down.reason);
+    ///     println!("{pid:?} exited: {}", down.reason);
     /// }
     /// # }
     /// ```
@@ -323,33 +337,35 @@ impl Process {
         self.node.monitor(&self.cell, target.into(), None, None)
     }
 
-    /// Watches with an alias that the watched may answer to, or another tag than `DOWN`.
+    /// Like [`monitor`](Process::monitor), with an alias for replies or a custom tag instead of `DOWN`.
     pub fn monitor_with(&self, target: impl Into<Destination>, options: MonitorOptions) -> Reference {
         self.node.monitor(&self.cell, target.into(), options.tag, options.alias)
     }
 
-    /// Stops watching. A message that is already in the mailbox stays.
+    /// Removes a monitor. A DOWN message that has already arrived stays in the mailbox.
     pub fn demonitor(&self, reference: &Reference) {
         self.node.demonitor(&self.cell, reference);
     }
 
-    /// Stops watching, and takes its DOWN out of the mailbox if it is there, as `demonitor(Ref, [flush])`.
+    /// Removes a monitor and its DOWN message, if that has arrived. Like `demonitor(Ref, [flush])`.
     pub async fn demonitor_flush(&mut self, reference: &Reference) {
         self.demonitor(reference);
-        let is_it = |message: &Message| message.as_down_of(reference).is_some();
-        // Not as other receiving, which waits while many answers do.
-        within(Duration::ZERO, self.cell.mailbox.receive(&mut self.taken, Mark::START, is_it)).await;
+        let is_down = |message: &Message| message.as_down_of(reference).is_some();
+        // Bypass `receive_since`, which waits while many replies are buffered.
+        within(Duration::ZERO, self.cell.mailbox.receive(&mut self.taken, Mark::START, is_down)).await;
     }
 
-    /// Links with a process: when one ends with another reason than `normal`, so does the other. Linking with one that is
-    /// not there ends this one with `noproc`, and with one of a node that cannot be reached with `noconnection`.
+    /// Links this process to another. When either exits with a reason other than `normal`, the other exits too.
+    ///
+    /// This process exits with `noproc` if the other does not exist, and with `noconnection` if its node is
+    /// unreachable.
     ///
     /// ```
     /// # async fn example(mut me: beamline_node::Process, pid: beamline_term::Pid) {
-    /// me.trap_exit(true); // hear of it rather than end with it
+    /// me.trap_exit(true); // receive a message instead of exiting
     /// me.link(&pid);
     /// if let Some(exit) = me.receive().await.and_then(|message| message.as_exit()) {
-    ///     println!("{:?} ended: {}", exit.from, exit.reason);
+    ///     println!("{:?} exited: {}", exit.from, exit.reason);
     /// }
     /// # }
     /// ```
@@ -357,33 +373,35 @@ impl Process {
         self.node.link(&self.cell, pid);
     }
 
-    /// Takes the link away. When this returns, no exit signal of that link arrives any more.
+    /// Removes a link. After this returns, no further exit signal arrives through it.
     pub fn unlink(&self, pid: &Pid) {
         self.node.unlink(&self.cell, pid);
     }
 
-    /// With `true`, exit signals arrive as messages `{'EXIT', pid, reason}` and do not end this process, except for `kill`
-    /// of [`send_exit`](Process::send_exit). Gives what was set before.
+    /// Sets whether exit signals arrive as `{'EXIT', pid, reason}` messages instead of terminating this process, and
+    /// returns the previous setting. A `kill` from [`send_exit`](Process::send_exit) cannot be trapped.
     pub fn trap_exit(&self, trap: bool) -> bool {
         self.cell.trap_exit(trap)
     }
 
-    /// Sends an exit signal to a process of any node, as `Process.exit(pid, reason)`: `kill` ends it whatever it traps, and
-    /// others then hear `killed`; `normal` does nothing to those that do not trap exits, other than this process itself.
+    /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`.
+    ///
+    /// `kill` terminates it with the reason `killed`, even if it traps exits. `normal` has no effect on a process that
+    /// does not trap exits, unless it is this process.
     pub fn send_exit(&self, pid: &Pid, reason: impl Into<Reason>) {
         self.node.exit(&self.cell, pid, &reason.into().0);
     }
 
-    /// Ends this process with this reason; what follows in its code does not run.
+    /// Exits this process with the given reason. The future never completes.
     pub async fn exit(self, reason: impl Into<Reason>) -> std::convert::Infallible {
         self.cell.end(encoded(&reason.into().0));
         std::future::pending().await
     }
 }
 
-/// Starting others.
+/// Spawning, names and group leaders.
 impl Process {
-    /// Starts a process of this node, with this one's group leader.
+    /// Spawns a local process, which inherits this process's group leader.
     pub fn spawn<F, Fut>(&self, run: F) -> Pid
     where
         F: FnOnce(Process) -> Fut,
@@ -392,7 +410,7 @@ impl Process {
         self.node.spawn_process(&self.cell, Tie::None, Code::of::<F>(), run).0
     }
 
-    /// Starts a process that is linked with this one before it runs.
+    /// Spawns a local process and links to it before it runs.
     pub fn spawn_link<F, Fut>(&self, run: F) -> Pid
     where
         F: FnOnce(Process) -> Fut,
@@ -401,7 +419,7 @@ impl Process {
         self.node.spawn_process(&self.cell, Tie::Link, Code::of::<F>(), run).0
     }
 
-    /// Starts a process that this one watches before it runs.
+    /// Spawns a local process and monitors it before it runs.
     pub fn spawn_monitor<F, Fut>(&self, run: F) -> (Pid, Reference)
     where
         F: FnOnce(Process) -> Fut,
@@ -411,25 +429,25 @@ impl Process {
         (pid, monitor.unwrap_or_else(|| self.node.numbers.reference().0))
     }
 
-    /// Gives this process a name of its node. It goes when the process ends.
+    /// Registers this process under a local name. The name is released when the process exits.
     ///
     /// # Errors
-    /// The name is taken, or this process has one.
+    /// Fails if the name is taken or this process already has a name.
     pub fn register(&self, name: impl Into<String>) -> Result<(), NameTaken> {
         self.node.register(&name.into(), self.pid())
     }
 
-    /// Who does this process's input and output: on other nodes what it prints appears where that one is.
+    /// Returns the group leader, which handles this process's input and output and can be on another node.
     pub fn group_leader(&self) -> Pid {
         self.cell.group_leader()
     }
 
-    /// Makes `leader` the group leader of a process of any node.
+    /// Makes `leader` the group leader of the local or remote process `pid`.
     pub fn set_group_leader(&self, leader: &Pid, pid: &Pid) {
         self.node.lead(&self.cell, leader, pid);
     }
 
-    /// The process of this name on this node.
+    /// Returns the local process that is registered under this name.
     pub fn whereis(&self, name: &str) -> Option<Pid> {
         self.node.processes.whereis(&Atom::new(name).ok()?)
     }

@@ -1,4 +1,4 @@
-//! Processes as a node shows them to its users.
+//! The process methods of [`Node`], and sending messages and replies.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::reason::Reason;
 use crate::timer::Timer;
 
 impl Node {
-    /// Starts a process; it ends when the closure's future does.
+    /// Spawns a process. It exits when the closure's future completes.
     pub fn spawn<F, Fut>(&self, run: F) -> Pid
     where
         F: FnOnce(Process) -> Fut,
@@ -31,36 +31,36 @@ impl Node {
         self.inner().spawn_process(&self.inner().caller_cell, Tie::None, Code::of::<F>(), run).0
     }
 
-    /// Gives a process of this node a name, under which others can send to it. It goes when the process ends.
+    /// Registers a local process under a name that others can send to. The name is released when the process exits.
     ///
     /// # Errors
-    /// The name is taken, or the process has one, or has ended.
+    /// Fails if the name is taken, or the process already has a name or has exited.
     pub fn register(&self, name: impl Into<String>, pid: &Pid) -> Result<(), NameTaken> {
         self.inner().register(&name.into(), pid)
     }
 
-    /// Takes a name of this node away; false if no process has it.
+    /// Removes a local name. Returns `false` if it was not registered.
     pub fn unregister(&self, name: &str) -> bool {
         Atom::new(name).is_ok_and(|name| self.inner().processes.unregister(&name))
     }
 
-    /// The process of this name on this node.
+    /// Returns the local process that is registered under this name.
     pub fn whereis(&self, name: &str) -> Option<Pid> {
         self.inner().processes.whereis(&Atom::new(name).ok()?)
     }
 
-    /// Whether a process of this node runs.
+    /// Returns whether a local process is alive.
     pub fn is_alive(&self, pid: &Pid) -> bool {
         self.inner().cell(pid).is_some_and(|cell| cell.is_alive())
     }
 
-    /// What this node tells of one of its processes; `None` if it does not run. Its messages are nobody's but its own.
+    /// Returns information about a local process, or `None` if it is not alive. Its messages are not included.
     pub fn process_info(&self, pid: &Pid) -> Option<ProcessInfo> {
         self.inner().cell(pid)?.info()
     }
 
-    /// Sends an exit signal to a process of any node, as `Process.exit(pid, reason)`: `node.exit(&pid, "kill")` ends it whatever
-    /// it traps.
+    /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`. The reason `"kill"`
+    /// terminates it even if it traps exits.
     pub fn exit(&self, pid: &Pid, reason: impl Into<Reason>) {
         let inner = self.inner();
         inner.exit(&inner.caller_cell, pid, &reason.into().0);
@@ -73,12 +73,12 @@ impl Node {
 }
 
 impl Inner {
-    /// Ends a process of any node, in the name of the node itself.
+    /// Kills a local or remote process on behalf of the node.
     pub(crate) fn kill(self: &Arc<Self>, pid: &Pid) {
         self.exit(&self.caller_cell, pid, &Term::atom("kill"));
     }
 
-    /// Sends a message in the name of the node itself, connecting first if need be.
+    /// Sends a message on behalf of the node, connecting first if necessary.
     pub(crate) async fn send(self: &Arc<Self>, to: Destination, message: Message) -> Result<(), SendError> {
         self.send_from(&self.caller_cell, to, message.encoded().clone().into()).await
     }
@@ -91,7 +91,7 @@ impl Inner {
         }
     }
 
-    /// Sends a message in the name of a process, connecting first if need be, behind all that it sent there before.
+    /// Sends a message from a process, after its earlier signals to the same node. Connects first if necessary.
     pub(crate) async fn send_from(
         self: &Arc<Self>,
         from: &Arc<Cell>,
@@ -119,48 +119,49 @@ impl Inner {
             Some(connection) => connection,
             None => match NodeName::from_atom(node) {
                 Ok(peer) => self.reach(&peer).await?,
-                // A pid of a node whose name is none leads nowhere.
+                // A pid with an invalid node name cannot exist.
                 Err(_) => return Ok(()),
             },
         };
-        connection.deliver(&control, &payload).await.map_err(|unsent| match unsent {
+        connection.deliver(&control, &payload).await.map_err(|error| match error {
             Unsent::Closed => SendError::NodeDown { node: connection.peer.name.clone() },
             Unsent::TooLarge(error) => SendError::TooLarge(error),
         })
     }
 
-    /// Answers a `gen_server` call. The answer waits for room; nobody waits for it any more on a node that is not connected.
-    pub(crate) fn reply(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, answer: &Bytes) {
-        let (to, message) = answer_to(to, tag, answer);
-        self.answer_now(own, &to, message, true);
+    /// Replies to a `gen_server` call. The reply is buffered if the send queue is full, and dropped if the caller's
+    /// node is not connected.
+    pub(crate) fn reply(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, reply: &Bytes) {
+        let (to, message) = answer_to(to, tag, reply);
+        self.send_if_connected(own, &to, message, true);
     }
 
-    /// As [`Inner::reply`], of the node's own services, whose answers are short: they draw on the reserve, so that a peer that
-    /// does not read holds up no service.
-    pub(crate) fn reply_at_once(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, answer: impl Into<Term>) {
-        let (to, message) = answer_to(to, tag, &super::encoded(&answer.into()));
-        self.answer_now(own, &to, message, false);
+    /// Like [`Inner::reply`], for the short replies of built-in services. They use the reserve, so that a peer that is
+    /// not reading cannot block a service.
+    pub(crate) fn reply_at_once(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, reply: impl Into<Term>) {
+        let (to, message) = answer_to(to, tag, &super::encoded(&reply.into()));
+        self.send_if_connected(own, &to, message, false);
     }
 
-    /// Sends a short message of the node's own services, which do not wait and make no connection.
+    /// Sends a short message from a built-in service, without waiting or connecting.
     pub(crate) fn tell(self: &Arc<Self>, to: Pid, message: impl Into<Term>) {
-        self.answer_now(&self.caller_cell, &Destination::Pid(to), super::encoded(&message.into()), false);
+        self.send_if_connected(&self.caller_cell, &Destination::Pid(to), super::encoded(&message.into()), false);
     }
 
-    fn answer_now(self: &Arc<Self>, own: &Arc<Cell>, to: &Destination, message: Bytes, waits: bool) {
+    fn send_if_connected(self: &Arc<Self>, own: &Arc<Cell>, to: &Destination, message: Bytes, waits: bool) {
         if to.node().is_none_or(|node| self.is_near(node)) {
             self.send_now(own, to, message, waits);
         }
     }
 
-    /// Whether a node is this one, or connected.
+    /// Returns whether a node is this one or a connected peer.
     pub(crate) fn is_near(&self, node: &Atom) -> bool {
         node == self.name.as_atom() || self.slots.get(node).is_some()
     }
 
-    /// Sends an answer that a task has, when there is room for it; as [`Inner::reply`]. What waits counts with the answers of
-    /// functions.
-    pub(crate) async fn answer(self: &Arc<Self>, own: &Arc<Cell>, to: Destination, message: Bytes) {
+    /// Like [`Inner::reply`], but the calling task waits for queue capacity. Waiting replies share a limit with
+    /// function results.
+    pub(crate) async fn send_reply(self: &Arc<Self>, own: &Arc<Cell>, to: Destination, message: Bytes) {
         let peer = match &to {
             Destination::Pid(pid) => self.slots.get(pid.node()),
             Destination::Alias(alias) => self.slots.get(alias.node()),
@@ -172,17 +173,17 @@ impl Inner {
             let _promise = room.map(|room| connection.promise(room));
             return self.send_now(own, &to, message, false);
         }
-        self.answer_now(own, &to, message, false);
+        self.send_if_connected(own, &to, message, false);
     }
 }
 
-/// The answer to a `gen_server` call, and where it goes: to the alias in the tag if there is one, else to the caller. The tag
-/// is given back as it came.
-pub(crate) fn answer_to(to: &Pid, tag: &Term, answer: &Bytes) -> (Destination, Bytes) {
-    let mut out = Vec::with_capacity(64 + answer.len());
+/// Builds the reply to a `gen_server` call, with the tag unchanged. It is addressed to the alias in the tag if there is
+/// one, and to the caller otherwise.
+pub(crate) fn answer_to(to: &Pid, tag: &Term, reply: &Bytes) -> (Destination, Bytes) {
+    let mut out = Vec::with_capacity(64 + reply.len());
     encode::tuple_header(&mut out, 2);
     encode::term(&mut out, tag);
-    out.extend_from_slice(answer);
+    out.extend_from_slice(reply);
     let to = match alias(tag) {
         Some(alias) => Destination::Alias(alias.clone()),
         None => Destination::Pid(to.clone()),
@@ -190,14 +191,14 @@ pub(crate) fn answer_to(to: &Pid, tag: &Term, answer: &Bytes) -> (Destination, B
     (to, out.into())
 }
 
-/// The alias in a tag `[alias | Ref]` or `[[alias | Ref] | _]`.
+/// Returns the alias in a tag of the form `[alias | Ref]` or `[[alias | Ref] | _]`.
 pub(crate) fn alias(tag: &Term) -> Option<&Reference> {
     let (head, tail) = pair(tag)?;
     let (head, tail) = if head.is_atom("alias") { (head, tail) } else { pair(head)? };
     head.is_atom("alias").then(|| tail.as_reference()).flatten()
 }
 
-/// The halves of `[head | tail]`.
+/// Splits `[head | tail]`.
 fn pair(term: &Term) -> Option<(&Term, &Term)> {
     match term {
         Term::ImproperList(list) => match list.elements() {

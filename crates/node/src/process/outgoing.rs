@@ -1,5 +1,5 @@
-//! Signals of local processes, to processes here or on other nodes. None of these waits: what is for a node that is not
-//! connected is parked until it is, and answers are until there is room for them ([`post`](super::post)).
+//! Signals from local processes to local or remote ones. These methods never block: a signal that needs a connection or
+//! queue capacity is held until it can be sent (see [`post`](super::post)).
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ impl Inner {
     }
 
     pub(crate) fn link(self: &Arc<Self>, own: &Arc<Cell>, pid: &Pid) {
-        // One that it is linked with may have ended: then that link's exit signal is on the way, and there is no other.
+        // If an already linked process has exited, its exit signal is in transit, and there must not be a second one.
         if *pid == own.pid || own.with(|state| state.ties.is_linked(pid)) == Some(true) {
             return;
         }
@@ -32,17 +32,17 @@ impl Inner {
         let Some(other) = self.cell(pid) else {
             return own.exit_signal(pid, reason("noproc"));
         };
-        let ended = Cell::with_both(own, &other, |a, b| match (a.ended(), b.ended()) {
+        let exit = Cell::with_both(own, &other, |a, b| match (a.exit_reason(), b.exit_reason()) {
             (None, None) => {
                 a.ties.link(pid, None);
                 b.ties.linked(&own.pid, None);
                 None
             }
             (None, Some(_)) => Some((own, pid, reason("noproc"))),
-            // Its code runs on until it awaits, and may start children there: they end with it.
+            // An exiting process runs until its next await and can still spawn children. They exit with it.
             (Some(why), _) => Some((&other, &own.pid, why.clone())),
         });
-        if let Some((survivor, from, why)) = ended {
+        if let Some((survivor, from, why)) = exit {
             survivor.exit_signal(from, why);
         }
     }
@@ -59,7 +59,7 @@ impl Inner {
         }
         own.with(|state| {
             state.parked.unlink(pid);
-            // The other end of a link within the node has ended, and its signal is on the way.
+            // A linked local process may have exited, with its signal still in transit.
             state.ties.unlink_here(pid);
             let id = self.numbers.unlink_id();
             if let Some(Line(connection)) = state.ties.unlink(pid, id) {
@@ -85,7 +85,7 @@ impl Inner {
             Destination::Pid(pid) => (Target::Pid(pid.clone()), pid.node().clone()),
             Destination::Name(name) => (Target::Name(name), own_node),
             Destination::Remote(name, node) => (Target::Name(name), node.to_atom()),
-            // Not a process; what is no process does not exist.
+            // An alias cannot be monitored, so use a name that does not exist.
             Destination::Alias(alias) => (Target::Name(Atom::from_static("")), alias.node().clone()),
         };
         if !self.is_own(&node) {
@@ -93,7 +93,7 @@ impl Inner {
             return reference;
         }
         let watch = Watch { target: target.clone(), node, line: None, tag };
-        // Who has ended takes no monitor back.
+        // An exiting process would never remove the monitor.
         let watches = own.with(|state| state.ties.watch(reference.clone(), watch)).is_some();
         if watches && !self.watch_here(&own.pid, &target, &reference) {
             self.down_here(own, &reference, None, &reason("noproc"));
@@ -101,14 +101,14 @@ impl Inner {
         reference
     }
 
-    /// Sets a monitor on a process of this node for another of this node; false if it is not there.
+    /// Adds a monitor between two local processes. Returns `false` if the target does not exist.
     pub(crate) fn watch_here(&self, watcher: &Pid, target: &Target, reference: &Reference) -> bool {
         let (cell, name) = self.target(target);
         let watcher = Watcher { pid: watcher.clone(), name, line: None };
         cell.and_then(|cell| cell.with(|state| state.ties.watched(reference.clone(), watcher))).is_some()
     }
 
-    /// The process that a target means, and the name if it was one.
+    /// Resolves a target to its process, and also returns the name if the target is one.
     pub(super) fn target(&self, target: &Target) -> (Option<Arc<Cell>>, Option<Atom>) {
         match target {
             Target::Pid(pid) => (self.cell(pid), None),
@@ -133,7 +133,7 @@ impl Inner {
     pub(super) fn make_alias(&self, own: &Arc<Cell>, reference: Reference, number: u64, rule: Alias) {
         own.with(|state| {
             state.ties.alias(reference, rule);
-            // Under the lock: what the process has when it ends is taken out of the table then.
+            // Do this under the lock, so that the exit cleanup cannot miss the alias.
             self.processes.add_alias(number, own);
         });
     }
@@ -144,8 +144,8 @@ impl Inner {
         }
     }
 
-    /// Tells a watched process of another node that it is watched no longer, before the lock of its watcher is given up. Gives
-    /// back one of this node, which has a lock of its own.
+    /// Removes a remote monitor while the monitoring process is locked. A local monitor is returned instead, because
+    /// removing it takes the target's lock.
     pub(super) fn unwatch_there(
         &self,
         from: &Pid,
@@ -158,7 +158,7 @@ impl Inner {
         watch
     }
 
-    /// Tells a watched process, here or there, that it is watched no longer.
+    /// Removes a monitor from its local or remote target.
     pub(super) fn unwatch(&self, from: &Pid, watch: Watch<Line>, reference: Reference) {
         match watch.line {
             Some(Line(connection)) => {
@@ -172,13 +172,13 @@ impl Inner {
     pub(crate) fn unwatch_here(&self, target: &Target, reference: &Reference) {
         let unwatch = |cell: &Arc<Cell>| cell.with(|state| state.ties.unwatched(reference, None)) == Some(true);
         let found = self.target(target).0.is_some_and(|cell| unwatch(&cell));
-        // The name has gone to another process, which is rare enough to ask them all.
+        // The name has moved to another process. This is rare enough to search them all.
         if !found && matches!(target, Target::Name(_)) {
             self.processes.all().iter().any(unwatch);
         }
     }
 
-    /// A process that one of this node watches is down.
+    /// Fires a local process's monitor.
     pub(super) fn down_here(&self, watcher: &Cell, reference: &Reference, line: Option<&Line>, reason: &Bytes) {
         watcher.with(|state| {
             if let Some(watch) = state.ties.down(reference, line) {
@@ -187,7 +187,7 @@ impl Inner {
         });
     }
 
-    /// Tells a process the end of what it watched until now.
+    /// Delivers the DOWN message of a monitor that has been removed.
     pub(super) fn hear_down(
         &self,
         watcher: &Cell,
@@ -203,7 +203,7 @@ impl Inner {
         watcher.hear(state, Message::down(watch.tag.as_ref(), reference, object, reason));
     }
 
-    /// `exit/2` in the name of a process.
+    /// Implements `exit/2` for a local sender.
     pub(crate) fn exit(self: &Arc<Self>, own: &Arc<Cell>, pid: &Pid, why: &Term) {
         let reason = encoded(why);
         if let Some(cell) = self.cell(pid) {
@@ -221,8 +221,8 @@ impl Inner {
         }
     }
 
-    /// Sends a message without waiting. If it `waits`, it is kept while there is no room for it in the queue toward its node,
-    /// and the process does not receive while much is kept; else it draws on the reserve.
+    /// Sends a message without blocking. With `waits`, the message is buffered while the send queue is full, and a
+    /// large backlog pauses the process's receives. Otherwise it uses the reserve.
     pub(crate) fn send_now(self: &Arc<Self>, own: &Arc<Cell>, to: &Destination, payload: Bytes, waits: bool) {
         let (node, parcel) = match to {
             Destination::Remote(name, node) if *node != self.name => {
@@ -239,7 +239,7 @@ impl Inner {
         self.post(own, &node, parcel, waits);
     }
 
-    /// Gives a message to a process of this node; lost if there is none.
+    /// Delivers a message to a local process, or drops it if the process does not exist.
     pub(crate) fn deliver_here(&self, to: &Destination, payload: Bytes) {
         let cell = match to {
             Destination::Pid(pid) => self.cell(pid),

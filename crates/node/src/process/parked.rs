@@ -1,10 +1,10 @@
-//! Signals of a process that cannot leave yet: to a node that is not connected, and answers for which the queue toward their
-//! node has no room. They wait in order, and whatever the process sends there meanwhile waits behind them, its end too. When
-//! the connection is made, or there is room, they leave; when it cannot be made the process hears `noconnection` of each that
-//! would have told it something.
+//! The outgoing signals of a process that are waiting for a connection or for queue capacity.
 //!
-//! To a node that is not connected no more waits than `Limits::queue_reserve`: what comes then is lost as if the node were
-//! down. Answers that wait for room count as those of functions do, `Limits::max_message` for a connection.
+//! They stay in order, and the process's later signals to the same node wait behind them, including its exit signals.
+//! If the connection attempt fails, each pending link and monitor fires with `noconnection`.
+//!
+//! Signals to a node that is not connected are limited by `Limits::queue_reserve`. Further ones are treated as if the
+//! node were down. Replies that wait for capacity share the per-connection `Limits::max_message` with function results.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::connection::{Connection, Held};
 
-/// What a signal counts for beside its payload.
+/// The size charged for a signal, in addition to its payload.
 const OVERHEAD: usize = 96;
 
 /// A signal that a process sends to another node.
@@ -44,12 +44,12 @@ pub(crate) enum Parcel {
         to: Reference,
         payload: Bytes,
     },
-    /// Somebody who sends next waits for this to be sent or dropped.
+    /// A marker that wakes a sender once all earlier signals have been sent or dropped.
     Turn(oneshot::Sender<()>),
 }
 
 impl Parcel {
-    /// A message, as this process sends it.
+    /// Returns the control message and payload, if this signal is a message.
     pub(super) fn message(&self, from: &Pid) -> Option<(Control, &Bytes)> {
         let from = from.clone();
         Some(match self {
@@ -62,12 +62,12 @@ impl Parcel {
         })
     }
 
-    /// How long a payload is for which there must be room: that of a message, and the reason with which the process has ended, if
-    /// it has, that goes out behind a link. Other signals need none.
-    pub(super) fn needs_room(&self, ended: Option<&Bytes>) -> Option<usize> {
+    /// Returns the payload size to reserve capacity for: that of a message, or of the exit reason that follows a link
+    /// from an exited process. Other signals need no reservation.
+    pub(super) fn needs_room(&self, exit_reason: Option<&Bytes>) -> Option<usize> {
         match self {
             Parcel::Message { payload, .. } | Parcel::AliasMessage { payload, .. } => Some(payload.len()),
-            Parcel::Link(_) => ended.map(Bytes::len),
+            Parcel::Link(_) => exit_reason.map(Bytes::len),
             _ => None,
         }
     }
@@ -80,39 +80,39 @@ impl Parcel {
         payload + OVERHEAD
     }
 
-    /// Whether others wait for it, who would do so for ever if it were lost.
-    fn must_wait(&self) -> bool {
+    /// Returns whether a sender is waiting for this entry, in which case the limit must not reject it.
+    fn is_barrier(&self) -> bool {
         matches!(self, Parcel::Turn(_))
     }
 }
 
-/// What waits for one node.
+/// The pending signals to one node.
 #[derive(Debug, Default)]
 struct Queue {
-    /// Nothing is left of what was taken back. The first has not been.
-    parcels: VecDeque<(Option<Parcel>, Option<Held>)>,
-    /// The number of the first.
+    /// A cancelled signal leaves an empty slot. The first slot is never empty.
+    signals: VecDeque<(Option<Parcel>, Option<Held>)>,
+    /// The sequence number of the first slot.
     first: u64,
-    /// How many were taken back.
-    gone: usize,
+    /// The number of empty slots.
+    cancelled: usize,
     bytes: usize,
-    ties: Ties,
-    /// More came than may wait.
+    index: SignalIndex,
+    /// Whether the size limit has been exceeded.
     is_full: bool,
-    /// What waits for room; a connection that is only being made is not there yet.
+    /// The connection whose capacity the signals wait for, or `None` while connecting.
     connection: Option<Arc<Connection>>,
-    /// Told when something has left.
-    eased: Arc<Notify>,
+    /// Notified when a signal leaves the queue.
+    progress: Arc<Notify>,
 }
 
-/// The numbers of links, of which there is one with each, and of monitors.
+/// The sequence numbers of the pending monitors and links. There is at most one link per pid.
 #[derive(Debug, Default)]
-struct Ties {
+struct SignalIndex {
     links: HashMap<Pid, u64>,
     monitors: HashMap<Reference, u64>,
 }
 
-impl Ties {
+impl SignalIndex {
     fn insert(&mut self, parcel: &Parcel, number: u64) {
         match parcel {
             Parcel::Link(pid) => drop(self.links.insert(pid.clone(), number)),
@@ -134,67 +134,68 @@ impl Queue {
     fn push(&mut self, parcel: Parcel, limit: usize) -> Result<(), Parcel> {
         let size = parcel.size();
         if let Parcel::Link(pid) = &parcel
-            && self.ties.links.contains_key(pid)
+            && self.index.links.contains_key(pid)
         {
             return Ok(());
         }
-        if self.connection.is_none() && !parcel.must_wait() {
+        if self.connection.is_none() && !parcel.is_barrier() {
             self.is_full |= self.bytes > 0 && self.bytes + size > limit;
             if self.is_full {
                 return Err(parcel);
             }
         }
-        let held = self.connection.as_ref().map(|connection| Held::new(Arc::clone(connection), size));
+        let guard = self.connection.as_ref().map(|connection| Held::new(Arc::clone(connection), size));
         self.bytes += size;
-        self.ties.insert(&parcel, self.first + self.parcels.len() as u64);
-        self.parcels.push_back((Some(parcel), held));
+        self.index.insert(&parcel, self.first + self.signals.len() as u64);
+        self.signals.push_back((Some(parcel), guard));
         Ok(())
     }
 
     fn next(&mut self) -> Option<Parcel> {
-        let parcel = self.parcels.pop_front()?.0?;
+        let parcel = self.signals.pop_front()?.0?;
         self.first += 1;
-        self.ties.remove(&parcel);
+        self.index.remove(&parcel);
         self.bytes -= parcel.size();
         self.trim();
         Some(parcel)
     }
 
     fn trim(&mut self) {
-        while self.parcels.pop_front_if(|(parcel, _)| parcel.is_none()).is_some() {
+        while self.signals.pop_front_if(|(parcel, _)| parcel.is_none()).is_some() {
             self.first += 1;
-            self.gone -= 1;
+            self.cancelled -= 1;
         }
     }
 
-    /// Takes back a link or a monitor. Its place stays, so that others keep their numbers, until half of all are such places.
-    fn take_back(&mut self, number: u64) {
-        let Some((place, held)) = self.parcels.get_mut((number - self.first) as usize) else { return };
-        let Some(parcel) = place.take() else { return };
-        *held = None;
+    /// Cancels a link or monitor. Its slot stays, which keeps sequence numbers valid, until half of all slots are
+    /// empty.
+    fn cancel(&mut self, number: u64) {
+        let Some((slot, guard)) = self.signals.get_mut((number - self.first) as usize) else { return };
+        let Some(parcel) = slot.take() else { return };
+        *guard = None;
         self.bytes -= parcel.size();
-        self.gone += 1;
+        self.cancelled += 1;
         self.trim();
-        if 2 * self.gone > self.parcels.len() {
-            self.parcels.retain(|(parcel, _)| parcel.is_some());
-            self.gone = 0;
-            let left = self.parcels.iter().filter_map(|(parcel, _)| parcel.as_ref());
-            left.zip(self.first..).for_each(|(parcel, number)| self.ties.insert(parcel, number));
+        if 2 * self.cancelled > self.signals.len() {
+            self.signals.retain(|(parcel, _)| parcel.is_some());
+            self.cancelled = 0;
+            let left = self.signals.iter().filter_map(|(parcel, _)| parcel.as_ref());
+            left.zip(self.first..).for_each(|(parcel, number)| self.index.insert(parcel, number));
         }
     }
 }
 
-/// What waits, by node.
+/// The pending signals of a process, by destination node.
 #[derive(Debug, Default)]
 pub(crate) struct Parked(HashMap<Atom, Queue>);
 
 impl Parked {
-    /// Whether signals wait for this node.
+    /// Returns whether any signals to this node are pending.
     pub(super) fn is_waiting(&self, node: &Atom) -> bool {
         self.0.contains_key(node)
     }
 
-    /// Puts a signal behind those that wait for a node; given back if no more may wait.
+    /// Appends a signal to a node's queue. Returns the signal if the queue is full or does not exist.
     pub(super) fn push(&mut self, node: &Atom, parcel: Parcel, limit: usize) -> Result<(), Parcel> {
         match self.0.get_mut(node) {
             Some(queue) => queue.push(parcel, limit),
@@ -202,15 +203,15 @@ impl Parked {
         }
     }
 
-    /// Begins to wait: for room on a connection, or for one to be made.
+    /// Creates the queue for a node, to wait for capacity on `connection` or for a connection to be established.
     pub(super) fn open(&mut self, node: &Atom, connection: Option<Arc<Connection>>, first: Parcel) {
         let mut queue = Queue { connection, ..Queue::default() };
-        // The first always fits.
+        // The first signal always fits.
         let _ = queue.push(first, usize::MAX);
         self.0.insert(node.clone(), queue);
     }
 
-    /// The connection is made: from now on what waits does so for room.
+    /// Records that the connection is established, so that the signals now wait for capacity.
     pub(super) fn connected(&mut self, node: &Atom, connection: &Arc<Connection>) {
         if let Some(queue) = self.0.get_mut(node) {
             queue.connection = Some(Arc::clone(connection));
@@ -218,50 +219,50 @@ impl Parked {
         }
     }
 
-    /// What leaves next.
+    /// Returns the next signal without removing it.
     pub(super) fn first(&self, node: &Atom) -> Option<&Parcel> {
-        self.0.get(node)?.parcels.front()?.0.as_ref()
+        self.0.get(node)?.signals.front()?.0.as_ref()
     }
 
-    /// Takes what leaves next.
+    /// Removes and returns the next signal.
     pub(super) fn next(&mut self, node: &Atom) -> Option<Parcel> {
         let queue = self.0.get_mut(node)?;
         let parcel = queue.next()?;
-        queue.eased.notify_one();
+        queue.progress.notify_one();
         Some(parcel)
     }
 
-    /// Ends the waiting for a node, and gives what was left.
+    /// Removes a node's queue and returns its remaining signals.
     pub(super) fn take(&mut self, node: &Atom) -> Vec<Parcel> {
         let Some(queue) = self.0.remove(node) else { return Vec::new() };
-        queue.eased.notify_one();
-        queue.parcels.into_iter().filter_map(|(parcel, _)| parcel).collect()
+        queue.progress.notify_one();
+        queue.signals.into_iter().filter_map(|(parcel, _)| parcel).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Tells when something has left of more than `limit` bytes that wait for room toward one node, if there are.
+    /// Returns the progress notifier of a queue with more than `limit` bytes waiting for capacity, if there is one.
     pub(super) fn crowded(&self, limit: usize) -> Option<Arc<Notify>> {
         let crowded = self.0.values().find(|queue| queue.connection.is_some() && queue.bytes > limit);
-        crowded.map(|queue| Arc::clone(&queue.eased))
+        crowded.map(|queue| Arc::clone(&queue.progress))
     }
 
-    /// Takes back a link that has not been sent.
+    /// Cancels a link that has not been sent.
     pub(super) fn unlink(&mut self, pid: &Pid) {
         if let Some(queue) = self.0.get_mut(pid.node())
-            && let Some(number) = queue.ties.links.remove(pid)
+            && let Some(number) = queue.index.links.remove(pid)
         {
-            queue.take_back(number);
+            queue.cancel(number);
         }
     }
 
-    /// Takes back a monitor that has not been sent.
+    /// Cancels a monitor that has not been sent.
     pub(super) fn demonitor(&mut self, reference: &Reference) {
         for queue in self.0.values_mut() {
-            if let Some(number) = queue.ties.monitors.remove(reference) {
-                queue.take_back(number);
+            if let Some(number) = queue.index.monitors.remove(reference) {
+                queue.cancel(number);
             }
         }
     }
@@ -278,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_back_leaves_nothing_and_moves_nothing() {
+    fn cancelling_links_keeps_order_and_leaks_nothing() {
         let (node, mut parked) = (atom("b@h"), Parked::default());
         parked.open(&node, None, link(0).1);
         for id in 1..6 {
@@ -287,18 +288,18 @@ mod tests {
         for id in [2, 0, 5, 3] {
             parked.unlink(&link(id).0);
         }
-        // Taken back, it can be made anew, behind the others.
+        // A cancelled link can be added again, at the back of the queue.
         parked.push(&node, link(2).1, usize::MAX).unwrap();
         parked.push(&node, link(4).1, usize::MAX).unwrap();
         let left = std::iter::from_fn(|| parked.next(&node));
         let left: Vec<_> = left.map(|parcel| matches!(parcel, Parcel::Link(pid) if pid == link(1).0)).collect();
         assert_eq!(left, [true, false, false]);
         let queue = &parked.0[&node];
-        assert_eq!((queue.bytes, queue.ties.links.len(), queue.parcels.len()), (0, 0, 0));
+        assert_eq!((queue.bytes, queue.index.links.len(), queue.signals.len()), (0, 0, 0));
     }
 
     #[test]
-    fn monitors_that_are_taken_back_make_room_also_behind_one_that_is_not() {
+    fn cancelled_monitors_free_space_behind_a_pending_one() {
         let (node, mut parked) = (atom("b@h"), Parked::default());
         let reference = |id| Reference::at(&Origin::new(atom("a@h"), Creation::new(7)), &[id]).unwrap();
         let monitor = |id| Parcel::Monitor { reference: reference(id), target: Target::Name(atom("rex")), tag: None };
@@ -306,7 +307,7 @@ mod tests {
         for id in 1..10_000 {
             parked.push(&node, monitor(id), 4 * OVERHEAD).unwrap();
             parked.demonitor(&reference(id.saturating_sub(1).max(1)));
-            assert!(parked.0[&node].parcels.len() <= 6);
+            assert!(parked.0[&node].signals.len() <= 6);
         }
         let left: Vec<_> = parked.take(&node);
         let is =

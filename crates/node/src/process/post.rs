@@ -1,4 +1,4 @@
-//! How signals to other nodes leave: at once, or behind what is parked for a connection or for room.
+//! Sends a process's signals to other nodes, either immediately or after its pending signals.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,20 +15,22 @@ use super::message::reason;
 use super::parked::Parcel;
 use super::roll::Line;
 use crate::connection::{Connection, Held};
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 
-/// Ends of a process that cannot be told at once, by connection.
+/// The exit signals of a process that cannot be sent immediately, by connection.
 pub(super) type Late = Vec<(Line, Vec<Control>)>;
 
 impl Inner {
-    /// Sends a signal to another node, behind those that wait for it. What needs room and may wait for it does, if `waits`.
+    /// Sends a signal to another node, after any pending ones. With `waits`, a message waits for queue capacity instead
+    /// of using the reserve.
     pub(super) fn post(self: &Arc<Self>, own: &Arc<Cell>, node: &Atom, parcel: Parcel, waits: bool) {
-        /// It waits, for room on a connection or for one to be made.
-        struct Parked(Option<Arc<Connection>>);
+        /// A new queue of pending signals, with its connection if that is established.
+        struct NewQueue(Option<Arc<Connection>>);
         let parked = own.with(|state| {
             if state.parked.is_waiting(node) {
                 if let Err(parcel) = state.parked.push(node, parcel, self.settings.limits.queue_reserve) {
-                    self.not_sent(own, state, node, parcel);
+                    self.fail_signal(own, state, node, parcel);
                 }
                 return None;
             }
@@ -47,66 +49,66 @@ impl Inner {
             };
             state.parked.open(node, connection.clone(), parcel);
             own.has_parked.store(true, Ordering::Release);
-            Some(Parked(connection))
+            Some(NewQueue(connection))
         });
-        if let Some(Some(Parked(connection))) = parked {
+        if let Some(Some(NewQueue(connection))) = parked {
             let (this, own, node) = (Arc::clone(self), Arc::clone(own), node.clone());
-            self.spawn(async move { this.unpark(&own, &node, connection).await });
+            self.spawn(async move { this.flush_pending(&own, &node, connection).await });
         }
     }
 
-    /// Connects if need be, and sends what waits; each message when there is room for it. That of an ended process too: it was
-    /// sent before the end.
-    async fn unpark(self: &Arc<Self>, own: &Arc<Cell>, node: &Atom, connection: Option<Arc<Connection>>) {
+    /// Connects if necessary, and sends the pending signals as capacity allows. This continues after the process exits,
+    /// because it sent them before that.
+    async fn flush_pending(self: &Arc<Self>, own: &Arc<Cell>, node: &Atom, connection: Option<Arc<Connection>>) {
         let connection = match (connection, NodeName::from_atom(node)) {
             (Some(connection), _) => Some(connection),
             (None, Ok(peer)) => self.reach(&peer).await.ok(),
             (None, Err(_)) => None,
         };
-        let give_up = || {
+        let fail_all = || {
             own.with_parked(|state| {
                 for parcel in state.parked.take(node) {
-                    self.not_sent(own, state, node, parcel);
+                    self.fail_signal(own, state, node, parcel);
                 }
             });
         };
-        let Some(connection) = connection else { return give_up() };
+        let Some(connection) = connection else { return fail_all() };
         own.with_parked(|state| state.parked.connected(node, &connection));
         while let Some(size) = own.with_parked(|state| self.emit_parked(own, state, &connection, node)) {
-            let Ok(room) = connection.room(size).await else { return give_up() };
+            let Ok(room) = connection.room(size).await else { return fail_all() };
             let _promise = connection.promise(room);
             own.with_parked(|state| {
                 if let Some(parcel) = state.parked.next(node) {
-                    // It makes no tie.
+                    // This cannot fail, because it adds no link or monitor.
                     let _ = self.emit(own, state, &connection, parcel);
                 }
             });
         }
     }
 
-    /// Sends what waits as far as it goes. Gives for how large a payload there must be room next; if for none, nothing waits any
-    /// more.
+    /// Sends pending signals until one needs capacity, and returns its payload size. Returns `None` once the queue is
+    /// empty.
     fn emit_parked(&self, own: &Cell, state: &mut State, connection: &Arc<Connection>, node: &Atom) -> Option<usize> {
         while let Some(first) = state.parked.first(node) {
-            if let Some(size) = first.needs_room(state.ended()) {
+            if let Some(size) = first.needs_room(state.exit_reason()) {
                 return Some(size);
             }
             if let Some(parcel) = state.parked.next(node)
                 && let Err(parcel) = self.emit(own, state, connection, parcel)
             {
-                self.not_sent(own, state, node, parcel);
+                self.fail_signal(own, state, node, parcel);
             }
         }
         state.parked.take(node);
         None
     }
 
-    /// A signal is lost, as its node cannot be reached.
-    fn not_sent(&self, own: &Cell, state: &mut State, node: &Atom, parcel: Parcel) {
+    /// Handles a signal whose node is unreachable.
+    fn fail_signal(&self, own: &Cell, state: &mut State, node: &Atom, parcel: Parcel) {
         match parcel {
             Parcel::Link(pid) => own.hear_exit(state, &pid, &reason("noconnection")),
             Parcel::Monitor { reference, target, tag } => {
-                // Its alias goes with it.
+                // This also removes the monitor's alias.
                 state.ties.unwatch(&reference);
                 let watch = Watch { target, node: node.clone(), line: None, tag };
                 self.hear_down(own, state, &reference, &watch, &reason("noconnection"));
@@ -115,18 +117,20 @@ impl Inner {
         }
     }
 
-    /// Queues a signal on a connection and notes the tie that it makes; given back if the connection is lost.
+    /// Queues a signal on a connection, and records the link or monitor that it creates. Returns the signal if the
+    /// connection is closed.
     fn emit(&self, own: &Cell, state: &mut State, connection: &Arc<Connection>, parcel: Parcel) -> Result<(), Parcel> {
         let line = Line(Arc::clone(connection));
         if matches!(parcel, Parcel::Link(_) | Parcel::Monitor { .. }) {
-            if let Some(reason) = state.ended() {
-                // The link was made before the end, of which the other process hears by it. A monitor would tell nobody anything.
+            if let Some(reason) = state.exit_reason() {
+                // The link was requested before the exit, so the other process must get an exit signal. A monitor would
+                // have no receiver.
                 if let Parcel::Link(to) = parcel
                     && to.creation() == connection.peer.creation
                 {
                     let from = &own.pid;
                     let _ = connection.send(&Control::Link { from: from.clone(), to: to.clone() }, |_| {});
-                    tell_end(connection, &Control::Exit { from: from.clone(), to }, reason);
+                    send_exit_signal(connection, &Control::Exit { from: from.clone(), to }, reason);
                 }
                 return Ok(());
             }
@@ -137,8 +141,8 @@ impl Inner {
         let from = own.pid.clone();
         let (control, payload) = match parcel {
             Parcel::Link(pid) => {
-                // A process of the peer's past. It is not asked: real nodes end the connection if the link is taken away, or
-                // its process ends, before they have answered.
+                // The pid is from an earlier incarnation of the peer. Do not send the link: BEAM nodes close the
+                // connection if an unlink or exit follows before they have replied.
                 if pid.creation() != connection.peer.creation {
                     own.hear_exit(state, &pid, &reason("noproc"));
                     return Ok(());
@@ -159,13 +163,13 @@ impl Inner {
             Parcel::Message { to: Target::Pid(to), payload } => (Control::Send { from: Some(from), to }, Some(payload)),
             Parcel::Message { to: Target::Name(to), payload } => (Control::RegSend { from, to }, Some(payload)),
             Parcel::AliasMessage { to, payload } => (Control::AliasSend { from, to }, Some(payload)),
-            Parcel::Turn(turn) => {
-                // Who waited may have given up.
-                let _ = turn.send(());
+            Parcel::Turn(waiter) => {
+                // The sender may have been cancelled.
+                let _ = waiter.send(());
                 return Ok(());
             }
         };
-        // A reason or message that no frame can hold is dropped, as one to a process that is not there.
+        // A signal that is too large for a frame is dropped, as if the receiver did not exist.
         let _ = match payload {
             Some(payload) => connection.send_bytes(&control, &payload),
             None => connection.send(&control, |_| {}),
@@ -173,71 +177,73 @@ impl Inner {
         Ok(())
     }
 
-    /// Waits until nothing of this process is parked for a node, so that what follows comes after it.
+    /// Waits until the process has no pending signals to a node, so that its next signal stays in order.
     pub(crate) async fn turn(&self, own: &Cell, node: &Atom) {
         if !own.has_parked.load(Ordering::Acquire) {
             return;
         }
-        let (tell, told) = tokio::sync::oneshot::channel();
-        let pushed = own.with_parked(|state| state.parked.push(node, Parcel::Turn(tell), 0));
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        let pushed = own.with_parked(|state| state.parked.push(node, Parcel::Turn(sender), 0));
         if pushed.is_ok() {
             let mut stopping = self.stopping.subscribe();
             tokio::select! {
-                // Sent or dropped, the queue is empty now.
-                _ = told => {}
-                // Nobody empties the queues of a node that has stopped.
+                // The earlier signals have been sent or dropped.
+                _ = receiver => {}
+                // A stopped node never flushes its queues.
                 _ = stopping.wait_for(Option::is_some) => {}
             }
         }
     }
 
-    /// Waits while more of what a process has answered waits for room than the queue toward one node would hold.
+    /// Waits while the process's buffered replies to any node exceed the size of a send queue.
     pub(crate) async fn eased(&self, own: &Cell) {
         while own.has_parked.load(Ordering::Acquire) {
-            let crowded = own.with_parked(|state| state.parked.crowded(self.settings.limits.queue_bytes));
-            let Some(eased) = crowded else { return };
-            eased.notified().await;
+            let progress = own.with_parked(|state| state.parked.crowded(self.settings.limits.queue_bytes));
+            let Some(progress) = progress else { return };
+            progress.notified().await;
         }
     }
 
-    /// Tells the end of a process to one with a tie over a connection. It is left for later, with all that follow over that
-    /// connection, if something waits that the process sent there before, or if there is little left of the reserve: one whose
-    /// end concerns thousands may not use up all of it, which would cost a peer the connection that has done nothing.
-    pub(super) fn post_end(&self, own: &Cell, late: &mut Late, line: Line, control: Control, reason: &Bytes) {
-        if let Some((_, ends)) = late.iter_mut().find(|(other, _)| *other == line) {
-            return ends.push(control);
+    /// Sends an exit signal or DOWN to a remote process.
+    ///
+    /// It is deferred, along with all later ones on that connection, if the process has pending signals to that node or
+    /// the reserve is running low. Otherwise a process with thousands of links could exhaust the reserve and disconnect
+    /// a well-behaved peer.
+    pub(super) fn post_end(&self, own: &Cell, deferred: &mut Late, line: Line, control: Control, reason: &Bytes) {
+        if let Some((_, signals)) = deferred.iter_mut().find(|(other, _)| *other == line) {
+            return signals.push(control);
         }
         let (Line(connection), has_parked) = (&line, own.has_parked.load(Ordering::Acquire));
         let is_behind = has_parked && own.with_parked(|state| state.parked.is_waiting(connection.peer.name.as_atom()));
         if is_behind || connection.is_strained(reason.len()) {
-            late.push((line, vec![control]));
+            deferred.push((line, vec![control]));
         } else {
-            tell_end(connection, &control, reason);
+            send_exit_signal(connection, &control, reason);
         }
     }
 
-    /// Tells the ends that were left for later, each when there is room for it.
-    pub(super) fn post_late(self: &Arc<Self>, own: &Arc<Cell>, late: Late, reason: &Bytes) {
-        for (Line(connection), ends) in late {
+    /// Sends the deferred exit signals as capacity allows.
+    pub(super) fn post_late(self: &Arc<Self>, own: &Arc<Cell>, deferred: Late, reason: &Bytes) {
+        for (Line(connection), signals) in deferred {
             let (this, own, reason) = (Arc::clone(self), Arc::clone(own), reason.clone());
             self.spawn(async move {
-                let _held = Held::new(Arc::clone(&connection), reason.len() + ends.len() * size_of::<Control>());
+                let _guard = Held::new(Arc::clone(&connection), reason.len() + signals.len() * size_of::<Control>());
                 this.turn(&own, connection.peer.name.as_atom()).await;
-                for control in ends {
-                    // With the connection the ties are gone.
+                for control in signals {
+                    // A closed connection has already broken the links and monitors.
                     let Ok(room) = connection.room(reason.len()).await else { return };
                     let _promise = connection.promise(room);
-                    tell_end(&connection, &control, &reason);
+                    send_exit_signal(&connection, &control, &reason);
                 }
             });
         }
     }
 }
 
-fn tell_end(connection: &Connection, control: &Control, reason: &Bytes) {
+fn send_exit_signal(connection: &Connection, control: &Control, reason: &Bytes) {
     if let Err(error) = connection.send_bytes(control, reason) {
-        // Who has the tie waits; that it is over must be told, if not how.
-        tracing::warn!(%error, "an exit reason is too large to be told");
+        // The other process must learn of the exit, even without the real reason.
+        tracing::warn!(error = %ErrorChain(&error), "exit reason is too large, sending system_limit instead");
         let _ = connection.send(control, |out| encode::atom_str(out, "system_limit"));
     }
 }

@@ -1,4 +1,4 @@
-//! Which processes have ties over a connection: those must hear when it is lost, and nobody else need be asked.
+//! Tracks which processes have links or monitors over a connection, so that only they are visited when it closes.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::connection::Connection;
 use crate::reference::ByNumber;
 
-/// The processes tied over one connection, by number.
+/// The numbers of the processes that have links or monitors over one connection.
 #[derive(Debug)]
 pub(crate) struct Roll(Mutex<Option<HashSet<u64, ByNumber>>>);
 
@@ -21,7 +21,7 @@ impl Roll {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// False when the connection is lost.
+    /// Adds a process. Returns `false` if the connection is closed.
     pub(super) fn join(&self, number: u64) -> bool {
         match &mut *self.lock() {
             Some(members) => {
@@ -38,7 +38,7 @@ impl Roll {
         }
     }
 
-    /// The connection is lost; who must hear of it is given once.
+    /// Marks the connection as closed and returns the processes to notify. Later calls return an empty set.
     pub(crate) fn close(&self) -> HashSet<u64, ByNumber> {
         self.lock().take().unwrap_or_default()
     }
@@ -48,7 +48,7 @@ impl Roll {
     }
 }
 
-/// A connection as a tie knows it. Two are the same if they are one connection, whatever their peers are called.
+/// The connection that a link or monitor belongs to. It is compared by identity, not by peer name.
 #[derive(Clone, Debug)]
 pub(crate) struct Line(pub(crate) Arc<Connection>);
 

@@ -1,4 +1,4 @@
-//! All local processes by number, by registered name and by alias.
+//! The table of local processes, indexed by number, registered name and alias.
 
 use std::sync::Arc;
 
@@ -11,42 +11,42 @@ use crate::reference::ByNumber;
 pub(crate) struct Table {
     cells: papaya::HashMap<u64, Arc<Cell>, ByNumber>,
     names: papaya::HashMap<Atom, Arc<Cell>, foldhash::fast::RandomState>,
-    /// By the number of the reference.
+    /// Keyed by the number of the reference.
     aliases: papaya::HashMap<u64, Arc<Cell>, ByNumber>,
 }
 
-/// Why a process did not get a name of this node. Nothing has changed.
+/// The error returned when a local name cannot be registered. No registration is changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameTaken {
-    /// Another process has it.
-    #[error("the name {name} is taken by {pid:?}; choose another, or end that process")]
+    /// Another process has the name.
+    #[error("the name {name} is taken by {pid:?}; choose another name or stop that process")]
     Taken {
         /// The name.
         name: Atom,
-        /// Who has it.
+        /// The process that has the name.
         pid: Pid,
     },
-    /// The process has a name, and can have one only.
-    #[error("{pid:?} has the name {name} already; take that away first")]
+    /// The process already has a name, and can only have one.
+    #[error("{pid:?} is already registered as {name}; unregister that name first")]
     HasName {
-        /// The name that it has.
+        /// The current name.
         name: Atom,
         /// The process.
         pid: Pid,
     },
-    /// It has ended, or is not of this node.
-    #[error("{pid:?} is no living process of this node")]
+    /// The process has exited or is not local.
+    #[error("{pid:?} is not a live process on this node")]
     NoProcess {
         /// The process.
         pid: Pid,
     },
-    /// Not every text can be an atom.
-    #[error("{text:?} cannot be a name: {source}")]
+    /// The name is not a valid atom.
+    #[error("invalid process name {text:?}")]
     NoAtom {
-        /// The text.
+        /// The invalid name.
         text: String,
-        /// Why.
+        /// The reason why it is invalid.
         source: beamline_term::AtomError,
     },
 }
@@ -68,14 +68,14 @@ impl Table {
         self.cells.len()
     }
 
-    /// All, the oldest first.
+    /// Returns all processes, oldest first.
     pub(crate) fn in_order(&self) -> Vec<Arc<Cell>> {
         let mut cells = self.all();
         cells.sort_unstable_by_key(|cell| cell.number);
         cells
     }
 
-    /// What the node knows that they take, in bytes.
+    /// Returns the memory that the node tracks for all processes, in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.cells.pin().values().map(|cell| cell.memory()).sum()
     }
@@ -84,7 +84,7 @@ impl Table {
         self.cells.pin().values().cloned().collect()
     }
 
-    /// Gives a name to a process, unless it is taken or the process has one.
+    /// Registers a name, unless it is taken or the process already has one.
     pub(crate) fn register(&self, name: &Atom, cell: &Arc<Cell>) -> Result<(), NameTaken> {
         let names = self.names.pin();
         while let Err(taken) = names.try_insert(name.clone(), Arc::clone(cell)) {
@@ -92,18 +92,18 @@ impl Table {
             if holder.is_alive() {
                 return Err(NameTaken::Taken { name: name.clone(), pid: holder.pid.clone() });
             }
-            // It has ended, and its name is about to be taken away.
+            // The holder has exited but has not been cleaned up yet.
             self.unregister_from(name, holder);
         }
         let named = cell.set_name(name);
         if named.is_err() {
-            // It may be another's by now.
+            // The name may belong to another process by now.
             self.unregister_from(name, cell);
         }
         named
     }
 
-    /// Takes a name away; false if nobody has it.
+    /// Removes a name. Returns `false` if it was not registered.
     pub(crate) fn unregister(&self, name: &Atom) -> bool {
         match self.names.pin().remove(name) {
             Some(cell) => {
@@ -114,18 +114,18 @@ impl Table {
         }
     }
 
-    /// Takes a name from this process alone, whoever has it by now.
+    /// Removes a name only if it still belongs to this process.
     pub(crate) fn unregister_from(&self, name: &Atom, cell: &Arc<Cell>) {
-        // It may have been taken away, or be another's: both are as well.
+        // It is fine if the name was removed or has a new owner.
         let _ = self.names.pin().remove_if(name, |_, holder| Arc::ptr_eq(holder, cell));
     }
 
-    /// Who has a name and has not ended.
+    /// Returns the pid registered under a name, if that process is alive.
     pub(crate) fn whereis(&self, name: &Atom) -> Option<Pid> {
         self.named(name).filter(|cell| cell.is_alive()).map(|cell| cell.pid.clone())
     }
 
-    /// Who has a name, though it may have ended a moment ago.
+    /// Returns the process registered under a name, even if it has just exited.
     pub(crate) fn named(&self, name: &Atom) -> Option<Arc<Cell>> {
         self.names.pin().get(name).cloned()
     }

@@ -1,4 +1,4 @@
-//! `user`: the group leader of functions that we call on other nodes. What they print is logged; reading gives the end.
+//! `user`: the group leader for functions that we call on other nodes. Their output is logged, and reads return `eof`.
 
 use std::fmt::{self, Display};
 
@@ -14,28 +14,27 @@ pub(super) fn handle(me: &Process, message: Term) {
     if !tag.is_atom("io_request") {
         return;
     }
-    let answer = answer(request);
-    me.node.tell(from.clone(), (atom("io_reply"), reply_as.clone(), answer));
+    me.node.tell(from.clone(), (atom("io_reply"), reply_as.clone(), execute(request)));
 }
 
-fn answer(request: &Term) -> Term {
+fn execute(request: &Term) -> Term {
     match request.as_tuple() {
-        // Such lists hold no others: a peer could nest them deeper than the stack.
+        // Nested lists are not supported, because a peer could use them to overflow the stack.
         Some([kind, Term::List(requests)]) if kind.is_atom("requests") => {
-            let mut answer = Term::atom("ok");
+            let mut reply = Term::atom("ok");
             for request in requests.iter() {
-                answer = answer_one(&request);
-                if answer.as_tuple().is_some_and(|answer| answer[0].is_atom("error")) {
+                reply = execute_one(&request);
+                if reply.as_tuple().is_some_and(|reply| reply[0].is_atom("error")) {
                     break;
                 }
             }
-            answer
+            reply
         }
-        _ => answer_one(request),
+        _ => execute_one(request),
     }
 }
 
-fn answer_one(request: &Term) -> Term {
+fn execute_one(request: &Term) -> Term {
     let Some([Term::Atom(kind), rest @ ..]) = request.as_tuple() else {
         return (atom("error"), atom("request")).into();
     };
@@ -50,12 +49,12 @@ fn answer_one(request: &Term) -> Term {
     }
 }
 
-/// Logs what is written only if somebody listens.
+/// Logs the text. It is only formatted if the target is enabled.
 fn print(text: &dyn Display) {
     info!(target: "beamline::output", "{text}");
 }
 
-/// What is to be written, behind its encoding if that is told: characters, or what a function makes of its arguments.
+/// The arguments of `put_chars`: an optional encoding, then either characters or a function call that produces them.
 struct Characters<'a>(&'a [Term]);
 
 impl Display for Characters<'_> {
@@ -91,22 +90,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_written_that_nobody_hears() {
+    fn formats_output_only_if_target_is_enabled() {
         let put = |text: &str| (atom("put_chars"), atom("unicode"), text).into();
-        let heard = Listening::to("beamline::output", || assert!(answer(&put("one\n")).is_atom("ok")));
-        assert_eq!(heard, ["INFO one"]);
+        let logged = Listening::to("beamline::output", || assert!(execute(&put("one\n")).is_atom("ok")));
+        assert_eq!(logged, ["INFO one"]);
         Listening::to("another", || print(&Unwanted));
     }
 
     #[test]
-    fn what_is_written_is_text() {
-        let heard = |request: Term| Listening::to("beamline::output", || assert!(answer(&request).is_atom("ok")));
+    fn logs_output_as_text() {
+        let logged = |request: Term| Listening::to("beamline::output", || assert!(execute(&request).is_atom("ok")));
         let pieces = (0..1000).fold(Term::nil(), |before, _| Term::list([before, "x".into()]));
-        assert_eq!(heard((atom("put_chars"), atom("unicode"), pieces).into()), [format!("INFO {}", "x".repeat(1000))]);
-        assert_eq!(heard(term!({:put_chars, :unicode, :io_lib, :format, ["~s is ~p~n", ["a", :b]]})), ["INFO a is b"]);
-        assert_eq!(heard(term!({:put_chars, :unicode, :io_lib, :nl, []})), ["INFO io_lib.nl([])"]);
-        assert_eq!(heard(term!({:requests, [{:put_chars, :latin1, "a"}, {:setopts, []}]})), ["INFO a"]);
+        assert_eq!(logged((atom("put_chars"), atom("unicode"), pieces).into()), [format!("INFO {}", "x".repeat(1000))]);
+        assert_eq!(logged(term!({:put_chars, :unicode, :io_lib, :format, ["~s is ~p~n", ["a", :b]]})), ["INFO a is b"]);
+        assert_eq!(logged(term!({:put_chars, :unicode, :io_lib, :nl, []})), ["INFO io_lib.nl([])"]);
+        assert_eq!(logged(term!({:requests, [{:put_chars, :latin1, "a"}, {:setopts, []}]})), ["INFO a"]);
         let nested = term!({:requests, [{:requests, [{:put_chars, :latin1, "a"}]}]});
-        assert_eq!(answer(&nested), term!({:error, :enotsup}));
+        assert_eq!(execute(&nested), term!({:error, :enotsup}));
     }
 }

@@ -1,5 +1,5 @@
-//! What `io_lib` makes of a format and its arguments. `io:format` leaves this to who prints, which for functions that we call on
-//! other nodes is us.
+//! An implementation of `io_lib:format/2`. `io:format` leaves formatting to the group leader, which is on this node for
+//! functions that we call remotely.
 
 use std::fmt::{self, Display, Write};
 use std::iter::{Peekable, repeat_n};
@@ -8,29 +8,29 @@ use std::str::Chars;
 use beamline_term::print::Erlang;
 use beamline_term::{Encoding, Term};
 
-/// Wider is nothing that a log has to hold; a peer chooses the width.
-const WIDEST: usize = 1000;
+/// The cap for field widths, which a peer controls.
+const MAX_WIDTH: usize = 1000;
 
-/// Longer is no text of one format, in bytes: a few characters of it may ask for a thousand.
-const LONGEST: usize = 1 << 20;
+/// The maximum output of one format, in bytes. A short directive can expand to a thousand characters.
+const MAX_OUTPUT: usize = 1 << 20;
 
-/// Writes so many bytes, and leaves out the rest.
-struct Limited<'a, 'b> {
+/// A writer that discards everything beyond a byte limit.
+struct TruncatingWriter<'a, 'b> {
     out: &'a mut fmt::Formatter<'b>,
-    left: usize,
-    is_cut: bool,
+    remaining: usize,
+    is_truncated: bool,
 }
 
-impl Write for Limited<'_, '_> {
+impl Write for TruncatingWriter<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        let end = text.floor_char_boundary(self.left.min(text.len()));
-        self.is_cut |= end < text.len();
-        self.left = if self.is_cut { 0 } else { self.left - end };
+        let end = text.floor_char_boundary(self.remaining.min(text.len()));
+        self.is_truncated |= end < text.len();
+        self.remaining = if self.is_truncated { 0 } else { self.remaining - end };
         self.out.write_str(&text[..end])
     }
 }
 
-/// A text as it is, an atom's name, and anything else as `~p` has it.
+/// A wrapper that displays text as it is, an atom by its name, and any other term like `~p`.
 pub(super) struct Plain<'a>(pub(super) &'a Term);
 
 impl Display for Plain<'_> {
@@ -43,7 +43,8 @@ impl Display for Plain<'_> {
     }
 }
 
-/// As `io_lib:format/2`. What does not fit its format is printed as `~p` has it, as nobody hears of an error.
+/// A wrapper that displays like `io_lib:format/2`. An argument that does not match its directive is printed like `~p`,
+/// because errors cannot be reported.
 pub(super) struct Formatted<'a> {
     pub(super) format: &'a str,
     pub(super) arguments: &'a Term,
@@ -53,21 +54,21 @@ impl Display for Formatted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let arguments = self.arguments.as_list().map(|list| list.to_vec()).unwrap_or_default();
         let (mut arguments, mut format) = (arguments.iter(), self.format.chars().peekable());
-        let mut out = Limited { out: f, left: LONGEST, is_cut: false };
+        let mut out = TruncatingWriter { out: f, remaining: MAX_OUTPUT, is_truncated: false };
         while let Some(next) = format.next() {
             match next {
-                _ if out.left == 0 => return f.write_str("..."),
+                _ if out.remaining == 0 => return f.write_str("..."),
                 '~' => Directive::read(&mut format, &mut arguments).write(&mut arguments, &mut out)?,
                 text => out.write_char(text)?,
             }
         }
-        if out.is_cut { f.write_str("...") } else { Ok(()) }
+        if out.is_truncated { f.write_str("...") } else { Ok(()) }
     }
 }
 
 type Arguments<'a> = std::slice::Iter<'a, Term>;
 
-/// `~F.P.PadModC`
+/// A format directive: `~F.P.PadModC`.
 struct Directive {
     width: Option<usize>,
     is_left: bool,
@@ -86,7 +87,7 @@ impl Directive {
         Directive { width, is_left, precision, pad, control: format.next().unwrap_or('~') }
     }
 
-    fn write(&self, arguments: &mut Arguments<'_>, f: &mut Limited<'_, '_>) -> fmt::Result {
+    fn write(&self, arguments: &mut Arguments<'_>, f: &mut TruncatingWriter<'_, '_>) -> fmt::Result {
         let count = self.width.unwrap_or(1);
         match self.control {
             '~' => return repeat_n('~', count).try_for_each(|tilde| f.write_char(tilde)),
@@ -103,11 +104,11 @@ impl Directive {
             }
             ('w', _) => Erlang::raw(argument).to_string(),
             ('W', _) => {
-                // The depth that it may have.
+                // Skip the depth argument.
                 arguments.next();
                 Erlang::raw(argument).to_string()
             }
-            // The width is that of the lines.
+            // For `~p`, the width is the line length and not a padding.
             ('p', _) => return write!(f, "{}", Erlang::new(argument)),
             ('P', _) => {
                 arguments.next();
@@ -143,15 +144,15 @@ impl Directive {
     }
 }
 
-/// A width or precision, which may be an argument.
+/// Parses a width or precision. `*` takes it from the arguments.
 fn number(format: &mut Peekable<Chars<'_>>, arguments: &mut Arguments<'_>) -> Option<usize> {
     if format.next_if_eq(&'*').is_some() {
         let given = arguments.next().and_then(Term::as_i64).and_then(|number| usize::try_from(number).ok());
-        return given.map(|number| number.min(WIDEST));
+        return given.map(|number| number.min(MAX_WIDTH));
     }
     let mut number = None;
     while let Some(digit) = format.peek().and_then(|next| next.to_digit(10)) {
-        number = Some((number.unwrap_or(0) * 10 + digit as usize).min(WIDEST));
+        number = Some((number.unwrap_or(0) * 10 + digit as usize).min(MAX_WIDTH));
         format.next();
     }
     number
@@ -176,19 +177,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn formats_are_filled_in() {
-        let told = |format, arguments: &Term| Formatted { format, arguments }.to_string();
+    fn expands_directives() {
+        let render = |format, arguments: &Term| Formatted { format, arguments }.to_string();
         let all = term!(["ab", "c", [1], 9, :d, [["e"], "f"]]);
-        assert_eq!(told("100~~ of ~-10.3ts|~w, ~P, ~s ~s~n~", &all), "100~ of ab        |<<99>>, [1], d ef\n~");
-        assert_eq!(told("~p", &Term::nil()), "undefined");
-        assert_eq!(told("~c~3c~i~s", &term!([120, 45, :left_out, "y"])), "x---y");
+        assert_eq!(render("100~~ of ~-10.3ts|~w, ~P, ~s ~s~n~", &all), "100~ of ab        |<<99>>, [1], d ef\n~");
+        assert_eq!(render("~p", &Term::nil()), "undefined");
+        assert_eq!(render("~c~3c~i~s", &term!([120, 45, :left_out, "y"])), "x---y");
         assert_eq!(
-            told("~.16B ~.16b ~.16# ~.2+ ~.16x ~b", &term!([255, 255, 255, -5, 31, "0x", 7])),
+            render("~.16B ~.16b ~.16# ~.2+ ~.16x ~b", &term!([255, 255, 255, -5, 31, "0x", 7])),
             "FF ff 16#FF -2#101 0x1f 7"
         );
-        assert_eq!(told("~.2f|~8.1f|~f", &term!([1.256, 2.0, 0.5])), "1.26|     2.0|0.500000");
-        assert_eq!(told("~5w|~-5w|~3..0w|~*s|~2s", &term!([1, 2, 3, 4, "a", "long"])), "    1|2    |003|   a|lo");
-        assert_eq!(told("~999999999999999999999s", &term!(["x"])).len(), WIDEST);
-        assert_eq!(told(&"~999n".repeat(10_000), &Term::nil()).len(), LONGEST + 3);
+        assert_eq!(render("~.2f|~8.1f|~f", &term!([1.256, 2.0, 0.5])), "1.26|     2.0|0.500000");
+        assert_eq!(render("~5w|~-5w|~3..0w|~*s|~2s", &term!([1, 2, 3, 4, "a", "long"])), "    1|2    |003|   a|lo");
+        assert_eq!(render("~999999999999999999999s", &term!(["x"])).len(), MAX_WIDTH);
+        assert_eq!(render(&"~999n".repeat(10_000), &Term::nil()).len(), MAX_OUTPUT + 3);
     }
 }

@@ -1,6 +1,7 @@
-//! What follows when a service ends, which only a peer's exit signal or a fault of ours can bring about. A node without its
-//! services would still be a member of the cluster, and do half of what members do. So what keeps no state is started anew;
-//! without the others the node stops, as a node of OTP does when one of `kernel`'s own processes has ended.
+//! Handles the exit of a built-in service, which only a peer's exit signal or a bug can cause.
+//!
+//! A node without its services would stay in the cluster but only partly work. Stateless services are therefore
+//! restarted. If any other service exits, the node stops, like an OTP node when a `kernel` process exits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,77 +12,78 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tracing::error;
 
+use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 use crate::process::{Cell, Process, reason_term};
 use crate::resolver::BoxFuture;
 use crate::stopped::StopReason;
 
-/// A service that keeps no state.
+/// A stateless service.
 #[derive(Clone)]
 pub(super) struct Service {
     pub(super) name: &'static str,
-    /// The pid that it always has, if others know it by that.
+    /// The fixed pid of the service, if peers address it by pid.
     pub(super) pid: Option<Pid>,
     pub(super) run: fn(Process) -> BoxFuture<'static, ()>,
 }
 
 impl Service {
-    /// Starts it, now and whenever it has ended.
+    /// Starts the service, and restarts it whenever it exits.
     pub(super) fn keep(self, node: &Arc<Inner>) {
-        let mut ended = self.begin(node);
-        let (this, mut rest) = (Arc::clone(node), Rest::default());
+        let mut exited = self.spawn(node);
+        let (this, mut backoff) = (Arc::clone(node), Rest::default());
         node.spawn(async move {
-            while let Ok(reason) = ended.await {
-                error!("the service {} has ended, and is started anew: {}", self.name, reason_term(&reason));
-                sleep(rest.after(Instant::now())).await;
-                ended = self.begin(&this);
+            while let Ok(reason) = exited.await {
+                error!("restarting service {}, which exited: {}", self.name, reason_term(&reason));
+                sleep(backoff.next_delay(Instant::now())).await;
+                exited = self.spawn(&this);
             }
         });
     }
 
-    /// Gives the reason of its end, when that has come.
-    fn begin(&self, node: &Arc<Inner>) -> oneshot::Receiver<Bytes> {
+    /// Spawns the service, and returns a receiver for its exit reason.
+    fn spawn(&self, node: &Arc<Inner>) -> oneshot::Receiver<Bytes> {
         let cell = node.service_cell(self.name, self.pid.clone());
         if let Err(error) = node.processes.register(&Atom::from_static(self.name), &cell) {
-            error!(%error, "a service has no name");
+            error!(error = %ErrorChain(&error), "cannot register a service");
         }
         let process = Process::of(node, &cell);
         process.trap_exit(true);
-        let ended = cell.when_ended();
+        let exited = cell.when_ended();
         node.run(cell, (self.run)(process));
-        ended
+        exited
     }
 }
 
-/// How long a service that has ended rests before it is started anew. Not at all, as a rule; but one that fails whenever it
-/// begins, or that a peer ends again and again, shall not keep the node busy, nor end it.
+/// The delay before a service is restarted. The first restart is immediate. The delay grows for a service that keeps
+/// crashing or being killed, so that it neither overloads nor stops the node.
 #[derive(Debug, Default)]
 pub(super) struct Rest(Option<(Instant, Duration)>);
 
 impl Rest {
-    /// After an end at this time.
-    pub(super) fn after(&mut self, now: Instant) -> Duration {
-        let rest = match self.0 {
-            Some((last, rest)) if now.duration_since(last) < CALM => (rest * 2).clamp(SHORTEST, LONGEST),
+    /// Records an exit and returns the delay before the restart.
+    pub(super) fn next_delay(&mut self, now: Instant) -> Duration {
+        let delay = match self.0 {
+            Some((last, delay)) if now.duration_since(last) < RESET_AFTER => (delay * 2).clamp(MIN_DELAY, MAX_DELAY),
             _ => Duration::ZERO,
         };
-        self.0 = Some((now, rest));
-        rest
+        self.0 = Some((now, delay));
+        delay
     }
 }
 
-/// After so long without an end the next one counts as the first.
-const CALM: Duration = Duration::from_secs(10);
-const SHORTEST: Duration = Duration::from_millis(10);
-/// Others miss the service meanwhile.
-const LONGEST: Duration = Duration::from_secs(1);
+/// The backoff resets after this long without an exit.
+const RESET_AFTER: Duration = Duration::from_secs(10);
+const MIN_DELAY: Duration = Duration::from_millis(10);
+/// Kept short, because peers cannot use the service during the delay.
+const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Stops the node when this process ends, which must not run yet.
+/// Stops the node when this process exits. Call it before the process runs.
 pub(super) fn stop_with(node: &Arc<Inner>, cell: &Cell, service: &'static str) {
-    let (ended, this) = (cell.when_ended(), Arc::clone(node));
+    let (exited, this) = (cell.when_ended(), Arc::clone(node));
     node.spawn(async move {
-        if let Ok(reason) = ended.await {
-            error!("the node stops: its service {service} has ended: {}", reason_term(&reason));
+        if let Ok(reason) = exited.await {
+            error!("stopping the node because its service {service} exited: {}", reason_term(&reason));
             this.stop(StopReason::ServiceLost { service, reason: reason_term(&reason) });
         }
     });

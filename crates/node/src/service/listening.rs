@@ -1,4 +1,4 @@
-//! For tests of what is logged: a subscriber that listens to one target.
+//! A test subscriber that captures the log events of one target.
 
 use std::fmt::{self, Display};
 use std::sync::{Arc, Mutex};
@@ -8,23 +8,23 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::{Interest, Subscriber, with_default};
 use tracing::{Event, Metadata};
 
-/// Notes the level and the text of each event.
+/// A subscriber that records each event's level and message.
 pub(super) struct Listening {
     target: &'static str,
-    heard: Arc<Mutex<Vec<String>>>,
+    events: Arc<Mutex<Vec<String>>>,
 }
 
 impl Listening {
-    /// What is heard while this runs.
+    /// Runs a closure and returns the events that it logged to `target`.
     pub(super) fn to(target: &'static str, run: impl FnOnce()) -> Vec<String> {
-        let heard = Arc::new(Mutex::default());
-        with_default(Listening { target, heard: Arc::clone(&heard) }, run);
-        std::mem::take(&mut *heard.lock().unwrap())
+        let events = Arc::new(Mutex::default());
+        with_default(Listening { target, events: Arc::clone(&events) }, run);
+        std::mem::take(&mut *events.lock().unwrap())
     }
 }
 
 impl Subscriber for Listening {
-    // Tests run beside each other, and listen to other targets.
+    // Tests run in parallel with different targets, so the interest must not be cached.
     fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
         Interest::sometimes()
     }
@@ -44,7 +44,7 @@ impl Subscriber for Listening {
         }
         let mut text = Text(String::new());
         event.record(&mut text);
-        self.heard.lock().unwrap().push(format!("{} {}", event.metadata().level(), text.0));
+        self.events.lock().unwrap().push(format!("{} {}", event.metadata().level(), text.0));
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -57,11 +57,11 @@ impl Subscriber for Listening {
     fn exit(&self, _: &Id) {}
 }
 
-/// Must not be written.
+/// A value that panics if it is formatted.
 pub(super) struct Unwanted;
 
 impl Display for Unwanted {
     fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
-        panic!("nobody has asked for it")
+        panic!("formatted although the target is disabled")
     }
 }

@@ -1,4 +1,4 @@
-//! `logger_proxy`: what processes that we started on other nodes log there is sent back to us.
+//! `logger_proxy`: receives the log events of processes that we started on other nodes.
 
 use std::fmt::{self, Display};
 
@@ -12,11 +12,11 @@ pub(super) fn handle(_: &Process, message: Term) {
     if let Some([tag, level, rest @ ..]) = message.as_tuple()
         && tag.is_atom("log")
     {
-        log(level.as_atom(), &Words(rest));
+        log(level.as_atom(), &LogEvent(rest));
     }
 }
 
-/// Logs what is written only if somebody listens.
+/// Logs the text. It is only formatted if the target is enabled.
 fn log(level: Option<&Atom>, text: &dyn Display) {
     match level.map(Atom::as_str) {
         Some("error" | "critical" | "alert" | "emergency") => error!(target: "beamline::remote", "{text}"),
@@ -24,10 +24,10 @@ fn log(level: Option<&Atom>, text: &dyn Display) {
     }
 }
 
-/// An event: a format and its arguments, or a text or a report; behind them what else is known of it, which is not told.
-struct Words<'a>(&'a [Term]);
+/// A log event: a format with arguments, a string or a report. The metadata that follows is not shown.
+struct LogEvent<'a>(&'a [Term]);
 
-impl Display for Words<'_> {
+impl Display for LogEvent<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             [format, arguments @ Term::List(_), _] => match format.chardata(Encoding::Unicode) {
@@ -47,13 +47,13 @@ mod tests {
     use beamline_term::{atom, term};
 
     #[test]
-    fn nothing_is_written_that_nobody_hears() {
-        let words = [Term::from("log me"), term!(%{domain: [:elixir]})];
-        let heard = Listening::to("beamline::remote", || {
-            log(Some(&atom("error")), &Words(&words));
-            log(Some(&atom("notice")), &Words(&words));
+    fn formats_event_only_if_target_is_enabled() {
+        let event = [Term::from("log me"), term!(%{domain: [:elixir]})];
+        let logged = Listening::to("beamline::remote", || {
+            log(Some(&atom("error")), &LogEvent(&event));
+            log(Some(&atom("notice")), &LogEvent(&event));
         });
-        assert_eq!(heard, ["ERROR log me", "INFO log me"]);
+        assert_eq!(logged, ["ERROR log me", "INFO log me"]);
         Listening::to("another", || {
             log(Some(&atom("error")), &Unwanted);
             log(Some(&atom("notice")), &Unwanted);
@@ -61,13 +61,13 @@ mod tests {
     }
 
     #[test]
-    fn events_are_told_as_their_node_would() {
-        let told = |words: Term| Words(words.as_tuple().unwrap()).to_string();
+    fn formats_events_like_erlang() {
+        let render = |event: Term| LogEvent(event.as_tuple().unwrap()).to_string();
         let crash = Term::charlist("Error in process ~p on node ~p:~n~0tp~n");
         assert_eq!(
-            told((crash, term!([1, :"a@b", {:x, "y"}]), 0).into()),
+            render((crash, term!([1, :"a@b", {:x, "y"}]), 0).into()),
             "Error in process 1 on node a@b:\n{x,<<\"y\">>}\n"
         );
-        assert_eq!(told(term!({%{a: 1}, 0})), "#{a => 1}");
+        assert_eq!(render(term!({%{a: 1}, 0})), "#{a => 1}");
     }
 }

@@ -1,4 +1,4 @@
-//! The processes that peers expect on every node, each under its registered name.
+//! The registered processes that peers expect on every node.
 
 pub(crate) mod global;
 mod io;
@@ -21,10 +21,10 @@ use self::keep::Service;
 use crate::inner::Inner;
 use crate::process::Process;
 
-/// Starts them all.
+/// Starts all services.
 pub(crate) fn start(node: &Arc<Inner>, inputs: global::Inputs) {
     let service = |name, run| Service { name, pid: None, run };
-    // The group leader of what we call on other nodes: it always is the same pid.
+    // The group leader for our remote calls must keep its pid across restarts.
     let user = Service { pid: Some(node.caller.clone()), ..service("user", |me| Box::pin(serve(me, io::handle))) };
     user.keep(node);
     service("net_kernel", |me| Box::pin(serve(me, net_kernel::handle))).keep(node);
@@ -33,7 +33,7 @@ pub(crate) fn start(node: &Arc<Inner>, inputs: global::Inputs) {
     global::start(node, inputs);
 }
 
-/// Runs a service: each message is handled without waiting. What is no term is dropped.
+/// Runs a service with a synchronous message handler. Messages that cannot be decoded are dropped.
 async fn serve(mut me: Process, handle: fn(&Process, Term)) {
     while let Some(message) = me.receive().await {
         if let Ok(term) = message.term() {

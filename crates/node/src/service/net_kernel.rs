@@ -1,4 +1,4 @@
-//! `net_kernel`: answers `Node.ping` of others.
+//! `net_kernel`: replies to `Node.ping` from peers.
 
 use beamline_term::{Term, atom};
 
@@ -7,10 +7,10 @@ use crate::request::Request;
 
 pub(super) fn handle(me: &Process, message: Term) {
     let Ok(request) = Request::from_term(message) else { return };
-    let answer: Term = match request.body.as_tuple() {
-        Some([ask, _]) if ask.is_atom("is_auth") => atom("yes").into(),
-        // The older ways to spawn, which nobody needs who has spawn requests.
+    let reply: Term = match request.body.as_tuple() {
+        Some([kind, _]) if kind.is_atom("is_auth") => atom("yes").into(),
+        // This includes the legacy spawn calls, which spawn requests have replaced.
         _ => (atom("error"), atom("badarg")).into(),
     };
-    me.node.reply_at_once(&me.cell, &request.from, &request.tag, answer);
+    me.node.reply_at_once(&me.cell, &request.from, &request.tag, reply);
 }

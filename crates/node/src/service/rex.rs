@@ -1,7 +1,8 @@
-//! `rex`: the older forms of remote calls, and what peers ask of it right after connecting.
+//! `rex`: serves legacy `rpc` calls, and the feature request that peers send after connecting.
 //!
-//! Functions run in tasks of their own, those of `block_call` one after another in the order in which they came. All count as
-//! running calls. What `rex` itself answers is short and does not wait; what functions give waits for room in their tasks.
+//! Each function runs in a separate task, except that `block_call` requests run one at a time in order of arrival. All
+//! count as running calls. Replies from `rex` itself are short and never wait. Function results wait for queue capacity
+//! in their tasks.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,17 +20,17 @@ use crate::inner::Inner;
 use crate::process::{Cell, Message, Process, answer_to, caught_as_term, encoded};
 use crate::request::{Request, cast_body};
 
-/// Serves until its process ends. Calls that have begun go on.
+/// Serves requests until the process exits. Calls in progress continue after that.
 pub(super) async fn run(mut me: Process) {
     let (blocking, mut queue) = mpsc::unbounded_channel::<Job>();
     let node = Arc::clone(&me.node);
-    // It ends when `blocking` is dropped; what is queued counts as running, so it is not many.
+    // This task exits when `blocking` is dropped. Queued jobs count as running calls, which bounds the queue.
     me.node.spawn(async move {
         while let Some(job) = queue.recv().await {
             let reply = job.call(&node).await;
-            // Who does not read holds up no call of others.
-            let of_answer = Arc::clone(&node);
-            node.spawn(async move { reply.send(&of_answer).await });
+            // Reply in another task, so that a peer that is not reading cannot block other calls.
+            let task_node = Arc::clone(&node);
+            node.spawn(async move { reply.send(&task_node).await });
         }
     });
     while let Some(message) = me.receive().await {
@@ -47,32 +48,33 @@ fn handle(me: &Process, message: Term, blocking: &mpsc::UnboundedSender<Job>) {
                 if let Some([tag, module, function, arguments, _]) = body.as_tuple()
                     && tag.is_atom("cast")
                 {
-                    begin(me, (module, function, arguments), Asker::Nobody, None);
+                    start(me, (module, function, arguments), ReplyTo::None, None);
                 }
             }
-            (None, Some([Term::Pid(from), body])) => plain(me, from, body),
+            (None, Some([Term::Pid(from), body])) => handle_plain(me, from, body),
             _ => {}
         },
     }
 }
 
-/// `{call | block_call, M, F, A, GroupLeader}` as a `gen_server` request.
+/// Handles `{call | block_call, M, F, A, GroupLeader}` in a `gen_server` request.
 fn call(me: &Process, request: Request, blocking: &mpsc::UnboundedSender<Job>) {
     let Request { from, tag, body } = request;
-    let asker = Asker::Caller { own: Arc::clone(&me.cell), from, tag };
+    let reply_to = ReplyTo::Caller { rex: Arc::clone(&me.cell), from, tag };
     match body.as_tuple() {
         Some([kind, module, function, arguments, _]) if kind.is_atom("call") => {
-            begin(me, (module, function, arguments), asker, None);
+            start(me, (module, function, arguments), reply_to, None);
         }
         Some([kind, module, function, arguments, _]) if kind.is_atom("block_call") => {
-            begin(me, (module, function, arguments), asker, Some(blocking));
+            start(me, (module, function, arguments), reply_to, Some(blocking));
         }
-        _ => asker.refuse(&me.node, atom("badarg")),
+        _ => reply_to.refuse(&me.node, atom("badarg")),
     }
 }
 
-/// Messages without an envelope: `{From, features_request}` and C nodes' `{From, {call, ..}}`.
-fn plain(me: &Process, from: &Pid, body: &Term) {
+/// Handles messages without a `gen_server` envelope, such as `{From, features_request}` and `{From, {call, ..}}` from C
+/// nodes.
+fn handle_plain(me: &Process, from: &Pid, body: &Term) {
     let to = from.clone();
     if body.is_atom("features_request") {
         let features = Term::list([Term::atom("erpc")]);
@@ -80,45 +82,45 @@ fn plain(me: &Process, from: &Pid, body: &Term) {
     }
     match body.as_tuple() {
         Some([tag, module, function, arguments, _]) if tag.is_atom("call") => {
-            begin(me, (module, function, arguments), Asker::Process(to), None);
+            start(me, (module, function, arguments), ReplyTo::Process(to), None);
         }
         Some([tag, Term::Atom(name), message]) if tag.is_atom("sbcast") => {
-            let own = me.node.name.to_atom();
-            let answer: Term = match me.node.processes.named(name) {
+            let node_name = me.node.name.to_atom();
+            let reply: Term = match me.node.processes.named(name) {
                 Some(cell) => {
                     cell.message(Message::of(message));
-                    own.clone().into()
+                    node_name.clone().into()
                 }
                 None => (atom("nonexisting_name"), name.clone()).into(),
             };
-            me.node.tell(to, (atom("rex"), own, answer));
+            me.node.tell(to, (atom("rex"), node_name, reply));
         }
         _ => {}
     }
 }
 
-/// Begins a call in a task of its own, or puts it behind others.
-fn begin(
+/// Runs a call in a new task, or appends it to `queue`.
+fn start(
     me: &Process,
     (module, function, arguments): (&Term, &Term, &Term),
-    asker: Asker,
+    reply_to: ReplyTo,
     queue: Option<&mpsc::UnboundedSender<Job>>,
 ) {
     let node = Arc::clone(&me.node);
     let (Term::Atom(module), Term::Atom(function), Some(_)) = (module, function, arguments.as_list()) else {
-        return asker.refuse(&node, atom("badarg"));
+        return reply_to.refuse(&node, atom("badarg"));
     };
-    if let Some(reason) = Running::refusal(&node, !matches!(asker, Asker::Nobody)) {
-        return asker.refuse(&node, (atom("EXIT"), Atom::from_static(reason)));
+    if let Some(reason) = Running::refusal(&node, !matches!(reply_to, ReplyTo::None)) {
+        return reply_to.refuse(&node, (atom("EXIT"), Atom::from_static(reason)));
     }
     let mut list = Vec::new();
     encode::term(&mut list, arguments);
     let name = FunctionName { module: module.clone(), function: function.clone() };
-    let running = Running::begin(&node, list.len());
-    let unanswered = Unanswered::new(&node);
-    let job = Job { name, arguments: list.into(), asker, running, unanswered };
+    let running = Running::start(&node, list.len());
+    let in_flight = Unanswered::new(&node);
+    let job = Job { name, arguments: list.into(), reply_to, running, in_flight };
     match queue {
-        // The other end lives as long as this one.
+        // The receiver lives as long as this sender.
         Some(queue) => drop(queue.send(job)),
         None => drop(me.node.spawn(async move {
             job.call(&node).await.send(&node).await;
@@ -126,20 +128,20 @@ fn begin(
     }
 }
 
-/// A function that is called, and for whom.
+/// A function call and the destination of its result.
 struct Job {
     name: FunctionName,
     arguments: Bytes,
-    asker: Asker,
+    reply_to: ReplyTo,
     running: Running,
-    unanswered: Unanswered,
+    in_flight: Unanswered,
 }
 
 impl Job {
-    /// Calls it and gives its value, or `{badrpc, Reason}`.
+    /// Calls the function and returns its value or `{badrpc, Reason}`.
     async fn call(self, node: &Arc<Inner>) -> Reply {
-        let Job { name, arguments, asker, running, unanswered } = self;
-        // Whoever reaches rex knows the cookie; which node it is, these forms do not say.
+        let Job { name, arguments, reply_to, running, in_flight } = self;
+        // The caller knows the cookie, but these requests do not identify its node.
         let caller = Atom::from_static("");
         let call = pin!(async { node.functions.call(&name, arguments, &caller, node.name.as_atom()).await });
         let value = match caught_as_term(call).await {
@@ -148,58 +150,58 @@ impl Job {
             Err(panic) => (atom("badrpc"), Term::from((atom("EXIT"), panic))).into(),
         };
         drop(running);
-        Reply { asker, value, _unanswered: unanswered }
+        Reply { reply_to, value, _in_flight: in_flight }
     }
 }
 
-/// The result of a call, before its caller has it.
+/// A result that has not been sent yet.
 struct Reply {
-    asker: Asker,
+    reply_to: ReplyTo,
     value: Term,
-    _unanswered: Unanswered,
+    _in_flight: Unanswered,
 }
 
 impl Reply {
     async fn send(self, node: &Arc<Inner>) {
-        self.asker.answer(node, self.value).await;
+        self.reply_to.send(node, self.value).await;
     }
 }
 
-/// Who hears what came of a call.
-enum Asker {
-    Nobody,
-    /// By `gen_server:call`, in the name of `rex`.
+/// The destination of a call's result.
+enum ReplyTo {
+    None,
+    /// The caller of a `gen_server:call`. The reply is sent from `rex`.
     Caller {
-        own: Arc<Cell>,
+        rex: Arc<Cell>,
         from: Pid,
         tag: Term,
     },
-    /// As C nodes ask, by `{rex, Answer}`.
+    /// A C node's process, which expects `{rex, Reply}`.
     Process(Pid),
 }
 
-impl Asker {
-    async fn answer(self, node: &Arc<Inner>, answer: Term) {
+impl ReplyTo {
+    async fn send(self, node: &Arc<Inner>, reply: Term) {
         match self {
-            Asker::Nobody => {}
-            Asker::Caller { own, from, tag } => {
-                let (to, message) = answer_to(&from, &tag, &encoded(&answer));
-                node.answer(&own, to, message).await;
+            ReplyTo::None => {}
+            ReplyTo::Caller { rex, from, tag } => {
+                let (to, message) = answer_to(&from, &tag, &encoded(&reply));
+                node.send_reply(&rex, to, message).await;
             }
-            Asker::Process(pid) => {
-                let message: Term = (atom("rex"), answer).into();
-                node.answer(&node.caller_cell, Destination::Pid(pid), encoded(&message)).await;
+            ReplyTo::Process(pid) => {
+                let message: Term = (atom("rex"), reply).into();
+                node.send_reply(&node.caller_cell, Destination::Pid(pid), encoded(&message)).await;
             }
         }
     }
 
-    /// Says at once why there is no call.
+    /// Rejects the call immediately with `{badrpc, Reason}`.
     fn refuse(self, node: &Arc<Inner>, reason: impl Into<Term>) {
-        let answer = (atom("badrpc"), reason.into());
+        let reply = (atom("badrpc"), reason.into());
         match self {
-            Asker::Nobody => {}
-            Asker::Caller { own, from, tag } => node.reply_at_once(&own, &from, &tag, answer),
-            Asker::Process(pid) => node.tell(pid, (atom("rex"), Term::from(answer))),
+            ReplyTo::None => {}
+            ReplyTo::Caller { rex, from, tag } => node.reply_at_once(&rex, &from, &tag, reply),
+            ReplyTo::Process(pid) => node.tell(pid, (atom("rex"), Term::from(reply))),
         }
     }
 }

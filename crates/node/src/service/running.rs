@@ -1,4 +1,4 @@
-//! How many calls of peers run, and how much they were given, however they came: as spawn requests or through `rex`.
+//! Limits the number of running calls from peers and the size of their arguments, for both spawn requests and `rex`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,7 +7,7 @@ use crate::drain::DRAINING;
 use crate::inner::Inner;
 use crate::metrics::Counted;
 
-/// Counts a call as running until it is dropped.
+/// A guard that counts a call as running until it is dropped.
 pub(super) struct Running {
     node: Arc<Inner>,
     size: usize,
@@ -15,14 +15,15 @@ pub(super) struct Running {
 }
 
 impl Running {
-    /// Whether one more may run. Those that ask at the same moment may all hear that it may.
+    /// Returns whether another call is within the limits. Concurrent checks can all succeed and overshoot them
+    /// slightly.
     pub(super) fn is_allowed(node: &Inner) -> bool {
         let limits = &node.settings.limits;
         node.running_calls.load(Ordering::Relaxed) < limits.running_calls
             && node.running_bytes.load(Ordering::Relaxed) < limits.running_bytes
     }
 
-    /// Why a call of a peer is refused, if it is. `is_awaited` says whether the caller would notice that.
+    /// Returns the reason to refuse a peer's call, if any. `is_awaited` is whether the caller would notice a refusal.
     pub(super) fn refusal(node: &Inner, is_awaited: bool) -> Option<&'static str> {
         if is_awaited && node.drain.refuses_calls() {
             return Some(DRAINING);
@@ -30,8 +31,8 @@ impl Running {
         (!Running::is_allowed(node)).then_some("system_limit")
     }
 
-    /// Begins one whose arguments have so many bytes.
-    pub(super) fn begin(node: &Arc<Inner>, size: usize) -> Running {
+    /// Starts counting a call whose arguments take `size` bytes.
+    pub(super) fn start(node: &Arc<Inner>, size: usize) -> Running {
         node.running_calls.fetch_add(1, Ordering::Relaxed);
         node.running_bytes.fetch_add(size, Ordering::Relaxed);
         Running { node: Arc::clone(node), size, _counted: Counted::one(&node.metrics.running_calls) }

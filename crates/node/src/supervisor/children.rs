@@ -1,4 +1,4 @@
-//! The children of a supervisor in the order of their start, and what is done with them.
+//! A supervisor's children in start order, and the logic to start, stop and restart them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::process::{Message, Process};
 pub(super) struct Children {
     strategy: Strategy,
     intensity: Intensity,
-    /// By places, which grow in the order of their start.
+    /// Keyed by a number that increases in start order.
     list: BTreeMap<u64, Child>,
     next: u64,
     by_id: HashMap<String, u64>,
-    /// Those that run.
+    /// The running children.
     by_pid: HashMap<Pid, u64>,
 }
 
@@ -32,15 +32,15 @@ struct Child {
 enum State {
     Running(Pid),
     Stopped,
-    /// It did not start again, and is tried once more.
+    /// A restart failed and will be retried.
     Restarting,
 }
 
-/// What follows from a child's end.
+/// The supervisor's next step after a child has exited.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
-    /// A child must be tried again, when the messages that wait have been looked at.
+    /// Retry this child after handling the queued messages.
     TryAgain(String),
     /// Too many restarts.
     GiveUp,
@@ -59,8 +59,8 @@ impl Children {
     }
 
     fn find(&mut self, id: &str) -> Result<(u64, &mut Child), SupervisorError> {
-        let place = self.by_id.get(id).copied();
-        let found = place.and_then(|place| Some((place, self.list.get_mut(&place)?)));
+        let key = self.by_id.get(id).copied();
+        let found = key.and_then(|key| Some((key, self.list.get_mut(&key)?)));
         found.ok_or_else(|| SupervisorError::NotFound { id: id.to_owned() })
     }
 
@@ -75,91 +75,91 @@ impl Children {
         }
         match spec.start(me).await {
             Ok(pid) => {
-                let place = self.next;
+                let key = self.next;
                 self.next += 1;
-                self.by_id.insert(spec.id.clone(), place);
-                self.by_pid.insert(pid.clone(), place);
-                self.list.insert(place, Child { spec, state: State::Running(pid.clone()) });
+                self.by_id.insert(spec.id.clone(), key);
+                self.by_pid.insert(pid.clone(), key);
+                self.list.insert(key, Child { spec, state: State::Running(pid.clone()) });
                 Ok(pid)
             }
             Err(reason) => Err(SupervisorError::NotStarted { id: spec.id, reason }),
         }
     }
 
-    /// A process that was linked has ended. `None` if it is no child.
+    /// Handles the exit of a linked process. Returns `None` if it is not a child.
     pub(super) async fn exited(&mut self, me: &mut Process, pid: &Pid, reason: &Term) -> Option<Outcome> {
-        let place = *self.by_pid.get(pid)?;
-        let child = self.list.get(&place)?;
-        let again = child.spec.is_restarted_after(reason);
-        if again || child.spec.restart == Restart::Temporary {
-            warn!(supervisor = ?me.pid(), child = child.spec.id, ?pid, "a child has ended: {reason}");
+        let key = *self.by_pid.get(pid)?;
+        let child = self.list.get(&key)?;
+        let should_restart = child.spec.is_restarted_after(reason);
+        if should_restart || child.spec.restart == Restart::Temporary {
+            warn!(supervisor = ?me.pid(), child = child.spec.id, ?pid, "child exited: {reason}");
         }
-        self.forget(place);
-        Some(if again { self.restart(me, place).await } else { Outcome::Done })
+        self.mark_stopped(key);
+        Some(if should_restart { self.restart(me, key).await } else { Outcome::Done })
     }
 
-    /// A child that did not start is tried again, unless somebody did so or took it away.
+    /// Retries a failed restart, unless the child has been restarted or removed since.
     pub(super) async fn try_again(&mut self, me: &mut Process, id: String) -> Outcome {
         match self.find(&id) {
-            Ok((place, Child { state: State::Restarting, .. })) => self.restart(me, place).await,
+            Ok((key, Child { state: State::Restarting, .. })) => self.restart(me, key).await,
             _ => Outcome::Done,
         }
     }
 
-    /// Leaves a child that does not run where it is, and a temporary one out: nobody starts that again.
-    fn forget(&mut self, place: u64) {
-        let Some(child) = self.list.get_mut(&place) else { return };
+    /// Marks a child as stopped. A temporary child is removed, because it is never restarted.
+    fn mark_stopped(&mut self, key: u64) {
+        let Some(child) = self.list.get_mut(&key) else { return };
         if let State::Running(pid) = std::mem::replace(&mut child.state, State::Stopped) {
             self.by_pid.remove(&pid);
         }
         if child.spec.restart == Restart::Temporary {
-            self.remove(place);
+            self.remove(key);
         }
     }
 
-    fn remove(&mut self, place: u64) {
-        if let Some(child) = self.list.remove(&place) {
+    fn remove(&mut self, key: u64) {
+        if let Some(child) = self.list.remove(&key) {
             self.by_id.remove(&child.spec.id);
         }
     }
 
-    async fn restart(&mut self, me: &mut Process, place: u64) -> Outcome {
+    async fn restart(&mut self, me: &mut Process, key: u64) -> Outcome {
         if !self.intensity.allows(Instant::now()) {
-            let child = self.list.get(&place).map(|child| child.spec.id.as_str());
-            error!(supervisor = ?me.pid(), child, "too many restarts; the supervisor gives up");
+            let child = self.list.get(&key).map(|child| child.spec.id.as_str());
+            error!(supervisor = ?me.pid(), child, "too many restarts, shutting down the supervisor");
             return Outcome::GiveUp;
         }
-        let places = match self.strategy {
-            Strategy::OneForOne => self.list.range(place..=place),
-            Strategy::RestForOne => self.list.range(place..),
+        let keys = match self.strategy {
+            Strategy::OneForOne => self.list.range(key..=key),
+            Strategy::RestForOne => self.list.range(key..),
             Strategy::OneForAll => self.list.range(..),
         };
-        let places: Vec<u64> = places.map(|(place, _)| *place).collect();
-        self.stop(me, &places).await;
-        self.start(me, &places).await
+        let keys: Vec<u64> = keys.map(|(key, _)| *key).collect();
+        self.stop(me, &keys).await;
+        self.start(me, &keys).await
     }
 
-    /// Stops children, the last one first.
-    async fn stop(&mut self, me: &mut Process, places: &[u64]) {
-        for place in places.iter().rev() {
-            if let Some(Child { spec, state: State::Running(pid) }) = self.list.get(place) {
+    /// Stops these children in reverse start order.
+    async fn stop(&mut self, me: &mut Process, keys: &[u64]) {
+        for key in keys.iter().rev() {
+            if let Some(Child { spec, state: State::Running(pid) }) = self.list.get(key) {
                 stop(me, pid, spec).await;
             }
-            self.forget(*place);
+            self.mark_stopped(*key);
         }
     }
 
-    /// Starts those of these places that are still there.
-    async fn start(&mut self, me: &Process, places: &[u64]) -> Outcome {
-        for place in places {
-            let Some(child) = self.list.get_mut(place) else { continue };
+    /// Starts these children, skipping any that were removed.
+    async fn start(&mut self, me: &Process, keys: &[u64]) -> Outcome {
+        for key in keys {
+            let Some(child) = self.list.get_mut(key) else { continue };
             match child.spec.start(me).await {
                 Ok(pid) => {
-                    self.by_pid.insert(pid.clone(), *place);
+                    self.by_pid.insert(pid.clone(), *key);
                     child.state = State::Running(pid);
                 }
                 Err(reason) => {
-                    error!(supervisor = ?me.pid(), child = child.spec.id, "a child did not start again: {reason}");
+                    error!(supervisor = ?me.pid(), child = child.spec.id, "cannot restart child: {reason}");
                     child.state = State::Restarting;
                     return Outcome::TryAgain(child.spec.id.clone());
                 }
@@ -168,45 +168,45 @@ impl Children {
         Outcome::Done
     }
 
-    /// Stops all children, the last one first.
+    /// Stops all children in reverse start order.
     pub(super) async fn stop_all(&mut self, me: &mut Process) {
-        let places: Vec<u64> = self.list.keys().copied().collect();
-        self.stop(me, &places).await;
+        let keys: Vec<u64> = self.list.keys().copied().collect();
+        self.stop(me, &keys).await;
     }
 
     pub(super) async fn terminate(&mut self, me: &mut Process, id: &str) -> Result<(), SupervisorError> {
-        let (place, _) = self.find(id)?;
-        self.stop(me, &[place]).await;
+        let (key, _) = self.find(id)?;
+        self.stop(me, &[key]).await;
         Ok(())
     }
 
     pub(super) async fn restart_by_hand(&mut self, me: &Process, id: &str) -> Result<Pid, SupervisorError> {
-        let (place, child) = self.stopped(id)?;
+        let (key, child) = self.stopped(id)?;
         let pid =
             child.spec.start(me).await.map_err(|reason| SupervisorError::NotStarted { id: id.to_owned(), reason })?;
         child.state = State::Running(pid.clone());
-        self.by_pid.insert(pid.clone(), place);
+        self.by_pid.insert(pid.clone(), key);
         Ok(pid)
     }
 
     pub(super) fn delete(&mut self, id: &str) -> Result<(), SupervisorError> {
-        let (place, _) = self.stopped(id)?;
-        self.remove(place);
+        let (key, _) = self.stopped(id)?;
+        self.remove(key);
         Ok(())
     }
 
-    /// A child that was stopped.
+    /// Looks up a child, and fails unless it is stopped.
     fn stopped(&mut self, id: &str) -> Result<(u64, &mut Child), SupervisorError> {
-        let (place, child) = self.find(id)?;
+        let (key, child) = self.find(id)?;
         match child.state {
             State::Running(_) => Err(SupervisorError::Running { id: id.to_owned() }),
             State::Restarting => Err(SupervisorError::Restarting { id: id.to_owned() }),
-            State::Stopped => Ok((place, child)),
+            State::Stopped => Ok((key, child)),
         }
     }
 
     pub(super) fn info(&self) -> Vec<ChildInfo> {
-        let of = |child: &Child| ChildInfo {
+        let describe = |child: &Child| ChildInfo {
             id: child.spec.id.clone(),
             state: match child.state {
                 State::Running(_) => ChildState::Running,
@@ -219,7 +219,7 @@ impl Children {
             },
             is_supervisor: child.spec.is_supervisor,
         };
-        self.list.values().map(of).collect()
+        self.list.values().map(describe).collect()
     }
 
     pub(super) fn counts(&self) -> ChildCounts {
@@ -229,10 +229,10 @@ impl Children {
     }
 }
 
-/// Stops one child, as its specification says, and waits for its end.
+/// Stops a child according to its shutdown setting, and waits for it to exit.
 async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
     let monitor = me.monitor(pid);
-    // From here on its end is told by the monitor alone, and what the link told before is taken out of the mailbox.
+    // Rely on the monitor from here on, and discard an exit message that the link has already delivered.
     me.unlink(pid);
     let is_exit = |message: &Message| message.as_exit().is_some_and(|exit| exit.from == *pid);
     me.receive_matching_within(Duration::ZERO, is_exit).await;
@@ -247,7 +247,7 @@ async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
         if me.receive_matching_within(time, down).await.is_some() {
             return;
         }
-        warn!(supervisor = ?me.pid(), child = spec.id, "a child did not stop within {time:?} and is killed");
+        warn!(supervisor = ?me.pid(), child = spec.id, "child did not stop within {time:?}, killing it");
     }
     me.send_exit(pid, beamline_term::atom("kill"));
     me.receive_down(&monitor).await;

@@ -1,4 +1,4 @@
-//! What the user of a supervisor holds.
+//! The public handle to a running supervisor.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use beamline_term::{Pid, Term};
 use tokio::sync::{mpsc, oneshot};
 
 use super::spec::ChildSpec;
-use crate::gen_server::ended;
+use crate::gen_server::wait_for_exit;
 use crate::inner::Inner;
 
-/// A running supervisor. Dropping this does not stop it.
+/// A handle to a running supervisor. Dropping it does not stop the supervisor.
 ///
-/// It does one thing after the other: while it starts a child it answers nobody. So a child that asks it something in its own
-/// `init` waits for ever, as does one that traps exits and stops it. Let `init` give [`Next::Continue`](crate::Next::Continue), and
-/// ask in [`resume`](crate::GenServer::resume).
+/// A supervisor handles one operation at a time, and does not reply while it is starting a child. A child that calls it
+/// from `init` therefore deadlocks, as does a child that traps exits and stops it. Return
+/// [`Next::Continue`](crate::Next::Continue) from `init`, and make the call in [`resume`](crate::GenServer::resume).
 #[derive(Clone)]
 pub struct SupervisorHandle {
     pub(super) node: Arc<Inner>,
@@ -27,7 +27,7 @@ impl std::fmt::Debug for SupervisorHandle {
     }
 }
 
-/// What a supervisor is asked to do.
+/// A request from a [`SupervisorHandle`].
 pub(super) enum Command {
     Start(ChildSpec, oneshot::Sender<Result<Pid, SupervisorError>>),
     Restart(String, oneshot::Sender<Result<Pid, SupervisorError>>),
@@ -37,166 +37,171 @@ pub(super) enum Command {
     Count(oneshot::Sender<ChildCounts>),
 }
 
-/// A child as its supervisor sees it.
+/// Information about a supervisor's child.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChildInfo {
-    /// Its id.
+    /// The child's id.
     pub id: String,
-    /// Whether it runs.
+    /// The child's state.
     pub state: ChildState,
-    /// Its pid, if it runs.
+    /// The child's pid, if it is running.
     pub pid: Option<Pid>,
-    /// Whether it is a supervisor itself.
+    /// Whether the child is itself a supervisor.
     pub is_supervisor: bool,
 }
 
-/// Whether a child runs.
+/// The state of a supervisor's child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChildState {
-    /// It does.
+    /// The child is running.
     Running,
-    /// It has ended and is not started again by itself.
+    /// The child has exited and will not be restarted automatically.
     Stopped,
-    /// It failed to start again, and is tried once more.
+    /// A restart failed and will be retried.
     Restarting,
 }
 
-/// How many children there are.
+/// The number of a supervisor's children, by kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChildCounts {
-    /// All, running or not.
+    /// All children, whether or not they are running.
     pub specs: usize,
-    /// Those that run.
+    /// The running children.
     pub active: usize,
-    /// Supervisors among all.
+    /// The children that are supervisors, running or not.
     pub supervisors: usize,
-    /// The others.
+    /// The children that are not supervisors, running or not.
     pub workers: usize,
 }
 
-/// Why a supervisor did not do what it was asked to. Its children are as they were.
+/// The error returned when a supervisor operation fails. The children are unchanged.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SupervisorError {
-    /// A child of this id runs.
-    #[error("the child {id} runs already, as {pid:?}")]
+    /// A child with this id is already running.
+    #[error("child {id} is already running as {pid:?}")]
     AlreadyStarted {
         /// The id.
         id: String,
-        /// Its pid.
+        /// The child's pid.
         pid: Pid,
     },
-    /// A child of this id is there, but does not run.
-    #[error("there is a child {id}, which does not run; restart or delete it")]
+    /// A child with this id exists but is not running.
+    #[error("child {id} already exists but is not running; restart or delete it")]
     AlreadyPresent {
         /// The id.
         id: String,
     },
-    /// The child did not start.
-    #[error("the child {id} did not start: {reason}")]
+    /// The child failed to start.
+    #[error("cannot start child {id}: {reason}")]
     NotStarted {
         /// The id.
         id: String,
-        /// Why.
+        /// The reason for the failure.
         reason: Term,
     },
-    /// There is no child of this id.
-    #[error("there is no child {id}")]
+    /// No child has this id.
+    #[error("child {id} not found")]
     NotFound {
         /// The id.
         id: String,
     },
-    /// The child runs; terminate it first.
-    #[error("the child {id} runs; terminate it first")]
+    /// The child is running and must be terminated first.
+    #[error("child {id} is running; terminate it first")]
     Running {
         /// The id.
         id: String,
     },
-    /// The child is about to be tried again.
-    #[error("the child {id} is being started again")]
+    /// The child is being restarted.
+    #[error("child {id} is being restarted")]
     Restarting {
         /// The id.
         id: String,
     },
-    /// The supervisor has ended.
-    #[error("the supervisor has ended")]
+    /// The supervisor has exited.
+    #[error("the supervisor has exited")]
     Ended,
 }
 
 impl SupervisorHandle {
-    /// Its pid.
+    /// Returns the supervisor's pid.
     pub fn pid(&self) -> &Pid {
         &self.pid
     }
 
-    /// Whether it runs.
+    /// Returns whether the supervisor is running.
     pub fn is_alive(&self) -> bool {
         self.node.cell(&self.pid).is_some_and(|cell| cell.is_alive())
     }
 
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, SupervisorError> {
-        let (tell, told) = oneshot::channel();
-        self.commands.send(command(tell)).map_err(|_| SupervisorError::Ended)?;
-        told.await.map_err(|_| SupervisorError::Ended)
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, SupervisorError> {
+        let (sender, receiver) = oneshot::channel();
+        self.commands.send(command(sender)).map_err(|_| SupervisorError::Ended)?;
+        receiver.await.map_err(|_| SupervisorError::Ended)
     }
 
-    /// Adds a child behind the others and starts it. A temporary one is forgotten when it ends, so that a supervisor of
-    /// temporary children under ids of their own is what Elixir calls a dynamic supervisor, but for its end: it stops one child
-    /// after the other.
+    /// Appends a child and starts it.
+    ///
+    /// A temporary child is removed when it exits. With temporary children and unique ids, this works like Elixir's
+    /// `DynamicSupervisor`, except that children are stopped one at a time.
     ///
     /// # Errors
-    /// The id is taken, or it did not start and is not added.
+    /// Fails if the id is taken or the child cannot start. The child is not added in that case.
     pub async fn start_child(&self, child: ChildSpec) -> Result<Pid, SupervisorError> {
-        self.ask(|tell| Command::Start(child, tell)).await?
+        self.request(|sender| Command::Start(child, sender)).await?
     }
 
-    /// Stops a child. It is not started again by itself; a temporary one is forgotten.
+    /// Stops a child without restarting it. A temporary child is also removed.
     ///
     /// # Errors
-    /// There is none of this id.
+    /// Fails if no child has this id.
     pub async fn terminate_child(&self, id: impl Into<String>) -> Result<(), SupervisorError> {
-        self.ask(|tell| Command::Terminate(id.into(), tell)).await?
+        self.request(|sender| Command::Terminate(id.into(), sender)).await?
     }
 
-    /// Starts a child that does not run.
+    /// Restarts a stopped child.
     ///
     /// # Errors
-    /// There is none of this id, or it runs, or does not start.
+    /// Fails if no child has this id, or the child is running or cannot start.
     pub async fn restart_child(&self, id: impl Into<String>) -> Result<Pid, SupervisorError> {
-        self.ask(|tell| Command::Restart(id.into(), tell)).await?
+        self.request(|sender| Command::Restart(id.into(), sender)).await?
     }
 
-    /// Forgets a child that does not run.
+    /// Removes a stopped child.
     ///
     /// # Errors
-    /// There is none of this id, or it runs.
+    /// Fails if no child has this id, or the child is running.
     pub async fn delete_child(&self, id: impl Into<String>) -> Result<(), SupervisorError> {
-        self.ask(|tell| Command::Delete(id.into(), tell)).await?
+        self.request(|sender| Command::Delete(id.into(), sender)).await?
     }
 
-    /// All children, in the order of their start.
+    /// Returns all children, in start order.
     ///
     /// # Errors
-    /// The supervisor has ended.
+    /// Fails if the supervisor has exited.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, SupervisorError> {
-        self.ask(Command::Which).await
+        self.request(Command::Which).await
     }
 
-    /// How many children there are.
+    /// Counts the children.
     ///
     /// # Errors
-    /// The supervisor has ended.
+    /// Fails if the supervisor has exited.
     pub async fn count_children(&self) -> Result<ChildCounts, SupervisorError> {
-        self.ask(Command::Count).await
+        self.request(Command::Count).await
     }
 
-    /// Waits until it has ended, and says why: `shutdown` if it was stopped or gave up, as too many children failed; `noproc` if
-    /// that was before; `killed` also if the node stops.
+    /// Waits until the supervisor has exited, and returns the reason.
+    ///
+    /// The reason is `shutdown` if it was stopped or exceeded its restart limit, `noproc` if it had already exited, and
+    /// `killed` if it was killed or the node stopped.
     pub async fn stopped(&self) -> Term {
-        ended(&self.node, (&self.pid).into(), None).await.map_or_else(|| Term::atom("killed"), |down| down.reason)
+        wait_for_exit(&self.node, (&self.pid).into(), None)
+            .await
+            .map_or_else(|| Term::atom("killed"), |down| down.reason)
     }
 
     /// The old name of [`stopped`](SupervisorHandle::stopped).
@@ -205,9 +210,9 @@ impl SupervisorHandle {
         self.stopped().await
     }
 
-    /// Stops all children, the last one first, then the supervisor, with the reason `shutdown`.
+    /// Stops the children in reverse start order, and then the supervisor, with the reason `shutdown`.
     pub async fn stop(&self) {
-        // One that has ended already is as stopped as can be.
-        ended(&self.node, (&self.pid).into(), Some("shutdown".into())).await;
+        // It is fine if the supervisor has already exited.
+        wait_for_exit(&self.node, (&self.pid).into(), Some("shutdown".into())).await;
     }
 }

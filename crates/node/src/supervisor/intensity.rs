@@ -1,28 +1,28 @@
-//! How many restarts are too many.
+//! A supervisor's restart limit.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Allows so many restarts within a time.
+/// A limit on the number of restarts within a sliding window.
 #[derive(Debug)]
 pub(super) struct Intensity {
     restarts: usize,
     within: Duration,
-    made: VecDeque<Instant>,
+    history: VecDeque<Instant>,
 }
 
 impl Intensity {
     pub(super) fn new(restarts: usize, within: Duration) -> Intensity {
-        Intensity { restarts, within, made: VecDeque::new() }
+        Intensity { restarts, within, history: VecDeque::new() }
     }
 
-    /// Notes a restart; false if it is one too many.
+    /// Records a restart, and returns whether it is within the limit.
     pub(super) fn allows(&mut self, now: Instant) -> bool {
-        self.made.retain(|made| now.duration_since(*made) <= self.within);
-        self.made.push_back(now);
-        self.made.len() <= self.restarts
+        self.history.retain(|time| now.duration_since(*time) <= self.within);
+        self.history.push_back(now);
+        self.history.len() <= self.restarts
     }
 }
 
@@ -31,9 +31,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_restarts_within_the_time_count() {
+    fn counts_only_restarts_within_window() {
         let start = Instant::now();
-        // Restarts allowed, and within how many seconds; when they happen, and at which it is one too many.
+        // The limit, the window in seconds, the restart times, and the index of the first rejected restart.
         let table: &[(usize, u64, &[u64], Option<usize>)] = &[
             (0, 5, &[0], Some(0)),
             (1, 5, &[0, 6, 12, 18], None),
@@ -42,10 +42,10 @@ mod tests {
             (3, 5, &[0, 1, 2, 6, 7, 8], None),
             (3, 5, &[0, 1, 2, 6, 7, 7], Some(5)),
         ];
-        for (restarts, within, times, wanted) in table {
+        for (restarts, within, times, expected) in table {
             let mut intensity = Intensity::new(*restarts, Duration::from_secs(*within));
             let refused = times.iter().position(|at| !intensity.allows(start + Duration::from_secs(*at)));
-            assert_eq!(refused, *wanted, "{restarts} in {within} s at {times:?}");
+            assert_eq!(refused, *expected, "{restarts} in {within} s at {times:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Supervisors. [`children`] is the list and what is done with it, [`intensity`] counts restarts, [`run`] is the process,
-//! [`handle`] what the user holds.
+//! Supervisors. [`children`] manages the list of children, [`intensity`] counts restarts, [`run`] is the process, and
+//! [`handle`] is the public handle.
 
 mod children;
 mod handle;
@@ -15,21 +15,21 @@ pub use spec::{ChildSpec, Restart, Shutdown};
 use crate::node::Node;
 use crate::process::{Process, Tie};
 
-/// Who is started again when a child fails.
+/// The strategy that decides which children are restarted when one fails.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Strategy {
-    /// That child.
+    /// Restart only the failed child.
     #[default]
     OneForOne,
-    /// All children: the others are stopped first, in the reverse order of their start.
+    /// Restart all children. The others are stopped first, in reverse start order.
     OneForAll,
-    /// That child and those that were started after it.
+    /// Restart the failed child and those that were started after it.
     RestForOne,
 }
 
-/// A supervisor that has not been started: a process that starts others, and starts them again when they fail, as OTP's
-/// `supervisor` does.
+/// A builder for a supervisor: a process that starts child processes and restarts them when they fail, like OTP's
+/// `supervisor`.
 ///
 /// ```
 /// use std::time::Duration;
@@ -51,25 +51,26 @@ pub enum Strategy {
 /// for child in supervisor.which_children().await? {
 ///     println!("{}: {:?}", child.id, child.pid);
 /// }
-/// supervisor.stop().await; // the children first, the last one started before the others
+/// supervisor.stop().await; // stops the children first, in reverse start order
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// One that gives up ends its children, and nobody else. A program that is nothing without them ends with it:
+/// A supervisor that exceeds its restart limit only stops itself and its children. If your program cannot work without
+/// them, stop it too:
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node, supervisor: beamline_node::SupervisorHandle) {
 /// tokio::select! {
-///     reason = supervisor.stopped() => eprintln!("the supervisor has ended: {reason}"),
+///     reason = supervisor.stopped() => eprintln!("the supervisor exited: {reason}"),
 ///     _ = tokio::signal::ctrl_c() => supervisor.stop().await,
 /// }
 /// node.stop().await;
 /// # }
 /// ```
 ///
-/// Elixir's `Supervisor.which_children/1`, `count_children`, `terminate_child`, `restart_child` and `delete_child` work on it from
-/// any node; children are started from Rust alone, as no code comes from peers.
+/// Elixir's `Supervisor.which_children/1`, `count_children`, `terminate_child`, `restart_child` and `delete_child` work
+/// from any node. Children can only be added from Rust, because a node never runs code from peers.
 #[derive(Debug, Clone)]
 #[must_use = "a supervisor and its children do not run until it is started"]
 pub struct Supervisor {
@@ -80,13 +81,16 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// A supervisor without children.
+    /// Creates a supervisor without children.
     pub fn new(strategy: Strategy) -> Supervisor {
         Supervisor { strategy, restarts: 1, within: Duration::from_secs(5), children: Vec::new() }
     }
 
-    /// How many restarts it makes within that time; at one more it stops its children and ends with the reason `shutdown`,
-    /// for its own supervisor to act. Default 1 in 5 s, as in OTP. (Elixir's is 3 in 5 s.)
+    /// Sets the maximum number of restarts within a period. Defaults to 1 in 5 s, like OTP. Elixir's default is 3 in 5
+    /// s.
+    ///
+    /// If the limit is exceeded, the supervisor stops its children and exits with the reason `shutdown`, so that its
+    /// own supervisor can react.
     pub fn intensity(mut self, restarts: usize, within: Duration) -> Supervisor {
         (self.restarts, self.within) = (restarts, within);
         self
@@ -98,25 +102,27 @@ impl Supervisor {
         self
     }
 
-    /// Starts it and its children, and waits until they have started. Given up before, as by [`tokio::time::timeout`], it
-    /// stops those that have started, and ends.
+    /// Starts the supervisor and waits until all children have started.
+    ///
+    /// If the future is dropped earlier, for example by [`tokio::time::timeout`], the supervisor stops the children
+    /// that have started and exits.
     ///
     /// # Errors
-    /// A child did not start, or two have the same id. Those that had started are stopped.
+    /// Fails if a child cannot start or two have the same id. Children that had started are stopped.
     pub async fn start(self, node: &Node) -> Result<SupervisorHandle, SupervisorError> {
         let inner = node.inner();
         run::start(inner, &inner.caller_cell, Tie::None, self).await
     }
 
-    /// The same, linked with a process, which should trap exits.
+    /// Like [`start`](Supervisor::start), and links the supervisor to `parent`, which should trap exits.
     ///
     /// # Errors
-    /// As [`start`](Supervisor::start).
+    /// Fails like [`start`](Supervisor::start).
     pub async fn start_link(self, parent: &Process) -> Result<SupervisorHandle, SupervisorError> {
         run::start(&parent.node, &parent.cell, Tie::Link, self).await
     }
 
-    /// This supervisor as a child of another. It has all the time it needs to stop its own.
+    /// Converts this supervisor into a child of another. It gets unlimited time to stop its own children.
     pub fn as_child(self, id: impl Into<String>) -> ChildSpec {
         spec::supervisor(id.into(), self)
     }

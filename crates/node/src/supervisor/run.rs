@@ -1,4 +1,4 @@
-//! The process of a supervisor.
+//! The supervisor process.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::inner::Inner;
 use crate::process::{Cell, Code, Message, Mfa, Process, Tie};
 use crate::request::Request;
 
-/// As tools know a supervisor.
+/// The initial call by which tools recognise a supervisor.
 const CODE: Code = Code::Function(Mfa { module: "supervisor", function: "beamline", arity: 1 });
 
-/// Starts a supervisor and waits for its children.
+/// Starts a supervisor and waits until its children have started.
 pub(super) async fn start(
     node: &Arc<Inner>,
     parent: &Arc<Cell>,
@@ -25,9 +25,9 @@ pub(super) async fn start(
     supervisor: Supervisor,
 ) -> Result<SupervisorHandle, SupervisorError> {
     let (commands, receiver) = mpsc::unbounded_channel();
-    let (tell, told) = oneshot::channel();
-    let (pid, _) = node.spawn_process(parent, tie, CODE, move |me| run(me, supervisor, receiver, tell));
-    node.begun(parent, &pid, told, "shutdown").await.unwrap_or(Err(SupervisorError::Ended))?;
+    let (reply_tx, reply_rx) = oneshot::channel();
+    let (pid, _) = node.spawn_process(parent, tie, CODE, move |me| run(me, supervisor, receiver, reply_tx));
+    node.begun(parent, &pid, reply_rx, "shutdown").await.unwrap_or(Err(SupervisorError::Ended))?;
     Ok(SupervisorHandle { node: Arc::clone(node), pid, commands })
 }
 
@@ -35,7 +35,7 @@ async fn run(
     mut me: Process,
     mut supervisor: Supervisor,
     mut commands: mpsc::UnboundedReceiver<Command>,
-    mut begun: oneshot::Sender<Result<(), SupervisorError>>,
+    mut started: oneshot::Sender<Result<(), SupervisorError>>,
 ) {
     me.trap_exit(true);
     let specs: Vec<ChildSpec> = std::mem::take(&mut supervisor.children);
@@ -43,67 +43,67 @@ async fn run(
     for spec in specs {
         let added = tokio::select! {
             biased;
-            // Nobody waits for it any more.
-            () = begun.closed() => Err(SupervisorError::Ended),
+            // The caller stopped waiting.
+            () = started.closed() => Err(SupervisorError::Ended),
             added = children.add(&me, spec) => added,
         };
         if let Err(error) = added {
             children.stop_all(&mut me).await;
-            // Told first: what follows is the end of this process.
-            let _ = begun.send(Err(error));
+            // Report the error first, because `exit` does not return.
+            let _ = started.send(Err(error));
             me.exit(atom("shutdown")).await;
             return;
         }
     }
-    if begun.send(Ok(())).is_err() {
-        return end(me, children, Term::atom("shutdown")).await;
+    if started.send(Ok(())).is_err() {
+        return shut_down(me, children, Term::atom("shutdown")).await;
     }
-    let mut again = VecDeque::new();
+    let mut retries = VecDeque::new();
     let mut system = System::default();
     loop {
         let is_running = !system.is_suspended();
         let outcome = tokio::select! {
             biased;
             message = system.receive(&mut me) => match message {
-                Some(message) => match message_arrived(&mut me, &mut children, &mut system, message).await {
+                Some(message) => match handle_message(&mut me, &mut children, &mut system, message).await {
                     Ok(outcome) => outcome,
-                    Err(reason) => return end(me, children, reason).await,
+                    Err(reason) => return shut_down(me, children, reason).await,
                 },
                 None => return,
             },
             Some(command) = commands.recv(), if is_running => {
-                command_arrived(&mut me, &mut children, command).await;
+                handle_command(&mut me, &mut children, command).await;
                 Outcome::Done
             }
-            // After what has arrived meanwhile, so that a child that never starts leaves room for being taken away.
-            () = std::future::ready(()), if is_running && !again.is_empty() => match again.pop_front() {
+            // Retry last, so that a child that never starts can still be removed.
+            () = std::future::ready(()), if is_running && !retries.is_empty() => match retries.pop_front() {
                 Some(id) => children.try_again(&mut me, id).await,
                 None => Outcome::Done,
             },
         };
         match outcome {
             Outcome::Done => {}
-            Outcome::TryAgain(id) => again.push_back(id),
-            Outcome::GiveUp => return end(me, children, Term::atom("shutdown")).await,
+            Outcome::TryAgain(id) => retries.push_back(id),
+            Outcome::GiveUp => return shut_down(me, children, Term::atom("shutdown")).await,
         }
     }
 }
 
-async fn end(mut me: Process, mut children: Children, reason: Term) {
+async fn shut_down(mut me: Process, mut children: Children, reason: Term) {
     children.stop_all(&mut me).await;
     me.exit(reason).await;
 }
 
-/// A message: the end of a child, or of the parent, a system message, or a request of `supervisor`'s own protocol. `Err` is
-/// the reason with which the supervisor must end.
-async fn message_arrived(
+/// Handles an exit signal, a system message or a `supervisor` request. Returns `Err` with the exit reason if the
+/// supervisor must stop.
+async fn handle_message(
     me: &mut Process,
     children: &mut Children,
     system: &mut System,
     message: Message,
 ) -> Result<Outcome, Term> {
     if let Some(exit) = message.as_exit() {
-        // Who started it, also without a link.
+        // The parent can stop the supervisor even without a link.
         if me.cell.parent == exit.from {
             return Err(exit.reason);
         }
@@ -111,17 +111,17 @@ async fn message_arrived(
     }
     let Ok(term) = message.term() else { return Ok(Outcome::Done) };
     if let Some(request) = Request::marked("system", &term) {
-        return system.answer(me, None, &request).map_or(Ok(Outcome::Done), Err);
+        return system.handle(me, None, &request).map_or(Ok(Outcome::Done), Err);
     }
     if let Ok(request) = Request::from_term(term) {
-        let answer = answer(me, children, &request.body).await;
-        me.reply(&request, answer);
+        let reply = handle_call(me, children, &request.body).await;
+        me.reply(&request, reply);
     }
     Ok(Outcome::Done)
 }
 
-/// Requests as `supervisor:which_children/1` and its kin of other nodes make them. Ids are strings, as binaries.
-async fn answer(me: &mut Process, children: &mut Children, request: &Term) -> Term {
+/// Handles a request from `supervisor:which_children/1` or a related function. Child ids are binaries.
+async fn handle_call(me: &mut Process, children: &mut Children, request: &Term) -> Term {
     let ok = || Term::atom("ok");
     let failed = |error: SupervisorError| -> Term { (atom("error"), reason(&error)).into() };
     match (request.as_atom().map(Atom::as_str), request.as_tuple()) {
@@ -137,7 +137,7 @@ async fn answer(me: &mut Process, children: &mut Children, request: &Term) -> Te
             ])
         }
         (_, Some([command, id])) => {
-            // Ids are texts here; what is none is nobody's.
+            // Ids are strings, so any other term is looked up by its printed form.
             let text = id.as_str().map_or_else(|| id.to_string(), str::to_owned);
             let id = text.as_str();
             match command.as_atom().map_or("", Atom::as_str) {
@@ -147,7 +147,7 @@ async fn answer(me: &mut Process, children: &mut Children, request: &Term) -> Te
                     Ok(pid) => (atom("ok"), pid).into(),
                     Err(error) => failed(error),
                 },
-                // `start_child` too: a child is code, and code does not come from elsewhere.
+                // This includes `start_child`, because a node never runs code from peers.
                 _ => (atom("error"), atom("notsup")).into(),
             }
         }
@@ -165,25 +165,25 @@ fn reason(error: &SupervisorError) -> Term {
     }
 }
 
-/// `{Id, Pid | undefined | restarting, worker | supervisor, Modules}`
+/// Returns `{Id, Pid | undefined | restarting, worker | supervisor, Modules}`.
 fn info_term(child: &ChildInfo) -> Term {
-    let place: Term = match (&child.pid, child.state) {
+    let pid_or_state: Term = match (&child.pid, child.state) {
         (Some(pid), _) => pid.clone().into(),
         (None, ChildState::Restarting) => Term::atom("restarting"),
         (None, _) => Term::atom("undefined"),
     };
     let kind = atom(if child.is_supervisor { "supervisor" } else { "worker" });
-    (child.id.clone(), place, kind, Term::nil()).into()
+    (child.id.clone(), pid_or_state, kind, Term::nil()).into()
 }
 
-async fn command_arrived(me: &mut Process, children: &mut Children, command: Command) {
-    // Who asked may have given up; what was done stays done.
+async fn handle_command(me: &mut Process, children: &mut Children, command: Command) {
+    // The command takes effect even if the caller has stopped waiting.
     match command {
-        Command::Start(spec, tell) => drop(tell.send(children.add(me, spec).await)),
-        Command::Restart(id, tell) => drop(tell.send(children.restart_by_hand(me, &id).await)),
-        Command::Terminate(id, tell) => drop(tell.send(children.terminate(me, &id).await)),
-        Command::Delete(id, tell) => drop(tell.send(children.delete(&id))),
-        Command::Which(tell) => drop(tell.send(children.info())),
-        Command::Count(tell) => drop(tell.send(children.counts())),
+        Command::Start(spec, reply_tx) => drop(reply_tx.send(children.add(me, spec).await)),
+        Command::Restart(id, reply_tx) => drop(reply_tx.send(children.restart_by_hand(me, &id).await)),
+        Command::Terminate(id, reply_tx) => drop(reply_tx.send(children.terminate(me, &id).await)),
+        Command::Delete(id, reply_tx) => drop(reply_tx.send(children.delete(&id))),
+        Command::Which(reply_tx) => drop(reply_tx.send(children.info())),
+        Command::Count(reply_tx) => drop(reply_tx.send(children.counts())),
     }
 }

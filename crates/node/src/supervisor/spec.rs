@@ -1,4 +1,4 @@
-//! What a supervisor knows of a child: how it is started, when again, and how it is stopped.
+//! Child specifications: how a supervisor starts, restarts and stops a child.
 
 use std::fmt;
 use std::future::Future;
@@ -9,44 +9,46 @@ use std::time::Duration;
 use beamline_term::{Pid, Term, atom};
 
 use super::{Supervisor, run};
+use crate::error_chain::ErrorChain;
 use crate::gen_server::{GenServer, StartServer, StartServerError, is_orderly};
 use crate::process::{Code, Process, Tie, caught_as_term};
 
-type Started = Pin<Box<dyn Future<Output = Result<Pid, Term>> + Send>>;
+type StartFuture = Pin<Box<dyn Future<Output = Result<Pid, Term>> + Send>>;
 
-/// When a child that has ended is started again.
+/// The policy for restarting a child that has exited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Restart {
-    /// Always.
+    /// Always restart the child.
     #[default]
     Permanent,
-    /// If it failed: its reason is none of `normal`, `shutdown` and `{shutdown, _}`.
+    /// Restart the child unless its exit reason is `normal`, `shutdown` or `{shutdown, _}`.
     Transient,
-    /// Never. The supervisor forgets it.
+    /// Never restart the child, and remove it from the supervisor.
     Temporary,
 }
 
-/// How a child is stopped.
+/// The policy for stopping a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Shutdown {
-    /// At once, by `kill`.
+    /// Kill the child immediately.
     BrutalKill,
-    /// By `shutdown`, and by `kill` if it has not ended in that time. (A process that does not trap exits ends at once.)
+    /// Send the exit signal `shutdown`, and kill the child if it has not exited within this time. A process that does
+    /// not trap exits stops immediately.
     Timeout(Duration),
-    /// By `shutdown`, however long it takes. For supervisors.
+    /// Send the exit signal `shutdown` and wait indefinitely. Use this for supervisors.
     Infinity,
 }
 
-/// What a supervisor knows of a child.
+/// A specification of how a supervisor starts, restarts and stops one child.
 #[derive(Clone)]
 pub struct ChildSpec {
     pub(super) id: String,
     pub(super) restart: Restart,
     pub(super) shutdown: Shutdown,
     pub(super) is_supervisor: bool,
-    start: Arc<dyn Fn(&Process) -> Started + Send + Sync>,
+    start: Arc<dyn Fn(&Process) -> StartFuture + Send + Sync>,
 }
 
 impl fmt::Debug for ChildSpec {
@@ -57,12 +59,12 @@ impl fmt::Debug for ChildSpec {
 }
 
 impl ChildSpec {
-    fn new(id: String, start: impl Fn(&Process) -> Started + Send + Sync + 'static) -> ChildSpec {
+    fn new(id: String, start: impl Fn(&Process) -> StartFuture + Send + Sync + 'static) -> ChildSpec {
         let shutdown = Shutdown::Timeout(Duration::from_secs(5));
         ChildSpec { id, restart: Restart::Permanent, shutdown, is_supervisor: false, start: Arc::new(start) }
     }
 
-    /// A process that runs this closure, anew each time it is started. Permanent, 5 s to stop.
+    /// Creates a child that runs this closure on every start. By default it is permanent and gets 5 s to stop.
     pub fn process<F, Fut>(id: impl Into<String>, run: F) -> ChildSpec
     where
         F: Fn(Process) -> Fut + Send + Sync + 'static,
@@ -76,12 +78,13 @@ impl ChildSpec {
         })
     }
 
-    /// A server whose state this closure makes, anew each time. The next child starts when its `init` is done.
+    /// Creates a server child. The closure builds its state on every start. The next child starts after its `init` has
+    /// finished.
     pub fn server<S: GenServer>(id: impl Into<String>, state: impl Fn() -> S + Send + Sync + 'static) -> ChildSpec {
         ChildSpec::new(id.into(), move |parent| Box::pin(server(parent.start_server(state()))))
     }
 
-    /// The same, registered under the child's id.
+    /// Like [`server`](ChildSpec::server), and registers the server under its id.
     pub fn named_server<S: GenServer>(
         name: impl Into<String>,
         state: impl Fn() -> S + Send + Sync + 'static,
@@ -90,25 +93,25 @@ impl ChildSpec {
         ChildSpec::new(name.clone(), move |parent| Box::pin(server(parent.start_server(state()).name(name.clone()))))
     }
 
-    /// When it is started again; [`Restart::Permanent`] unless set.
+    /// Sets the restart policy. Defaults to [`Restart::Permanent`].
     pub fn restart(mut self, restart: Restart) -> ChildSpec {
         self.restart = restart;
         self
     }
 
-    /// How it is stopped. Default [`Shutdown::Timeout`] of 5 s; for supervisors [`Shutdown::Infinity`].
+    /// Sets the shutdown policy. Defaults to a [`Shutdown::Timeout`] of 5 s, or [`Shutdown::Infinity`] for supervisors.
     pub fn shutdown(mut self, shutdown: Shutdown) -> ChildSpec {
         self.shutdown = shutdown;
         self
     }
 
     pub(super) async fn start(&self, parent: &Process) -> Result<Pid, Term> {
-        // What panics before there is a process has failed to start, and harms neither the supervisor nor the other children.
+        // A panic before the process exists is a failed start. It must not affect the supervisor or the other children.
         let starting = pin!(async { (self.start)(parent).await });
         caught_as_term(starting).await.flatten()
     }
 
-    /// Whether a child that ended for this reason is started again.
+    /// Returns whether to restart the child after it exited with this reason.
     pub(super) fn is_restarted_after(&self, reason: &Term) -> bool {
         match self.restart {
             Restart::Permanent => true,
@@ -122,16 +125,16 @@ async fn server<S: GenServer>(starting: StartServer<S>) -> Result<Pid, Term> {
     match starting.await {
         Ok(server) => server.pid().cloned().ok_or_else(|| Term::atom("undefined")),
         Err(StartServerError::Init { reason }) => Err(reason),
-        Err(error) => Err((atom("badarg"), error.to_string()).into()),
+        Err(error) => Err((atom("badarg"), ErrorChain(&error).to_string()).into()),
     }
 }
 
-/// A supervisor as a child.
+/// Creates the specification for a child supervisor.
 pub(super) fn supervisor(id: String, supervisor: Supervisor) -> ChildSpec {
     let mut spec = ChildSpec::new(id, move |parent| {
-        let (node, own, supervisor) = (Arc::clone(&parent.node), Arc::clone(&parent.cell), supervisor.clone());
+        let (node, parent, supervisor) = (Arc::clone(&parent.node), Arc::clone(&parent.cell), supervisor.clone());
         Box::pin(async move {
-            let started = run::start(&node, &own, Tie::Link, supervisor).await;
+            let started = run::start(&node, &parent, Tie::Link, supervisor).await;
             started.map(|handle| handle.pid().clone()).map_err(|error| (atom("shutdown"), error.to_string()).into())
         })
     });

@@ -1,4 +1,4 @@
-//! Nodes of one process, connected without sockets.
+//! An in-memory transport that connects nodes in the same program.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,14 +11,15 @@ use tokio::sync::mpsc;
 
 use super::{BoxFuture, Channel, Incoming, Listener, Transport};
 
-/// How many bytes are under way in each direction before a writer waits.
-const PIPE: usize = 64 << 10;
+/// The buffer size in each direction.
+const BUFFER_SIZE: usize = 64 << 10;
 
-/// How many callers wait at a door.
+/// The number of connections that can wait to be accepted.
 const BACKLOG: usize = 128;
 
-/// A network within this process: nodes that hold clones of it reach each other by port, whatever the address. Tests of
-/// programs use it to run clusters without sockets, epmd or ports that are taken:
+/// An in-memory network. Nodes that use clones of it reach each other by port, regardless of the IP address.
+///
+/// Use it to test clusters without sockets, epmd or port conflicts:
 ///
 /// ```
 /// use beamline_node::{transport::Memory, Epmd, Listen, Node, Route};
@@ -41,54 +42,57 @@ const BACKLOG: usize = 128;
 /// ```
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
-    doors: Arc<Mutex<Doors>>,
+    listeners: Arc<Mutex<Listeners>>,
 }
 
 #[derive(Debug, Default)]
-struct Doors {
+struct Listeners {
     by_port: HashMap<u16, mpsc::Sender<(SocketAddr, DuplexStream)>>,
-    /// Counts callers, so that each has an address of its own.
-    callers: u16,
+    /// Gives each client a distinct address.
+    last_client_port: u16,
 }
 
 impl Memory {
-    /// An empty network.
+    /// Creates an empty network.
     pub fn new() -> Memory {
         Memory::default()
     }
 
-    fn doors(&self) -> MutexGuard<'_, Doors> {
-        self.doors.lock().unwrap_or_else(PoisonError::into_inner)
+    fn listeners(&self) -> MutexGuard<'_, Listeners> {
+        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Transport for Memory {
     fn connect<'a>(&'a self, _node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
         Box::pin(async move {
-            let (door, local) = {
-                let mut doors = self.doors();
-                let door = doors.by_port.get(&address.port()).cloned();
-                doors.callers = doors.callers.wrapping_add(1);
-                (door.ok_or(io::ErrorKind::ConnectionRefused)?, SocketAddr::new(address.ip(), doors.callers))
+            let (listener, local) = {
+                let mut listeners = self.listeners();
+                let listener = listeners.by_port.get(&address.port()).cloned();
+                listeners.last_client_port = listeners.last_client_port.wrapping_add(1);
+                (
+                    listener.ok_or(io::ErrorKind::ConnectionRefused)?,
+                    SocketAddr::new(address.ip(), listeners.last_client_port),
+                )
             };
-            let (ours, theirs) = tokio::io::duplex(PIPE);
-            door.send((local, theirs)).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+            let (ours, theirs) = tokio::io::duplex(BUFFER_SIZE);
+            listener.send((local, theirs)).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
             Ok(channel(ours, local, address))
         })
     }
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let mut doors = self.doors();
-            let is_free = |port: &u16| doors.by_port.get(port).is_none_or(mpsc::Sender::is_closed);
+            let mut listeners = self.listeners();
+            let is_free = |port: &u16| listeners.by_port.get(port).is_none_or(mpsc::Sender::is_closed);
             let port = match address.port() {
                 0 => (1..=u16::MAX).find(is_free),
                 port => Some(port).filter(is_free),
             };
             let port = port.ok_or(io::ErrorKind::AddrInUse)?;
-            let (door, callers) = mpsc::channel(BACKLOG);
-            doors.by_port.insert(port, door);
-            Ok(Box::new(Door { address: SocketAddr::new(address.ip(), port), callers }) as Box<dyn Listener>)
+            let (listener, incoming) = mpsc::channel(BACKLOG);
+            listeners.by_port.insert(port, listener);
+            Ok(Box::new(MemoryListener { address: SocketAddr::new(address.ip(), port), incoming }) as Box<dyn Listener>)
         })
     }
 }
@@ -98,20 +102,20 @@ fn channel(stream: DuplexStream, local: SocketAddr, peer: SocketAddr) -> Channel
     Channel::new(read, write, local, peer)
 }
 
-struct Door {
+struct MemoryListener {
     address: SocketAddr,
-    callers: mpsc::Receiver<(SocketAddr, DuplexStream)>,
+    incoming: mpsc::Receiver<(SocketAddr, DuplexStream)>,
 }
 
-impl Listener for Door {
+impl Listener for MemoryListener {
     fn address(&self) -> SocketAddr {
         self.address
     }
 
     fn accept(&mut self) -> BoxFuture<'_, io::Result<Incoming>> {
         Box::pin(async move {
-            // The network holds the other end for as long as the door is open.
-            let (peer, stream) = self.callers.recv().await.ok_or(io::ErrorKind::NotConnected)?;
+            // The network keeps the sender for as long as the listener exists.
+            let (peer, stream) = self.incoming.recv().await.ok_or(io::ErrorKind::NotConnected)?;
             let local = self.address;
             Ok(Incoming::new(peer, async move { Ok(channel(stream, local, peer)) }))
         })

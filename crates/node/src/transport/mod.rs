@@ -1,10 +1,10 @@
-//! What carries a connection: TCP, or whatever a program puts in its place.
+//! The byte transport under a connection: TCP or a custom implementation.
 //!
-//! A [`Transport`] opens and takes [`Channel`]s: two halves of bytes, with the addresses of both ends. All above it, the
-//! handshake, frames and queues, knows nothing else of it. A transport with a handshake of its own, such as TLS, does it
-//! within [`Transport::connect`] and [`Incoming::open`], before the first byte of Erlang's.
+//! A [`Transport`] opens and accepts [`Channel`]s, which consist of a read half, a write half and both addresses. The
+//! handshake, framing and queues depend on nothing else. A transport that needs a handshake, such as TLS, runs it in
+//! [`Transport::connect`] and [`Incoming::open`], before the distribution handshake starts.
 //!
-//! [`Tcp`] is the default; [`Memory`] connects nodes of one process without sockets, for tests.
+//! [`Tcp`] is the default. [`Memory`] connects nodes in the same program without sockets, for tests.
 
 mod memory;
 mod tcp;
@@ -23,27 +23,27 @@ pub use tcp::Tcp;
 pub use crate::resolver::BoxFuture;
 use beamline_proto::NodeName;
 
-/// The half of a channel that is read.
+/// The read half of a channel.
 pub type ReadHalf = Pin<Box<dyn AsyncRead + Send>>;
 
-/// The half of a channel that is written.
+/// The write half of a channel.
 pub type WriteHalf = Pin<Box<dyn AsyncWrite + Send>>;
 
-/// An open way to a peer. Dropping both halves closes it.
+/// A bidirectional byte stream to a peer. Dropping both halves closes it.
 #[non_exhaustive]
 pub struct Channel {
-    /// What the peer sends.
+    /// The bytes from the peer.
     pub read: ReadHalf,
-    /// What is sent to the peer. Each write goes out at once, however small.
+    /// The bytes to the peer. Even small writes must be sent without delay.
     pub write: WriteHalf,
-    /// Our end.
+    /// The local address.
     pub local: SocketAddr,
-    /// The peer's end.
+    /// The peer's address.
     pub peer: SocketAddr,
 }
 
 impl Channel {
-    /// A channel of these halves.
+    /// Creates a channel from its halves and addresses.
     pub fn new(
         read: impl AsyncRead + Send + 'static,
         write: impl AsyncWrite + Send + 'static,
@@ -60,18 +60,18 @@ impl fmt::Debug for Channel {
     }
 }
 
-/// Somebody at the door.
+/// An accepted connection that is not ready for use yet.
 #[non_exhaustive]
 pub struct Incoming {
-    /// From where.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// What is left to do until bytes flow; it runs beside other callers, within
+    /// The future that finishes setting up the channel. It runs concurrently with other connections, and is limited by
     /// [`setup_time`](crate::Limits::setup_time).
     pub open: BoxFuture<'static, io::Result<Channel>>,
 }
 
 impl Incoming {
-    /// A caller from that address.
+    /// Creates an incoming connection from `peer`.
     pub fn new(peer: SocketAddr, open: impl Future<Output = io::Result<Channel>> + Send + 'static) -> Incoming {
         Incoming { peer, open: Box::pin(open) }
     }
@@ -83,25 +83,25 @@ impl fmt::Debug for Incoming {
     }
 }
 
-/// Carries connections; for [`NodeBuilder::transport`](crate::NodeBuilder::transport).
+/// A way to open and accept connections. Set it with [`NodeBuilder::transport`](crate::NodeBuilder::transport).
 pub trait Transport: Send + Sync + 'static {
-    /// How long the length before each packet of the handshake is.
+    /// Returns the size of the length prefix on handshake packets.
     fn framing(&self) -> Framing {
         Framing::Short
     }
 
-    /// Opens a channel to a node at that address. It need not end by itself: the caller has a deadline.
+    /// Opens a channel to a node at this address. The implementation needs no timeout, because the caller applies one.
     fn connect<'a>(&'a self, node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>>;
 
-    /// Listens at that address; port 0 is any.
+    /// Listens on this address. Port 0 selects a free port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
 }
 
-/// An open door. Dropping it closes it.
+/// A source of incoming connections. Dropping it stops listening.
 pub trait Listener: Send + 'static {
-    /// Where it listens, with the port that was chosen.
+    /// Returns the local address, including the selected port.
     fn address(&self) -> SocketAddr;
 
-    /// The next caller. Can be dropped and called again without losing one.
+    /// Waits for the next connection. The future must be cancel safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<Incoming>>;
 }

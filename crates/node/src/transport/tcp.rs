@@ -1,4 +1,4 @@
-//! Plain TCP, what Erlang's nodes use unless told otherwise.
+//! Plain TCP, the default transport of Erlang nodes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,29 +8,29 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{BoxFuture, Channel, Incoming, Listener, Transport};
 
-/// TCP without Nagle's algorithm, which would make small frames wait for each other.
+/// The TCP transport. It disables Nagle's algorithm, which would delay small frames.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 
 impl Transport for Tcp {
     fn connect<'a>(&'a self, _node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
-        Box::pin(async move { channel(call(address).await?, address) })
+        Box::pin(async move { channel(dial(address).await?, address) })
     }
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = TcpListener::bind(address).await?;
             let address = listener.local_addr()?;
-            Ok(Box::new(Door { listener, address }) as Box<dyn Listener>)
+            Ok(Box::new(BoundListener { listener, address }) as Box<dyn Listener>)
         })
     }
 }
 
-async fn call(address: SocketAddr) -> io::Result<TcpStream> {
-    prompt(TcpStream::connect(address).await?)
+async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    with_nodelay(TcpStream::connect(address).await?)
 }
 
-fn prompt(socket: TcpStream) -> io::Result<TcpStream> {
+fn with_nodelay(socket: TcpStream) -> io::Result<TcpStream> {
     socket.set_nodelay(true)?;
     Ok(socket)
 }
@@ -41,12 +41,12 @@ fn channel(socket: TcpStream, peer: SocketAddr) -> io::Result<Channel> {
     Ok(Channel::new(read, write, local, peer))
 }
 
-struct Door {
+struct BoundListener {
     listener: TcpListener,
     address: SocketAddr,
 }
 
-impl Listener for Door {
+impl Listener for BoundListener {
     fn address(&self) -> SocketAddr {
         self.address
     }
@@ -54,7 +54,7 @@ impl Listener for Door {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<Incoming>> {
         Box::pin(async move {
             let (socket, peer) = self.listener.accept().await?;
-            Ok(Incoming::new(peer, async move { channel(prompt(socket)?, peer) }))
+            Ok(Incoming::new(peer, async move { channel(with_nodelay(socket)?, peer) }))
         })
     }
 }
@@ -65,11 +65,11 @@ mod tests {
     use std::net::Ipv4Addr;
 
     #[tokio::test]
-    async fn no_side_delays_small_frames() {
+    async fn sets_nodelay_on_both_sides() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let called = call(listener.local_addr().unwrap()).await.unwrap();
+        let dialed = dial(listener.local_addr().unwrap()).await.unwrap();
         let (accepted, _) = listener.accept().await.unwrap();
-        assert!(called.nodelay().unwrap() && !accepted.nodelay().unwrap());
-        assert!(prompt(accepted).unwrap().nodelay().unwrap());
+        assert!(dialed.nodelay().unwrap() && !accepted.nodelay().unwrap());
+        assert!(with_nodelay(accepted).unwrap().nodelay().unwrap());
     }
 }

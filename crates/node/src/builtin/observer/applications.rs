@@ -1,4 +1,4 @@
-//! `application`: the program as the one application of its node.
+//! The `application` module, which presents the program as the node's only application.
 
 use std::sync::Weak;
 
@@ -13,15 +13,15 @@ pub(super) fn module(_: &Weak<Inner>) -> Module {
         .function("which_applications", |_timeout: Term| async { Ok(Term::list([program()])) })
 }
 
-/// The program's file name.
+/// Returns the program's file name.
 pub(super) fn name() -> Atom {
     let program = std::env::current_exe().ok();
     let stem = program.as_deref().and_then(|path| path.file_stem()).and_then(|stem| stem.to_str());
     stem.and_then(|stem| Atom::new(stem).ok()).unwrap_or(Atom::from_static("program"))
 }
 
-/// `{Name, Description, Version}`. The version is Beamline's: a program does not say its own.
+/// Returns `{Name, Description, Version}`. The program's version is unknown, so Beamline's is used.
 pub(super) fn program() -> Term {
-    let description = concat!("a Rust program with Beamline ", env!("CARGO_PKG_VERSION"));
+    let description = concat!("a Rust program using Beamline ", env!("CARGO_PKG_VERSION"));
     (name(), Term::charlist(description), Term::charlist(env!("CARGO_PKG_VERSION"))).into()
 }

@@ -1,7 +1,7 @@
-//! `appmon_info`: the server behind the Applications tab and Appmon, one for each who asks.
+//! `appmon_info`: the server behind observer's Applications tab and Appmon. Each client gets a separate server.
 //!
-//! It is told `{Client, Task, Aux, true | false, Options}` as a cast, does the task now and then every `timeout` milliseconds,
-//! and sends `{delivery, self(), Task, Aux, Result}` whenever the result has changed.
+//! The client casts `{Client, Task, Aux, true | false, Options}`. The server runs the task immediately and then every
+//! `timeout` milliseconds, and sends `{delivery, self(), Task, Aux, Result}` whenever the result changes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,12 +16,11 @@ use crate::inner::Inner;
 use crate::process::{Code, Message, Mfa, Process, Tie};
 use crate::request::{Request, cast_body};
 
-/// How often a task is done if nothing is said, as OTP does it.
-const USUAL: Duration = Duration::from_secs(2);
-/// More often is not done, whatever is said.
-const LEAST: Duration = Duration::from_millis(100);
-/// So many tasks one server does.
-const TASKS: usize = 64;
+/// The default interval, the same as in OTP.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of tasks per server.
+const MAX_TASKS: usize = 64;
 
 const CODE: Code = Code::Function(Mfa { module: "appmon_info", function: "init", arity: 1 });
 
@@ -41,18 +40,18 @@ struct Task {
     client: Pid,
     kind: Atom,
     aux: Term,
-    /// `None` for what is done once.
-    every: Option<Duration>,
+    /// `None` for a task that runs once.
+    interval: Option<Duration>,
     due: Instant,
-    told: Option<Term>,
+    last_sent: Option<Term>,
 }
 
 async fn run(mut me: Process, client: Pid) {
     me.trap_exit(true);
     me.link(&client);
     let mut tasks: Vec<Task> = Vec::new();
-    let began = statistics::load(&me.node);
-    let mut load = Load { at: began, told: 0 };
+    let initial = statistics::load(&me.node);
+    let mut load = Load { previous: initial, last_sent: 0 };
     loop {
         let due = tasks.iter().map(|task| task.due).min();
         let message = match due {
@@ -64,7 +63,7 @@ async fn run(mut me: Process, client: Pid) {
         };
         match message {
             Some(message) if message.as_exit().is_some() => return,
-            Some(message) => arrived(&me, &mut tasks, &message),
+            Some(message) => handle_message(&me, &mut tasks, &message),
             None => {}
         }
         let now = Instant::now();
@@ -72,8 +71,8 @@ async fn run(mut me: Process, client: Pid) {
         for mut task in tasks {
             if task.due <= now {
                 sent &= perform(&me, &mut task, &mut load).await;
-                let Some(every) = task.every else { continue };
-                task.due = now + every;
+                let Some(interval) = task.interval else { continue };
+                task.due = now + interval;
             }
             kept.push(task);
         }
@@ -84,24 +83,24 @@ async fn run(mut me: Process, client: Pid) {
     }
 }
 
-fn arrived(me: &Process, tasks: &mut Vec<Task>, message: &Message) {
+fn handle_message(me: &Process, tasks: &mut Vec<Task>, message: &Message) {
     let Ok(term) = message.term() else { return };
     if let Some([Term::Pid(client), Term::Atom(kind), aux, switch, options]) =
         cast_body(&term).and_then(|body| body.as_tuple())
     {
         tasks.retain(|task| (&task.client, &task.kind, &task.aux) != (client, kind, aux));
-        if switch.is_atom("true") && tasks.len() < TASKS {
+        if switch.is_atom("true") && tasks.len() < MAX_TASKS {
             let (client, kind, aux) = (client.clone(), kind.clone(), aux.clone());
-            tasks.push(Task { client, kind, aux, every: every(options), due: Instant::now(), told: None });
+            tasks.push(Task { client, kind, aux, interval: interval(options), due: Instant::now(), last_sent: None });
         }
     } else if let Ok(request) = Request::from_term(term) {
-        // `register_client` of a second one: it has a server of its own.
+        // A `register_client` call from a second client, which has a separate server.
         me.reply(&request, atom("ok"));
     }
 }
 
-/// `[{timeout, Milliseconds | at_most_once}]`
-fn every(options: &Term) -> Option<Duration> {
+/// Parses `[{timeout, Milliseconds | at_most_once}]`.
+fn interval(options: &Term) -> Option<Duration> {
     let timeout = options.as_list().and_then(|options| {
         options.iter().find_map(|option| match option.as_tuple() {
             Some([name, value]) if name.is_atom("timeout") => Some(value.clone()),
@@ -110,30 +109,30 @@ fn every(options: &Term) -> Option<Duration> {
     });
     match timeout {
         Some(value) if value.is_atom("at_most_once") => None,
-        Some(value) => Some(value.as_u64().map_or(USUAL, Duration::from_millis).max(LEAST)),
-        None => Some(USUAL),
+        Some(value) => Some(value.as_u64().map_or(DEFAULT_INTERVAL, Duration::from_millis).max(MIN_INTERVAL)),
+        None => Some(DEFAULT_INTERVAL),
     }
 }
 
-/// How busy the workers were when that was last asked.
+/// The previous sample of worker load.
 struct Load {
-    at: (Duration, Duration),
-    told: u64,
+    previous: (Duration, Duration),
+    last_sent: u64,
 }
 
 impl Load {
-    /// `{Old, New}` in percent.
+    /// Takes a sample and returns `{Old, New}` in percent.
     fn next(&mut self, node: &Inner) -> Term {
         let now = statistics::load(node);
-        let (busy, total) = (now.0.saturating_sub(self.at.0), now.1.saturating_sub(self.at.1));
+        let (busy, total) = (now.0.saturating_sub(self.previous.0), now.1.saturating_sub(self.previous.1));
         let share = busy.as_secs_f64() / total.as_secs_f64().max(f64::EPSILON);
         let percent = (share * 100.0).clamp(0.0, 100.0) as u64;
-        self.at = now;
-        (std::mem::replace(&mut self.told, percent), percent).into()
+        self.previous = now;
+        (std::mem::replace(&mut self.last_sent, percent), percent).into()
     }
 }
 
-/// Does a task; false when nobody can be told.
+/// Runs a task. Returns `false` if the result cannot be sent.
 async fn perform(me: &Process, task: &mut Task, load: &mut Load) -> bool {
     let node = &me.node;
     let result = match task.kind.as_str() {
@@ -151,10 +150,10 @@ async fn perform(me: &Process, task: &mut Task, load: &mut Load) -> bool {
         }
         _ => Term::atom("undefined"),
     };
-    if task.told.as_ref() == Some(&result) {
+    if task.last_sent.as_ref() == Some(&result) {
         return true;
     }
     let delivery = (atom("delivery"), me.pid().clone(), task.kind.clone(), task.aux.clone(), result.clone());
-    task.told = Some(result);
+    task.last_sent = Some(result);
     me.send(&task.client, &Term::from(delivery)).await.is_ok()
 }

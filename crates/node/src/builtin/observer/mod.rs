@@ -1,8 +1,9 @@
-//! What Erlang's `observer` and `etop` ask a node, on nodes whose program allows it
-//! ([`NodeBuilder::observer`](crate::NodeBuilder::observer)). The calls and their shapes were observed of OTP 25, 27 and 29.
+//! The functions that Erlang's `observer` and `etop` call, enabled by
+//! [`NodeBuilder::observer`](crate::NodeBuilder::observer). The calls and their formats were recorded from OTP 25, 27
+//! and 29.
 //!
-//! It only tells, as the other modules do, but more: every process, every connection, twice a second for as long as
-//! somebody looks. Nothing here shows a message, a state or a cookie.
+//! They are read-only like the other built-in modules, but reveal more: every process and connection, twice a second
+//! while a viewer is attached. They never expose messages, process state or cookies.
 
 mod applications;
 mod appmon;
@@ -21,7 +22,7 @@ use crate::functions::{Module, Origin, Raise};
 use crate::inner::Inner;
 use crate::process::{Code, Process, Tie};
 
-/// The modules that observer calls.
+/// Returns the modules that observer calls.
 pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
     vec![backend(node), appmon::module(node), applications::module(node), proc_lib(node), sys()]
 }
@@ -34,21 +35,27 @@ fn backend(node: &Weak<Inner>) -> Module {
         .process("procs_info", 1, in_process(node, processes::in_chunks))
         .process("etop_collect", 1, in_process(node, processes::for_etop))
         .function("get_port_list", with!(node, |inner| Ok(ports::list(&inner))))
-        // Sockets are those of the connections, which are shown as ports.
+        // The only sockets belong to connections, which are shown as ports.
         .function("socket_info", || async { Ok(sys_info::sockets()) })
         .function("get_socket_list", || async { Ok(Term::nil()) })
-        // There are no tables.
+        // The node has no ETS tables.
         .function("get_table_list", |_kind: Term, _options: Term| async { Ok(Term::nil()) })
-        .function("get_table", with!(node, |inner, to: Pid, _table: Term, _kind: Term| Ok(no_table(&inner, to))))
+        .function(
+            "get_table",
+            with!(node, |inner, to: Pid, _table: Term, _kind: Term| Ok(spawn_empty_table(&inner, to))),
+        )
 }
 
-/// The version of `runtime_tools` whose manners these are.
+/// The version of `runtime_tools` that this module imitates.
 const VERSION: &str = "2.1";
 
-type Running = Pin<Box<dyn Future<Output = Result<Term, Raise>> + Send>>;
+type ProcessFuture = Pin<Box<dyn Future<Output = Result<Term, Raise>> + Send>>;
 
-/// A function that runs in the process that was asked for.
-fn in_process<F, Fut>(node: &Weak<Inner>, run: F) -> impl Fn(Origin, Vec<Term>) -> Running + Send + Sync + use<F, Fut>
+/// Wraps `run` so that it runs in the process that the peer spawned.
+fn in_process<F, Fut>(
+    node: &Weak<Inner>,
+    run: F,
+) -> impl Fn(Origin, Vec<Term>) -> ProcessFuture + Send + Sync + use<F, Fut>
 where
     F: Fn(Process, Vec<Term>) -> Fut + Clone + Send + Sync + 'static,
     Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
@@ -59,7 +66,7 @@ where
         Box::pin(async move {
             let node = alive(&node)?;
             let cell = origin.process.and_then(|pid| node.cell(&pid));
-            // Called through `rex`, which has no process for it.
+            // A call through `rex` has no process.
             let cell = cell.ok_or_else(|| Raise::error(atom("notsup")))?;
             let process = Process::of(&node, &cell);
             drop(node);
@@ -68,8 +75,8 @@ where
     }
 }
 
-/// A table that is not there: a process that says that nothing follows.
-fn no_table(node: &Arc<Inner>, to: Pid) -> Term {
+/// Spawns a process that immediately sends `$end_of_table`.
+fn spawn_empty_table(node: &Arc<Inner>, to: Pid) -> Term {
     let code = Code::service("get_table");
     let (pid, _) = node.spawn_process(&node.caller_cell, Tie::None, code, |me| async move {
         let end: Term = (me.pid().clone(), atom("$end_of_table")).into();
@@ -80,7 +87,7 @@ fn no_table(node: &Arc<Inner>, to: Pid) -> Term {
 
 fn proc_lib(node: &Weak<Inner>) -> Module {
     Module::new("proc_lib")
-        // What `proc_lib` says of a process that it did not start: observer then leaves its state alone.
+        // The result of `proc_lib` for a process that it did not start. It stops observer from requesting the state.
         .function("translate_initial_call", |_pid: Term| async { Ok((atom("proc_lib"), atom("init_p"), 5)) })
         .function("get_label", |_pid: Pid| async { Ok(atom("undefined")) })
         .function(
@@ -91,7 +98,8 @@ fn proc_lib(node: &Weak<Inner>) -> Module {
         )
 }
 
-/// The state of a process is its own. `sys:get_state` and its kin of other nodes ask the process itself, as messages.
+/// Builds a `sys` module that refuses to return process state. On other nodes, `sys:get_state` and related functions
+/// send messages directly to the process.
 fn sys() -> Module {
     let refuse = |pid: Pid, arguments: Term| async move {
         let call = Term::from((atom("sys"), atom("get_status"), Term::list([pid.into(), arguments])));

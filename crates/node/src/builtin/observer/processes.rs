@@ -10,14 +10,14 @@ use super::super::{process_info, statistics};
 use crate::functions::Raise;
 use crate::process::{Cell, Process};
 
-/// So many processes go into one message, as OTP does it.
+/// The number of processes per message, the same as in OTP.
 const CHUNK: usize = 10_000;
 
-/// `procs_info(Collector)`: sends `{procs_info, self(), Records}` until all processes are told, then ends.
+/// Implements `procs_info(Collector)`: sends all processes in `{procs_info, self(), Records}` messages, then exits.
 pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
-    let cells = others(&me);
-    // Of no processes there is a message too.
+    let cells = other_processes(&me);
+    // Send one message even if there are no processes.
     for chunk in cells.chunks(CHUNK).chain(cells.is_empty().then_some(&[] as &[Arc<Cell>])) {
         let records = Term::list(chunk.iter().filter_map(|cell| record(cell)));
         let message: Term = (atom("procs_info"), me.pid().clone(), records).into();
@@ -26,10 +26,10 @@ pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term,
     Ok(Term::atom("ok"))
 }
 
-/// `etop_collect(Collector)`: sends `{self(), Info}`, the record `etop_info`.
+/// Implements `etop_collect(Collector)`: sends `{self(), Info}`, where `Info` is an `etop_info` record.
 pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
-    let records: Vec<Term> = others(&me).iter().filter_map(|cell| record(cell)).collect();
+    let records: Vec<Term> = other_processes(&me).iter().filter_map(|cell| record(cell)).collect();
     let node = &me.node;
     let info = Term::tuple([
         Term::atom("etop_info"),
@@ -50,14 +50,14 @@ fn collector(arguments: &[Term]) -> Result<&Pid, Raise> {
     arguments.first().and_then(Term::as_pid).ok_or_else(Raise::arguments)
 }
 
-fn others(me: &Process) -> Vec<Arc<Cell>> {
+fn other_processes(me: &Process) -> Vec<Arc<Cell>> {
     let mut cells = me.node.processes.in_order();
     cells.retain(|cell| cell.number != me.cell.number);
     cells
 }
 
-/// `{etop_proc_info, Pid, Memory, Reductions, Name | Mfa, Runtime, CurrentFunction, MessageQueueLength}`; `None` when it has
-/// ended.
+/// Returns `{etop_proc_info, Pid, Memory, Reductions, Name | Mfa, Runtime, CurrentFunction,
+/// MessageQueueLength}`, or `None` if the process has exited.
 fn record(cell: &Cell) -> Option<Term> {
     let name = cell.name()?;
     let traffic = cell.traffic();
@@ -74,7 +74,7 @@ fn record(cell: &Cell) -> Option<Term> {
     ]))
 }
 
-/// `{Megaseconds, Seconds, Microseconds}` since 1970.
+/// Returns `{Megaseconds, Seconds, Microseconds}` since the Unix epoch.
 fn now() -> Term {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     (now.as_secs() / 1_000_000, now.as_secs() % 1_000_000, now.subsec_micros()).into()

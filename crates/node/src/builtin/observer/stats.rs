@@ -9,14 +9,13 @@ use super::super::statistics;
 use crate::functions::Raise;
 use crate::process::Process;
 
-/// More often than this is not told, whoever asks.
-const LEAST: Duration = Duration::from_millis(50);
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// `fetch_stats(Pid, Milliseconds)`: sends `{stats, 1, SchedulerTimes, Io, Memory}` again and again. Any message ends it, and so
-/// does the end of the receiver.
+/// Implements `fetch_stats(Pid, Milliseconds)`: sends `{stats, 1, SchedulerTimes, Io, Memory}` periodically, until it
+/// receives any message or the receiver exits.
 pub(super) async fn fetch(mut me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let [Term::Pid(to), time] = arguments.as_slice() else { return Err(Raise::arguments()) };
-    let time = Duration::from_millis(time.as_u64().ok_or_else(Raise::arguments)?).max(LEAST);
+    let time = Duration::from_millis(time.as_u64().ok_or_else(Raise::arguments)?).max(MIN_INTERVAL);
     me.monitor(to);
     while me.receive_within(time).await.is_none() {
         let node = &me.node;

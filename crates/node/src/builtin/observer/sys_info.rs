@@ -6,11 +6,11 @@ use super::super::memory::Memory;
 use super::super::{statistics, system_info};
 use crate::inner::Inner;
 
-/// In the order of OTP's.
+/// Returns all items, in the same order as OTP.
 pub(super) fn all(node: &Inner) -> Term {
     let memory = Memory::of(node);
     let (input, output) = statistics::io_bytes(node);
-    let told = |items: &[&'static str]| -> Vec<Term> {
+    let lookup = |items: &[&'static str]| -> Vec<Term> {
         let value = |item| system_info::item(node, &Term::atom(item)).unwrap_or_else(|_| Term::atom("undefined"));
         items.iter().map(|item| (atom(item), value(item)).into()).collect()
     };
@@ -20,21 +20,21 @@ pub(super) fn all(node: &Inner) -> Term {
         (atom("io_input"), input).into(),
         (atom("io_output"), output).into(),
     ];
-    info.extend(told(&["logical_processors", "logical_processors_online", "logical_processors_available"]));
-    info.extend(told(&["schedulers", "schedulers_online"]));
+    info.extend(lookup(&["logical_processors", "logical_processors_online", "logical_processors_available"]));
+    info.extend(lookup(&["schedulers", "schedulers_online"]));
     info.push((atom("schedulers_available"), node.runtime().metrics().num_workers()).into());
-    info.extend(told(&["otp_release", "version", "system_architecture", "kernel_poll", "smp_support", "threads"]));
-    info.extend(told(&["thread_pool_size"]));
+    info.extend(lookup(&["otp_release", "version", "system_architecture", "kernel_poll", "smp_support", "threads"]));
+    info.extend(lookup(&["thread_pool_size"]));
     info.extend(["wordsize_internal", "wordsize_external"].map(|item| (atom(item), size_of::<usize>()).into()));
     info.push((atom("alloc_info"), allocators(&memory)).into());
-    info.extend(told(&["process_count", "atom_limit", "atom_count", "process_limit", "process_count"]));
-    info.extend(told(&["port_limit", "port_count", "ets_limit", "ets_count", "dist_buf_busy_limit"]));
+    info.extend(lookup(&["process_count", "atom_limit", "atom_count", "process_limit", "process_count"]));
+    info.extend(lookup(&["port_limit", "port_count", "ets_limit", "ets_count", "dist_buf_busy_limit"]));
     info.extend(memory.to_list());
     Term::list(info)
 }
 
-/// What the program has, in the shape of the BEAM's allocators: that of processes, and the rest. Observer divides by what an
-/// allocator holds, so none may be empty.
+/// Presents the program's memory as two BEAM allocators, one for processes and one for the rest. Sizes are never zero,
+/// because observer divides by them.
 fn allocators(memory: &Memory) -> Term {
     let allocator = |name: &'static str, bytes: u64| {
         let bytes = bytes.max(1);
@@ -48,7 +48,7 @@ fn allocators(memory: &Memory) -> Term {
     Term::list([allocator("eheap_alloc", memory.processes), allocator("sys_alloc", rest)])
 }
 
-/// `observer_backend:socket_info/0`: sockets of the module `socket`, of which there are none here.
+/// Implements `observer_backend:socket_info/0`. It counts sockets of the `socket` module, so all counts are zero.
 pub(super) fn sockets() -> Term {
     const COUNTS: [&str; 13] = [
         "num_monitors",
@@ -65,6 +65,6 @@ pub(super) fn sockets() -> Term {
         "num_tseqpkgs",
         "num_tstreams",
     ];
-    let most: Term = (atom("iov_max"), 1024).into();
-    Term::list([most].into_iter().chain(COUNTS.map(|count| (atom(count), 0).into())))
+    let iov_max: Term = (atom("iov_max"), 1024).into();
+    Term::list([iov_max].into_iter().chain(COUNTS.map(|count| (atom(count), 0).into())))
 }

@@ -1,4 +1,4 @@
-//! What processes and nodes do, and which of it a seed lets happen.
+//! The actions of simulated processes and nodes, chosen by the seed.
 
 use beamline_proto::control::{Control, Target};
 use beamline_proto::ties::{Alias, Ties, Watch};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::{Line, NAME, NODES, Process, Side, World, reason, side_of};
 
 impl World {
-    /// A process of some node does something, if that is connected; else the node calls the other.
+    /// Makes a random process act if its node is connected. Otherwise the node dials its peer.
     pub(super) fn mischief(&mut self) {
         let side = self.random(2);
         if self.random(250) == 0 {
@@ -24,7 +24,7 @@ impl World {
             self.spawn(side);
         }
         let index = self.random(each);
-        let own = self.nodes[side].processes.keys().nth(index).expect("there are enough").clone();
+        let own = self.nodes[side].processes.keys().nth(index).expect("enough processes were spawned").clone();
         let others: Vec<&Pid> = self.known.iter().rev().filter(|pid| side_of(pid) != side).take(2 * each).collect();
         let others: Vec<Pid> = others.into_iter().cloned().collect();
         let peer = others[self.random(others.len())].clone();
@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// A term that is like no other, of any size.
+    /// Returns a unique term of random size.
     fn content(&mut self) -> Bytes {
         let size = match self.random(16) {
             0 => 300_000,
@@ -74,7 +74,7 @@ impl World {
         out.into()
     }
 
-    /// A message to a process, to its alias, or to who has the name.
+    /// Sends a message to a pid, an alias or the registered name.
     fn send(&mut self, line: Line, own: &Pid, peer: &Pid) {
         let (from, to) = (own.clone(), peer.clone());
         let alias = self.process(peer).map(|process| process.alias.clone());
@@ -89,7 +89,7 @@ impl World {
 
     fn link(&mut self, line: Line, own: &Pid, peer: &Pid) {
         let Some(process) = self.process(own) else { return };
-        // Also where no LINK must go out: it has asked for a link, and is to hear of its end.
+        // Even if no LINK has to be sent, the process expects an exit signal.
         process.linked.insert(peer.clone());
         if process.ties.link(peer, Some(line)) {
             let control = Control::Link { from: own.clone(), to: peer.clone() };
@@ -101,7 +101,7 @@ impl World {
         let id = self.number();
         let Some(process) = self.process(own) else { return };
         if let Some(line) = process.ties.unlink(peer, id) {
-            assert!(process.linked.remove(peer), "{own:?} is told of the end of each of its links");
+            assert!(process.linked.remove(peer), "{own:?} has a link that the model does not know");
             let control = Control::UnlinkId { id, from: own.clone(), to: peer.clone() };
             self.post(line, side_of(own), Some(own), control, Bytes::new());
         }
@@ -121,12 +121,12 @@ impl World {
     pub(super) fn demonitor(&mut self, own: &Pid, reference: &Reference) {
         let Some(process) = self.process(own) else { return };
         process.watching.remove(reference);
-        let watch = process.ties.unwatch(reference).expect("it was told of the end of each of its monitors");
+        let watch = process.ties.unwatch(reference).expect("the monitor has not fired yet");
         self.unwatch(own, reference.clone(), watch);
     }
 
     fn unwatch(&mut self, own: &Pid, reference: Reference, watch: Watch<Line>) {
-        let line = watch.line.expect("all are of the other node");
+        let line = watch.line.expect("all monitors are remote");
         let control = Control::Demonitor { from: own.clone(), to: watch.target, reference };
         self.post(line, side_of(own), Some(own), control, Bytes::new());
     }
@@ -134,26 +134,26 @@ impl World {
     pub(super) fn end(&mut self, pid: &Pid, why: &Bytes) {
         let node = &mut self.nodes[side_of(pid)];
         let Some(process) = node.processes.remove(pid) else { return };
-        self.trace(|| format!("{pid:?} ends"));
+        self.trace(|| format!("{pid:?} exits"));
         let node = &mut self.nodes[side_of(pid)];
         node.named.take_if(|named| named == pid);
         self.ended.insert(pid.clone(), why.clone());
-        let mut farewell = process.ties.end();
-        // A seed gives the same schedule each time.
-        farewell.links.sort();
-        farewell.watchers.sort_by(|(one, _), (two, _)| one.cmp(two));
-        farewell.watches.sort_by(|(one, _), (two, _)| one.cmp(two));
+        let mut cleanup = process.ties.end();
+        // Sort, so that a seed always produces the same schedule.
+        cleanup.links.sort();
+        cleanup.watchers.sort_by(|(one, _), (two, _)| one.cmp(two));
+        cleanup.watches.sort_by(|(one, _), (two, _)| one.cmp(two));
         let side = side_of(pid);
-        for (to, line) in farewell.links {
-            let line = line.expect("all are of the other node");
+        for (to, line) in cleanup.links {
+            let line = line.expect("all links are remote");
             self.post(line, side, Some(pid), Control::Exit { from: pid.clone(), to }, why.clone());
         }
-        for (reference, watcher) in farewell.watchers {
+        for (reference, watcher) in cleanup.watchers {
             let from = watcher.name.map_or_else(|| Target::Pid(pid.clone()), Target::Name);
-            let line = watcher.line.expect("all are of the other node");
+            let line = watcher.line.expect("all monitors are remote");
             self.post(line, side, Some(pid), Control::MonitorExit { from, to: watcher.pid, reference }, why.clone());
         }
-        for (reference, watch) in farewell.watches {
+        for (reference, watch) in cleanup.watches {
             self.unwatch(pid, reference, watch);
         }
     }
@@ -162,7 +162,7 @@ impl World {
         let node = &mut self.nodes[side];
         node.numbers += 1;
         let pid = Pid::new(NODES[side].clone(), 0, 0, node.creation);
-        Reference::at(pid.origin(), &[node.numbers, 0, 0]).expect("three words")
+        Reference::at(pid.origin(), &[node.numbers, 0, 0]).expect("three words are a valid reference")
     }
 
     fn spawn(&mut self, side: Side) {
@@ -177,7 +177,7 @@ impl World {
         self.known.push(pid);
     }
 
-    /// A node ends without a word, and is there again.
+    /// Crashes a node and starts it again.
     pub(super) fn restart(&mut self, side: Side) {
         self.trace(|| format!("{side} restarts"));
         let flags = self.any_flags();

@@ -1,4 +1,4 @@
-//! What a signal does that has arrived, as `process::incoming` has it, and who is told of an end.
+//! Handles incoming signals like `process::incoming`, and checks exit notifications.
 
 use beamline_proto::control::{Control, Target};
 use beamline_proto::ties::Watcher;
@@ -10,7 +10,7 @@ use super::{Line, Side, World, reason};
 impl World {
     pub(super) fn arrive(&mut self, line: Line, side: Side, control: Control, payload: Bytes) {
         match control {
-            // To whom they go is seen by `check_order`; nothing follows from them.
+            // `check_order` verifies their delivery. They have no other effect.
             Control::Send { .. } | Control::RegSend { .. } | Control::AliasSend { .. } => {}
             Control::Exit2 { to, .. } => {
                 if self.process(&to).is_some_and(|process| !process.traps) {
@@ -20,7 +20,7 @@ impl World {
             Control::Link { from, to } => match self.process(&to) {
                 Some(process) => {
                     let is_late = process.ties.linked(&from, Some(line));
-                    assert!(!is_late, "a lost connection is told before a new one is used");
+                    assert!(!is_late, "a lost connection must be reported before a new one is used");
                     if process.ties.links().any(|peer| *peer == from) {
                         process.linked.insert(from);
                     }
@@ -47,7 +47,7 @@ impl World {
             }
             Control::Exit { from, to } => {
                 if self.process(&to).is_some_and(|process| process.ties.exited(&from, Some(&line))) {
-                    assert!(self.is_why(&from, &payload), "{to:?} hears of {from:?} what is not so");
+                    assert!(self.exited_with(&from, &payload), "{to:?} received a wrong exit reason for {from:?}");
                     self.told_exit(&to, &from, &payload);
                 }
             }
@@ -65,36 +65,36 @@ impl World {
                 }
             }
             Control::Demonitor { reference, .. } => {
-                // A name may be another's by now.
+                // The name may belong to another process by now.
                 for process in self.nodes[side].processes.values_mut() {
                     process.ties.unwatched(&reference, Some(&line));
                 }
             }
             Control::MonitorExit { from, to, reference } => {
                 if self.process(&to).is_some_and(|process| process.ties.down(&reference, Some(&line)).is_some()) {
-                    let is_so = match &from {
-                        Target::Pid(pid) => self.is_why(pid, &payload),
+                    let is_correct = match &from {
+                        Target::Pid(pid) => self.exited_with(pid, &payload),
                         Target::Name(_) => {
                             payload == reason("noproc") || self.ended.values().any(|why| *why == payload)
                         }
                     };
-                    assert!(is_so, "{to:?} hears of {from:?} what is not so");
+                    assert!(is_correct, "{to:?} received a wrong exit reason for {from:?}");
                     self.told_down(&to, &reference);
                 }
             }
-            other => panic!("{other:?} is not sent here"),
+            other => panic!("unexpected signal {other:?}"),
         }
     }
 
-    /// Whether a process has ended for this reason, or is not there as that says.
-    fn is_why(&self, pid: &Pid, why: &Bytes) -> bool {
+    /// Returns whether the process has exited and this is its exit reason or `noproc`.
+    fn exited_with(&self, pid: &Pid, why: &Bytes) -> bool {
         !self.is_alive(pid) && (self.ended.get(pid) == Some(why) || *why == reason("noproc"))
     }
 
-    /// A side sees that its connection is gone.
+    /// Handles the loss of a connection on one side.
     pub(super) fn lost(&mut self, line: Line, side: Side) {
-        let here: Vec<Pid> = self.nodes[side].processes.keys().cloned().collect();
-        for pid in here {
+        let local: Vec<Pid> = self.nodes[side].processes.keys().cloned().collect();
+        for pid in local {
             let Some(process) = self.process(&pid) else { continue };
             let mut lost = process.ties.lost(&line);
             lost.links.sort();
@@ -109,7 +109,7 @@ impl World {
 
     fn told_exit(&mut self, own: &Pid, peer: &Pid, why: &Bytes) {
         let Some(process) = self.process(own) else { return };
-        assert!(process.linked.remove(peer), "{own:?} hears twice of {peer:?}, or without a link");
+        assert!(process.linked.remove(peer), "{own:?} received a duplicate or unexpected exit from {peer:?}");
         if !process.traps {
             self.end(own, why);
         }
@@ -117,6 +117,6 @@ impl World {
 
     fn told_down(&mut self, own: &Pid, reference: &Reference) {
         let Some(process) = self.process(own) else { return };
-        assert!(process.watching.remove(reference).is_some(), "{own:?} hears a DOWN twice, or without a monitor");
+        assert!(process.watching.remove(reference).is_some(), "{own:?} received a duplicate or unexpected DOWN");
     }
 }

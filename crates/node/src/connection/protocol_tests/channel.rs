@@ -1,4 +1,4 @@
-//! A stream of bytes between the two nodes, and what each of them has at its end of it.
+//! A simulated byte stream between the two nodes, and the state of its two endpoints.
 
 use std::io::IoSlice;
 
@@ -13,92 +13,92 @@ use super::{Event, Line, Side, World};
 
 pub(super) struct Channel {
     pub(super) ends: [End; 2],
-    /// Bytes on their way to each side.
+    /// The bytes in transit to each side.
     pub(super) pipes: [BytesMut; 2],
-    /// No more bytes come through, and each side will see it when it has read the rest.
+    /// Whether the stream is broken. Each side notices after it has read the remaining bytes.
     pub(super) is_cut: bool,
-    /// The incarnations that it joins.
+    /// The creations of the two nodes.
     pub(super) creations: [Creation; 2],
-    /// Whether the caller has the other's cookie.
+    /// Whether the initiator has the right cookie.
     pub(super) is_welcome: bool,
-    /// Signals on their way to each side, in the order of their sending.
+    /// The signals in transit to each side, in sending order.
     pub(super) sent: [Vec<Sent>; 2],
 }
 
 pub(super) enum End {
     Calls(Initiator, BytesMut),
-    /// With the answer to the caller, once it has said who it is.
+    /// Holds the status sent to the initiator, once its name has arrived.
     IsCalled(Acceptor, BytesMut, Option<Status>),
     Up(Box<Up>),
     Closed,
 }
 
-/// What a connection is made of, but for its tasks and its socket.
+/// The state of an established connection, without tasks or a socket.
 pub(super) struct Up {
     pub(super) queue: Queue,
     pub(super) batch: Batch,
     pub(super) reader: Reader,
-    /// What the queue has taken of its limits, and what it has given back.
+    /// The total queue capacity that was taken, and released.
     pub(super) taken: Cost,
     pub(super) given_back: Cost,
 }
 
-/// A signal under way.
+/// A signal in transit.
 pub(super) struct Sent {
-    /// Who sends; `None` if no process does.
+    /// The sending process, if any.
     pub(super) from: Option<Pid>,
-    /// Who receives; `None` for a name or an alias, which may be anybody's.
+    /// The receiver, or `None` for a name or alias, which can refer to any process.
     pub(super) to: Option<Pid>,
     pub(super) control: Control,
     pub(super) payload: Bytes,
 }
 
 impl World {
-    /// Puts a signal into the queue of a connection, as connections do. `from` is the process that sends it, if one does.
+    /// Queues a signal like a real connection does. `from` is the sending process, if any.
     pub(super) fn post(&mut self, line: Line, side: Side, from: Option<&Pid>, control: Control, payload: Bytes) {
         self.trace(|| format!("{line}: {side} sends {control:?} with {} bytes", payload.len()));
-        let channel = self.channels.get_mut(&line).expect("ties end with their connection");
-        let End::Up(up) = &mut channel.ends[side] else { panic!("it is closed for whoever uses it") };
+        let channel = self.channels.get_mut(&line).expect("links and monitors do not outlive their connection");
+        let End::Up(up) = &mut channel.ends[side] else { panic!("sent on a connection that is not up") };
         let taken = &mut up.taken;
         let cost = |size| {
             let cost = Cost::of(size, size > WHOLE);
             *taken += cost;
             cost
         };
-        // What is known to be small is encoded straight into the queue.
+        // Small payloads are encoded directly into the queue.
         if payload.len() <= 100 {
-            up.queue.write(&control, |out| out.extend_from_slice(&payload), cost).expect("it is small");
+            up.queue.write(&control, |out| out.extend_from_slice(&payload), cost).expect("the payload fits in a frame");
         } else {
-            up.queue.push(&control, &payload.clone().into(), cost).expect("it is not too large");
+            up.queue.push(&control, &payload.clone().into(), cost).expect("the payload is within the size limit");
         }
         let to = receiver(&control).cloned();
         channel.sent[1 - side].push(Sent { from: from.cloned(), to, control, payload });
     }
 
-    /// Lets bytes pass somewhere, or breaks a connection.
+    /// Transfers bytes on a random connection, or breaks it.
     pub(super) fn pass_bytes(&mut self) {
         let index = self.random(self.channels.len().max(1));
         let Some(line) = self.channels.keys().nth(index).copied() else { return };
         let side = self.random(2);
-        let is_shaking = !self.channels[&line].ends.iter().all(|end| matches!(end, End::Up(_)));
-        if self.random(if is_shaking { 40 } else { 300 }) == 0 {
+        let in_handshake = !self.channels[&line].ends.iter().all(|end| matches!(end, End::Up(_)));
+        if self.random(if in_handshake { 40 } else { 300 }) == 0 {
             return self.cut(line);
         }
-        let most = [3, 60, 2_000, 90_000, 400_000][self.random(5)];
-        let most = 1 + self.random(most);
+        let limit = [3, 60, 2_000, 90_000, 400_000][self.random(5)];
+        let limit = 1 + self.random(limit);
         match self.random(5) {
             0 if let End::Up(up) = &mut self.channel(line).ends[side] => up.queue.tick(),
-            0..3 => drop(self.write(line, side, most)),
-            _ => drop(self.read(line, side, most)),
+            0..3 => drop(self.write(line, side, limit)),
+            _ => drop(self.read(line, side, limit)),
         }
     }
 
     pub(super) fn channel(&mut self, line: Line) -> &mut Channel {
-        self.channels.get_mut(&line).expect("it is there until both sides have closed it")
+        self.channels.get_mut(&line).expect("a channel exists until both sides close it")
     }
 
-    /// The writer of a side: its socket takes so many bytes. False if there is nothing to write.
-    pub(super) fn write(&mut self, line: Line, side: Side, most: usize) -> bool {
+    /// Writes up to `limit` bytes. Returns `false` if there is nothing to write.
+    pub(super) fn write(&mut self, line: Line, side: Side, limit: usize) -> bool {
         let Some(Channel { ends, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
         let End::Up(up) = &mut ends[side] else { return false };
         let Up { queue, batch, given_back, .. } = &mut **up;
@@ -108,7 +108,7 @@ impl World {
             }
             queue.take(batch);
         }
-        let mut left = most;
+        let mut left = limit;
         for piece in batch.slices(&mut [IoSlice::new(&[]); 8]) {
             let written = &piece[..piece.len().min(left)];
             left -= written.len();
@@ -116,26 +116,26 @@ impl World {
                 pipes[1 - side].extend_from_slice(written);
             }
         }
-        *given_back += batch.advance(most - left);
+        *given_back += batch.advance(limit - left);
         if batch.is_empty() {
             queue.reuse(batch);
         }
         true
     }
 
-    /// The reader of a side: so many bytes arrive, or it sees the end of the stream. False if there is neither.
-    pub(super) fn read(&mut self, line: Line, side: Side, most: usize) -> bool {
+    /// Reads up to `limit` bytes, or the end of the stream. Returns `false` if neither is available.
+    pub(super) fn read(&mut self, line: Line, side: Side, limit: usize) -> bool {
         let Some(Channel { ends, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
-        let is_over = *is_cut || matches!(ends[1 - side], End::Closed);
+        let is_eof = *is_cut || matches!(ends[1 - side], End::Closed);
         let pipe = &mut pipes[side];
-        let count = pipe.len().min(most);
+        let count = pipe.len().min(limit);
         match &mut ends[side] {
             End::Closed => return false,
             _ if count == 0 => {
-                if is_over {
+                if is_eof {
                     self.close(line, side);
                 }
-                return is_over;
+                return is_eof;
             }
             End::Calls(_, buffer) | End::IsCalled(_, buffer, _) => {
                 buffer.extend_from_slice(&pipe.split_to(count));
@@ -152,10 +152,10 @@ impl World {
         true
     }
 
-    /// Handles all that the reader of a side has.
+    /// Handles all frames that a side has buffered.
     pub(super) fn take_frames(&mut self, line: Line, side: Side) {
         while let End::Up(up) = &mut self.channel(line).ends[side]
-            && let Some(frame) = up.reader.next_frame().expect("what is sent can be read")
+            && let Some(frame) = up.reader.next_frame().expect("frames are valid")
         {
             if let Frame::Message(Message { control, payload }) = frame {
                 self.check_order(line, side, &control, &payload);
@@ -164,26 +164,26 @@ impl World {
         }
     }
 
-    /// The network between the two fails. What is under way arrives in part.
+    /// Simulates a network failure. Only part of the data in transit arrives.
     fn cut(&mut self, line: Line) {
         self.trace(|| format!("{line}: breaks"));
         for side in 0..2 {
-            self.lose_end(line, side);
+            self.truncate_pipe(line, side);
         }
         let channel = self.channel(line);
         channel.is_cut = true;
-        let is_shaking = channel.ends.iter().any(|end| matches!(end, End::Calls(..) | End::IsCalled(..)));
-        self.count(Event::BrokenHandshake, is_shaking);
+        let in_handshake = channel.ends.iter().any(|end| matches!(end, End::Calls(..) | End::IsCalled(..)));
+        self.count(Event::BrokenHandshake, in_handshake);
     }
 
-    /// Of the bytes that are on their way to a side only so many arrive.
-    fn lose_end(&mut self, line: Line, side: Side) {
+    /// Drops a random suffix of the bytes in transit to a side.
+    fn truncate_pipe(&mut self, line: Line, side: Side) {
         let length = self.channel(line).pipes[side].len();
         let rest = self.random(length + 1);
         self.channel(line).pipes[side].truncate(rest);
     }
 
-    /// A side closes its end, and every tie over it.
+    /// Closes one side of a connection, which breaks its links and monitors.
     pub(super) fn close(&mut self, line: Line, side: Side) {
         let Some(channel) = self.channels.get_mut(&line) else { return };
         if let End::Up(up) = std::mem::replace(&mut channel.ends[side], End::Closed) {
@@ -192,7 +192,7 @@ impl World {
         self.trace(|| format!("{line}: {side} closes"));
         self.channel(line).pipes[side].clear();
         if self.random(2) == 0 {
-            self.lose_end(line, 1 - side);
+            self.truncate_pipe(line, 1 - side);
         }
         if self.channel(line).ends.iter().all(|end| matches!(end, End::Closed)) {
             self.channels.remove(&line);

@@ -1,13 +1,19 @@
-//! All that is pure of the protocol, joined: two nodes with their handshakes, queues, readers and ties over a stream of bytes,
-//! under seeds. The bytes come late and in pieces, the stream breaks at any of them, and nodes restart with the same numbers
-//! and another creation. Meanwhile processes of both sides send, link, monitor, take that back and end.
+//! A seeded simulation of the I/O-free protocol code: handshakes, queues, readers, links and monitors between two
+//! nodes.
 //!
-//! What must hold: signals of a pair of processes arrive in their order, whole, and without a gap up to where the stream broke
-//! (`World::check_order`); each link and monitor is told of one end, by its reason, or was taken away (`World::told_exit`,
-//! `World::told_down`); nothing of an earlier incarnation counts for the next; and in the end nothing is kept anywhere
-//! (`World::check`).
+//! Bytes arrive late and in pieces, the stream can break at any byte, and nodes restart with a new creation but reuse
+//! pid numbers. Processes on both sides send, link, monitor, unlink, demonitor and exit.
 //!
-//! `PROTOCOL_FIRST_SEED=7 PROTOCOL_SEEDS=1` replays a schedule, and with `PROTOCOL_TRACE=1` tells what happens in it.
+//! The test checks these invariants:
+//!
+//! - Signals between two processes arrive intact, in order and without gaps until the stream breaks
+//!   (`World::check_order`).
+//! - Each link and monitor that is not removed fires once, with the right reason (`World::told_exit`,
+//!   `World::told_down`).
+//! - Nothing from an earlier incarnation affects the next one.
+//! - No state is left at the end (`World::check`).
+//!
+//! `PROTOCOL_FIRST_SEED=7 PROTOCOL_SEEDS=1` replays one schedule. `PROTOCOL_TRACE=1` prints its steps.
 
 mod act;
 mod arrive;
@@ -27,23 +33,23 @@ use bytes::Bytes;
 
 use self::channel::Channel;
 
-/// The number of a connection, for both of its sides.
+/// A connection's id, shared by both sides.
 type Line = u64;
 
-/// Which of the two nodes.
+/// The index of one of the two nodes.
 type Side = usize;
 
 const NODES: [Atom; 2] = [atom("a@h"), atom("b@h")];
-/// A name that one process of each node can have.
+/// A name that one process on each node can register.
 const NAME: Atom = atom("server");
 
 struct Process {
     ties: Ties<Line>,
     traps: bool,
     alias: Reference,
-    /// Those whose exit signal it must hear, unless it or they unlink.
+    /// The processes whose exit signal must arrive, unless either side unlinks.
     linked: BTreeSet<Pid>,
-    /// Monitors of which a DOWN must come, unless it takes them away.
+    /// The monitors whose DOWN must arrive, unless they are removed.
     watching: BTreeMap<Reference, Target>,
 }
 
@@ -52,43 +58,43 @@ struct Node {
     creation: Creation,
     flags: Flags,
     processes: BTreeMap<Pid, Process>,
-    /// Who has the name.
+    /// The process registered as [`NAME`].
     named: Option<Pid>,
-    /// How many pids and references it has given away. The next incarnation begins again.
+    /// The counter for pids and references. It is reset on restart.
     numbers: u32,
-    /// The connection that it has, and the one that it is trying to make.
+    /// The established connection, and the outgoing attempt.
     up: Option<Line>,
     dials: Option<Line>,
 }
 
-/// What must have happened often, or the test has tested little.
+/// An event that must occur often for the test to be meaningful.
 #[derive(Clone, Copy)]
 enum Event {
-    /// A signal overtook one of another pair.
+    /// A signal overtook one between another pair of processes.
     Overtaken,
     /// A connection broke during the handshake.
     BrokenHandshake,
-    /// A connection ended with part of a message read.
+    /// A connection closed in the middle of a message.
     BrokenMessage,
-    /// A new connection took the place of one that was believed to be there.
+    /// A new connection replaced a stale one.
     Replaced,
-    /// A caller without the cookie was sent away.
+    /// An initiator with the wrong cookie was rejected.
     Refused,
 }
 
-/// How often each [`Event`] happened.
+/// The count of each [`Event`].
 type Events = [u32; 5];
 
 struct World {
     seed: u64,
     numbers: u64,
-    /// How many processes a node has at least. With one, signals of the same pair meet all the time.
+    /// The minimum number of processes per node. With one, signals between the same pair race constantly.
     each: usize,
     nodes: [Node; 2],
     channels: BTreeMap<Line, Channel>,
-    /// All pids that ever were.
+    /// Every pid that was ever spawned.
     known: Vec<Pid>,
-    /// Why processes have ended.
+    /// The exit reasons of processes.
     ended: BTreeMap<Pid, Bytes>,
     events: Events,
     is_traced: bool,
@@ -98,7 +104,7 @@ fn side_of(pid: &Pid) -> Side {
     usize::from(*pid.node() == NODES[1])
 }
 
-/// A reason that is an atom.
+/// Encodes an atom as an exit reason.
 fn reason(text: &str) -> Bytes {
     let mut out = Vec::new();
     encode::atom_str(&mut out, text);
@@ -181,7 +187,7 @@ fn schedule(seed: u64) -> Events {
 }
 
 #[test]
-fn order_is_kept_and_all_are_told_once_and_nothing_is_left() {
+fn preserves_order_notifies_once_and_leaks_nothing() {
     let number = |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
     let (first, count) = (number("PROTOCOL_FIRST_SEED", 1), number("PROTOCOL_SEEDS", 1000));
     let (mut failed, mut events) = (Vec::new(), Events::default());
@@ -192,5 +198,5 @@ fn order_is_kept_and_all_are_told_once_and_nothing_is_left() {
         }
     }
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
-    assert!(count < 1000 || events.iter().all(|times| *times >= 100), "too little happened: {events:?}");
+    assert!(count < 1000 || events.iter().all(|times| *times >= 100), "some events were too rare: {events:?}");
 }

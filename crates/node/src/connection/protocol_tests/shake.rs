@@ -1,5 +1,5 @@
-//! How the two nodes come to a connection: either may call, also both at once, and also one whose earlier connection the
-//! other still believes in. The decisions are those of `connection::{dial, accept, slots}`.
+//! Simulated handshakes. Either node can dial, both can dial at once, and the acceptor can still hold a stale
+//! connection. The decisions mirror `connection::{dial, accept, table}`.
 
 use beamline_proto::flags::Flags;
 use beamline_proto::frame::Reader;
@@ -14,7 +14,7 @@ use super::{Event, Line, NODES, Side, World};
 const LIMIT: usize = 16 << 20;
 
 fn name(side: Side) -> NodeName {
-    NODES[side].as_str().parse().expect("a name")
+    NODES[side].as_str().parse().expect("a valid node name")
 }
 
 fn cookie() -> Cookie {
@@ -27,11 +27,11 @@ impl World {
         Local { name: name(side), flags: node.flags, creation: node.creation }
     }
 
-    /// Calls the other node, if nothing else is about to connect the two. Who is welcome knows the cookie.
+    /// Dials the other node, unless a connection exists or is being set up.
     pub(super) fn dial(&mut self, side: Side, is_welcome: bool) {
-        let is_called = |channel: &Channel| matches!(&channel.ends[side], End::IsCalled(_, _, Some(_)));
+        let accepting = |channel: &Channel| matches!(&channel.ends[side], End::IsCalled(_, _, Some(_)));
         let Self { nodes, channels, .. } = self;
-        if nodes[side].up.is_some() || nodes[side].dials.is_some() || channels.values().any(is_called) {
+        if nodes[side].up.is_some() || nodes[side].dials.is_some() || channels.values().any(accepting) {
             return;
         }
         let line = self.number();
@@ -39,66 +39,64 @@ impl World {
         let challenges = [self.random(1 << 32) as u32, self.random(1 << 32) as u32];
         let (initiator, hello) = Initiator::new(&self.local(side), name(1 - side), known, challenges[0]);
         let acceptor = Acceptor::new(self.local(1 - side), challenges[1]);
-        let calls = End::Calls(initiator, BytesMut::new());
-        let is_called = End::IsCalled(acceptor, BytesMut::new(), None);
+        let dialing = End::Calls(initiator, BytesMut::new());
+        let accepting = End::IsCalled(acceptor, BytesMut::new(), None);
         let mut channel = Channel {
-            ends: if side == 0 { [calls, is_called] } else { [is_called, calls] },
+            ends: if side == 0 { [dialing, accepting] } else { [accepting, dialing] },
             pipes: [BytesMut::new(), BytesMut::new()],
             is_cut: false,
             creations: [self.nodes[0].creation, self.nodes[1].creation],
             is_welcome,
             sent: [Vec::new(), Vec::new()],
         };
-        say(&mut channel.pipes[1 - side], &hello);
-        self.trace(|| format!("{line}: {side} calls"));
+        write_packet(&mut channel.pipes[1 - side], &hello);
+        self.trace(|| format!("{line}: {side} dials"));
         self.channels.insert(line, channel);
         self.nodes[side].dials = Some(line);
     }
 
-    /// Handles the packets that have come to a side, up to the end of its handshake.
+    /// Handles the packets that a side has received, until its handshake finishes.
     pub(super) fn shake(&mut self, line: Line, side: Side) {
         while let Some(Channel { ends, .. }) = self.channels.get_mut(&line)
             && let End::Calls(_, buffer) | End::IsCalled(_, buffer, _) = &mut ends[side]
             && let Some(packet) = Framing::Short.next(buffer).expect("packets are short")
         {
             match ends[side] {
-                End::Calls(..) => self.hear_called(line, side, &packet),
-                _ => self.hear_caller(line, side, &packet),
+                End::Calls(..) => self.handle_as_initiator(line, side, &packet),
+                _ => self.handle_as_acceptor(line, side, &packet),
             }
         }
     }
 
-    /// A packet for the one that calls.
-    fn hear_called(&mut self, line: Line, side: Side, packet: &[u8]) {
+    fn handle_as_initiator(&mut self, line: Line, side: Side, packet: &[u8]) {
         let is_stale = self.nodes[side].up.is_none();
         let Channel { ends, pipes, is_welcome, .. } = self.channel(line);
         let End::Calls(initiator, buffer) = &mut ends[side] else { return };
         let pipe = &mut pipes[1 - side];
         match initiator.packet(packet) {
             Ok(Progress::Wait) => {}
-            Ok(Progress::Send(reply)) => say(pipe, &reply),
+            Ok(Progress::Send(reply)) => write_packet(pipe, &reply),
             Ok(Progress::Alive) => {
-                say(pipe, &initiator.answer_alive(is_stale));
+                write_packet(pipe, &initiator.answer_alive(is_stale));
                 if !is_stale {
                     self.close(line, side);
                 }
             }
             Ok(Progress::Done(peer, None)) => {
-                assert!(*is_welcome, "a connection without the cookie");
+                assert!(*is_welcome, "connected with the wrong cookie");
                 let rest = std::mem::take(buffer);
-                self.begin(line, side, &peer, rest, false);
+                self.establish(line, side, &peer, rest, false);
             }
             Err(HandshakeError::Nok) => self.close(line, side),
-            other => panic!("a handshake comes to {other:?}"),
+            other => panic!("unexpected handshake result {other:?}"),
         }
     }
 
-    /// A packet for the one that is called.
-    fn hear_caller(&mut self, line: Line, side: Side, packet: &[u8]) {
+    fn handle_as_acceptor(&mut self, line: Line, side: Side, packet: &[u8]) {
         let answer = match &self.nodes[side] {
             node if node.up.is_some() => Status::Alive,
             node if node.dials.is_none() => Status::Ok,
-            // Of two calls that meet, that of the greater name goes on.
+            // Of two simultaneous attempts, the one from the greater name wins.
             _ if side == 1 => Status::Nok,
             _ => Status::OkSimultaneous,
         };
@@ -108,39 +106,39 @@ impl World {
         match acceptor.packet(packet) {
             Ok(Progress::Hello(hello)) => {
                 assert_eq!(hello, Hello::Named(name(1 - side)));
-                acceptor.answer(&answer, &cookie()).iter().for_each(|packet| say(pipe, packet));
+                acceptor.answer(&answer, &cookie()).iter().for_each(|packet| write_packet(pipe, packet));
                 *status = Some(answer.clone());
                 match answer {
                     Status::Nok => self.close(line, side),
                     Status::OkSimultaneous => {
-                        let own = self.nodes[side].dials.expect("our own call");
+                        let own = self.nodes[side].dials.expect("an outgoing attempt exists");
                         self.close(own, side);
                     }
                     _ => {}
                 }
             }
-            Ok(Progress::Send(challenge)) => say(pipe, &challenge),
+            Ok(Progress::Send(challenge)) => write_packet(pipe, &challenge),
             Ok(Progress::Done(peer, Some(ack))) => {
-                assert!(*is_welcome, "a connection without the cookie");
-                say(pipe, &ack);
+                assert!(*is_welcome, "connected with the wrong cookie");
+                write_packet(pipe, &ack);
                 let (rest, replaces) = (std::mem::take(buffer), *status == Some(Status::Alive));
-                self.begin(line, side, &peer, rest, replaces);
+                self.establish(line, side, &peer, rest, replaces);
             }
             Err(HandshakeError::Cookie) => {
-                assert!(!*is_welcome, "the cookie is the same");
+                assert!(!*is_welcome, "the right cookie was rejected");
                 self.count(Event::Refused, true);
                 self.close(line, side);
             }
             Err(HandshakeError::StillAlive) => self.close(line, side),
-            other => panic!("a handshake comes to {other:?}"),
+            other => panic!("unexpected handshake result {other:?}"),
         }
     }
 
-    /// A side has the connection. `rest` is what came behind the handshake.
-    fn begin(&mut self, line: Line, side: Side, peer: &Peer, rest: BytesMut, replaces: bool) {
+    /// Establishes the connection on one side. `rest` holds the bytes received after the handshake.
+    fn establish(&mut self, line: Line, side: Side, peer: &Peer, rest: BytesMut, replaces: bool) {
         if let Some(earlier) = self.nodes[side].up {
             if !replaces {
-                self.trace(|| format!("{line}: {side} is connected already, by {earlier}"));
+                self.trace(|| format!("{line}: {side} is already connected through {earlier}"));
                 return self.close(line, side);
             }
             self.count(Event::Replaced, true);
@@ -162,7 +160,7 @@ impl World {
         self.take_frames(line, side);
     }
 
-    /// What a new incarnation of a node speaks.
+    /// Picks the distribution flags for a new incarnation.
     pub(super) fn any_flags(&mut self) -> Flags {
         match self.random(8) {
             0 => Flags::OFFERED.without(Flags::FRAGMENTS),
@@ -172,7 +170,7 @@ impl World {
     }
 }
 
-fn say(pipe: &mut BytesMut, packet: &[u8]) {
+fn write_packet(pipe: &mut BytesMut, packet: &[u8]) {
     let mut framed = Vec::new();
     Framing::Short.write(packet, &mut framed);
     pipe.extend_from_slice(&framed);

@@ -1,4 +1,4 @@
-//! Locks over the nodes of the cluster, as `global:set_lock` and `global:trans` of OTP set them.
+//! Cluster-wide locks, compatible with OTP's `global:set_lock` and `global:trans`.
 
 use std::sync::Arc;
 
@@ -11,11 +11,12 @@ use super::{Global, Input, Request};
 use crate::inner::Inner;
 use crate::node::NodeSet;
 
-/// A lock that is held on this node and on all visible ones that it was connected with; dropping it gives it back.
+/// A lock that is held on this node and on all visible nodes that were connected when it was requested. Dropping it
+/// releases the lock.
 ///
-/// It binds nobody but those who ask for a lock on the same resource, on any node of the cluster. If this node ends or is
-/// cut off, the others free it.
-#[must_use = "the lock is given back when this is dropped"]
+/// The lock is advisory: it only excludes other requests for the same resource, from any node. If this node stops or is
+/// disconnected, the other nodes release it.
+#[must_use = "the lock is released when this is dropped"]
 pub struct Lock {
     node: Arc<Inner>,
     lock: LockId,
@@ -32,45 +33,45 @@ impl std::fmt::Debug for Lock {
     }
 }
 
-/// Why a lock was not even asked for.
+/// The error returned when a lock cannot be requested.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LockError {
-    /// As many requests as may wait, do.
-    #[error("the lock on {resource} could not be asked for: too many requests wait; try again later")]
+    /// Too many requests are pending.
+    #[error("cannot lock {resource}: too many requests are pending; try again later")]
     Busy {
-        /// What was to be locked.
+        /// The resource to lock.
         resource: Term,
     },
-    /// The node has stopped; trying again is no use.
-    #[error("the lock on {resource} could not be asked for: this node has stopped")]
+    /// The node has stopped, so retrying will not help.
+    #[error("cannot lock {resource}: this node has stopped")]
     Stopped {
-        /// What was to be locked.
+        /// The resource to lock.
         resource: Term,
     },
 }
 
 impl Lock {
-    /// What is locked.
+    /// Returns the locked resource.
     pub fn resource(&self) -> &Term {
         &self.lock.resource
     }
 
-    /// The nodes that hold it, this one among them.
+    /// Returns the nodes on which the lock is held, including this one.
     pub fn nodes(&self) -> &[NodeName] {
         &self.nodes
     }
 
-    /// Gives it back, and waits until all nodes have heard.
+    /// Releases the lock and waits until all nodes have been notified.
     pub async fn release(mut self) {
         self.is_held = false;
-        let _ = self.give_back().await;
+        let _ = self.request_release().await;
     }
 
-    fn give_back(&self) -> oneshot::Receiver<Completion> {
-        let (tell, done) = oneshot::channel();
+    fn request_release(&self) -> oneshot::Receiver<Completion> {
+        let (sender, done) = oneshot::channel();
         let request = Request::DelLock { lock: self.lock.clone(), nodes: self.nodes.clone() };
-        self.node.global.tell(Input::Request(request, tell));
+        self.node.global.tell(Input::Request(request, sender));
         done
     }
 }
@@ -78,45 +79,45 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         if self.is_held {
-            drop(self.give_back());
+            drop(self.request_release());
         }
     }
 }
 
 impl Global {
-    /// Locks a resource in the whole cluster, waiting for as long as another has it. Each call is a requester of its own, so
-    /// that tasks of one node exclude each other too.
+    /// Locks a resource across the cluster, waiting until it is free. Each call is a separate requester, so tasks on
+    /// the same node also exclude each other.
     ///
     /// ```no_run
     /// # async fn example(node: beamline_node::Node) -> Result<(), beamline_node::LockError> {
     /// let lock = node.global().lock("migration").await?;
-    /// // Nobody else in the cluster, on Rust or Erlang nodes, is here now.
+    /// // No other Rust task or Erlang process in the cluster holds this lock now.
     /// lock.release().await;
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
-    /// Too many requests wait, or the node has stopped.
+    /// Fails if too many requests are pending or the node has stopped.
     pub async fn lock(&self, resource: impl Into<Term>) -> Result<Lock, LockError> {
         let resource = resource.into();
         let busy = LockError::Busy { resource: resource.clone() };
         self.acquire(resource, None).await?.ok_or(busy)
     }
 
-    /// As [`lock`](Global::lock), but tries only so many times more after the first; `None` if another has it still. Between
-    /// tries it waits as OTP does, up to 1/4 s at first and 8 s in the end.
+    /// Like [`lock`](Global::lock), but returns `None` if the resource is still locked after `retries` retries. The
+    /// delay between attempts follows OTP: up to 1/4 s at first, growing to 8 s.
     ///
     /// # Errors
-    /// As [`lock`](Global::lock).
+    /// Fails like [`lock`](Global::lock).
     pub async fn try_lock(&self, resource: impl Into<Term>, retries: u32) -> Result<Option<Lock>, LockError> {
         self.acquire(resource.into(), Some(retries)).await
     }
 
-    /// Runs some work while it holds the lock on a resource.
+    /// Runs a future while holding the lock on a resource, like `global:trans`.
     ///
     /// # Errors
-    /// As [`lock`](Global::lock); the work was not begun.
+    /// Fails like [`lock`](Global::lock), without starting `work`.
     pub async fn trans<T>(&self, resource: impl Into<Term>, work: impl Future<Output = T>) -> Result<T, LockError> {
         let lock = self.lock(resource).await?;
         let value = work.await;
@@ -129,7 +130,7 @@ impl Global {
         let lock = LockId { resource: resource.clone(), requester };
         let mut nodes = self.node.nodes(NodeSet::Visible);
         nodes.push(self.node.name.clone());
-        // Made before it is had: if nobody waits for it any more, this gives it back.
+        // Create the guard first, so that the lock is released if this future is dropped.
         let mut held = Lock { node: Arc::clone(&self.node), lock: lock.clone(), nodes: nodes.clone(), is_held: true };
         match self.ask(Request::SetLock { lock, nodes, retries }).await {
             Some(Completion::Locked) => Ok(Some(held)),

@@ -1,7 +1,7 @@
-//! `global_name_server`: the names of the whole cluster.
+//! `global_name_server`: the cluster-wide name registry.
 //!
-//! The rules are `beamline_proto::global`, which knows neither sockets nor tasks; [`shell`] is the process that feeds it and
-//! carries out what it asks for. Look-ups read a table that the process keeps, and take no lock.
+//! `beamline_proto::global` implements the protocol without I/O. [`shell`] is the process that feeds it events and
+//! carries out its effects. Lookups read a lock-free table that the process maintains.
 
 mod lock;
 mod shell;
@@ -33,27 +33,27 @@ pub(crate) use shell::start;
 
 pub(crate) type Inputs = mpsc::UnboundedReceiver<Input>;
 
-/// What the rules of `global` hear of, beside the messages of peers.
+/// An event for the `global` state machine, other than a message from a peer.
 pub(crate) enum Input {
-    /// A node is connected. What is in the mailbox by then came before it, what comes from it comes after.
+    /// A node connected. Its messages arrive after the mark.
     NodeUp(NodeName, Mark),
-    /// A connection is gone. What came over it is in the mailbox by then.
+    /// A node disconnected. All its messages are before the mark.
     NodeDown(NodeName, bool, Mark),
-    /// A node could not be reached, and why.
+    /// A connection attempt failed, with the reason.
     ConnectFailed(NodeName, String),
-    /// A node that was to be reached is no member for us, though nobody has lost it: it is connected as a hidden one, or has
-    /// restarted and will connect by itself.
+    /// A node that we were asked to connect to is not a member for us, but is not lost either. It is connected as a
+    /// hidden node, or has restarted and will connect by itself.
     ConnectedHidden(NodeName),
-    /// To part with a node that lives on.
+    /// A request to disconnect cleanly from a running node.
     Part(NodeName),
-    /// A process that was to be watched is on a node that is not connected.
+    /// A process cannot be monitored, because its node is not connected.
     Unwatched(Pid),
     Called(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
     Ran(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
     Request(Request, oneshot::Sender<Completion>),
 }
 
-/// What users of this node ask for.
+/// A request from local code.
 pub(crate) enum Request {
     Register(Term, Pid, Method),
     Reregister(Term, Pid, Method),
@@ -63,12 +63,12 @@ pub(crate) enum Request {
     Sync,
 }
 
-/// What other parts of the node know of `global`: where to tell it things, and its table of names.
+/// The part of `global` that the rest of the node uses: its input channel and its name table.
 pub(crate) struct Shared {
     inputs: mpsc::UnboundedSender<Input>,
     names: papaya::HashMap<Term, Pid>,
     changed: watch::Sender<()>,
-    /// The process that has the rules, once it is there.
+    /// The name server process, once it has started.
     server: OnceLock<Arc<Cell>>,
 }
 
@@ -85,13 +85,13 @@ impl Shared {
         self.names.pin().get(name).cloned()
     }
 
-    /// This moment in the mailbox of the process.
+    /// Returns the current position in the name server's mailbox.
     fn mark(&self) -> Mark {
         self.server.get().map_or(Mark::START, |cell| cell.mark())
     }
 
     fn tell(&self, input: Input) {
-        // Nobody listens once the node stops.
+        // The receiver is gone once the node has stopped.
         let _ = self.inputs.send(input);
     }
 
@@ -108,51 +108,51 @@ impl Shared {
     }
 }
 
-/// Why a name was not registered.
+/// The error returned when a global name cannot be registered.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RegisterError {
-    /// Another process of the cluster has it.
-    #[error("the name {name} is taken by {pid:?}; choose another, or end that process")]
+    /// Another process in the cluster has the name.
+    #[error("the name {name} is taken by {pid:?}; choose another name or stop that process")]
     Taken {
         /// The name.
         name: Term,
-        /// Who has it.
+        /// The process that has the name.
         pid: Pid,
     },
-    /// The process has another name already; `global` gives a process one.
-    #[error("the process has the global name {name} already")]
+    /// The process already has a global name, and can only have one.
+    #[error("the process already has the global name {name}")]
     HasName {
-        /// That name.
+        /// The current name.
         name: Term,
     },
-    /// The locks of the cluster could not be had, or too many requests wait.
-    #[error("the name {name} could not be registered: the cluster's lock is held by others; try again")]
+    /// The cluster-wide lock could not be acquired, or too many requests are pending.
+    #[error("cannot register {name}: the cluster-wide lock is busy; try again")]
     Busy {
         /// The name.
         name: Term,
     },
-    /// The node has stopped or is [draining](crate::Node::drain); trying again is no use.
-    #[error("the name {name} could not be registered: this node has stopped or is draining")]
+    /// The node has stopped or is [draining](crate::Node::drain), so retrying will not help.
+    #[error("cannot register {name}: this node has stopped or is draining")]
     Stopped {
         /// The name.
         name: Term,
     },
 }
 
-/// Who keeps a name when two parts of a cluster meet and each has a process of that name.
+/// The strategy for resolving a conflict, when two partitions merge and both have registered the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Resolve {
-    /// The process on the node with the smaller name; the other is killed. OTP's default.
+    /// The process on the node with the smaller name wins, and the other is killed. This is OTP's default.
     #[default]
     RandomExit,
-    /// The process on the node with the smaller name; the other lives on and is sent `{global_name_conflict, Name}`.
+    /// The process on the node with the smaller name wins, and the other receives `{global_name_conflict, Name}`.
     RandomNotify,
-    /// Nobody: both live on and are sent `{global_name_conflict, Name, OtherPid}`.
+    /// Both processes lose the name and receive `{global_name_conflict, Name, OtherPid}`.
     NotifyAll,
-    /// Whom a function says that the process's own node exports: it is called with the name and both pids, and returns one
-    /// of them, or `none`. It may end the other; nobody else does.
+    /// A function exported by the process's node decides. It receives the name and both pids, and returns the winning
+    /// pid or `none`. The loser keeps running unless the function terminates it.
     Function(FunctionName),
 }
 
@@ -170,10 +170,10 @@ impl Resolve {
     }
 }
 
-/// The names of the whole cluster, as `:global`.
+/// A handle to the cluster-wide name registry, like `:global`.
 ///
-/// A name is any term. Its process may live on any node, and every node has the whole table: looking up costs no message.
-/// A name vanishes with its process or its node.
+/// A name can be any term, and its process can run on any node. Every node has a copy of the table, so lookups are
+/// local. A name is removed when its process exits or its node goes down.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
@@ -199,21 +199,22 @@ impl Global {
         Global { node: Arc::clone(node) }
     }
 
-    /// Gives a process of any node a name in the whole cluster. It vanishes with the process or its node.
+    /// Registers a local or remote process under a cluster-wide name, until it exits or its node goes down.
     ///
-    /// It waits for as long as others change names; bound it by [`tokio::time::timeout`]. Given up, it may still come true:
-    /// [`unregister`](Global::unregister) takes the name away whenever that is.
+    /// This waits while other nodes are changing names, so use [`tokio::time::timeout`] to limit it. The registration
+    /// can still complete after the future is dropped. A later [`unregister`](Global::unregister) removes the name in
+    /// either case.
     ///
     /// # Errors
-    /// The name is taken, or the process has one. After [`RegisterError::Busy`] alone it is worth trying again.
+    /// Fails if the name is taken or the process already has one. Only [`RegisterError::Busy`] is worth retrying.
     pub async fn register(&self, name: impl Into<Term>, pid: &Pid) -> Result<(), RegisterError> {
         self.register_with(name, pid, &Resolve::default()).await
     }
 
-    /// As [`register`](Global::register), saying who keeps the name if another part of the cluster has it too.
+    /// Like [`register`](Global::register), with a strategy for conflicts with another partition.
     ///
     /// # Errors
-    /// As `register`.
+    /// Fails like [`register`](Global::register).
     pub async fn register_with(
         &self,
         name: impl Into<Term>,
@@ -233,10 +234,10 @@ impl Global {
         }
     }
 
-    /// Gives a process a name, whoever has it now; that process lives on without.
+    /// Registers a name even if it is taken. The previous owner keeps running without it.
     ///
     /// # Errors
-    /// [`RegisterError::Busy`] and [`RegisterError::Stopped`] alone.
+    /// Only fails with [`RegisterError::Busy`] or [`RegisterError::Stopped`].
     pub async fn re_register(&self, name: impl Into<Term>, pid: &Pid, resolve: &Resolve) -> Result<(), RegisterError> {
         let name = name.into();
         if self.node.drain.has_started() {
@@ -249,30 +250,31 @@ impl Global {
         }
     }
 
-    /// Takes a name away, whoever has it.
+    /// Removes a name, regardless of which process has it.
     pub async fn unregister(&self, name: impl Into<Term>) {
         self.ask(Request::Unregister(name.into())).await;
     }
 
-    /// Waits until this node and all that it is connected with have the same table.
+    /// Waits until this node and all connected nodes have the same name table.
     pub async fn sync(&self) {
         self.ask(Request::Sync).await;
     }
 
-    /// The process of a name, as this node knows it. Takes no lock and asks nobody.
+    /// Looks up a name in this node's copy of the table, without locking or network traffic.
     pub fn whereis(&self, name: &Term) -> Option<Pid> {
         self.node.global.whereis(name)
     }
 
-    /// All names with their processes, as this node knows them: `registered_names`. Takes no lock and asks nobody.
+    /// Returns all names and their pids from this node's copy of the table, like `registered_names`. Needs no locking
+    /// or network traffic.
     pub fn names(&self) -> Vec<(Term, Pid)> {
         self.node.global.names.pin().iter().map(|(name, pid)| (name.clone(), pid.clone())).collect()
     }
 
-    /// Sends to the process of a name, and says which it was.
+    /// Sends a message to the process registered under a name, and returns its pid.
     ///
     /// # Errors
-    /// Nobody has the name, or the message could not be sent.
+    /// Fails if the name is not registered or the message cannot be sent.
     pub async fn send(&self, name: impl Into<Term>, message: &impl Serialize) -> Result<Pid, GlobalSendError> {
         let name = name.into();
         let Some(pid) = self.whereis(&name) else { return Err(GlobalSendError::NoName { name }) };
@@ -281,23 +283,23 @@ impl Global {
         Ok(pid)
     }
 
-    /// Reports each change of the table from now on. Read [`names`](Global::names) for its new state.
+    /// Subscribes to changes of the name table. Call [`names`](Global::names) to read the new contents.
     pub fn changes(&self) -> NameChanges {
         let changes = WatchStream::from_changes(self.node.global.changed.subscribe());
         let stop = StopSignal::new(self.node.stopping.subscribe());
         NameChanges { node: self.node.name.clone(), changes, stop }
     }
 
-    /// `None` if the node has stopped.
+    /// Sends a request to the name server. Returns `None` if the node has stopped.
     async fn ask(&self, request: Request) -> Option<Completion> {
-        let (tell, answer) = oneshot::channel();
-        self.node.global.tell(Input::Request(request, tell));
-        answer.await.ok()
+        let (sender, receiver) = oneshot::channel();
+        self.node.global.tell(Input::Request(request, sender));
+        receiver.await.ok()
     }
 }
 
-/// A stream with an item for each change of the table of names. Changes that come faster than they are read count as one.
-/// It ends when the node stops.
+/// A stream that yields whenever the name table changes. Unread changes are merged into one item. It ends when the node
+/// stops.
 pub struct NameChanges {
     node: NodeName,
     changes: WatchStream<()>,
@@ -328,17 +330,17 @@ impl Stream for NameChanges {
     }
 }
 
-/// Why a message did not go to a name.
+/// The error returned when a message cannot be sent to a global name.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GlobalSendError {
-    /// No process has it.
-    #[error("no process of the cluster has the name {name}")]
+    /// The name is not registered.
+    #[error("the global name {name} is not registered")]
     NoName {
         /// The name.
         name: Term,
     },
-    /// It could not be sent to the process that has it.
+    /// The message could not be sent to the registered process.
     #[error(transparent)]
     Send(#[from] SendError),
 }

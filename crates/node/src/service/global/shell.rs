@@ -1,4 +1,4 @@
-//! The process behind `global_name_server`: everything that reaches it goes into the core, and what the core wants is done.
+//! The `global_name_server` process. It feeds events to the protocol's state machine and carries out the effects.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,15 +26,16 @@ use crate::process::{Mark, Message, Process, encoded};
 
 const NAME: Atom = atom("global_name_server");
 
-/// For how long after we have lost a node others may still name it as it was: their news of the loss may be on its way.
-const OLD_NEWS: Duration = Duration::from_secs(1);
+/// How long after losing a node we distrust reports that it is a member. Its loss may still be propagating.
+const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 
-/// How long discovery may take to find a restarted member at its new address. Gossip repeats itself within 5 s.
-const NEW_ADDRESS_TIME: Duration = Duration::from_secs(6);
+/// How long discovery gets to find a restarted member at its new address. Gossip repeats within 5 s.
+const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Connects to a node that another member is connected to. DNS may still have the address that a restarted pod had before, so if this
-/// fails and discovery reports addresses, it is tried again at the next one that discovery finds. A member that is reported as
-/// unreachable is disconnected by the whole cluster.
+/// Connects to a node that another member is connected to.
+///
+/// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
+/// at the next one that it finds, because the whole cluster disconnects from a member that is reported as unreachable.
 async fn connect_member(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), ConnectError> {
     let address = node.hints.get(peer);
     let dialed = node.connect(peer, wish).await;
@@ -43,7 +44,7 @@ async fn connect_member(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Resul
     if is_final || !node.hints.may_have(peer) {
         return dialed;
     }
-    let deadline = Instant::now() + NEW_ADDRESS_TIME;
+    let deadline = Instant::now() + NEW_ADDRESS_TIMEOUT;
     while Instant::now() < deadline && node.slots.get(peer.as_atom()).is_none() {
         if node.hints.get(peer) != address {
             return node.connect(peer, wish).await;
@@ -53,32 +54,32 @@ async fn connect_member(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Resul
     dialed
 }
 
-/// Starts the process.
+/// Starts the name server.
 pub(crate) fn start(node: &Arc<Inner>, inputs: Inputs) {
     let cell = node.service_cell("global", None);
     if node.processes.register(&NAME, &cell).is_err() {
-        return tracing::error!("the name global_name_server was taken before global started");
+        return tracing::error!("cannot start global: the name global_name_server is taken");
     }
     let _ = node.global.server.set(Arc::clone(&cell));
     let process = Process::of(node, &cell);
-    // Its names are known to all nodes by the connections that were; a new one could not be told of them.
+    // Names are exchanged when nodes connect, so a restarted name server could not recover them.
     stop_with(node, &cell, "global_name_server");
-    let shell = Shell::new(node, process);
-    node.run(cell, shell.run(inputs));
+    let server = NameServer::new(node, process);
+    node.run(cell, server.run(inputs));
 }
 
-struct Shell {
+struct NameServer {
     node: Arc<Inner>,
     process: Process,
     core: global::Global,
-    began: Instant,
-    watched: HashMap<Pid, Reference>,
+    started: Instant,
+    monitors: HashMap<Pid, Reference>,
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
 }
 
-impl Shell {
-    fn new(node: &Arc<Inner>, process: Process) -> Shell {
+impl NameServer {
+    fn new(node: &Arc<Inner>, process: Process) -> NameServer {
         let locker = node.service_cell("global_locker", None);
         stop_with(node, &locker, "global_locker");
         node.run(Arc::clone(&locker), std::future::pending());
@@ -90,12 +91,12 @@ impl Shell {
             prevent_overlapping_partitions: node.settings.prevent_overlapping_partitions,
             seed: rand::random(),
         };
-        Shell {
+        NameServer {
             node: Arc::clone(node),
             process,
             core: global::Global::new(config),
-            began: Instant::now(),
-            watched: HashMap::new(),
+            started: Instant::now(),
+            monitors: HashMap::new(),
             requests: HashMap::new(),
             next_request: 0,
         }
@@ -103,9 +104,9 @@ impl Shell {
 
     async fn run(mut self, mut inputs: Inputs) {
         loop {
-            let deadline = self.core.next_deadline().map(|after| self.began + after);
+            let deadline = self.core.next_deadline().map(|after| self.started + after);
             tokio::select! {
-                // What happens to a connection is told before what comes over it, and behind what came before.
+                // Handle a connection event before that connection's messages, and after all earlier ones.
                 biased;
                 input = inputs.recv() => match input {
                     Some(input) => self.input(input),
@@ -116,23 +117,23 @@ impl Shell {
                     None => return,
                 },
                 () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                    self.core.tick(self.began.elapsed());
+                    self.core.tick(self.started.elapsed());
                 }
             }
-            self.effects();
+            self.apply_effects();
         }
     }
 
     fn input(&mut self, input: Input) {
-        let now = self.began.elapsed();
+        let now = self.started.elapsed();
         match input {
             Input::NodeUp(node, mark) => {
                 self.messages_before(mark);
-                self.core.node_up(&node, self.began.elapsed());
+                self.core.node_up(&node, self.started.elapsed());
             }
             Input::NodeDown(node, on_purpose, mark) => {
                 self.messages_before(mark);
-                self.core.node_down(&node, on_purpose, self.began.elapsed());
+                self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
             Input::Unwatched(pid) => self.core.process_down(&pid, now),
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
@@ -140,27 +141,27 @@ impl Shell {
             Input::Part(node) => self.core.part(&node, now),
             Input::Called(id, outcome) => self.core.reply(id, outcome, now),
             Input::Ran(id, outcome) => self.core.rpc_reply(id, outcome, now),
-            Input::Request(request, tell) => {
+            Input::Request(request, sender) => {
                 let id = RequestId(self.next_request);
                 self.next_request += 1;
-                self.requests.insert(id, tell);
+                self.requests.insert(id, sender);
                 self.request(id, request, now);
             }
         }
     }
 
-    /// What came before a connection was made or lost belongs to the time before.
+    /// Handles the messages that arrived before a connection event.
     fn messages_before(&mut self, mark: Mark) {
         while let Some(message) = self.process.receive_before(mark) {
             self.message(&message);
-            self.effects();
+            self.apply_effects();
         }
     }
 
     fn request(&mut self, id: RequestId, request: Request, now: Duration) {
         let locker = self.process.pid().clone();
         if let Request::Register(name, ..) = &request {
-            self.free(name, now);
+            self.release_if_exited(name, now);
         }
         match request {
             Request::Register(name, pid, method) => self.core.register_with(id, name, pid, &method, now),
@@ -172,11 +173,11 @@ impl Shell {
         }
     }
 
-    /// Takes a name from a process of this node that has ended, of which the DOWN may still be on its way.
-    fn free(&mut self, name: &Term, now: Duration) {
+    /// Releases a name whose local owner has exited, without waiting for its DOWN message.
+    fn release_if_exited(&mut self, name: &Term, now: Duration) {
         let Some(pid) = self.node.global.whereis(name).filter(|pid| self.node.is_own(pid.node())) else { return };
         if self.node.cell(&pid).is_none_or(|cell| !cell.is_alive()) {
-            if let Some(reference) = self.watched.remove(&pid) {
+            if let Some(reference) = self.monitors.remove(&pid) {
                 self.process.demonitor(&reference);
             }
             self.core.process_down(&pid, now);
@@ -185,12 +186,12 @@ impl Shell {
 
     fn message(&mut self, message: &Message) {
         let Ok(term) = message.term() else { return };
-        let now = self.began.elapsed();
+        let now = self.started.elapsed();
         if let Some([tag, Term::Reference(reference), _, Term::Pid(pid), _]) = term.as_tuple()
             && tag.is_atom("DOWN")
         {
-            if self.watched.get(pid) == Some(reference) {
-                self.watched.remove(pid);
+            if self.monitors.get(pid) == Some(reference) {
+                self.monitors.remove(pid);
                 self.core.process_down(pid, now);
             }
             return;
@@ -198,7 +199,7 @@ impl Shell {
         self.core.message(&term, now);
     }
 
-    fn effects(&mut self) {
+    fn apply_effects(&mut self) {
         let mut is_changed = false;
         while let Some(effect) = self.core.next_effect() {
             match effect {
@@ -211,8 +212,8 @@ impl Shell {
                     }
                 }
                 Effect::Complete { request, completion } => {
-                    if let Some(tell) = self.requests.remove(&request) {
-                        let _ = tell.send(completion);
+                    if let Some(sender) = self.requests.remove(&request) {
+                        let _ = sender.send(completion);
                     }
                 }
                 effect => self.effect(effect),
@@ -228,7 +229,7 @@ impl Shell {
             Effect::Send { node, message } => {
                 if let Some(connection) = self.node.slots.get(node.as_atom()) {
                     let control = Control::RegSend { from: self.process.pid().clone(), to: NAME };
-                    // In one frame, however large: what our locker sends next must not overtake it.
+                    // Never fragment this, so that our locker's next message cannot overtake it.
                     let _ = connection.send(&control, |out| encode::term(out, &message));
                 }
             }
@@ -244,21 +245,22 @@ impl Shell {
             }
             Effect::Connect(peer) => {
                 let node = Arc::clone(&self.node);
-                // A member that names a node is connected to it, so a node that has restarted has joined the cluster. What is said
-                // right after we have lost the node may still be about the time before.
-                let is_old_news = node.slots.lost_within(&peer, OLD_NEWS);
-                let wish = if is_old_news { Wish::Restored(None) } else { Wish::Asked };
+                // A member only reports nodes that it is connected to, so a restarted node has joined the cluster. But
+                // a report right after we lost the node may be about its previous incarnation.
+                let may_be_stale = node.slots.lost_within(&peer, STALE_REPORT_WINDOW);
+                let wish = if may_be_stale { Wish::Restored(None) } else { Wish::Asked };
                 self.node.spawn(async move {
-                    // Also where calls make none by themselves: a mesh that is not whole is parted to prevent overlapping
+                    // Ignore the auto-connect policy: an incomplete mesh would be split to prevent overlapping
                     // partitions.
                     let dialed = connect_member(&node, &peer, wish).await;
-                    // It may have come by itself whatever became of the dial, and be gone again though that went well.
+                    // The peer may have connected even if our attempt failed, or disconnected even if it succeeded.
                     match node.slots.get(peer.as_atom()) {
                         None => node.global.tell(match dialed.as_ref().map_err(ConnectError::cause) {
-                            // It learns of us from that member too, and connects when its application runs.
+                            // The peer learns about us from the same member, and connects once its application is
+                            // running.
                             Err(Cause::Restarted { .. }) => Input::ConnectedHidden(peer),
                             Err(cause) => Input::ConnectFailed(peer, format!("{cause} ({})", cause.code())),
-                            Ok(()) => Input::ConnectFailed(peer, "its connection was lost at once".to_owned()),
+                            Ok(()) => Input::ConnectFailed(peer, "the connection closed immediately".to_owned()),
                         }),
                         Some(connection) if connection.is_hidden() => node.global.tell(Input::ConnectedHidden(peer)),
                         Some(_) => {}
@@ -268,16 +270,16 @@ impl Shell {
             Effect::Disconnect(node) => {
                 self.node.disconnect(&node, &DownReason::Disconnect);
             }
-            // A connection that is gone is not made again for this: it may have been given up on purpose.
+            // Do not reconnect for a monitor, because the disconnect may have been intentional.
             Effect::Monitor(pid) if !self.node.is_near(pid.node()) => self.node.global.tell(Input::Unwatched(pid)),
             Effect::Monitor(pid) => {
                 let reference = self.process.monitor(&pid);
-                if let Some(earlier) = self.watched.insert(pid, reference) {
+                if let Some(earlier) = self.monitors.insert(pid, reference) {
                     self.process.demonitor(&earlier);
                 }
             }
             Effect::Demonitor(pid) => {
-                if let Some(reference) = self.watched.remove(&pid) {
+                if let Some(reference) = self.monitors.remove(&pid) {
                     self.process.demonitor(&reference);
                 }
             }
@@ -299,7 +301,7 @@ impl Shell {
         }
     }
 
-    /// Sends the request now: to the locks it matters what comes first.
+    /// Sends the request synchronously, because the locking protocol depends on the order.
     fn call(&self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
         let node = Arc::clone(&self.node);
         let Some(connection) = node.slots.get(peer.as_atom()) else {
@@ -309,12 +311,12 @@ impl Shell {
         encode::term(&mut body, request);
         match ServerCall::send(&node, connection, &Target::Name(NAME), from, &body, None) {
             Ok(call) => drop(self.node.spawn(async move {
-                let answer = call.answer(Duration::MAX).await.and_then(|answer| {
-                    Decoder::new(&answer)
+                let reply = call.reply(Duration::MAX).await.and_then(|reply| {
+                    Decoder::new(&reply)
                         .term()
                         .map_err(|source| CallError::Answer { node: node.name.clone(), source: source.into() })
                 });
-                node.global.tell(Input::Called(id, answer.map_err(|error| failure(&error))));
+                node.global.tell(Input::Called(id, reply.map_err(|error| failure(&error))));
             })),
             Err(error) => node.global.tell(Input::Called(id, Err(failure(&error)))),
         }

@@ -1,4 +1,4 @@
-//! What the process behind `global_name_server` makes of connections that come and go while it asks for them.
+//! Tests of how the name server handles connections that open and close while it is dialing.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn node(network: &Memory, number: u16) -> Node {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_is_gone_when_its_dial_ends_is_a_member_no_more() {
+async fn drops_member_that_disconnects_before_dial_finishes() {
     let network = Memory::new();
     let (a, b) = (node(&network, 1).await, node(&network, 2).await);
     b.connect(a.name()).await.unwrap();
@@ -26,33 +26,36 @@ async fn a_member_that_is_gone_when_its_dial_ends_is_a_member_no_more() {
         let known = a.call_server::<Vec<(NodeName, u32)>>((atom("global_name_server"), a.name()), atom("get_known"));
         known.await.unwrap().len()
     };
-    // It is being dialed when `b` says that it is one of us. It comes by itself, which ends the dial, and is lost at once.
+    // We are dialing the node when `b` reports it as a member. It connects to us, which completes the dial, and
+    // disconnects immediately.
     let third = "n3@memory".parse::<NodeName>().unwrap();
-    let Begin::Dial { tell, .. } = a.inner().slots.begin(&third, Wish::Asked) else { panic!("nobody dials it") };
-    let news = (atom("new_nodes"), b.name(), Term::nil(), Term::nil(), vec![Term::from((&third, 8))], Term::nil());
+    let Begin::Dial { sender, .. } = a.inner().slots.begin(&third, Wish::Asked) else {
+        panic!("expected a new attempt")
+    };
+    let report = (atom("new_nodes"), b.name(), Term::nil(), Term::nil(), vec![Term::from((&third, 8))], Term::nil());
     let server = a.whereis("global_name_server").unwrap();
-    a.send(&server, &Term::from((atom("$gen_cast"), news))).await.unwrap();
+    a.send(&server, &Term::from((atom("$gen_cast"), report))).await.unwrap();
     sleep(Duration::from_millis(10)).await;
     assert_eq!(known().await, 2);
     a.inner().slots.end(&third);
-    tell.send_replace(Some(Ok(())));
-    let is_left = async {
+    sender.send_replace(Some(Ok(())));
+    let is_dropped = async {
         while known().await != 1 {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(Duration::from_secs(5), is_left).await.expect("nobody waits for it any longer");
+    timeout(Duration::from_secs(5), is_dropped).await.expect("the member is dropped");
 }
 
-/// Tells a node what `from` would: that it is connected to `member`.
-async fn tell_of_member(node: &Node, from: &NodeName, member: &NodeName) {
-    let news = (atom("new_nodes"), from, Term::nil(), Term::nil(), vec![Term::from((member, 8))], Term::nil());
+/// Sends `node` a report that `from` is connected to `member`.
+async fn report_member(node: &Node, from: &NodeName, member: &NodeName) {
+    let report = (atom("new_nodes"), from, Term::nil(), Term::nil(), vec![Term::from((member, 8))], Term::nil());
     let server = node.whereis("global_name_server").unwrap();
-    node.send(&server, &Term::from((atom("$gen_cast"), news))).await.unwrap();
+    node.send(&server, &Term::from((atom("$gen_cast"), report))).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn restarted_node_is_dialed_when_a_member_names_it_later_than_its_loss() {
+async fn dials_restarted_node_only_after_stale_report_window() {
     let network = Memory::new();
     let start = async |number: u16| {
         let builder = Node::builder(format!("n{number}@memory")).cookie("secret").epmd(Epmd::None);
@@ -73,16 +76,16 @@ async fn restarted_node_is_dialed_when_a_member_names_it_later_than_its_loss() {
         sleep(pause).await;
     }
     let third = start(3).await;
-    // This may be about the time before the loss.
-    tell_of_member(&a, b.name(), &name).await;
+    // This report could be about the previous incarnation.
+    report_member(&a, b.name(), &name).await;
     sleep(pause * 10).await;
     assert!(third.list().is_empty());
     sleep(Duration::from_secs(2)).await;
-    tell_of_member(&a, b.name(), &name).await;
+    report_member(&a, b.name(), &name).await;
     let is_connected = async {
         while !third.list().contains(a.name()) {
             sleep(pause).await;
         }
     };
-    timeout(Duration::from_secs(5), is_connected).await.expect("it has joined the cluster");
+    timeout(Duration::from_secs(5), is_connected).await.expect("the restarted node joins the cluster");
 }

@@ -1,7 +1,7 @@
-//! `pg`: groups of processes over all nodes that run the same scope.
+//! `pg`: process groups shared by all nodes that run the same scope.
 //!
-//! The rules are `beamline_proto::pg`; [`shell`] is the process of one scope, registered under its name, that feeds them and
-//! carries out what they ask for. Look-ups read a table that the shell keeps and take no lock.
+//! `beamline_proto::pg` implements the protocol. [`shell`] is the registered process of one scope, which feeds it
+//! events and carries out its effects. Lookups read a lock-free table that the process maintains.
 
 mod shell;
 mod watch;
@@ -19,14 +19,14 @@ use crate::node::Node;
 
 pub use watch::{Change, GroupWatch};
 
-/// What a scope hears of, beside the messages of others.
+/// An event for a scope, other than a message from a peer.
 enum Input {
     NodeUp(NodeName),
     Join(Term, Vec<Pid>, oneshot::Sender<bool>),
     Leave(Term, Vec<Pid>, oneshot::Sender<bool>),
 }
 
-/// What others know of a scope: where to tell it things, and its table.
+/// The part of a scope that the rest of the node uses: its input channel and its group table.
 struct Shared {
     inputs: mpsc::UnboundedSender<Input>,
     groups: papaya::HashMap<Term, Members>,
@@ -38,34 +38,34 @@ struct Shared {
 #[derive(Default)]
 pub(crate) struct Scopes {
     running: papaya::HashMap<Atom, Arc<Shared>>,
-    /// Held by who starts one.
+    /// Held while a scope is being started.
     starting: Mutex<()>,
 }
 
 impl Scopes {
-    /// A node is connected. A visible node looks for scopes on visible nodes, as OTP does; nobody looks for those of a
-    /// hidden one, so it looks everywhere itself.
+    /// Notifies the scopes of a new connection. Like in OTP, a visible node only discovers scopes on visible peers. A
+    /// hidden node is never discovered, so it contacts all its peers.
     pub(crate) fn node_up(&self, node: &NodeName, hidden: bool, we_are_hidden: bool) {
         if hidden && !we_are_hidden {
             return;
         }
         for scope in self.running.pin().values() {
-            // Nobody listens once the node stops.
+            // The receiver is gone once the node has stopped.
             let _ = scope.inputs.send(Input::NodeUp(node.clone()));
         }
     }
 }
 
 impl Shared {
-    async fn ask(&self, input: impl FnOnce(oneshot::Sender<bool>) -> Input) -> bool {
-        let (tell, answer) = oneshot::channel();
-        let _ = self.inputs.send(input(tell));
-        answer.await.unwrap_or(false)
+    async fn request(&self, input: impl FnOnce(oneshot::Sender<bool>) -> Input) -> bool {
+        let (sender, receiver) = oneshot::channel();
+        let _ = self.inputs.send(input(sender));
+        receiver.await.unwrap_or(false)
     }
 }
 
 impl Scopes {
-    /// Takes the processes of this node out of all groups, unless their scope stays.
+    /// Removes local processes from all groups, except in scopes that stay while draining.
     pub(crate) async fn leave_all(&self) {
         let scopes: Vec<Arc<Shared>> = self.running.pin().values().cloned().collect();
         for scope in scopes.iter().filter(|scope| !scope.stays_while_draining.load(Ordering::Relaxed)) {
@@ -74,32 +74,32 @@ impl Scopes {
                 groups.iter().map(|(group, members)| (group.clone(), members.local().to_vec())).collect()
             };
             for (group, pids) in groups.into_iter().filter(|(_, pids)| !pids.is_empty()) {
-                scope.ask(|tell| Input::Leave(group, pids, tell)).await;
+                scope.request(|sender| Input::Leave(group, pids, sender)).await;
             }
         }
     }
 }
 
-/// Why a scope was not started.
+/// The error returned when a `pg` scope cannot start.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PgError {
-    /// A process has the name, and is no scope.
-    #[error("the scope {scope} cannot run: its name belongs to the process {pid:?}; choose another")]
+    /// Another process is registered under the scope's name.
+    #[error("cannot start scope {scope}: the name is taken by {pid:?}; choose another name")]
     Taken {
         /// The scope's name.
         scope: Atom,
-        /// Who has it.
+        /// The process that has the name.
         pid: Pid,
     },
 }
 
 impl Node {
-    /// The scope of this name, started if need be; `"pg"` is the default one of OTP. All nodes that run a scope of one name
-    /// know its groups.
+    /// Returns a handle to a `pg` scope, starting it if necessary. OTP's default scope is `"pg"`. All nodes that run a
+    /// scope with the same name share its groups.
     ///
     /// # Errors
-    /// The name belongs to another process of this node.
+    /// Fails if another local process is registered under this name.
     pub fn pg(&self, scope: impl Into<PgName>) -> Result<Pg, PgError> {
         let name = scope.into().0;
         let node = Arc::clone(self.inner());
@@ -147,13 +147,13 @@ impl Default for PgName {
     }
 }
 
-/// A scope of process groups, as OTP's `pg`.
+/// A handle to a scope of process groups, compatible with OTP's `pg`.
 ///
-/// There is no lock and no vote: each node says which of its own processes are in a group, and all others believe it. So a
-/// join costs one message to each node, and after a partition everybody is right again as soon as the connections are back.
+/// There is no locking or consensus: each node announces which of its own processes are in a group. A join therefore
+/// costs one message per node, and after a partition the groups are consistent again as soon as the nodes reconnect.
 ///
-/// A hidden node can take part too. It finds scopes when it connects; one that a BEAM node starts later finds it only when
-/// the two connect again.
+/// A hidden node can take part too. It discovers scopes when it connects, so a scope that a BEAM node starts later is
+/// only found after the two reconnect.
 ///
 /// ```no_run
 /// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
@@ -179,46 +179,48 @@ impl std::fmt::Debug for Pg {
 }
 
 impl Pg {
-    /// Lets processes of this node join a group; each leaves when it ends. A process may join several times, and then is a
-    /// member as often. Processes of other nodes are left out, and all while the node [drains](Node::drain).
+    /// Adds local processes to a group. They leave it when they exit.
+    ///
+    /// A process that joins several times is listed that many times. Remote pids are ignored, and the call has no
+    /// effect while the node is [draining](Node::drain).
     pub async fn join(&self, group: impl Into<Term>, pids: &[Pid]) {
         if self.node.drain.has_started() && !self.shared.stays_while_draining.load(Ordering::Relaxed) {
             return;
         }
         let (group, pids) = (group.into(), pids.to_vec());
-        self.shared.ask(|tell| Input::Join(group, pids, tell)).await;
+        self.shared.request(|sender| Input::Join(group, pids, sender)).await;
     }
 
-    /// Lets processes of this node leave a group, once each. False if none of them was in it.
+    /// Removes one membership of each local process from a group. Returns `false` if none of them was a member.
     pub async fn leave(&self, group: impl Into<Term>, pids: &[Pid]) -> bool {
         let (group, pids) = (group.into(), pids.to_vec());
-        self.shared.ask(|tell| Input::Leave(group, pids, tell)).await
+        self.shared.request(|sender| Input::Leave(group, pids, sender)).await
     }
 
-    /// Keeps the processes of this node in their groups of this scope until the node stops, also while it
-    /// [drains](Node::drain). For groups by which processes receive news, and not work.
+    /// Keeps local processes in this scope's groups while the node is [draining](Node::drain). Use this for groups that
+    /// distribute notifications rather than work.
     pub fn stay_while_draining(&self) {
         self.shared.stays_while_draining.store(true, Ordering::Relaxed);
     }
 
-    /// The members of a group on all nodes, those of this node apart.
+    /// Returns a group's members on all nodes. [`Members::local`] selects those on this node.
     pub fn members(&self, group: &Term) -> Members {
         self.shared.groups.pin().get(group).cloned().unwrap_or_default()
     }
 
-    /// All groups that have members, in no particular order.
+    /// Returns all groups that have members, in no particular order.
     pub fn groups(&self) -> Vec<Term> {
         self.shared.groups.pin().keys().cloned().collect()
     }
 
-    /// All groups with members on this node.
+    /// Returns all groups that have members on this node.
     pub fn local_groups(&self) -> Vec<Term> {
         let groups = self.shared.groups.pin();
         groups.iter().filter(|(_, members)| !members.local().is_empty()).map(|(group, _)| group.clone()).collect()
     }
 
-    /// Watches a group: its members now, and from then on who joins and leaves. Changes that come faster than they are read
-    /// are summed up, so that whoever adds them up is always right.
+    /// Returns a group's current members and a stream of later joins and leaves. Unread changes are merged, so applying
+    /// every item always yields the correct membership.
     pub fn watch(&self, group: impl Into<Term>) -> (Members, GroupWatch) {
         GroupWatch::new(self.clone(), group.into())
     }

@@ -1,4 +1,4 @@
-//! The process of one scope.
+//! The process that runs one `pg` scope.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,19 +17,20 @@ use crate::inner::Inner;
 use crate::node::NodeSet;
 use crate::process::{Message, NameTaken, Process, encoded, reason_term};
 
-struct Shell {
+struct ScopeServer {
     node: Arc<Inner>,
     name: Atom,
     process: Process,
     core: Scope,
     shared: Arc<Shared>,
-    watched: HashMap<Pid, Reference>,
+    monitors: HashMap<Pid, Reference>,
 }
 
-/// What a scope hears of; whoever runs it has the lock.
+/// A scope's input channel. The current process holds the lock.
 type Inputs = Arc<Mutex<mpsc::UnboundedReceiver<Input>>>;
 
-/// Registers the scope's process and sets it going, now and whenever it has ended; gives who has the name if it is taken.
+/// Starts and registers the scope's process, and restarts it whenever it exits. If the name is taken, returns its
+/// owner.
 pub(super) fn start(
     node: &Arc<Inner>,
     name: &Atom,
@@ -37,24 +38,24 @@ pub(super) fn start(
     inputs: mpsc::UnboundedReceiver<Input>,
 ) -> Result<(), Pid> {
     let inputs = Arc::new(Mutex::new(inputs));
-    let mut ended = begin(node, name, &shared, &inputs)?;
-    let (this, name, mut rest) = (Arc::clone(node), name.clone(), Rest::default());
+    let mut exited = spawn(node, name, &shared, &inputs)?;
+    let (this, name, mut backoff) = (Arc::clone(node), name.clone(), Rest::default());
     node.spawn(async move {
-        while let Ok(reason) = ended.await {
-            error!(scope = %name, "a scope of pg has ended, and is started anew: {}", reason_term(&reason));
-            sleep(rest.after(Instant::now())).await;
-            match begin(&this, &name, &shared, &inputs) {
-                Ok(again) => ended = again,
-                Err(pid) => return error!(scope = %name, "its name belongs to {pid:?}; it is not started"),
+        while let Ok(reason) = exited.await {
+            error!(scope = %name, "restarting pg scope, which exited: {}", reason_term(&reason));
+            sleep(backoff.next_delay(Instant::now())).await;
+            match spawn(&this, &name, &shared, &inputs) {
+                Ok(next_exit) => exited = next_exit,
+                Err(pid) => return error!(scope = %name, "cannot restart pg scope: the name is taken by {pid:?}"),
             }
         }
     });
     Ok(())
 }
 
-/// Gives the reason of its end, when that has come. Members of this node that an earlier one had are members again; those of
-/// others are told anew.
-fn begin(
+/// Spawns the process, and returns a receiver for its exit reason. After a restart, local members are restored from the
+/// table and remote ones are synchronised again.
+fn spawn(
     node: &Arc<Inner>,
     name: &Atom,
     shared: &Arc<Shared>,
@@ -66,25 +67,25 @@ fn begin(
         let NameTaken::Taken { pid, .. } = error else { return Err(cell.pid.clone()) };
         return Err(pid);
     }
-    // From here on connections that come up are told; those that are up are looked at below.
+    // From here on, the scope is notified of new connections. Existing ones are handled below.
     node.scopes.running.pin().insert(name.clone(), Arc::clone(shared));
     let process = Process::of(node, &cell);
     process.trap_exit(true);
     let core = Scope::new(cell.pid.clone());
     let (this, name, shared) = (Arc::clone(node), name.clone(), Arc::clone(shared));
-    let mut shell = Shell { node: this, name, process, core, shared, watched: HashMap::new() };
-    shell.restore();
+    let mut server = ScopeServer { node: this, name, process, core, shared, monitors: HashMap::new() };
+    server.restore();
     let set = if node.settings.hidden { NodeSet::Connected } else { NodeSet::Visible };
     for peer in node.nodes(set) {
-        shell.core.node_up(&peer);
+        server.core.node_up(&peer);
     }
-    let (ended, inputs) = (cell.when_ended(), Arc::clone(inputs));
-    node.run(cell, async move { shell.run(&mut *inputs.lock().await).await });
-    Ok(ended)
+    let (exited, inputs) = (cell.when_ended(), Arc::clone(inputs));
+    node.run(cell, async move { server.run(&mut *inputs.lock().await).await });
+    Ok(exited)
 }
 
-impl Shell {
-    /// Takes over what an earlier process of the scope has left in the table.
+impl ScopeServer {
+    /// Restores the local members that the scope's previous process left in the table.
     fn restore(&mut self) {
         let groups = self.shared.groups.pin();
         for (group, members) in &groups {
@@ -98,7 +99,7 @@ impl Shell {
 
     async fn run(mut self, inputs: &mut mpsc::UnboundedReceiver<Input>) {
         loop {
-            self.effects();
+            self.apply_effects();
             tokio::select! {
                 biased;
                 input = inputs.recv() => match input {
@@ -114,28 +115,28 @@ impl Shell {
     }
 
     fn input(&mut self, input: Input) {
-        let (tell, done) = match input {
+        let (sender, done) = match input {
             Input::NodeUp(node) => return self.core.node_up(&node),
-            Input::Join(group, pids, tell) => {
+            Input::Join(group, pids, sender) => {
                 self.core.join(&group, &pids);
-                (tell, true)
+                (sender, true)
             }
-            Input::Leave(group, pids, tell) => {
+            Input::Leave(group, pids, sender) => {
                 let done = self.core.leave(&group, &pids);
-                (tell, done)
+                (sender, done)
             }
         };
-        // Whoever waits for it must find it done.
-        self.effects();
-        let _ = tell.send(done);
+        // Update the table before replying, so that the caller sees its change.
+        self.apply_effects();
+        let _ = sender.send(done);
     }
 
     fn message(&mut self, message: &Message) {
         let Ok(term) = message.term() else { return };
         match term.as_tuple() {
             Some([tag, Term::Reference(reference), _, Term::Pid(pid), _]) if tag.is_atom("DOWN") => {
-                if self.watched.get(pid) == Some(reference) {
-                    self.watched.remove(pid);
+                if self.monitors.get(pid) == Some(reference) {
+                    self.monitors.remove(pid);
                     self.core.process_down(pid);
                 }
             }
@@ -143,7 +144,7 @@ impl Shell {
         }
     }
 
-    fn effects(&mut self) {
+    fn apply_effects(&mut self) {
         let mut is_changed = false;
         while let Some(effect) = self.core.next_effect() {
             match effect {
@@ -156,14 +157,14 @@ impl Shell {
                     let control = Control::Send { from: Some(self.process.pid().clone()), to: pid };
                     self.send(&node, &control, &message);
                 }
-                // No connection is made for a process that somebody else names.
+                // Do not connect to a node just because a peer mentioned one of its pids.
                 Effect::Monitor(pid) if !self.node.is_near(pid.node()) => self.core.process_down(&pid),
                 Effect::Monitor(pid) => {
                     let reference = self.process.monitor(&pid);
-                    self.watched.insert(pid, reference);
+                    self.monitors.insert(pid, reference);
                 }
                 Effect::Demonitor(pid) => {
-                    if let Some(reference) = self.watched.remove(&pid) {
+                    if let Some(reference) = self.monitors.remove(&pid) {
                         self.process.demonitor(&reference);
                     }
                 }
@@ -185,7 +186,7 @@ impl Shell {
 
     fn send(&self, node: &Atom, control: &Control, message: &Term) {
         if let Some(connection) = self.node.slots.get(node) {
-            // It may hold all groups.
+            // The message can be large, because it may list all groups.
             let _ = connection.send_bytes(control, &encoded(message));
         }
     }

@@ -1,4 +1,4 @@
-//! Watching a group: the difference between what was seen last and what is.
+//! Watching a group by comparing its members with the previous snapshot.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -13,17 +13,16 @@ use tokio_stream::wrappers::WatchStream;
 use super::Pg;
 use crate::stopped::StopSignal;
 
-/// How a group has changed since the previous [`Change`].
+/// The difference in a group's members since the previous [`Change`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Change {
-    /// Who has joined, each as often as it did.
+    /// The processes that joined, with one entry per join.
     pub joined: Vec<Pid>,
-    /// Who has left.
+    /// The processes that left.
     pub left: Vec<Pid>,
 }
 
-/// The stream of changes to one group. It queues nothing: changes that come faster than they are read are summed up. It ends
-/// when the node stops.
+/// A stream of changes to one group. Unread changes are merged rather than queued. It ends when the node stops.
 pub struct GroupWatch {
     scope: Pg,
     group: Term,

@@ -1,4 +1,4 @@
-//! How the process of a function ends: with the reason that tells who asked what came of it.
+//! The exit reason of a spawned function, which carries its result to the caller.
 
 use beamline_term::codec::encode;
 use bytes::Bytes;
@@ -7,18 +7,18 @@ use crate::erpc;
 use crate::functions::{Kind, Raise};
 use crate::process::reason;
 
-/// With what reason the process of a function ends.
+/// The exit reason of a process that ran a function.
 pub(super) enum End<'a> {
-    /// `{Tag, return, Value}`, of these two encoded terms.
-    Answer(&'a [u8], Vec<u8>),
+    /// `{Tag, return, Value}`, from the encoded tag and value.
+    Return(&'a [u8], Vec<u8>),
     Reason(Bytes),
 }
 
 impl End<'_> {
-    /// `tag` is what the answer begins with, if one is wanted.
+    /// Builds the exit reason for a result. `tag` is the encoded `erpc` reference, if the caller expects a reply.
     pub(super) fn of(outcome: Result<Vec<u8>, Raise>, tag: Option<&[u8]>) -> End<'_> {
         let raise = match (outcome, tag) {
-            (Ok(value), Some(tag)) => return End::Answer(tag, value),
+            (Ok(value), Some(tag)) => return End::Return(tag, value),
             (Ok(_), None) => return End::Reason(reason("normal")),
             (Err(raise), _) => raise,
         };
@@ -34,17 +34,17 @@ impl End<'_> {
         End::Reason(out.into())
     }
 
-    /// How many bytes the reason has.
+    /// Returns the encoded size.
     pub(super) fn len(&self) -> usize {
         match self {
-            End::Answer(tag, value) => erpc::length_of_return(tag, value),
+            End::Return(tag, value) => erpc::length_of_return(tag, value),
             End::Reason(reason) => reason.len(),
         }
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         match self {
-            End::Answer(tag, value) => erpc::write_return(out, tag, value),
+            End::Return(tag, value) => erpc::write_return(out, tag, value),
             End::Reason(reason) => out.extend_from_slice(reason),
         }
     }
@@ -52,7 +52,7 @@ impl End<'_> {
     pub(super) fn into_reason(self) -> Bytes {
         match self {
             End::Reason(reason) => reason,
-            End::Answer(..) => {
+            End::Return(..) => {
                 let mut out = Vec::with_capacity(self.len());
                 self.write(&mut out);
                 out.into()
@@ -68,7 +68,7 @@ mod tests {
     use beamline_term::{Term, atom};
 
     #[test]
-    fn an_answer_begins_with_the_callers_tag() {
+    fn result_starts_with_callers_tag() {
         let mut tag = Vec::new();
         encode::term(&mut tag, &Term::atom("ref"));
         let mut value = Vec::new();

@@ -1,5 +1,5 @@
-//! Spawn requests: how peers call functions. `erpc:execute_call/4` answers through the reason with which its process ends;
-//! any other function of the table runs for its effect.
+//! Incoming spawn requests, which peers use to call functions. `erpc:execute_call/4` returns its result in the exit
+//! reason of the process. Any other exported function runs only for its side effects.
 
 mod end;
 
@@ -24,28 +24,28 @@ use crate::inner::Inner;
 use crate::process::{Birth, Cell, Line, Tie, panic_reason, reason};
 use crate::remote_spawn::Spawned;
 
-/// What a spawned process does.
+/// The function call that a spawn request asks for.
 struct Job {
     function: FunctionName,
     arguments: Bytes,
-    /// What the answer begins with, encoded, if one is wanted.
+    /// The encoded `erpc` reference, if the caller expects a reply.
     tag: Option<Bytes>,
 }
 
-/// A function that has begun, for a process that nobody knows yet.
+/// A dispatched call whose pid has not been announced yet.
 struct Task {
     pid: Pid,
-    begun: Begun,
-    /// How many bytes its arguments have.
+    call: Begun,
+    /// The size of the arguments, in bytes.
     size: usize,
-    began: Instant,
+    started_at: Instant,
     tag: Option<Bytes>,
-    /// The reason of its end, if it is over.
+    /// The exit reason, if the function has already finished.
     reason: Option<Bytes>,
 }
 
-/// Starts the process that is asked for, and says so. Called by the reader, which hands on nothing else meanwhile. It is
-/// `now`; gives when a function was done that ran at once.
+/// Spawns the requested process and sends the spawn reply. This runs in the reader task, so no other signal from the
+/// peer is handled in between. If the function ran inline, returns the time after it.
 pub(crate) fn request(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
@@ -59,7 +59,7 @@ pub(crate) fn request(
         let _ = connection.send(&reply, |_| {});
         None
     };
-    let Ok(Job { function, arguments, tag }) = job(&request, payload) else { return refuse("badarg") };
+    let Ok(Job { function, arguments, tag }) = parse_job(&request, payload) else { return refuse("badarg") };
     let is_awaited = tag.is_some() || request.options.link || request.options.monitor;
     if let Some(reason) = Running::refusal(node, is_awaited) {
         return refuse(reason);
@@ -67,14 +67,15 @@ pub(crate) fn request(
     let (pid, leader) = (node.numbers.pid(), || Some(request.group_leader.clone()));
     let caller = By { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let size = arguments.len();
-    let mut begun = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
-    let (end, done) = at_once(node, &mut begun, size, now, tag.as_deref());
+    let mut call = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
+    let (end, finished_at) = try_inline(node, &mut call, size, now, tag.as_deref());
     let reason = end.map(End::into_reason);
-    proceed(node, connection, *request, Task { pid, begun, size, began: now, tag, reason });
-    done
+    run_as_process(node, connection, *request, Task { pid, call, size, started_at: now, tag, reason });
+    finished_at
 }
 
-/// As [`request`], of what almost all of them ask for. A function that is done at once needs no more than is read of it.
+/// The fast path of [`request`] for `erpc:execute_call/4`. If the function finishes inline, the request is never fully
+/// decoded.
 pub(crate) fn execute(
     node: &Arc<Inner>,
     connection: &Arc<Connection>,
@@ -89,38 +90,39 @@ pub(crate) fn execute(
     let caller = By { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let arguments = execute.arguments();
     let size = arguments.len();
-    let mut begun = node.functions.start(Named { module, function }, arguments, caller, node.name.as_atom());
-    let (end, done) = at_once(node, &mut begun, size, now, Some(execute.tag()));
+    let mut call = node.functions.start(Named { module, function }, arguments, caller, node.name.as_atom());
+    let (end, finished_at) = try_inline(node, &mut call, size, now, Some(execute.tag()));
     if let Some(end) = &end
         && connection.try_answer(execute, &pid, end.len(), |out| end.write(out)).is_some()
     {
-        return Ok(done);
+        return Ok(finished_at);
     }
     let reason = end.map(End::into_reason);
     let tag = Some(Bytes::copy_from_slice(execute.tag()));
     let (whole, _) = execute.whole()?;
-    proceed(node, connection, *whole, Task { pid, begun, size, began: now, tag, reason });
-    Ok(done)
+    run_as_process(node, connection, *whole, Task { pid, call, size, started_at: now, tag, reason });
+    Ok(finished_at)
 }
 
-/// Goes on with a function as a process, which others can see if it has more to do.
-fn proceed(node: &Arc<Inner>, connection: &Arc<Connection>, request: SpawnRequest, task: Task) {
+/// Sends the spawn reply, and registers a process for the call unless it can be completed right away.
+fn run_as_process(node: &Arc<Inner>, connection: &Arc<Connection>, request: SpawnRequest, task: Task) {
     let SpawnRequest { reference, from, group_leader, options, .. } = request;
     let requester = Requester { linked: options.link, monitored: options.monitor, reference, pid: from };
-    let Task { pid, begun, size, began, tag, reason } = task;
+    let Task { pid, call, size, started_at, tag, reason } = task;
     let flags = u8::from(requester.linked) | u8::from(requester.monitored) << 1;
     let started = Started { reference: &requester.reference, to: &requester.pid, flags, pid: &pid };
     let _ = connection.send(&started, |_| {});
     if let Some(reason) = &reason
-        && requester.tell_end(connection, &pid, reason)
+        && requester.try_send_exit(connection, &pid, reason)
     {
         return;
     }
-    let running = Running::begin(node, size);
-    // Those that receive messages, such as the observer's, run for as long as their callers want.
-    let is_call = begun.function.as_ref().is_none_or(|function| function.pace().is_some());
-    let unanswered = is_call.then(|| Unanswered::new(node));
-    let birth = Birth { parent: requester.pid.clone(), group_leader, code: begun.code() };
+    let running = Running::start(node, size);
+    // Draining does not wait for functions that receive messages, such as observer's, because they run until their
+    // caller stops them.
+    let is_call = call.function.as_ref().is_none_or(|function| function.pace().is_some());
+    let in_flight = is_call.then(|| Unanswered::new(node));
+    let birth = Birth { parent: requester.pid.clone(), group_leader, code: call.code() };
     let cell = node.insert_cell(pid, birth);
     requester.tie(&cell, connection);
     let (process, task_node, connection) = (Arc::clone(&cell), Arc::clone(node), Arc::clone(connection));
@@ -128,25 +130,25 @@ fn proceed(node: &Arc<Inner>, connection: &Arc<Connection>, request: SpawnReques
         let reason = match reason {
             Some(reason) => reason,
             None => {
-                let outcome = learning(begun.answer, begun.function).await;
-                task_node.metrics.served.record(outcome.is_ok(), began.elapsed());
+                let outcome = run_measured(call.answer, call.function).await;
+                task_node.metrics.served.record(outcome.is_ok(), started_at.elapsed());
                 End::of(outcome, tag.as_deref()).into_reason()
             }
         };
         drop(running);
-        // The answer goes with the end, which cannot wait; so it waits before.
+        // The result travels in the exit signal, which cannot wait, so reserve its capacity first.
         let room = connection.room_for_answer(reason.len()).await;
         let _promise = room.map(|room| connection.promise(room));
         process.conclude(reason);
         task_node.process_ended(&process, "normal");
-        drop(unanswered);
+        drop(in_flight);
     });
 }
 
-/// Starts a function of this node as a process, in the name of a process of this node.
+/// Spawns a local function as the child of a local process.
 pub(crate) fn here(
     node: &Arc<Inner>,
-    own: &Arc<Cell>,
+    parent: &Arc<Cell>,
     function: FunctionName,
     arguments: Bytes,
     tie: Tie,
@@ -154,23 +156,23 @@ pub(crate) fn here(
     if !Running::is_allowed(node) {
         return Err(Atom::from_static("system_limit"));
     }
-    let (running, began) = (Running::begin(node, arguments.len()), Instant::now());
-    let (pid, leader) = (node.numbers.pid(), own.group_leader());
+    let (running, started_at) = (Running::start(node, arguments.len()), Instant::now());
+    let (pid, leader) = (node.numbers.pid(), parent.group_leader());
     let caller = By { node: node.name.as_atom(), group_leader: &|| Some(leader.clone()), process: Some(&pid) };
-    let begun = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
-    let cell = node.insert_cell(pid.clone(), Birth::of(own, begun.code()));
-    let monitor = node.tie(own, &pid, tie);
+    let call = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
+    let cell = node.insert_cell(pid.clone(), Birth::of(parent, call.code()));
+    let monitor = node.tie(parent, &pid, tie);
     let (process, task_node) = (Arc::clone(&cell), Arc::clone(node));
     node.run(cell, async move {
-        let outcome = begun.answer.await;
-        task_node.metrics.served.record(outcome.is_ok(), began.elapsed());
+        let outcome = call.answer.await;
+        task_node.metrics.served.record(outcome.is_ok(), started_at.elapsed());
         drop(running);
         process.conclude(End::of(outcome, None).into_reason());
     });
     Ok(Spawned { pid, monitor })
 }
 
-/// Who asked for a process, and what it wants to hear of it.
+/// The process that sent a spawn request, and whether it asked for a link or monitor.
 struct Requester {
     pid: Pid,
     reference: Reference,
@@ -179,13 +181,13 @@ struct Requester {
 }
 
 impl Requester {
-    /// Ties the process to who asked for it.
+    /// Sets up the requested link and monitor.
     fn tie(self, cell: &Arc<Cell>, connection: &Arc<Connection>) {
         if !self.linked && !self.monitored {
             return;
         }
         let line = Line(Arc::clone(connection));
-        let tied = cell.with(|state| {
+        let attached = cell.with(|state| {
             if !state.join(&line, cell.number) {
                 return false;
             }
@@ -198,14 +200,16 @@ impl Requester {
             }
             true
         });
-        // The connection is lost: a linked process hears of that before its first step, a watched one runs on.
-        if self.linked && tied == Some(false) {
+        // The connection has closed. A linked process gets an exit signal before it runs, and a monitored one
+        // continues.
+        if self.linked && attached == Some(false) {
             cell.exit_signal(&self.pid, reason("noconnection"));
         }
     }
 
-    /// Tells the end of a process that was over before anybody else could see it, if there is room for that.
-    fn tell_end(&self, connection: &Connection, process: &Pid, reason: &Bytes) -> bool {
+    /// Sends the exit signals of a process that finished before it was registered. Returns `false` if there is no queue
+    /// capacity.
+    fn try_send_exit(&self, connection: &Connection, process: &Pid, reason: &Bytes) -> bool {
         let Some(room) = connection.try_room(reason.len()) else { return false };
         let _promise = connection.promise(room);
         if self.linked {
@@ -219,21 +223,21 @@ impl Requester {
     }
 }
 
-/// Larger arguments are not read where the reader stands: that takes as long as they are, however quick the function was with
-/// others.
-const SMALL: usize = 16 << 10;
+/// The size limit for arguments of inline calls. Decoding time grows with the size, however quick earlier calls were.
+const MAX_INLINE_ARGUMENTS: usize = 16 << 10;
 
-/// With what the process of a function ends that does not wait for anything, and when, if it is known as quick and its
-/// arguments, of this `size`, are small. The function may go on later if it does: nothing that it waits for has been told to
-/// wake this task.
-fn at_once<'a>(
+/// Polls a function once, if it is known to be quick and its arguments are small. Returns the exit reason if it
+/// finished, and the time after the poll.
+///
+/// No waker is registered, so a function that is still pending must be polled again in a task.
+fn try_inline<'a>(
     node: &Inner,
     Begun { answer, function }: &mut Begun,
     size: usize,
-    began: Instant,
+    started_at: Instant,
     tag: Option<&'a [u8]>,
 ) -> (Option<End<'a>>, Option<Instant>) {
-    if size > SMALL {
+    if size > MAX_INLINE_ARGUMENTS {
         return (None, None);
     }
     let pace = function.as_deref().and_then(Exported::pace).filter(|pace| pace.is_quick());
@@ -241,49 +245,49 @@ fn at_once<'a>(
     let mut context = Context::from_waker(Waker::noop());
     let polled = catch_unwind(AssertUnwindSafe(|| answer.as_mut().poll(&mut context)));
     let now = Instant::now();
-    let took = now - began;
-    pace.learn(took, !matches!(polled, Ok(Poll::Pending)));
+    let elapsed = now - started_at;
+    pace.learn(elapsed, !matches!(polled, Ok(Poll::Pending)));
     let end = match polled {
         Ok(Poll::Ready(outcome)) => {
-            node.metrics.served.record(outcome.is_ok(), took);
+            node.metrics.served.record(outcome.is_ok(), elapsed);
             Some(End::of(outcome, tag))
         }
         Ok(Poll::Pending) => None,
-        // As a task's end by it.
+        // Use the same reason as for a panic in a task.
         Err(panic) => Some(End::Reason(panic_reason(panic.as_ref()))),
     };
     (end, Some(now))
 }
 
-/// Runs a function, and learns whether it answers at once.
-async fn learning(mut answer: Answer, function: Option<Arc<Exported>>) -> Result<Vec<u8>, Raise> {
-    let began = Instant::now();
+/// Runs a function and records the duration of its first poll.
+async fn run_measured(mut answer: Answer, function: Option<Arc<Exported>>) -> Result<Vec<u8>, Raise> {
+    let started_at = Instant::now();
     let mut is_first = true;
     poll_fn(|context| {
         let polled = answer.as_mut().poll(context);
         if std::mem::take(&mut is_first)
             && let Some(pace) = function.as_deref().and_then(Exported::pace)
         {
-            pace.learn(began.elapsed(), polled.is_ready());
+            pace.learn(started_at.elapsed(), polled.is_ready());
         }
         polled
     })
     .await
 }
 
-/// Reads what is to be run. The arguments of the function itself stay encoded.
-fn job(request: &SpawnRequest, payload: Bytes) -> Result<Job, DecodeError> {
+/// Extracts the function to run from a request. Its arguments stay encoded.
+fn parse_job(request: &SpawnRequest, payload: Bytes) -> Result<Job, DecodeError> {
     let is =
         |module, function, arity| request.arity == arity && request.module == module && request.function == function;
     let mut decoder = Decoder::new(&payload);
     let tag = if is("erpc", "execute_call", 4) {
-        elements(&mut decoder, 4)?;
+        expect_list(&mut decoder, 4)?;
         Some(decoder.skip()?)
     } else if is("erpc", "execute_cast", 3) || is("erlang", "apply", 3) {
-        elements(&mut decoder, 3)?;
+        expect_list(&mut decoder, 3)?;
         None
     } else {
-        // Code of a peer is not run: its fun finds no `erlang:apply/2` in the table.
+        // A peer's code never runs: a fun would need `erlang:apply/2`, which is not exported.
         let function = FunctionName { module: request.module.clone(), function: request.function.clone() };
         return Ok(Job { function, arguments: payload, tag: None });
     };
@@ -292,8 +296,8 @@ fn job(request: &SpawnRequest, payload: Bytes) -> Result<Job, DecodeError> {
     Ok(Job { function, arguments: last_element(payload, start)?, tag })
 }
 
-fn elements(decoder: &mut Decoder<'_>, wanted: usize) -> Result<(), DecodeError> {
-    if decoder.peek_tag()? == tag::LIST && decoder.list_header()? == wanted {
+fn expect_list(decoder: &mut Decoder<'_>, expected: usize) -> Result<(), DecodeError> {
+    if decoder.peek_tag()? == tag::LIST && decoder.list_header()? == expected {
         return Ok(());
     }
     Err(DecodeError::Invalid { what: "argument list", at: decoder.position() })
@@ -307,20 +311,20 @@ mod tests {
     use crate::{Listen, Module, Node};
 
     #[tokio::test]
-    async fn only_small_arguments_are_read_where_the_reader_stands() {
+    async fn runs_inline_only_with_small_arguments() {
         let module = Module::new("m").function("f", || async { Ok(()) });
         let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).module(module);
-        let node = node.start().await.expect("it starts");
-        let (node, own) = (node.inner(), node.name().as_atom());
-        let ends = |size| {
-            let caller = By { node: own, group_leader: &|| None, process: None };
+        let node = node.start().await.expect("the node starts");
+        let (node, name) = (node.inner(), node.name().as_atom());
+        let runs_inline = |size| {
+            let caller = By { node: name, group_leader: &|| None, process: None };
             let named = Named { module: "m", function: "f" };
-            let mut begun = node.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, own);
-            let pace = begun.function.as_deref().and_then(Exported::pace).expect("it is there");
+            let mut call = node.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, name);
+            let pace = call.function.as_deref().and_then(Exported::pace).expect("the function is exported");
             (0..100).for_each(|_| pace.learn(Duration::ZERO, true));
-            at_once(node, &mut begun, size, Instant::now(), None).0.is_some()
+            try_inline(node, &mut call, size, Instant::now(), None).0.is_some()
         };
-        assert!(ends(1) && ends(SMALL));
-        assert!(!ends(SMALL + 1));
+        assert!(runs_inline(1) && runs_inline(MAX_INLINE_ARGUMENTS));
+        assert!(!runs_inline(MAX_INLINE_ARGUMENTS + 1));
     }
 }
