@@ -12,14 +12,14 @@ use tracing::{Instrument, field, info_span};
 use crate::auto_connect::AutoConnect;
 use crate::builtin;
 use crate::cause::ConnectError;
-use crate::config::{LONGEST, Limits, Settings, TICK_INTENSITY, TICK_TIME};
+use crate::config::{Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
 use crate::connection::{accept, dial};
 use crate::cookies::Cookies;
 use crate::environment::ErlFlags;
 use crate::epmd::{self, Epmd, Registrant};
 use crate::error::StartError;
-use crate::functions::{Module, Table};
-use crate::inner::{Inner, Own};
+use crate::functions::{FunctionTable, Module};
+use crate::inner::{Inner, NodeIdentity};
 use crate::node::Node;
 use crate::resolver::{Family, HostResolver, Resolver};
 use crate::service::{self, global};
@@ -168,7 +168,7 @@ impl NodeBuilder {
     ///
     /// All nodes in a cluster should use the same value.
     pub fn net_ticktime(mut self, time: Duration) -> NodeBuilder {
-        self.settings.net_ticktime = time.clamp(Duration::from_millis(40), LONGEST);
+        self.settings.net_ticktime = time.clamp(Duration::from_millis(40), MAX_DURATION);
         self
     }
 
@@ -300,7 +300,7 @@ impl NodeBuilder {
         };
         let assigned = registration.as_ref().and_then(epmd::Registration::creation);
         let creation = Creation::new(assigned.unwrap_or_else(|| rand::random_range(4..=u32::MAX)));
-        let inner = self.run(Own { name, creation, host: None, port }, cookies);
+        let inner = self.run(NodeIdentity { name, creation, host: None, port }, cookies);
         inner.registration.store(registration.map(Arc::new));
         if let Some(listener) = listener {
             inner.spawn_awaited(accept::listen(Arc::clone(&inner), listener));
@@ -313,24 +313,24 @@ impl NodeBuilder {
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
-        let handshake = dial::as_guest(&self.settings, &host, cookies.of(&host)).instrument(span.clone());
-        let (start, (name, creation)) = handshake.await.map_err(failed)?;
+        let handshake = dial::as_guest(&self.settings, &host, cookies.get(&host)).instrument(span.clone());
+        let (connection, (name, creation)) = handshake.await.map_err(failed)?;
         span.record("node", field::display(&name));
-        let inner = self.run(Own { name, creation, host: Some(host.clone()), port: None }, cookies);
-        let result = span.in_scope(|| start.begin(&inner));
-        inner.metrics.connect_ended("out", result.as_ref().map(|_| ()));
+        let inner = self.run(NodeIdentity { name, creation, host: Some(host.clone()), port: None }, cookies);
+        let result = span.in_scope(|| connection.start(&inner));
+        inner.metrics.record_connect("out", result.as_ref().map(|_| ()));
         let node = Node::new(inner);
         result.map_err(failed).map(|()| node)
     }
 
     /// Creates the node's shared state and starts its services.
-    fn run(self, own: Own, cookies: Cookies) -> Arc<Inner> {
+    fn run(self, identity: NodeIdentity, cookies: Cookies) -> Arc<Inner> {
         let (settings, modules, observer) = (self.settings, self.modules, self.observer);
         let (shared, inputs) = global::Shared::new();
         let inner = Arc::new_cyclic(|weak| {
             let observed = if observer { builtin::observer::modules(weak) } else { Vec::new() };
-            let table = Table::new(builtin::modules(weak).into_iter().chain(observed).chain(modules));
-            Inner::new(own, cookies, settings, table, shared)
+            let table = FunctionTable::new(builtin::modules(weak).into_iter().chain(observed).chain(modules));
+            Inner::new(identity, cookies, settings, table, shared)
         });
         service::start(&inner, inputs);
         inner

@@ -12,7 +12,7 @@ use crate::transport::Transport;
 pub(crate) const TICK_TIME: Duration = Duration::from_secs(60);
 
 /// The cap for durations that mean "forever". A much longer one would overflow `Instant`.
-pub(crate) const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+pub(crate) const MAX_DURATION: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
 /// The default `net_tickintensity`, the same as in OTP: the number of ticks per tick time.
 pub(crate) const TICK_INTENSITY: u32 = 4;

@@ -19,7 +19,7 @@ impl Cookies {
         Cookies(RwLock::new(CookieStore { default, peers }))
     }
 
-    pub(crate) fn of(&self, peer: &NodeName) -> Cookie {
+    pub(crate) fn get(&self, peer: &NodeName) -> Cookie {
         let store = self.0.read().unwrap_or_else(PoisonError::into_inner);
         // An empty cookie would admit any client that claims the peer's name.
         store.peers.get(peer).filter(|cookie| !cookie.is_empty()).unwrap_or(&store.default).clone()
@@ -29,7 +29,7 @@ impl Cookies {
         self.0.write().unwrap_or_else(PoisonError::into_inner).peers.insert(peer.clone(), cookie);
     }
 
-    pub(crate) fn set_own(&self, cookie: Cookie) {
+    pub(crate) fn set_default(&self, cookie: Cookie) {
         if !cookie.is_empty() {
             self.0.write().unwrap_or_else(PoisonError::into_inner).default = cookie;
         }
@@ -44,11 +44,11 @@ mod tests {
     fn ignores_empty_cookies() {
         let peer: NodeName = "b@h".parse().expect("a valid node name");
         let cookies = Cookies::new("own".into(), HashMap::from([(peer.clone(), "".into())]));
-        assert!(cookies.of(&peer) == "own".into());
+        assert!(cookies.get(&peer) == "own".into());
         cookies.set(&peer, "theirs".into());
-        assert!(cookies.of(&peer) == "theirs".into());
+        assert!(cookies.get(&peer) == "theirs".into());
         cookies.set(&peer, "".into());
-        cookies.set_own("".into());
-        assert!(cookies.of(&peer) == "own".into());
+        cookies.set_default("".into());
+        assert!(cookies.get(&peer) == "own".into());
     }
 }

@@ -18,7 +18,7 @@ use crate::connection::Connection;
 use crate::gen_server::wait_for_exit;
 use crate::inner::Inner;
 use crate::node::Node;
-use crate::process::{Cell, Line, alias};
+use crate::process::{ConnectionRef, ProcessState, alias};
 use crate::service::global::Global;
 use crate::stopped::StopReason;
 
@@ -66,16 +66,16 @@ impl Drain {
 }
 
 /// A guard that keeps a draining node running until a peer's call has been replied to.
-pub(crate) struct Unanswered(Arc<Inner>);
+pub(crate) struct InFlightCall(Arc<Inner>);
 
-impl Unanswered {
-    pub(crate) fn new(node: &Arc<Inner>) -> Unanswered {
+impl InFlightCall {
+    pub(crate) fn new(node: &Arc<Inner>) -> InFlightCall {
         node.drain.in_flight.fetch_add(1, Ordering::Relaxed);
-        Unanswered(Arc::clone(node))
+        InFlightCall(Arc::clone(node))
     }
 }
 
-impl Drop for Unanswered {
+impl Drop for InFlightCall {
     fn drop(&mut self) {
         self.0.drain.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
@@ -143,7 +143,7 @@ impl Node {
                 false
             }
         };
-        node.has_left().await;
+        node.wait_until_released().await;
         finished
     }
 
@@ -209,17 +209,18 @@ fn idle(node: &Inner) -> Option<u64> {
     if node.drain.in_flight.load(Ordering::Relaxed) > 0 {
         return None;
     }
-    let cells = node.processes.all();
-    let mut users = cells.iter().filter(|cell| !cell.code.is_service());
-    users.try_fold(0, |received, cell| cell.is_idle().then(|| received + cell.traffic().received))
+    let processes = node.processes.all();
+    let mut users = processes.iter().filter(|process| !process.entry_point.is_service());
+    users.try_fold(0, |received, process| process.is_idle().then(|| received + process.message_counts().received))
 }
 
 /// Shuts down servers and supervisors like a stopping Elixir application. Supervisors shut down their own children.
 async fn shut_servers_down(node: &Arc<Inner>) {
-    let servers: Vec<Arc<Cell>> = node.processes.in_order().into_iter().filter(|cell| cell.code.is_server()).collect();
-    let pids: HashSet<&Pid> = servers.iter().map(|cell| &cell.pid).collect();
-    for cell in servers.iter().rev().filter(|cell| !pids.contains(&cell.parent)) {
-        wait_for_exit(node, (&cell.pid).into(), Some("shutdown".into())).await;
+    let servers: Vec<Arc<ProcessState>> =
+        node.processes.in_order().into_iter().filter(|process| process.entry_point.is_server()).collect();
+    let pids: HashSet<&Pid> = servers.iter().map(|process| &process.pid).collect();
+    for process in servers.iter().rev().filter(|process| !pids.contains(&process.parent)) {
+        wait_for_exit(node, (&process.pid).into(), Some("shutdown".into())).await;
     }
 }
 
@@ -227,7 +228,7 @@ async fn shut_servers_down(node: &Arc<Inner>) {
 /// in transit. After the second, the peer has received their replies.
 async fn wait_until_received(node: &Node) {
     let mut pings = JoinSet::new();
-    for connection in node.inner().slots.all() {
+    for connection in node.inner().connections.all() {
         let node = node.weak();
         pings.spawn(async move {
             for _ in 0..2 {
@@ -248,13 +249,18 @@ async fn wait_until_received(node: &Node) {
 /// Refuses a server call on a draining node, as if the server did not exist. `to` is the message's recipient.
 ///
 /// Returns `false` for other messages, and if the caller does not monitor the server and so would not notice.
-pub(crate) fn refuse_server_call(connection: &Arc<Connection>, cell: &Cell, to: Target, message: &Bytes) -> bool {
-    if cell.code.is_service() {
+pub(crate) fn refuse_server_call(
+    connection: &Arc<Connection>,
+    process: &ProcessState,
+    to: Target,
+    message: &Bytes,
+) -> bool {
+    if process.entry_point.is_service() {
         return false;
     }
     let Some((from, reference)) = server_call(message) else { return false };
-    let line = Line(Arc::clone(connection));
-    if cell.with(|state| state.ties.unwatched(&reference, Some(&line))) != Some(true) {
+    let line = ConnectionRef(Arc::clone(connection));
+    if process.with(|state| state.links.unwatched(&reference, Some(&line))) != Some(true) {
         return false;
     }
     let down = Control::MonitorExit { from: to, to: from, reference };

@@ -28,7 +28,7 @@ pub(crate) fn write_return(out: &mut Vec<u8>, reference: &[u8], value: &[u8]) {
 
 /// The result of an `erpc` call.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum ErpcResult {
     /// The encoded return value.
     Returned(Bytes),
     Thrown(Term),
@@ -45,46 +45,46 @@ pub(crate) enum Answer {
 ///
 /// # Errors
 /// Fails if the reason is not a valid term.
-pub(crate) fn read(mut reason: Bytes, origin: &Origin, words: [u32; 3]) -> Result<Answer, DecodeError> {
+pub(crate) fn read(mut reason: Bytes, origin: &Origin, words: [u32; 3]) -> Result<ErpcResult, DecodeError> {
     let mut decoder = Decoder::new(&reason);
     let is_result = decoder.peek_tag().is_ok_and(|tag| tag == tag::SMALL_TUPLE)
         && decoder.tuple_header().is_ok_and(|arity| arity >= 3)
         && decoder.own_reference(origin).is_some_and(|found| found == words);
     if !is_result {
-        return Ok(Answer::Exited(Decoder::new(&reason).term()?));
+        return Ok(ErpcResult::Exited(Decoder::new(&reason).term()?));
     }
     let kind = decoder.atom()?;
     if kind == "return" {
         let start = decoder.position();
         reason.advance(start);
-        return Ok(Answer::Returned(reason));
+        return Ok(ErpcResult::Returned(reason));
     }
     let value = decoder.term()?;
     Ok(match kind.as_str() {
-        "throw" => Answer::Thrown(value),
-        "exit" => Answer::Exited(value),
-        _ => Answer::Raised { reason: value, stack: decoder.term().unwrap_or_else(|_| Term::nil()) },
+        "throw" => ErpcResult::Thrown(value),
+        "exit" => ErpcResult::Exited(value),
+        _ => ErpcResult::Raised { reason: value, stack: decoder.term().unwrap_or_else(|_| Term::nil()) },
     })
 }
 
 /// A small encoded value, stored inline so that it does not keep a read buffer alive.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Short {
+pub(crate) struct InlineValue {
     length: u8,
-    bytes: [u8; Short::CAPACITY],
+    bytes: [u8; InlineValue::CAPACITY],
 }
 
-impl Short {
+impl InlineValue {
     /// The most that fits in the space that a shared buffer slice would take.
     const CAPACITY: usize = 38;
 
     /// Extracts the return value from an exit reason, if it is small enough. `reference` is the request's encoded
     /// reference.
-    pub(crate) fn returned(reference: &[u8], reason: &[u8]) -> Option<Short> {
+    pub(crate) fn returned(reference: &[u8], reason: &[u8]) -> Option<InlineValue> {
         let value = reason.strip_prefix(&TUPLE_HEADER)?.strip_prefix(reference)?.strip_prefix(&RETURN)?;
-        let mut bytes = [0; Short::CAPACITY];
+        let mut bytes = [0; InlineValue::CAPACITY];
         bytes.get_mut(..value.len())?.copy_from_slice(value);
-        Some(Short { length: value.len() as u8, bytes })
+        Some(InlineValue { length: value.len() as u8, bytes })
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
@@ -115,22 +115,22 @@ mod tests {
             let mut reason = Vec::new();
             write_return(&mut reason, &encoded_reference, &value);
             assert_eq!(reason.len(), length_of_return(&encoded_reference, &value));
-            let short = Short::returned(&encoded_reference, &reason);
-            assert_eq!(short.as_ref().map(Short::as_bytes), (length <= 33).then_some(&*value));
-            assert!(Short::returned(&encoded(&other.clone().into()), &reason).is_none());
-            assert_eq!(read(reason.into(), &origin, words), Ok(Answer::Returned(value.into())));
+            let short = InlineValue::returned(&encoded_reference, &reason);
+            assert_eq!(short.as_ref().map(InlineValue::as_bytes), (length <= 33).then_some(&*value));
+            assert!(InlineValue::returned(&encoded(&other.clone().into()), &reason).is_none());
+            assert_eq!(read(reason.into(), &origin, words), Ok(ErpcResult::Returned(value.into())));
         }
         let tag = Term::from(reference);
         for (reason, expected) in [
-            (term!({tag.clone(), :throw, 1}), Answer::Thrown(Term::from(1))),
-            (term!({tag.clone(), :exit, 2}), Answer::Exited(Term::from(2))),
-            (term!({tag.clone(), :error, 3, []}), Answer::Raised { reason: Term::from(3), stack: Term::nil() }),
-            (term!(:killed), Answer::Exited(Term::atom("killed"))),
+            (term!({tag.clone(), :throw, 1}), ErpcResult::Thrown(Term::from(1))),
+            (term!({tag.clone(), :exit, 2}), ErpcResult::Exited(Term::from(2))),
+            (term!({tag.clone(), :error, 3, []}), ErpcResult::Raised { reason: Term::from(3), stack: Term::nil() }),
+            (term!(:killed), ErpcResult::Exited(Term::atom("killed"))),
         ] {
-            assert!(Short::returned(&encoded_reference, &encoded(&reason)).is_none());
+            assert!(InlineValue::returned(&encoded_reference, &encoded(&reason)).is_none());
             assert_eq!(read(encoded(&reason).into(), &origin, words), Ok(expected));
         }
         let foreign = term!({Term::from(other), :return, 5});
-        assert_eq!(read(encoded(&foreign).into(), &origin, words), Ok(Answer::Exited(foreign)));
+        assert_eq!(read(encoded(&foreign).into(), &origin, words), Ok(ErpcResult::Exited(foreign)));
     }
 }

@@ -19,26 +19,26 @@ use tracing::info;
 
 use crate::cause::{Cause, ConnectError};
 use crate::config::Settings;
-use crate::connection::guests::Guests;
+use crate::connection::guests::GuestNames;
 use crate::connection::hints::AddressHints;
-use crate::connection::slots::{Slots, Wish};
+use crate::connection::table::{ConnectIntent, ConnectionTable};
 use crate::connection::{Connection, dial};
 use crate::cookies::Cookies;
 use crate::drain::Drain;
 use crate::epmd::{Directory, Registration};
 use crate::events::{DownReason, NodeEvent};
-use crate::functions;
+use crate::functions::FunctionTable;
+use crate::ids::IdAllocator;
 use crate::metrics::NodeMetrics;
 use crate::node::NodeSet;
-use crate::process::{Birth, Cell, Code, Table};
-use crate::reference::Numbers;
-use crate::remote_spawn::Spawns;
+use crate::pending_calls::PendingCalls;
+use crate::process::{EntryPoint, ProcessState, ProcessTable, SpawnInfo};
+use crate::remote_spawn::PendingSpawns;
 use crate::service::{global, pg};
 use crate::stopped::StopReason;
-use crate::waiting::Waiting;
 
 /// The name, creation and port of a started node.
-pub(crate) struct Own {
+pub(crate) struct NodeIdentity {
     pub(crate) name: NodeName,
     pub(crate) creation: Creation,
     /// The node that assigned the name, if this is a guest.
@@ -53,20 +53,20 @@ pub(crate) struct Inner {
     pub(crate) cookies: Cookies,
     pub(crate) settings: Settings,
     pub(crate) metrics: NodeMetrics,
-    pub(crate) guests: Guests,
+    pub(crate) guests: GuestNames,
     /// The node that assigned our name, if this is a guest.
     pub(crate) host: Option<NodeName>,
     pub(crate) port: Option<u16>,
-    pub(crate) numbers: Numbers,
-    pub(crate) slots: Slots,
+    pub(crate) ids: IdAllocator,
+    pub(crate) connections: ConnectionTable,
     pub(crate) directory: Directory,
     pub(crate) hints: AddressHints,
     /// Set once the node's host name resolves to this machine, or the wait for that has timed out.
     pub(crate) own_name: OnceCell<()>,
-    pub(crate) processes: Table,
-    pub(crate) functions: functions::Table,
-    pub(crate) waiting: Arc<Waiting>,
-    pub(crate) spawns: Spawns,
+    pub(crate) processes: ProcessTable,
+    pub(crate) functions: FunctionTable,
+    pub(crate) pending_calls: Arc<PendingCalls>,
+    pub(crate) spawns: PendingSpawns,
     pub(crate) running_calls: AtomicUsize,
     pub(crate) running_bytes: AtomicUsize,
     pub(crate) drain: Drain,
@@ -78,11 +78,11 @@ pub(crate) struct Inner {
     pub(crate) calls: Caller,
     /// The sender of the node's own messages, which works even after that process has exited. It is not in the process
     /// table and has no links or monitors.
-    pub(crate) caller_cell: Arc<Cell>,
+    pub(crate) caller_process: Arc<ProcessState>,
     pub(crate) started: Instant,
     pub(crate) registration: ArcSwapOption<Registration>,
     /// Has receivers for as long as the node still holds its name or port.
-    pub(crate) leaving: watch::Sender<()>,
+    pub(crate) released: watch::Sender<()>,
     pub(crate) events: broadcast::Sender<NodeEvent>,
     pub(crate) stopping: watch::Sender<Option<StopReason>>,
     /// The runtime for the node's tasks, so that they can also be spawned from outside it.
@@ -91,44 +91,48 @@ pub(crate) struct Inner {
 
 impl Inner {
     pub(crate) fn new(
-        identity: Own,
+        identity: NodeIdentity,
         cookies: Cookies,
         settings: Settings,
-        functions: functions::Table,
+        functions: FunctionTable,
         global: global::Shared,
     ) -> Inner {
-        let Own { name, creation, host, port } = identity;
-        let numbers = Numbers::new(Origin::new(name.to_atom(), creation));
-        let caller = numbers.pid();
-        let birth = Birth { parent: caller.clone(), group_leader: caller.clone(), code: Code::service("user") };
+        let NodeIdentity { name, creation, host, port } = identity;
+        let ids = IdAllocator::new(Origin::new(name.to_atom(), creation));
+        let caller = ids.pid();
+        let spawn_info = SpawnInfo {
+            parent: caller.clone(),
+            group_leader: caller.clone(),
+            entry_point: EntryPoint::service("user"),
+        };
         Inner {
             cookies,
             metrics: NodeMetrics::new(&name),
-            guests: Guests::default(),
+            guests: GuestNames::default(),
             name,
             host,
             port,
-            caller_cell: Arc::new(Cell::new(caller.clone(), u64::MAX, birth, 0)),
+            caller_process: Arc::new(ProcessState::new(caller.clone(), u64::MAX, spawn_info, 0)),
             started: Instant::now(),
             calls: Caller::new(caller.clone(), caller.clone()),
             caller,
-            numbers,
-            slots: Slots::new(settings.auto_connect),
+            ids,
+            connections: ConnectionTable::new(settings.auto_connect),
             directory: Directory::default(),
             hints: AddressHints::default(),
             own_name: OnceCell::new(),
             settings,
-            processes: Table::default(),
+            processes: ProcessTable::default(),
             functions,
-            waiting: Arc::default(),
-            spawns: Spawns::default(),
+            pending_calls: Arc::default(),
+            spawns: PendingSpawns::default(),
             running_calls: AtomicUsize::new(0),
             running_bytes: AtomicUsize::new(0),
             drain: Drain::default(),
             global,
             scopes: pg::Scopes::default(),
             registration: ArcSwapOption::empty(),
-            leaving: watch::Sender::new(()),
+            released: watch::Sender::new(()),
             events: broadcast::Sender::new(1024),
             stopping: watch::Sender::new(None),
             runtime: tokio::runtime::Handle::current(),
@@ -138,7 +142,7 @@ impl Inner {
     /// Returns our side's details for a handshake.
     pub(crate) fn local(&self) -> Local {
         let visible = if self.settings.hidden { Flags::NONE } else { Flags::PUBLISHED };
-        Local { name: self.name.clone(), flags: Flags::OFFERED | visible, creation: self.numbers.origin().creation() }
+        Local { name: self.name.clone(), flags: Flags::OFFERED | visible, creation: self.ids.origin().creation() }
     }
 
     /// Spawns a task that is cancelled when the node stops.
@@ -149,7 +153,7 @@ impl Inner {
     /// Like [`Inner::spawn`], for a task that holds a resource such as the listening port. `Node::stop` waits for it to
     /// finish.
     pub(crate) fn spawn_awaited(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (task, guard) = (self.spawn_joined(task), self.leaving.subscribe());
+        let (task, guard) = (self.spawn_joined(task), self.released.subscribe());
         self.runtime.spawn(async move {
             // A cancelled task has released its resources too.
             let _ = task.await;
@@ -193,15 +197,15 @@ impl Inner {
         self.stopping.send_modify(|stopping| {
             stopping.get_or_insert(reason);
         });
-        for connection in self.slots.all() {
+        for connection in self.connections.all() {
             connection.close(DownReason::Stopped);
-            if self.slots.remove(&connection, || ()) {
-                self.answers_lost(&connection);
+            if self.connections.remove(&connection, || ()) {
+                self.fail_pending_requests(&connection);
             }
         }
-        self.end_processes();
+        self.kill_all_processes();
         // Subscribe first, so that a concurrent `stop` sees either the registration or this guard.
-        let guard = self.leaving.subscribe();
+        let guard = self.released.subscribe();
         if let Some(registration) = self.registration.swap(None).and_then(Arc::into_inner) {
             self.runtime.spawn(async move {
                 registration.unregister().await;
@@ -213,33 +217,33 @@ impl Inner {
     }
 
     /// Waits until a stopped node has closed its connections and released its name in epmd.
-    pub(crate) async fn has_left(&self) {
-        self.leaving.closed().await;
+    pub(crate) async fn wait_until_released(&self) {
+        self.released.closed().await;
         // The sockets are closed by their own tasks.
         tokio::task::yield_now().await;
     }
 
-    pub(crate) async fn connect(self: &Arc<Self>, peer: &NodeName, wish: Wish) -> Result<(), ConnectError> {
+    pub(crate) async fn connect(self: &Arc<Self>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
         let failed = |cause| ConnectError::new(peer.clone(), cause);
-        dial::connect(self, peer, wish).await.map_err(failed)
+        dial::connect(self, peer, intent).await.map_err(failed)
     }
 
     /// Returns the connection to a node, connecting first if necessary and if the auto-connect policy allows it.
-    pub(crate) async fn reach(self: &Arc<Self>, peer: &NodeName) -> Result<Arc<Connection>, ConnectError> {
-        if let Some(connection) = self.slots.get(peer.as_atom()) {
+    pub(crate) async fn get_or_connect(self: &Arc<Self>, peer: &NodeName) -> Result<Arc<Connection>, ConnectError> {
+        if let Some(connection) = self.connections.get(peer.as_atom()) {
             return Ok(connection);
         }
-        let dialed = dial::connect(self, peer, Wish::Needed).await;
+        let dialed = dial::connect(self, peer, ConnectIntent::Automatic).await;
         // The peer may have connected to us even if our attempt failed.
-        let connection = self.slots.get(peer.as_atom());
+        let connection = self.connections.get(peer.as_atom());
         connection.ok_or_else(|| ConnectError::new(peer.clone(), dialed.err().unwrap_or(Cause::NameClash)))
     }
 
     pub(crate) fn disconnect(&self, peer: &NodeName, reason: &DownReason) -> bool {
-        let Some(connection) = self.slots.get(peer.as_atom()) else { return false };
+        let Some(connection) = self.connections.get(peer.as_atom()) else { return false };
         connection.close(reason.clone());
         // Do not leave this to the reader: the peer must be off the node list when this returns.
-        if self.slots.remove(&connection, || self.tell_down(&connection, reason)) {
+        if self.connections.remove(&connection, || self.notify_down(&connection, reason)) {
             self.connection_lost(&connection);
         }
         true
@@ -247,7 +251,7 @@ impl Inner {
 
     pub(crate) fn nodes(&self, set: NodeSet) -> Vec<NodeName> {
         let own = matches!(set, NodeSet::This | NodeSet::Known).then(|| self.name.clone());
-        let peers = self.slots.all().into_iter().filter(|connection| match set {
+        let peers = self.connections.all().into_iter().filter(|connection| match set {
             NodeSet::Visible => !connection.is_hidden(),
             NodeSet::Hidden => connection.is_hidden(),
             NodeSet::Connected | NodeSet::Known => true,
@@ -259,7 +263,7 @@ impl Inner {
     }
 
     /// Announces a new connection. Called before its first message is read.
-    pub(crate) fn tell_up(&self, connection: &Connection) {
+    pub(crate) fn notify_up(&self, connection: &Connection) {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
         info!(%node, hidden, "node up");
         self.metrics.connections.increment(1.0);
@@ -271,7 +275,7 @@ impl Inner {
     }
 
     /// Announces a closed connection. Called before the peer can reconnect.
-    pub(crate) fn tell_down(&self, connection: &Connection, reason: &DownReason) {
+    pub(crate) fn notify_down(&self, connection: &Connection, reason: &DownReason) {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
         info!(%node, hidden, %reason, "node down");
         if !hidden {
@@ -282,23 +286,23 @@ impl Inner {
 
     /// Breaks the links and monitors of a closed connection, and fails its pending calls.
     pub(crate) fn connection_lost(&self, connection: &Arc<Connection>) {
-        self.answers_lost(connection);
-        self.ties_lost(connection);
+        self.fail_pending_requests(connection);
+        self.break_links(connection);
         if self.host.as_ref() == Some(&connection.peer.name) {
             self.stop(StopReason::HostLost);
         }
     }
 
     /// Fails the pending calls and spawn requests of a closed connection, and updates the metrics.
-    pub(crate) fn answers_lost(&self, connection: &Arc<Connection>) {
+    pub(crate) fn fail_pending_requests(&self, connection: &Arc<Connection>) {
         self.metrics.connections.decrement(1.0);
-        self.metrics.connection_over(&connection.metrics);
-        self.waiting.lost(connection);
-        self.spawns.lost(connection);
+        self.metrics.record_closed(&connection.metrics);
+        self.pending_calls.fail_for(connection);
+        self.spawns.fail_for(connection);
     }
 
     /// Returns the process with this pid, if it is local and alive.
-    pub(crate) fn cell(&self, pid: &Pid) -> Option<Arc<Cell>> {
-        self.processes.get(self.numbers.number_of_pid(pid)?)
+    pub(crate) fn process(&self, pid: &Pid) -> Option<Arc<ProcessState>> {
+        self.processes.get(self.ids.number_of_pid(pid)?)
     }
 }

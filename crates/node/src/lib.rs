@@ -28,6 +28,8 @@ mod cause;
 mod config;
 mod connection;
 mod cookies;
+mod deadline;
+mod deprecated;
 mod destination;
 #[cfg(feature = "dns")]
 pub mod dns;
@@ -40,15 +42,15 @@ mod error_chain;
 mod events;
 mod functions;
 mod gen_server;
+mod ids;
 mod inner;
 pub mod metrics;
 mod node;
 mod own_name;
-mod patience;
+mod pending_calls;
 pub mod probe;
 mod process;
 mod reason;
-mod reference;
 mod remote_spawn;
 mod request;
 mod resolver;
@@ -57,7 +59,6 @@ mod stopped;
 mod supervisor;
 mod timer;
 pub mod transport;
-mod waiting;
 
 pub use auto_connect::AutoConnect;
 pub use beamline_proto::pg::Members;
@@ -75,7 +76,7 @@ pub use events::{DownReason, Events, NodeEvent};
 pub use functions::{Access, Function, FunctionName, Kind, Module, Origin, Raise};
 pub use gen_server::{Answer, Caller, GenServer, MultiCall, Next, Replies, Server, StartServer, StartServerError};
 pub use node::{Node, NodeSet};
-pub use process::{AliasKind, Down, Exit, Mark, Message, MonitorOptions, NameTaken, Process, ProcessInfo};
+pub use process::{AliasKind, Down, Exit, LocalRegisterError, Mark, Message, MonitorOptions, Process, ProcessInfo};
 pub use reason::Reason;
 pub use remote_spawn::{SpawnOn, Spawned};
 pub use request::Request;
@@ -88,3 +89,7 @@ pub use supervisor::{
     SupervisorHandle,
 };
 pub use timer::Timer;
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `LocalRegisterError`")]
+pub use process::LocalRegisterError as NameTaken;

@@ -60,9 +60,9 @@ impl CallMetrics {
 }
 
 /// The seconds elapsed since an instant. The clock is only read if a recorder is installed.
-pub(crate) struct Since(pub(crate) Instant);
+pub(crate) struct ElapsedSince(pub(crate) Instant);
 
-impl IntoF64 for Since {
+impl IntoF64 for ElapsedSince {
     fn into_f64(self) -> f64 {
         self.0.elapsed().into_f64()
     }
@@ -83,7 +83,7 @@ impl NodeMetrics {
     }
 
     /// Counts a finished connection attempt.
-    pub(crate) fn connect_ended(&self, direction: &'static str, outcome: Result<(), &Cause>) {
+    pub(crate) fn record_connect(&self, direction: &'static str, outcome: Result<(), &Cause>) {
         let outcome = outcome.map_or_else(Cause::code, |()| "ok");
         let node = self.node.clone();
         counter!("beamline_connects_total", "node" => node, "direction" => direction, "outcome" => outcome)
@@ -104,7 +104,7 @@ impl NodeMetrics {
 
 impl NodeMetrics {
     /// Adds a closed connection's traffic to the node's totals.
-    pub(crate) fn connection_over(&self, connection: &ConnectionMetrics) {
+    pub(crate) fn record_closed(&self, connection: &ConnectionMetrics) {
         for (past, flow) in self.past.iter().zip([&connection.read, &connection.written]) {
             past.fetch_add(flow.total().bytes, Ordering::Relaxed);
         }
@@ -112,7 +112,7 @@ impl NodeMetrics {
     }
 
     /// Returns the bytes read and written on connections that have closed.
-    pub(crate) fn past_bytes(&self) -> (u64, u64) {
+    pub(crate) fn closed_bytes(&self) -> (u64, u64) {
         let [read, written] = &self.past;
         (read.load(Ordering::Relaxed), written.load(Ordering::Relaxed))
     }
@@ -176,16 +176,16 @@ impl std::fmt::Debug for ConnectionMetrics {
 }
 
 /// A guard that adds one to a gauge until it is dropped.
-pub(crate) struct Counted(Gauge);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Counted {
-    pub(crate) fn one(gauge: &Gauge) -> Counted {
+impl GaugeGuard {
+    pub(crate) fn new(gauge: &Gauge) -> GaugeGuard {
         gauge.increment(1.0);
-        Counted(gauge.clone())
+        GaugeGuard(gauge.clone())
     }
 }
 
-impl Drop for Counted {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.decrement(1.0);
     }

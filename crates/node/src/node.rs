@@ -15,7 +15,7 @@ use crate::builder::{Identity, NodeBuilder};
 use crate::call::Call;
 use crate::cause::ConnectError;
 use crate::connection;
-use crate::connection::slots::Wish;
+use crate::connection::table::ConnectIntent;
 use crate::destination::Destination;
 use crate::error::{CallError, SendError};
 use crate::events::{DownReason, Events};
@@ -136,7 +136,7 @@ impl Node {
 
     /// Returns the node's creation, which distinguishes it from earlier nodes with the same name.
     pub fn creation(&self) -> Creation {
-        self.inner().numbers.origin().creation()
+        self.inner().ids.origin().creation()
     }
 
     /// Connects to a node. Returns immediately if it is already connected.
@@ -147,7 +147,7 @@ impl Node {
     /// # Errors
     /// Fails if the connection cannot be established. The error contains the [`Cause`](crate::Cause).
     pub async fn connect(&self, peer: &NodeName) -> Result<(), ConnectError> {
-        self.inner().connect(peer, Wish::Asked).await
+        self.inner().connect(peer, ConnectIntent::Explicit).await
     }
 
     /// Like [`connect`](Node::connect), but fails if the peer has restarted since it was last connected.
@@ -160,7 +160,7 @@ impl Node {
     /// Fails if the connection cannot be established. After a restart, the cause is
     /// [`Cause::Restarted`](crate::Cause::Restarted).
     pub async fn reconnect(&self, peer: &NodeName, accepted: Option<Creation>) -> Result<(), ConnectError> {
-        self.inner().connect(peer, Wish::Restored(accepted)).await
+        self.inner().connect(peer, ConnectIntent::Reconnect(accepted)).await
     }
 
     /// Records the address at which a peer was discovered.
@@ -196,7 +196,7 @@ impl Node {
             return false;
         }
         let mut events = self.events();
-        self.inner().global.part(peer);
+        self.inner().global.disconnect_cleanly(peer);
         let disconnected = async { while self.is_connected(peer) && events.next().await.is_some() {} };
         if timeout(Duration::from_secs(1), disconnected).await.is_err() {
             self.disconnect(peer);
@@ -222,7 +222,7 @@ impl Node {
 
     /// Returns whether this node is connected to `peer`.
     pub fn is_connected(&self, peer: &NodeName) -> bool {
-        self.inner().slots.get(peer.as_atom()).is_some()
+        self.inner().connections.get(peer.as_atom()).is_some()
     }
 
     /// Sets the cookie for future connections to and from a peer, like `Node.set_cookie(peer, cookie)`. Open
@@ -232,7 +232,7 @@ impl Node {
     /// ignored for the default.
     pub fn set_cookie(&self, peer: &NodeName, cookie: impl Into<Cookie>) {
         if peer == self.name() {
-            self.inner().cookies.set_own(cookie.into());
+            self.inner().cookies.set_default(cookie.into());
         } else {
             self.inner().cookies.set(peer, cookie.into());
         }
@@ -322,7 +322,7 @@ impl Node {
     /// # Errors
     /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
     pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
-        self.inner().send_from(&self.inner().caller_cell, to.into(), connection::payload(message)?).await
+        self.inner().send_from(&self.inner().caller_process, to.into(), connection::payload(message)?).await
     }
 
     /// Exports a module's functions, replacing any with the same name and arity.
@@ -366,6 +366,6 @@ impl Node {
         drop(self);
         inner.stop(StopReason::Asked);
         // Wait even if the node had stopped by itself, because its cleanup may still be running.
-        inner.has_left().await;
+        inner.wait_until_released().await;
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
 
-use crate::config::LONGEST;
+use crate::config::MAX_DURATION;
 use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
 
@@ -24,7 +24,7 @@ pub(crate) async fn wait_until_resolvable(node: &Inner) {
     if can_skip || limit.is_zero() {
         return;
     }
-    let deadline = Instant::now() + limit.min(LONGEST);
+    let deadline = Instant::now() + limit.min(MAX_DURATION);
     let mut last_error = String::new();
     while Instant::now() < deadline {
         match timeout_at(deadline, node.settings.resolver.resolve(&node.name)).await {
@@ -36,8 +36,8 @@ pub(crate) async fn wait_until_resolvable(node: &Inner) {
         sleep(RETRY_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
     }
     warn!(
-        "this node's host {host} did not resolve to this machine within {limit:?} ({last_error}), so other nodes may be \
-         unable to connect to {}",
+        "this node's host {host} did not resolve to this machine within {limit:?} ({last_error}), so other nodes \
+         may be unable to connect to {}",
         node.name
     );
 }

@@ -30,7 +30,7 @@ use beamline_proto::{Cookie, Creation, NodeName};
 
 use crate::cause::{Cause, Side};
 use crate::connection::handshake::{Failure, OutgoingHandshake, Response};
-use crate::connection::stream::Stream;
+use crate::connection::stream::HandshakeStream;
 use crate::transport::Tcp;
 
 /// The settings for a test handshake over TCP.
@@ -63,7 +63,7 @@ impl<'a> Probe<'a> {
     /// # Errors
     /// Fails if the address is unreachable, the program there is not the expected node, or the node refuses the probe.
     pub async fn connect(self, cookie: Cookie) -> Result<Challenge, ProbeError> {
-        let stream = Stream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout).await?;
+        let stream = HandshakeStream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout).await?;
         let local = self.local_name.map(|name| {
             let creation = Creation::new(rand::random_range(4..=u32::MAX));
             Local { name: name.clone(), flags: Flags::OFFERED, creation }

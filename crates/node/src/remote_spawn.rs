@@ -21,12 +21,12 @@ use crate::call::{Outcome, argument_list};
 use crate::error_chain::ErrorChain;
 
 use crate::connection::{Closed, Connection};
+use crate::deadline::CallDeadline;
 use crate::error::CallError;
 use crate::functions::FunctionName;
 use crate::inner::Inner;
 use crate::node::Node;
-use crate::patience::Patience;
-use crate::process::{Cell, Line, Process, Tie};
+use crate::process::{ConnectionRef, Process, ProcessState, StartMode};
 use crate::service::spawn;
 
 /// The result of a successful spawn request.
@@ -44,11 +44,11 @@ pub struct Spawned {
 #[must_use = "a request does nothing until it is awaited"]
 pub struct SpawnOn {
     node: Arc<Inner>,
-    parent: Arc<Cell>,
+    parent: Arc<ProcessState>,
     peer: NodeName,
     function: FunctionName,
     arguments: Result<Bytes, beamline_term::serde::Error>,
-    tie: Tie,
+    mode: StartMode,
     timeout: Duration,
 }
 
@@ -60,19 +60,19 @@ impl std::fmt::Debug for SpawnOn {
 
 /// The spawn requests that are waiting for a reply, by reference number.
 #[derive(Default)]
-pub(crate) struct Spawns {
+pub(crate) struct PendingSpawns {
     pending: Mutex<HashMap<u64, Pending>>,
     /// The number of entries. Every call reply checks this, so it avoids the lock.
     count: AtomicUsize,
 }
 
 struct Pending {
-    parent: Arc<Cell>,
-    line: Line,
+    parent: Arc<ProcessState>,
+    line: ConnectionRef,
     reply_tx: oneshot::Sender<Result<Pid, Atom>>,
 }
 
-impl Spawns {
+impl PendingSpawns {
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Pending>> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -97,8 +97,8 @@ impl Spawns {
     }
 
     /// Fails all requests that were sent over this connection.
-    pub(crate) fn lost(&self, connection: &Arc<Connection>) {
-        let line = Line(Arc::clone(connection));
+    pub(crate) fn fail_for(&self, connection: &Arc<Connection>) {
+        let line = ConnectionRef(Arc::clone(connection));
         let lost: Vec<Pending> = self.lock().extract_if(|_, pending| pending.line == line).map(|(_, p)| p).collect();
         self.count.fetch_sub(lost.len(), Ordering::Release);
     }
@@ -116,14 +116,21 @@ impl Node {
     /// # }
     /// ```
     pub fn spawn_on(&self, peer: &NodeName, function: impl Into<FunctionName>, arguments: impl Serialize) -> SpawnOn {
-        SpawnOn::new(self.inner(), Arc::clone(&self.inner().caller_cell), peer, function.into(), &arguments, Tie::None)
+        SpawnOn::new(
+            self.inner(),
+            Arc::clone(&self.inner().caller_process),
+            peer,
+            function.into(),
+            &arguments,
+            StartMode::None,
+        )
     }
 }
 
 impl Process {
     /// Spawns a process on `peer` that runs an exported function, like `Node.spawn`.
     pub fn spawn_on(&self, peer: &NodeName, function: impl Into<FunctionName>, arguments: impl Serialize) -> SpawnOn {
-        SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::None)
+        SpawnOn::new(&self.node, Arc::clone(&self.state), peer, function.into(), &arguments, StartMode::None)
     }
 
     /// Like [`spawn_on`](Process::spawn_on), and links to the new process before it runs.
@@ -133,7 +140,7 @@ impl Process {
         function: impl Into<FunctionName>,
         arguments: impl Serialize,
     ) -> SpawnOn {
-        SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::Link)
+        SpawnOn::new(&self.node, Arc::clone(&self.state), peer, function.into(), &arguments, StartMode::Link)
     }
 
     /// Like [`spawn_on`](Process::spawn_on), and monitors the new process before it runs.
@@ -143,7 +150,7 @@ impl Process {
         function: impl Into<FunctionName>,
         arguments: impl Serialize,
     ) -> SpawnOn {
-        SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::Monitor)
+        SpawnOn::new(&self.node, Arc::clone(&self.state), peer, function.into(), &arguments, StartMode::Monitor)
     }
 
     /// Like [`spawn_on`](Process::spawn_on), and both links to and monitors the new process before it runs. This is
@@ -154,22 +161,22 @@ impl Process {
         function: impl Into<FunctionName>,
         arguments: impl Serialize,
     ) -> SpawnOn {
-        SpawnOn::new(&self.node, Arc::clone(&self.cell), peer, function.into(), &arguments, Tie::Both)
+        SpawnOn::new(&self.node, Arc::clone(&self.state), peer, function.into(), &arguments, StartMode::Both)
     }
 }
 
 impl SpawnOn {
     fn new(
         node: &Arc<Inner>,
-        parent: Arc<Cell>,
+        parent: Arc<ProcessState>,
         peer: &NodeName,
         function: FunctionName,
         arguments: &impl Serialize,
-        tie: Tie,
+        mode: StartMode,
     ) -> SpawnOn {
         let timeout = node.settings.limits.call_timeout;
         let (node, peer, arguments) = (Arc::clone(node), peer.clone(), argument_list(arguments).map(Bytes::from));
-        SpawnOn { node, parent, peer, function, arguments, tie, timeout }
+        SpawnOn { node, parent, peer, function, arguments, mode, timeout }
     }
 
     /// Sets how long to wait for the reply, including the time to connect. Defaults to 5 s.
@@ -180,22 +187,23 @@ impl SpawnOn {
         self
     }
 
-    async fn run(self, patience: &Patience) -> Result<Spawned, CallError> {
+    async fn run(self, deadline: &CallDeadline) -> Result<Spawned, CallError> {
         let arguments = self.arguments.map_err(CallError::Arguments)?;
         if self.peer == self.node.name {
-            let started = spawn::here(&self.node, &self.parent, self.function, arguments, self.tie);
+            let started = spawn::local(&self.node, &self.parent, self.function, arguments, self.mode);
             return started.map_err(|reason| CallError::Refused { node: self.peer, reason });
         }
         let lost = || CallError::NodeDown { node: self.peer.clone() };
-        self.node.turn(&self.parent, self.peer.as_atom()).await;
-        let connection = self.node.reach(&self.peer).await?;
-        let room = connection.room(arguments.len()).await.map_err(|Closed| lost())?;
-        let promise = connection.promise(room);
-        let (reference, number) = self.node.numbers.reference();
+        self.node.wait_for_pending(&self.parent, self.peer.as_atom()).await;
+        let connection = self.node.get_or_connect(&self.peer).await?;
+        let reservation = connection.reserve(arguments.len()).await.map_err(|Closed| lost())?;
+        let bulk = connection.set_aside(reservation);
+        let (reference, number) = self.node.ids.reference();
         let (reply_tx, reply_rx) = oneshot::channel();
-        let pending = Pending { parent: Arc::clone(&self.parent), line: Line(Arc::clone(&connection)), reply_tx };
+        let pending =
+            Pending { parent: Arc::clone(&self.parent), line: ConnectionRef(Arc::clone(&connection)), reply_tx };
         self.node.spawns.insert(number, pending);
-        let options = SpawnOptions { link: self.tie.links(), monitor: self.tie.monitors() };
+        let options = SpawnOptions { link: self.mode.links(), monitor: self.mode.monitors() };
         let length = beamline_term::codec::Decoder::new(&arguments).list_header().unwrap_or(0);
         let request = Control::SpawnRequest(Box::new(SpawnRequest {
             reference: reference.clone(),
@@ -207,15 +215,15 @@ impl SpawnOn {
             options,
         }));
         let sent = connection.send_bytes(&request, &arguments);
-        patience.sent();
-        drop(promise);
+        deadline.mark_sent();
+        drop(bulk);
         // If the connection closed before the request was registered, nothing else would remove it.
         if sent.is_err() || connection.is_closed() {
             self.node.spawns.take(number);
         }
         sent.map_err(|error| CallError::Arguments(beamline_term::serde::Error::message(ErrorChain(&error))))?;
         match reply_rx.await {
-            Ok(Ok(pid)) => Ok(Spawned { pid, monitor: self.tie.monitors().then_some(reference) }),
+            Ok(Ok(pid)) => Ok(Spawned { pid, monitor: self.mode.monitors().then_some(reference) }),
             Ok(Err(reason)) => Err(CallError::Refused { node: self.peer.clone(), reason }),
             Err(_) => Err(lost()),
         }
@@ -228,9 +236,9 @@ impl IntoFuture for SpawnOn {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let (node, peer, patience) = (Arc::clone(&self.node), self.peer.clone(), Patience::new(self.timeout));
-            let outcome = patience.bound(Box::pin(self.run(&patience))).await;
-            outcome.unwrap_or_else(|| Err(patience.over(&node, &peer)))
+            let (node, peer, deadline) = (Arc::clone(&self.node), self.peer.clone(), CallDeadline::new(self.timeout));
+            let outcome = deadline.enforce(Box::pin(self.run(&deadline))).await;
+            outcome.unwrap_or_else(|| Err(deadline.timeout_error(&node, &peer)))
         })
     }
 }
@@ -242,17 +250,17 @@ const MONITORED: u8 = 2;
 impl Inner {
     /// Handles the reply to a spawn request. The link and monitor are recorded before the next signal is handled,
     /// because that may be the process's exit.
-    pub(crate) fn spawn_reply_arrives(
+    pub(crate) fn handle_spawn_reply(
         &self,
         connection: &Arc<Connection>,
         reference: &Reference,
         flags: u8,
         result: Result<Pid, Atom>,
     ) {
-        let Some(pending) = self.numbers.number_of(reference).and_then(|number| self.spawns.take(number)) else {
+        let Some(pending) = self.ids.number_of(reference).and_then(|number| self.spawns.take(number)) else {
             // A call only needs to know if its spawn failed.
             if let Err(reason) = result {
-                self.waiting.settle(&self.numbers, reference, Outcome::Refused(reason));
+                self.pending_calls.complete(&self.ids, reference, Outcome::Refused(reason));
             }
             return;
         };
@@ -266,15 +274,15 @@ impl Inner {
             if flags & (LINKED | MONITORED) == 0 {
                 return true;
             }
-            if !state.join(&line, parent.number) {
+            if !state.attach(&line, parent.number) {
                 return false;
             }
             if flags & LINKED != 0 {
-                state.ties.linked(&pid, Some(line.clone()));
+                state.links.linked(&pid, Some(line.clone()));
             }
             if flags & MONITORED != 0 {
                 let (target, node) = (Target::Pid(pid.clone()), pid.node().clone());
-                state.ties.watch(reference.clone(), Watch { target, node, line: Some(line.clone()), tag: None });
+                state.links.watch(reference.clone(), Watch { target, node, line: Some(line.clone()), tag: None });
             }
             true
         });
@@ -283,8 +291,8 @@ impl Inner {
         }
         // The caller is gone, so abandon the process.
         parent.with(|state| {
-            state.ties.exited(&pid, Some(&line));
-            state.ties.unwatch(reference);
+            state.links.exited(&pid, Some(&line));
+            state.links.unwatch(reference);
         });
         let from = parent.pid.clone();
         if flags & LINKED != 0 {

@@ -19,11 +19,11 @@ impl Request {
     /// # Errors
     /// Returns the message unchanged if it is not a call.
     pub fn from_term(message: Term) -> Result<Request, Term> {
-        Request::marked("$gen_call", &message).ok_or(message)
+        Request::parse_tagged("$gen_call", &message).ok_or(message)
     }
 
     /// Parses a `{Marker, {From, Tag}, Body}` message.
-    pub(crate) fn marked(expected: &str, message: &Term) -> Option<Request> {
+    pub(crate) fn parse_tagged(expected: &str, message: &Term) -> Option<Request> {
         if let Some([marker, from, body]) = message.as_tuple()
             && marker.is_atom(expected)
             && let Some([Term::Pid(from), tag]) = from.as_tuple()

@@ -9,12 +9,12 @@ use serde::Serialize;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::config::LONGEST;
+use crate::config::MAX_DURATION;
 use crate::connection;
 use crate::destination::Destination;
 use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
-use crate::process::Cell;
+use crate::process::ProcessState;
 
 /// A handle to a scheduled message. Dropping it does not cancel the message.
 #[derive(Debug)]
@@ -28,12 +28,12 @@ pub struct Timer {
 impl Timer {
     pub(crate) fn start(
         node: &Arc<Inner>,
-        from: Arc<Cell>,
+        from: Arc<ProcessState>,
         time: Duration,
         to: Destination,
         message: &(impl Serialize + ?Sized),
     ) -> Timer {
-        let due = Instant::now() + time.min(LONGEST);
+        let due = Instant::now() + time.min(MAX_DURATION);
         let is_claimed = Arc::new(AtomicBool::new(false));
         let message = match connection::payload(message) {
             Ok(message) => message,
@@ -46,8 +46,8 @@ impl Timer {
         // not send to peers, or the recipient if it is a local pid.
         let owner = match &to {
             to if to.node().is_some_and(|other| other != node.name.as_atom()) => Some(Arc::clone(&from)),
-            Destination::Pid(pid) => match node.cell(pid) {
-                Some(cell) => Some(cell),
+            Destination::Pid(pid) => match node.process(pid) {
+                Some(process) => Some(process),
                 None => return Timer { due, task: None, is_claimed },
             },
             _ => None,
@@ -56,7 +56,7 @@ impl Timer {
         let task = node.spawn(async move {
             let exited = async {
                 match &owner {
-                    Some(cell) => cell.exited().await,
+                    Some(process) => process.exited().await,
                     None => pending().await,
                 }
             };

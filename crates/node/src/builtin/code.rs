@@ -4,7 +4,7 @@ use std::sync::Weak;
 
 use beamline_term::{Atom, Term, atom};
 
-use super::{alive, with};
+use super::{upgrade, with_node};
 use crate::functions::Module;
 use crate::inner::Inner;
 
@@ -12,7 +12,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("code")
         .function(
             "ensure_loaded",
-            with!(node, |inner, module: Atom| Ok(if inner.functions.has_module(&module) {
+            with_node!(node, |inner, module: Atom| Ok(if inner.functions.has_module(&module) {
                 (atom("module"), module)
             } else {
                 (atom("error"), atom("nofile"))
@@ -20,14 +20,14 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         )
         .function(
             "all_loaded",
-            with!(node, |inner| {
+            with_node!(node, |inner| {
                 let modules = inner.functions.modules().into_iter();
                 Ok(Term::list(modules.map(|module| (module, atom("preloaded")).into())))
             }),
         )
         .function(
             "get_doc",
-            with!(node, |inner, module: Atom| Ok(match inner.functions.docs(&module) {
+            with_node!(node, |inner, module: Atom| Ok(match inner.functions.docs(&module) {
                 Some(docs) => Term::from((atom("ok"), docs)),
                 None => (atom("error"), atom("missing")).into(),
             })),

@@ -6,22 +6,22 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use beamline_term::{Atom, Term, atom};
 
 use super::system_info::OTP_RELEASE;
-use super::{alive, badarg, names, node_sets, with};
+use super::{badarg, names, node_sets, upgrade, with_node};
 use crate::functions::{Module, Raise};
 use crate::inner::Inner;
 use crate::node::NodeSet;
 
 pub(super) fn node(node: &Weak<Inner>) -> Module {
     Module::new("Elixir.Node")
-        .function("self", with!(node, |inner| Ok(inner.name.to_atom())))
-        .function("list", with!(node, |inner| Ok(names(&inner, NodeSet::Visible))))
-        .function("list", with!(node, |inner, kinds: Term| node_sets(&inner, &kinds)))
+        .function("self", with_node!(node, |inner| Ok(inner.name.to_atom())))
+        .function("list", with_node!(node, |inner| Ok(names(&inner, NodeSet::Visible))))
+        .function("list", with_node!(node, |inner, kinds: Term| node_sets(&inner, &kinds)))
         .function("alive?", || async { Ok(true) })
         .function(
             "ping",
             // Only checks existing connections, because a peer is not allowed to make us connect.
-            with!(node, |inner, name: Atom| {
-                if name == *inner.name.as_atom() || inner.slots.get(&name).is_some() {
+            with_node!(node, |inner, name: Atom| {
+                if name == *inner.name.as_atom() || inner.connections.get(&name).is_some() {
                     return Ok(atom("pong"));
                 }
                 let message =

@@ -6,7 +6,7 @@ use beamline_proto::global::{Method, resolve};
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Pid, Term};
 
-use super::{alive, badarg, with};
+use super::{badarg, upgrade, with_node};
 use crate::functions::{FunctionName, Module, Raise};
 use crate::inner::Inner;
 use crate::process::Message;
@@ -20,17 +20,17 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("global")
         .function(
             "registered_names",
-            with!(node, |inner| Ok(Term::list(Global::new(&inner).names().into_iter().map(|(name, _)| name)))),
+            with_node!(node, |inner| Ok(Term::list(Global::new(&inner).names().into_iter().map(|(name, _)| name)))),
         )
         .function(
             "whereis_name",
-            with!(node, |inner, name: Term| {
+            with_node!(node, |inner, name: Term| {
                 Ok(inner.global.whereis(&name).map_or_else(|| Term::atom("undefined"), Term::from))
             }),
         )
         .function(
             "resolve_it",
-            with!(node, |inner, method: Term, name: Term, first: Pid, second: Pid| {
+            with_node!(node, |inner, method: Term, name: Term, first: Pid, second: Pid| {
                 let holder = inner.global.whereis(&name);
                 if holder.as_ref() != Some(&first) && holder.as_ref() != Some(&second) {
                     return Err(badarg());
@@ -45,7 +45,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
                     inner.kill(pid);
                 }
                 for (pid, message) in &resolution.notify {
-                    let _ = inner.send(pid.into(), Message::of(message)).await;
+                    let _ = inner.send(pid.into(), Message::from_term(message)).await;
                 }
                 Ok(resolution.to_term())
             }),

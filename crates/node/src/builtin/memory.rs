@@ -20,9 +20,9 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn of(node: &Inner) -> Memory {
+    pub(super) fn measure(node: &Inner) -> Memory {
         let processes = node.processes.memory() as u64;
-        let binary = node.slots.all().iter().map(|connection| connection.queued() as u64).sum();
+        let binary = node.connections.all().iter().map(|connection| connection.queued() as u64).sum();
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let size = |name| parse_size(&status, name);
         let resident = size("VmRSS:");
@@ -65,12 +65,12 @@ fn parse_size(status: &str, name: &str) -> Option<u64> {
 
 /// Implements `memory()`.
 pub(super) fn all(node: &Inner) -> Term {
-    Term::list(Memory::of(node).to_list())
+    Term::list(Memory::measure(node).to_list())
 }
 
 /// Implements `memory(Class | Classes)`.
 pub(super) fn item(node: &Inner, item: &Term) -> Result<Term, Raise> {
-    let memory = Memory::of(node);
+    let memory = Memory::measure(node);
     let one =
         |item: &Term| item.as_atom().and_then(|name| Some((name.clone(), memory.class(name)?))).ok_or_else(badarg);
     match item.as_list() {

@@ -30,7 +30,7 @@ pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
     elixir.into_iter().chain(erlang).collect()
 }
 
-fn alive(node: &Weak<Inner>) -> Result<Arc<Inner>, Raise> {
+fn upgrade(node: &Weak<Inner>) -> Result<Arc<Inner>, Raise> {
     node.upgrade().ok_or_else(|| Raise::exit(atom("shutdown")))
 }
 
@@ -38,20 +38,20 @@ fn badarg() -> Raise {
     Raise::error(atom("badarg"))
 }
 
-/// Builds a closure that holds the node weakly: `with!(node, |inner, argument: Type| expression)`.
-macro_rules! with {
+/// Builds a closure that holds the node weakly: `with_node!(node, |inner, argument: Type| expression)`.
+macro_rules! with_node {
     ($node:expr, |$inner:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
         let node = Weak::clone($node);
         move |$($name: $type),*| {
             let node = Weak::clone(&node);
             async move {
-                let $inner = alive(&node)?;
+                let $inner = upgrade(&node)?;
                 $body
             }
         }
     }};
 }
-use with;
+use with_node;
 
 fn names(node: &Inner, set: NodeSet) -> Term {
     Term::list(node.nodes(set).iter().map(Term::from))

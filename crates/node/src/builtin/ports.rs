@@ -12,14 +12,14 @@ use crate::inner::Inner;
 
 /// Returns the connections, oldest first.
 fn connections(node: &Inner) -> Vec<Arc<Connection>> {
-    let mut connections = node.slots.all();
-    connections.sort_by_key(|connection| connection.ends.port.id());
+    let mut connections = node.connections.all();
+    connections.sort_by_key(|connection| connection.addresses.port.id());
     connections
 }
 
 /// Implements `ports()`.
 pub(super) fn all(node: &Inner) -> Term {
-    Term::list(connections(node).iter().map(|connection| connection.ends.port.clone().into()))
+    Term::list(connections(node).iter().map(|connection| connection.addresses.port.clone().into()))
 }
 
 /// Implements `port_info(Port)`: returns a list of items, or `undefined`.
@@ -39,7 +39,7 @@ pub(super) fn item(node: &Inner, port: &Term, item: &Atom) -> Result<Term, Raise
 
 fn find(node: &Inner, port: &Term) -> Result<Option<Arc<Connection>>, Raise> {
     let Term::Port(port) = port else { return Err(badarg()) };
-    Ok(node.slots.all().into_iter().find(|connection| connection.ends.port == *port))
+    Ok(node.connections.all().into_iter().find(|connection| connection.addresses.port == *port))
 }
 
 fn items(node: &Inner, connection: &Connection) -> Vec<(&'static str, Term)> {
@@ -49,7 +49,7 @@ fn items(node: &Inner, connection: &Connection) -> Vec<(&'static str, Term)> {
         ("registered_name", connection.peer.name.to_atom().into()),
         ("name", Term::charlist("tcp_inet")),
         ("links", Term::nil()),
-        ("id", connection.ends.port.id().into()),
+        ("id", connection.addresses.port.id().into()),
         ("connected", node.caller.clone().into()),
         ("input", read.bytes.into()),
         ("output", written.bytes.into()),
@@ -72,7 +72,7 @@ fn extra(connection: &Connection) -> Vec<(&'static str, Term)> {
 /// `ticks_in` and `ticks_out` count keep-alive frames.
 pub(super) fn list(node: &Inner) -> Term {
     Term::list(connections(node).iter().map(|connection| {
-        let port = ("port_id", connection.ends.port.clone().into());
+        let port = ("port_id", connection.addresses.port.clone().into());
         let inet = ("inet", inet(connection));
         let metrics = &connection.metrics;
         let ticks = [("ticks_in", metrics.read.total().ticks), ("ticks_out", metrics.written.total().ticks)];
@@ -93,7 +93,7 @@ fn inet(connection: &Connection) -> Term {
         ("send_pend", connection.queued() as u64),
     ];
     let statistics = Term::list(statistics.map(|(item, count)| (atom(item), count).into()));
-    let (local, remote) = (connection.ends.local, connection.ends.remote);
+    let (local, remote) = (connection.addresses.local, connection.addresses.remote);
     Term::list([
         (atom("statistics"), statistics).into(),
         (atom("remote_address"), address(remote)).into(),

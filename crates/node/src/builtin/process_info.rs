@@ -40,11 +40,11 @@ fn lookup(node: &Inner, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
     if pid.node() != node.name.as_atom() {
         return Err(badarg());
     }
-    Ok(node.cell(pid).and_then(|cell| cell.info()))
+    Ok(node.process(pid).and_then(|process| process.info()))
 }
 
 /// Implements `process_info(Pid)`: returns the default items, or `undefined` if the process has exited.
-pub(super) fn usual(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
+pub(super) fn default_items(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
     let Some(info) = lookup(node, pid)? else { return Ok(Term::atom("undefined")) };
     let name = info.name.clone().map(|name| (atom("registered_name"), name).into());
     let items = DEFAULT_ITEMS.iter().filter_map(|item| Some((atom(item), value(&info, &Term::atom(item))?).into()));

@@ -47,8 +47,8 @@ pub(super) fn run_queue(node: &Inner) -> usize {
 
 /// Returns the bytes read and written on all connections, including closed ones.
 pub(super) fn io_bytes(node: &Inner) -> (u64, u64) {
-    let past = node.metrics.past_bytes();
-    node.slots.all().iter().fold(past, |(read, written), connection| {
+    let past = node.metrics.closed_bytes();
+    node.connections.all().iter().fold(past, |(read, written), connection| {
         let metrics = &connection.metrics;
         (read + metrics.read.total().bytes, written + metrics.written.total().bytes)
     })

@@ -34,7 +34,7 @@ fn lookup(node: &Inner, item: &Atom) -> Option<Term> {
         "system_architecture" => Term::charlist(std::env::consts::ARCH),
         "wordsize" => size_of::<usize>().into(),
         "process_count" => node.processes.count().into(),
-        "port_count" => node.slots.all().len().into(),
+        "port_count" => node.connections.all().len().into(),
         "process_limit" | "port_limit" | "ets_limit" | "atom_limit" => NO_LIMIT.into(),
         // Runtime workers correspond to BEAM schedulers.
         "schedulers" | "schedulers_online" => node.runtime().metrics().num_workers().into(),
@@ -42,7 +42,7 @@ fn lookup(node: &Inner, item: &Atom) -> Option<Term> {
         "dirty_cpu_schedulers" | "dirty_io_schedulers" | "thread_pool_size" | "ets_count" | "atom_count" => 0.into(),
         "kernel_poll" | "smp_support" | "threads" => true.into(),
         "multi_scheduling" => Term::atom("enabled"),
-        "creation" => node.numbers.origin().creation().get().into(),
+        "creation" => node.ids.origin().creation().get().into(),
         "dist_buf_busy_limit" => node.settings.limits.queue_bytes.into(),
         "start_time" => 0.into(),
         _ => return None,

@@ -19,10 +19,10 @@ use beamline_term::{Atom, Pid};
 use bytes::Bytes;
 
 pub(crate) use self::arguments::argument_list;
-use self::request::{Request, Sent, Work};
+use self::request::{CallTarget, Request, SentCall};
 pub(crate) use self::server::ServerCall;
 use crate::destination::Destination;
-use crate::erpc::Short;
+use crate::erpc::InlineValue;
 use crate::error::CallError;
 use crate::functions::FunctionName;
 use crate::inner::Inner;
@@ -30,8 +30,9 @@ use crate::inner::Inner;
 /// The undecoded result of a call.
 #[derive(Debug, Clone)]
 pub(crate) enum Outcome {
-    /// The function's return value, for callers that [accept](crate::waiting::Place::of_call) this form.
-    Returned(Short),
+    /// The function's return value, for callers that [accept](crate::pending_calls::PendingCall::for_function) this
+    /// form.
+    Returned(InlineValue),
     /// A message to the call's alias.
     Reply(Bytes),
     /// The process that served the call exited with this reason.
@@ -39,9 +40,9 @@ pub(crate) enum Outcome {
     /// The peer did not spawn the process.
     Refused(Atom),
     /// The connection closed.
-    Lost,
+    Disconnected,
     /// The deadline passed.
-    Late,
+    TimedOut,
 }
 
 /// A future for the result of a call. The request is sent when you `.await` it, so set a [`timeout`](Call::timeout)
@@ -52,7 +53,7 @@ pub struct Call<T>(State<T>);
 enum State<T> {
     New(Request),
     /// The fast path: the request is queued and only the reply is pending.
-    Sent(Sent),
+    Sent(SentCall),
     /// The slow path, which also waits for something else. It is boxed because it is rarer and larger.
     Running(Pin<Box<dyn Future<Output = Result<T, CallError>> + Send>>),
     Done,
@@ -75,7 +76,7 @@ impl<T> Call<T> {
         function: FunctionName,
         arguments: &impl Serialize,
     ) -> Call<T> {
-        Call::new(Request::new(node, peer, Work::Function(function), argument_list(arguments)))
+        Call::new(Request::new(node, peer, CallTarget::Function(function), argument_list(arguments)))
     }
 
     /// Creates a call to a local or remote server.
@@ -96,7 +97,7 @@ impl<T> Call<T> {
     pub(crate) fn server(node: &Arc<Inner>, peer: &NodeName, server: Target, request: &impl Serialize) -> Call<T> {
         let mut out = Vec::new();
         let body = serde::write(request, &mut out).map(|()| out);
-        Call::new(Request::new(node, peer, Work::Server(server), body))
+        Call::new(Request::new(node, peer, CallTarget::Server(server), body))
     }
 
     fn new(request: Request) -> Call<T> {
@@ -114,7 +115,7 @@ impl<T> Call<T> {
     /// Makes a call to a local function as if it came from `node`, so that the [`Access`](crate::Access) rules for that
     /// node apply. Has no effect on remote calls.
     pub fn on_behalf_of(self, node: &NodeName) -> Call<T> {
-        self.with(|request| request.rare().behalf = Some(node.clone()))
+        self.with(|request| request.options().on_behalf_of = Some(node.clone()))
     }
 
     /// Sets the group leader of the process that serves the call.
@@ -122,7 +123,7 @@ impl<T> Call<T> {
     /// The group leader receives the function's input and output as Erlang I/O protocol requests. By default, the
     /// output of a remote function is logged on this node with the target `beamline::output`.
     pub fn group_leader(self, leader: &Pid) -> Call<T> {
-        self.with(|request| request.rare().leader = Some(leader.clone()))
+        self.with(|request| request.options().leader = Some(leader.clone()))
     }
 
     /// The old name of [`group_leader`](Call::group_leader).
@@ -132,8 +133,8 @@ impl<T> Call<T> {
     }
 
     /// Sets the sender's pid. Defaults to the node's own caller process.
-    pub(crate) fn in_name_of(self, from: Pid) -> Call<T> {
-        self.with(|request| request.rare().from = Some(from))
+    pub(crate) fn sent_from(self, from: Pid) -> Call<T> {
+        self.with(|request| request.options().from = Some(from))
     }
 
     /// Sets how long to wait for the reply, including the time to connect.
@@ -153,7 +154,7 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
         let result = match state {
             State::New(_) => {
                 let State::New(request) = std::mem::replace(state, State::Done) else { return Poll::Pending };
-                match request.begin(context.waker()) {
+                match request.start(context.waker()) {
                     Ok(sent) => {
                         *state = State::Sent(sent);
                         return Poll::Pending;

@@ -15,40 +15,40 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::Outcome;
-use super::server::{AskHere, ServerCall};
-use crate::connection::{Closed, Connection, Unsent};
-use crate::erpc::{self, Answer};
+use super::server::{LocalServerCall, ServerCall};
+use crate::connection::{Closed, Connection, EnqueueError};
+use crate::deadline::{CallDeadline, sweep_deadline};
+use crate::erpc::{self, ErpcResult};
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
-use crate::functions::{By, FunctionName, Kind};
+use crate::functions::{CallerInfo, FunctionName, Kind};
 use crate::inner::Inner;
-use crate::metrics::Since;
-use crate::patience::{Patience, deadline};
-use crate::process::caught_as_term;
-use crate::waiting::{OfNode, Place};
+use crate::metrics::ElapsedSince;
+use crate::pending_calls::{NodeCalls, PendingCall};
+use crate::process::catch_panic_as_term;
 
 /// A request that has not been sent yet.
 pub(super) struct Request {
     node: Arc<Inner>,
     pub(super) peer: Peer,
-    work: Work,
+    target: CallTarget,
     body: Result<Vec<u8>, Error>,
     pub(super) timeout: Duration,
-    rare: Option<Box<Rare>>,
+    options: Option<Box<CallOptions>>,
 }
 
-pub(super) enum Work {
+pub(super) enum CallTarget {
     Function(FunctionName),
     Server(Target),
 }
 
 /// Rarely used options.
 #[derive(Default)]
-pub(super) struct Rare {
+pub(super) struct CallOptions {
     /// The sender, if it is not the node's own caller process.
     pub(super) from: Option<Pid>,
     /// The node whose access rules apply, if it is not this node.
-    pub(super) behalf: Option<NodeName>,
+    pub(super) on_behalf_of: Option<NodeName>,
     /// The group leader.
     pub(super) leader: Option<Pid>,
 }
@@ -69,28 +69,28 @@ impl Peer {
 }
 
 /// A function call that has been sent and is waiting for its reply.
-pub(super) struct Sent {
-    place: Place<OfNode>,
+pub(super) struct SentCall {
+    pending: PendingCall<NodeCalls>,
     peer: Peer,
     started: Instant,
     timeout: Duration,
 }
 
-impl Sent {
+impl SentCall {
     pub(super) fn poll_outcome(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
-        std::pin::Pin::new(&mut self.place).poll(context)
+        std::pin::Pin::new(&mut self.pending).poll(context)
     }
 
     pub(super) fn finish<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
-        let (node, peer) = (self.place.node(), self.peer.name());
+        let (node, peer) = (self.pending.node(), self.peer.name());
         let reply = match outcome {
             Outcome::Returned(value) => {
-                node.metrics.made.record(true, Since(self.started));
+                node.metrics.made.record(true, ElapsedSince(self.started));
                 return read(Decoder::of_slice(value.as_bytes()), peer);
             }
-            outcome => into_result(outcome, node, peer, self.place.number(), self.timeout),
+            outcome => into_result(outcome, node, peer, self.pending.number(), self.timeout),
         };
-        node.metrics.made.record(reply.is_ok(), Since(self.started));
+        node.metrics.made.record(reply.is_ok(), ElapsedSince(self.started));
         read(Decoder::new(&reply?), peer)
     }
 }
@@ -111,105 +111,105 @@ fn into_result(
     let reason = match outcome {
         Outcome::Down(reason) => reason,
         Outcome::Refused(reason) => return Err(CallError::Refused { node, reason }),
-        Outcome::Late => return Err(CallError::Timeout { node, after: timeout }),
-        Outcome::Returned(_) | Outcome::Reply(_) | Outcome::Lost => return Err(CallError::NodeDown { node }),
+        Outcome::TimedOut => return Err(CallError::Timeout { node, after: timeout }),
+        Outcome::Returned(_) | Outcome::Reply(_) | Outcome::Disconnected => return Err(CallError::NodeDown { node }),
     };
-    match erpc::read(reason, local.numbers.origin(), local.numbers.words(number)) {
-        Ok(Answer::Returned(value)) => Ok(value),
-        Ok(Answer::Thrown(value)) => Err(CallError::Thrown { node, value }),
-        Ok(Answer::Exited(reason)) => Err(CallError::Exited { node, reason }),
-        Ok(Answer::Raised { reason, stack }) => Err(CallError::Raised { node, reason, stack }),
+    match erpc::read(reason, local.ids.origin(), local.ids.words(number)) {
+        Ok(ErpcResult::Returned(value)) => Ok(value),
+        Ok(ErpcResult::Thrown(value)) => Err(CallError::Thrown { node, value }),
+        Ok(ErpcResult::Exited(reason)) => Err(CallError::Exited { node, reason }),
+        Ok(ErpcResult::Raised { reason, stack }) => Err(CallError::Raised { node, reason, stack }),
         Err(source) => Err(CallError::Answer { node, source: source.into() }),
     }
 }
 
 impl Request {
-    pub(super) fn new(node: &Arc<Inner>, peer: &NodeName, work: Work, body: Result<Vec<u8>, Error>) -> Request {
+    pub(super) fn new(node: &Arc<Inner>, peer: &NodeName, target: CallTarget, body: Result<Vec<u8>, Error>) -> Request {
         let timeout = node.settings.limits.call_timeout;
-        let peer = match node.slots.get(peer.as_atom()) {
+        let peer = match node.connections.get(peer.as_atom()) {
             Some(connection) => Peer::Connected(connection),
             None => Peer::Named(peer.clone()),
         };
-        Request { node: Arc::clone(node), peer, work, body, timeout, rare: None }
+        Request { node: Arc::clone(node), peer, target, body, timeout, options: None }
     }
 
-    pub(super) fn rare(&mut self) -> &mut Rare {
-        self.rare.get_or_insert_default()
+    pub(super) fn options(&mut self) -> &mut CallOptions {
+        self.options.get_or_insert_default()
     }
 
     fn from(&self) -> &Pid {
-        self.rare.as_ref().and_then(|rare| rare.from.as_ref()).unwrap_or(&self.node.caller)
+        self.options.as_ref().and_then(|options| options.from.as_ref()).unwrap_or(&self.node.caller)
     }
 
     fn leader(&self) -> Option<&Pid> {
-        self.rare.as_ref().and_then(|rare| rare.leader.as_ref())
+        self.options.as_ref().and_then(|options| options.leader.as_ref())
     }
 
     /// Tries the fast path: sends a remote function call if it can be queued immediately. On success, `waker` is
-    /// registered as if [`Sent::poll_outcome`] had been called.
-    pub(super) fn begin(self, waker: &Waker) -> Result<Sent, Box<Request>> {
+    /// registered as if [`SentCall::poll_outcome`] had been called.
+    pub(super) fn start(self, waker: &Waker) -> Result<SentCall, Box<Request>> {
         let started = Instant::now();
-        match self.try_begin(started, waker) {
+        match self.try_start(started, waker) {
             Some(number) => {
                 let Request { node, peer, timeout, .. } = self;
-                Ok(Sent { place: Place::kept(OfNode(node), number), peer, started, timeout })
+                Ok(SentCall { pending: PendingCall::resume(NodeCalls(node), number), peer, started, timeout })
             }
             None => Err(Box::new(self)),
         }
     }
 
-    fn try_begin(&self, started: Instant, waker: &Waker) -> Option<u64> {
-        let (Work::Function(function), Peer::Connected(connection), Ok(arguments), None) =
-            (&self.work, &self.peer, &self.body, &self.rare)
+    fn try_start(&self, started: Instant, waker: &Waker) -> Option<u64> {
+        let (CallTarget::Function(function), Peer::Connected(connection), Ok(arguments), None) =
+            (&self.target, &self.peer, &self.body, &self.options)
         else {
             return None;
         };
         // A short timeout needs a dedicated timer, so it takes the slow path.
-        let (node, until) = (&*self.node, deadline(started, self.timeout)?);
-        let place = Place::of_call(node, connection, until, waker.clone());
-        let call = node.calls.call(node.numbers.words(place.number()));
+        let (node, until) = (&*self.node, sweep_deadline(started, self.timeout)?);
+        let pending = PendingCall::for_function(node, connection, until, waker.clone());
+        let call = node.calls.call(node.ids.words(pending.number()));
         let write = |out: &mut Vec<u8>| call.write(out, &function.module, &function.function, arguments);
         connection.try_deliver(&call, arguments.len() + ERPC_OVERHEAD, write)?;
-        Some(place.leave())
+        Some(pending.into_number())
     }
 
     /// Runs the whole call on the slow path.
     pub(super) async fn run<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
         let body = std::mem::replace(&mut self.body, Ok(Vec::new())).map_err(CallError::Arguments)?;
-        let patience = Patience::new(self.timeout);
+        let deadline = CallDeadline::new(self.timeout);
         let reply = {
-            let work = Box::pin(self.work(body.into(), &patience));
-            patience.bound(work).await.unwrap_or_else(|| Err(patience.over(&self.node, self.peer.name())))
+            let future = Box::pin(self.execute(body.into(), &deadline));
+            deadline.enforce(future).await.unwrap_or_else(|| Err(deadline.timeout_error(&self.node, self.peer.name())))
         };
-        self.node.metrics.made.record(reply.is_ok(), patience.since());
+        self.node.metrics.made.record(reply.is_ok(), deadline.since());
         read(Decoder::new(&reply?), self.peer.name())
     }
 
-    async fn work(&self, body: Bytes, patience: &Patience) -> Result<Bytes, CallError> {
-        match &self.work {
-            Work::Function(function) if *self.peer.name() == self.node.name => {
-                patience.sent();
+    async fn execute(&self, body: Bytes, deadline: &CallDeadline) -> Result<Bytes, CallError> {
+        match &self.target {
+            CallTarget::Function(function) if *self.peer.name() == self.node.name => {
+                deadline.mark_sent();
                 self.call_local_function(function, body).await
             }
-            Work::Function(function) => self.call_remote_function(function, body, patience).await,
-            Work::Server(server) if *self.peer.name() == self.node.name => {
-                self.call_local_server(server, &body, patience).await
+            CallTarget::Function(function) => self.call_remote_function(function, body, deadline).await,
+            CallTarget::Server(server) if *self.peer.name() == self.node.name => {
+                self.call_local_server(server, &body, deadline).await
             }
-            Work::Server(server) => self.call_remote_server(server, body, patience).await,
+            CallTarget::Server(server) => self.call_remote_server(server, body, deadline).await,
         }
     }
 
     async fn call_local_function(&self, function: &FunctionName, arguments: Bytes) -> Result<Bytes, CallError> {
         let local = self.node.name.as_atom();
         let node = self.peer.name().clone();
-        let behalf = self.rare.as_ref().and_then(|rare| rare.behalf.as_ref());
-        let caller = behalf.map_or(local, NodeName::as_atom);
+        let on_behalf_of = self.options.as_ref().and_then(|options| options.on_behalf_of.as_ref());
+        let caller = on_behalf_of.map_or(local, NodeName::as_atom);
         let call = pin!(async {
-            let by = By { node: caller, group_leader: &|| self.leader().cloned(), process: None };
-            self.node.functions.start(function.into(), arguments, by, local).answer.await
+            let caller_info = CallerInfo { node: caller, group_leader: &|| self.leader().cloned(), process: None };
+            self.node.functions.start(function.into(), arguments, caller_info, local).future.await
         });
         // A panic fails the call instead of unwinding into the caller, just like in a remote call.
-        match caught_as_term(call).await {
+        match catch_panic_as_term(call).await {
             Err(reason) => Err(CallError::Exited { node, reason }),
             Ok(Ok(value)) => Ok(Bytes::from(value)),
             Ok(Err(raise)) => Err(match raise.kind {
@@ -224,41 +224,41 @@ impl Request {
         &self,
         function: &FunctionName,
         arguments: Bytes,
-        patience: &Patience,
+        deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
         let node = &*self.node;
-        let mut place = Place::new(&*node.waiting, node, Some(&connection), patience.deadline());
+        let mut pending = PendingCall::new(&*node.pending_calls, node, Some(&connection), deadline.sweep_deadline());
         let leader = self.leader().unwrap_or(&node.caller);
         let caller = Caller::new(self.from().clone(), leader.clone());
-        let call = caller.call(node.numbers.words(place.number()));
+        let call = caller.call(node.ids.words(pending.number()));
         let mut payload = Vec::with_capacity(arguments.len() + ERPC_OVERHEAD);
         call.write(&mut payload, &function.module, &function.function, &arguments);
         let sent = connection.deliver(&call.to_control(), &Bytes::from(payload).into()).await;
         sent.map_err(|error| self.enqueue_failed(error))?;
-        patience.hand_over();
-        let outcome = (&mut place).await;
-        into_result(outcome, node, self.peer.name(), place.number(), self.timeout)
+        deadline.hand_over();
+        let outcome = (&mut pending).await;
+        into_result(outcome, node, self.peer.name(), pending.number(), self.timeout)
     }
 
     /// Returns the connection, once the caller's earlier signals to the peer have been queued.
     async fn connection(&self) -> Result<Arc<Connection>, CallError> {
-        if let Some(from) = self.rare.as_ref().and_then(|rare| rare.from.as_ref())
-            && let Some(cell) = self.node.cell(from)
+        if let Some(from) = self.options.as_ref().and_then(|options| options.from.as_ref())
+            && let Some(process) = self.node.process(from)
         {
-            self.node.turn(&cell, self.peer.name().as_atom()).await;
+            self.node.wait_for_pending(&process, self.peer.name().as_atom()).await;
         }
-        Ok(self.node.reach(self.peer.name()).await?)
+        Ok(self.node.get_or_connect(self.peer.name()).await?)
     }
 
     fn node_down(&self) -> CallError {
         CallError::NodeDown { node: self.peer.name().clone() }
     }
 
-    fn enqueue_failed(&self, error: Unsent) -> CallError {
+    fn enqueue_failed(&self, error: EnqueueError) -> CallError {
         match error {
-            Unsent::Closed => self.node_down(),
-            Unsent::TooLarge(error) => CallError::Arguments(Error::message(ErrorChain(&error))),
+            EnqueueError::Closed => self.node_down(),
+            EnqueueError::TooLarge(error) => CallError::Arguments(Error::message(ErrorChain(&error))),
         }
     }
 
@@ -266,15 +266,15 @@ impl Request {
         &self,
         server: &Target,
         request: Bytes,
-        patience: &Patience,
+        deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
-        let room = connection.room(request.len()).await.map_err(|Closed| self.node_down())?;
-        let promise = connection.promise(room);
-        let (from, until) = (self.from().clone(), patience.deadline());
+        let reservation = connection.reserve(request.len()).await.map_err(|Closed| self.node_down())?;
+        let bulk = connection.set_aside(reservation);
+        let (from, until) = (self.from().clone(), deadline.sweep_deadline());
         let call = ServerCall::send(&self.node, Arc::clone(&connection), server, from, &request, until);
-        drop(promise);
-        patience.hand_over();
+        drop(bulk);
+        deadline.hand_over();
         call?.reply(self.timeout).await
     }
 
@@ -282,10 +282,10 @@ impl Request {
         &self,
         server: &Target,
         request: &[u8],
-        patience: &Patience,
+        deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
-        let call = AskHere { node: &self.node, server, from: self.from(), until: patience.deadline() };
-        patience.hand_over();
+        let call = LocalServerCall { node: &self.node, server, from: self.from(), until: deadline.sweep_deadline() };
+        deadline.hand_over();
         call.run(request, self.timeout).await
     }
 }

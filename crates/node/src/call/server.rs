@@ -17,11 +17,11 @@ use crate::destination::Destination;
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
-use crate::waiting::Place;
+use crate::pending_calls::PendingCall;
 
 /// A server call whose request has been queued. Later signals from the same sender arrive after it.
 pub(crate) struct ServerCall {
-    place: Place,
+    pending: PendingCall,
     guard: MonitorGuard,
 }
 
@@ -35,12 +35,12 @@ impl ServerCall {
         request: &[u8],
         until: Option<Instant>,
     ) -> Result<ServerCall, CallError> {
-        let place = Place::new(Arc::clone(&node.waiting), node, Some(&connection), until);
+        let pending = PendingCall::new(Arc::clone(&node.pending_calls), node, Some(&connection), until);
         // The call is now registered and will be notified of a disconnect. Check for one that happened earlier.
         if connection.is_closed() {
             return Err(CallError::NodeDown { node: connection.peer.name.clone() });
         }
-        let reference = node.numbers.reference_of(place.number());
+        let reference = node.ids.reference_of(pending.number());
         let monitor = Control::Monitor { from: from.clone(), to: server.clone(), reference: reference.clone() };
         let message = match server {
             Target::Pid(pid) => Control::Send { from: Some(from.clone()), to: pid.clone() },
@@ -48,25 +48,25 @@ impl ServerCall {
         };
         let mut payload = Vec::with_capacity(request.len() + 128);
         write_call(&mut payload, &from, &reference, request);
-        let together = connection.together();
+        let batch = connection.batch();
         let sent = connection.send(&monitor, |_| {}).and_then(|()| connection.send_bytes(&message, &payload.into()));
-        drop(together);
+        drop(batch);
         sent.map_err(|error| CallError::Arguments(Error::message(ErrorChain(&error))))?;
         let control = Control::Demonitor { from, to: server.clone(), reference };
-        Ok(ServerCall { place, guard: MonitorGuard { connection, control: Some(control) } })
+        Ok(ServerCall { pending, guard: MonitorGuard { connection, control: Some(control) } })
     }
 
     /// Waits for the reply. Fails if the server exits, its node disconnects or the deadline passes. `after` is the
     /// timeout to report in the error.
     pub(crate) async fn reply(mut self, after: Duration) -> Result<Bytes, CallError> {
-        let outcome = (&mut self.place).await;
+        let outcome = (&mut self.pending).await;
         let node = self.guard.connection.peer.name.clone();
         match outcome {
             Outcome::Reply(payload) => {
                 drop(self.guard);
                 untag_reply(&payload, node)
             }
-            Outcome::Late => Err(CallError::Timeout { node, after }),
+            Outcome::TimedOut => Err(CallError::Timeout { node, after }),
             other => {
                 self.guard.disarm();
                 Err(into_error(other, node))
@@ -93,7 +93,7 @@ fn into_error(outcome: Outcome, node: NodeName) -> CallError {
 }
 
 /// A call to a server on this node.
-pub(super) struct AskHere<'a> {
+pub(super) struct LocalServerCall<'a> {
     pub(super) node: &'a Inner,
     pub(super) server: &'a Target,
     pub(super) from: &'a Pid,
@@ -101,34 +101,34 @@ pub(super) struct AskHere<'a> {
     pub(super) until: Option<Instant>,
 }
 
-impl AskHere<'_> {
+impl LocalServerCall<'_> {
     /// Sends the request and waits for the reply. `after` is the timeout to report in the error.
     pub(super) async fn run(self, request: &[u8], after: Duration) -> Result<Bytes, CallError> {
-        let AskHere { node, server, from, until } = self;
+        let LocalServerCall { node, server, from, until } = self;
         let to = match server {
             Target::Pid(pid) => Destination::Pid(pid.clone()),
             Target::Name(name) => Destination::Name(name.clone()),
         };
-        if node.itself(&to).is_some() {
+        if node.calling_self(&to).is_some() {
             return Err(CallError::Exited { node: node.name.clone(), reason: Term::atom("calling_self") });
         }
-        let mut place = Place::new(&*node.waiting, node, None, until);
-        let reference = node.numbers.reference_of(place.number());
-        if !node.watch_here(from, server, &reference) {
+        let mut pending = PendingCall::new(&*node.pending_calls, node, None, until);
+        let reference = node.ids.reference_of(pending.number());
+        if !node.monitor_local(from, server, &reference) {
             return Err(CallError::Exited { node: node.name.clone(), reason: Term::atom("noproc") });
         }
         let guard = LocalMonitorGuard { node, server, reference: &reference };
         let mut message = Vec::with_capacity(96 + request.len());
         write_call(&mut message, from, &reference, request);
-        node.deliver_here(&to, message.into());
-        let outcome = (&mut place).await;
+        node.deliver_local(&to, message.into());
+        let outcome = (&mut pending).await;
         if matches!(outcome, Outcome::Down(_)) {
             // The monitor has already fired.
             std::mem::forget(guard);
         }
         match outcome {
             Outcome::Reply(payload) => untag_reply(&payload, node.name.clone()),
-            Outcome::Late => Err(CallError::Timeout { node: node.name.clone(), after }),
+            Outcome::TimedOut => Err(CallError::Timeout { node: node.name.clone(), after }),
             other => Err(into_error(other, node.name.clone())),
         }
     }
@@ -143,7 +143,7 @@ struct LocalMonitorGuard<'a> {
 
 impl Drop for LocalMonitorGuard<'_> {
     fn drop(&mut self) {
-        self.node.unwatch_here(self.server, self.reference);
+        self.node.demonitor_local(self.server, self.reference);
     }
 }
 

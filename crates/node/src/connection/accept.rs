@@ -12,14 +12,14 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, Span, debug, error, field, info_span, warn};
 
-use super::dial::SHAKEN;
-use super::guests::GivenName;
-use super::start::Start;
-use super::stream::{self, Stream};
+use super::dial::EXPECTED_HANDSHAKE_TIME;
+use super::guests::GuestName;
+use super::start::NewConnection;
+use super::stream::{self, HandshakeStream};
 use crate::cause::{Cause, Side, Step};
 use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
-use crate::metrics::Counted;
+use crate::metrics::GaugeGuard;
 use crate::transport::{Incoming, Listener};
 
 /// Accepts connections until the node stops. When too many handshakes are in progress, the oldest is dropped, so that
@@ -46,12 +46,12 @@ pub(crate) async fn listen(node: Arc<Inner>, mut listener: Box<dyn Listener>) {
             "connection", node = %node.name, peer = field::Empty, address = %incoming.peer, direction = "in",
             hidden = field::Empty
         );
-        let counted = Counted::one(&node.metrics.half_open);
-        let node_of_task = Arc::clone(&node);
+        let counted = GaugeGuard::new(&node.metrics.half_open);
+        let task_node = Arc::clone(&node);
         let task = async move {
             let _counted = counted;
-            let result = accept(&node_of_task, incoming).await;
-            node_of_task.metrics.connect_ended("in", result.as_ref().map(|_| ()));
+            let result = accept(&task_node, incoming).await;
+            task_node.metrics.record_connect("in", result.as_ref().map(|_| ()));
             if let Err(cause) = result {
                 debug!(%cause, "incoming handshake failed");
             }
@@ -64,7 +64,7 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
     let limit = node.settings.limits.setup_time;
     let timed_out = Cause::TimedOut { step: Step::Transport, after: limit };
     let channel = timeout(limit, incoming.open).await.map_err(|_| timed_out)?.map_err(stream::broken)?;
-    let mut stream = Stream::new(channel, node.settings.transport.framing(), limit);
+    let mut stream = HandshakeStream::new(channel, node.settings.transport.framing(), limit);
     let mut acceptor = Acceptor::new(node.local(), rand::random());
     let mut client = Client::Unknown;
     loop {
@@ -75,7 +75,7 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
             Ok(Progress::Hello(hello)) => {
                 let status;
                 (status, client) = handle_hello(node, hello)?;
-                let cookie = node.cookies.of(client.name().unwrap_or(&node.name));
+                let cookie = node.cookies.get(client.name().unwrap_or(&node.name));
                 stream.write(&acceptor.answer(&status, &cookie)).await?;
                 match client {
                     Client::Incapable(_, missing) => return Err(reject_missing_flags(&client, missing)),
@@ -99,9 +99,9 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
                 // Let it finish first, while the peer waits for our last packet. The wait is limited because that
                 // attempt may never reach the peer.
                 if !replace {
-                    let _ = timeout(SHAKEN, node.slots.own_call_ends(&peer.name)).await;
+                    let _ = timeout(EXPECTED_HANDSHAKE_TIME, node.connections.wait_for_outgoing(&peer.name)).await;
                 }
-                return Start { peer, stream, last, replace, guest }.begin(node);
+                return NewConnection { peer, stream, last, replace, guest }.start(node);
             }
             Ok(Progress::Wait | Progress::Alive | Progress::Named(..)) => {}
             Err(failure) => {
@@ -128,7 +128,7 @@ enum Client {
     /// We already have a connection to a node with this name.
     Connected(NodeName),
     /// The client requested a dynamic name.
-    Guest(GivenName),
+    Guest(GuestName),
 }
 
 impl Client {
@@ -153,14 +153,14 @@ struct IncomingGuard(Arc<Inner>, NodeName);
 
 impl Drop for IncomingGuard {
     fn drop(&mut self) {
-        self.0.slots.call_ended(&self.1);
+        self.0.connections.end_incoming(&self.1);
     }
 }
 
 fn handle_hello(node: &Arc<Inner>, hello: Hello) -> Result<(Status, Client), Cause> {
     Ok(match hello {
         Hello::Named(name) => {
-            let status = node.slots.answer(&node.name, &name);
+            let status = node.connections.accept_incoming(&node.name, &name);
             let client = match status {
                 Status::Ok | Status::OkSimultaneous => Client::Accepted(IncomingGuard(Arc::clone(node), name)),
                 Status::Alive => Client::Connected(name),
@@ -169,7 +169,7 @@ fn handle_hello(node: &Arc<Inner>, hello: Hello) -> Result<(Status, Client), Cau
             (status, client)
         }
         Hello::Nameless { host } => {
-            let assigned = node.guests.give(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
+            let assigned = node.guests.assign(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
             (Status::Named(assigned.name.clone(), assigned.creation), Client::Guest(assigned))
         }
         Hello::Incapable { name, missing } => (Status::NotAllowed, Client::Incapable(name, missing)),

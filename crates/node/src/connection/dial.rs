@@ -13,9 +13,9 @@ use tracing::{Instrument, field, info_span};
 
 use super::handshake::{OutgoingHandshake, Response};
 use super::route;
-use super::slots::{Begin, Turn, Verdict, Wish};
-use super::start::Start;
-use super::stream::Stream;
+use super::start::NewConnection;
+use super::stream::HandshakeStream;
+use super::table::{ConnectIntent, DialDecision, DialPermit, DialResult};
 use crate::cause::{Cause, Step};
 use crate::config::Settings;
 use crate::epmd::Directory;
@@ -32,62 +32,64 @@ const INCOMING_TIMEOUT: Duration = Duration::from_secs(1);
 const EXPECTED_CONNECT_TIME: Duration = Duration::from_millis(250);
 
 /// The time within which a peer normally completes the handshake, even while hundreds of nodes dial it.
-pub(super) const SHAKEN: Duration = Duration::from_secs(2);
+pub(super) const EXPECTED_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 
 /// How long to try an address from discovery before using the resolver. A correct hint is on a nearby network.
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to a node, or joins the attempt that is already in progress.
-pub(crate) async fn connect(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
+pub(crate) async fn connect(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     loop {
-        match join_attempt(node, peer, wish).await {
+        match join_attempt(node, peer, intent).await {
             // We joined an attempt that rejected the new incarnation. Try again.
-            Err(Cause::Restarted { creation }) if wish.accepts_restarted(creation) => {}
+            Err(Cause::Restarted { creation }) if intent.accepts_restarted(creation) => {}
             result => return result,
         }
     }
 }
 
-async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
+async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     if *peer == node.name {
         return Err(Cause::Itself);
     }
-    if let Ok(true) = timeout(INCOMING_TIMEOUT, node.slots.call_arrives(peer)).await {
+    if let Ok(true) = timeout(INCOMING_TIMEOUT, node.connections.wait_for_incoming(peer)).await {
         return Ok(());
     }
-    let mut verdict = match node.slots.begin(peer, wish) {
-        Begin::Up => return Ok(()),
-        Begin::Refused(cause) => return Err(cause),
-        Begin::Wait(verdict) => verdict,
-        Begin::Dial { sender, verdict, arrived } => {
+    let mut outcome = match node.connections.begin_dial(peer, intent) {
+        DialDecision::Up => return Ok(()),
+        DialDecision::Refused(cause) => return Err(cause),
+        DialDecision::Wait(outcome) => outcome,
+        DialDecision::Dial { sender, outcome, arrived } => {
             let (tasks, node, peer) = (node, Arc::clone(node), peer.clone());
             let end = DialGuard(Arc::clone(&node), peer.clone());
             let span = info_span!("connection", node = %node.name, %peer, direction = "out", hidden = field::Empty);
             let dial = async move {
                 let result = tokio::select! {
-                    result = dial(&node, &peer, wish) => result,
+                    result = dial(&node, &peer, intent) => result,
                     () = arrived.notified() => Ok(()),
                 };
-                node.metrics.connect_ended("out", result.as_ref().map(|_| ()));
+                node.metrics.record_connect("out", result.as_ref().map(|_| ()));
                 drop(end);
                 sender.send_replace(Some(result));
             };
             // Use a separate task: other callers wait for this attempt too, and this caller may be cancelled.
             tasks.spawn(dial.instrument(span));
-            verdict
+            outcome
         }
     };
-    let verdict: Verdict = verdict.wait_for(Option::is_some).await.map_or(None, |verdict| verdict.clone());
-    verdict.unwrap_or(Err(Cause::Stopped))
+    let outcome: DialResult = outcome.wait_for(Option::is_some).await.map_or(None, |outcome| outcome.clone());
+    outcome.unwrap_or(Err(Cause::Stopped))
 }
 
-async fn dial(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
+async fn dial(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     for _ in 0..MAX_CLASHES {
-        match attempt(node, peer, wish).await {
+        match attempt(node, peer, intent).await {
             Err(Cause::NameClash) if peer_connects(node, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
             // A peer that we cannot reach may be connecting to us.
-            Err(_) if timeout(INCOMING_TIMEOUT, node.slots.call_arrives(peer)).await == Ok(true) => return Ok(()),
+            Err(_) if timeout(INCOMING_TIMEOUT, node.connections.wait_for_incoming(peer)).await == Ok(true) => {
+                return Ok(());
+            }
             result => return result,
         }
     }
@@ -96,8 +98,8 @@ async fn dial(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Caus
 
 /// Waits for the peer's own attempt, which may still be in transit, and returns whether it succeeded.
 async fn peer_connects(node: &Inner, peer: &NodeName) -> bool {
-    timeout(INCOMING_TIMEOUT, node.slots.is_up(peer)).await.is_ok()
-        || timeout(node.settings.limits.setup_time, node.slots.call_arrives(peer)).await == Ok(true)
+    timeout(INCOMING_TIMEOUT, node.connections.wait_connected(peer)).await.is_ok()
+        || timeout(node.settings.limits.setup_time, node.connections.wait_for_incoming(peer)).await == Ok(true)
 }
 
 /// A guard that unregisters the attempt, even if the task is cancelled because the node stops.
@@ -105,17 +107,17 @@ struct DialGuard(Arc<Inner>, NodeName);
 
 impl Drop for DialGuard {
     fn drop(&mut self) {
-        self.0.slots.end(&self.1);
+        self.0.connections.end_dial(&self.1);
     }
 }
 
-async fn attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), Cause> {
-    let set_step = |step| node.slots.proceed(peer, step);
+async fn attempt(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+    let set_step = |step| node.connections.set_step(peer, step);
     // A hint may be wrong, so any failure falls back to the resolver. The hint's error is reported if the resolver
     // returns the same addresses.
     let mut hinted = None;
     if let Some(addresses) = locate_by_hint(node, peer).await {
-        match attempt_at(node, peer, wish, addresses.clone(), HINT_TIMEOUT).await {
+        match attempt_at(node, peer, intent, addresses.clone(), HINT_TIMEOUT).await {
             Ok(()) => return Ok(()),
             Err(cause) => hinted = Some((addresses, cause)),
         }
@@ -125,7 +127,7 @@ async fn attempt(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), C
     match (found, hinted) {
         (Ok(addresses), Some((tried, cause))) if tried == addresses => Err(cause),
         (Ok(addresses), hinted) => {
-            let result = attempt_at(node, peer, wish, addresses, node.settings.limits.setup_time).await;
+            let result = attempt_at(node, peer, intent, addresses, node.settings.limits.setup_time).await;
             result.map_err(|cause| restart_or(hinted, cause))
         }
         (Err(cause), hinted) => Err(restart_or(hinted, cause)),
@@ -144,7 +146,7 @@ fn restart_or(hinted: Option<(Vec<SocketAddr>, Cause)>, cause: Cause) -> Cause {
 /// Looks up the peer's port at the address that discovery reported.
 async fn locate_by_hint(node: &Inner, peer: &NodeName) -> Option<Vec<SocketAddr>> {
     let address = node.hints.get(peer).filter(|_| node.settings.resolver.resolves_hosts())?;
-    node.slots.proceed(peer, Step::Epmd);
+    node.connections.set_step(peer, Step::Epmd);
     let located = route::locate(&node.settings, &node.directory, peer, Route::host([address]), || ());
     timeout(HINT_TIMEOUT, located).await.ok()?.ok()
 }
@@ -153,28 +155,28 @@ async fn locate_by_hint(node: &Inner, peer: &NodeName) -> Option<Vec<SocketAddr>
 async fn attempt_at(
     node: &Arc<Inner>,
     peer: &NodeName,
-    wish: Wish,
+    intent: ConnectIntent,
     addresses: Vec<SocketAddr>,
     limit: Duration,
 ) -> Result<(), Cause> {
-    let set_step = |step| node.slots.proceed(peer, step);
+    let set_step = |step| node.connections.set_step(peer, step);
     set_step(Step::Connecting);
-    let mut permit = node.slots.dial_permit().await;
+    let mut permit = node.connections.dial_permit().await;
     let stream =
         with_permit(&mut permit, EXPECTED_CONNECT_TIME, route::open(&node.settings, peer, addresses, limit)).await?;
-    if with_permit(&mut permit, EXPECTED_CONNECT_TIME, node.slots.has_precedence(peer)).await {
+    if with_permit(&mut permit, EXPECTED_CONNECT_TIME, node.connections.yield_to_incoming(peer)).await {
         return Ok(());
     }
     set_step(Step::Handshake);
     // If the peer's own attempt has succeeded by now, keep that connection.
-    let is_stale = || node.slots.get(peer.as_atom()).is_none();
-    let refuses = |creation| !wish.accepts_restarted(creation) && node.slots.has_restarted(peer, creation);
-    let handshake = run_handshake(stream, Some(node.local()), peer, node.cookies.of(peer), is_stale, refuses);
-    let completed = with_permit(&mut permit, SHAKEN, handshake).await;
-    match completed.inspect_err(|_| node.slots.hung_up(peer))? {
-        Some(Shaken { stream, peer, .. }) => {
+    let is_stale = || node.connections.get(peer.as_atom()).is_none();
+    let refuses = |creation| !intent.accepts_restarted(creation) && node.connections.has_restarted(peer, creation);
+    let handshake = run_handshake(stream, Some(node.local()), peer, node.cookies.get(peer), is_stale, refuses);
+    let completed = with_permit(&mut permit, EXPECTED_HANDSHAKE_TIME, handshake).await;
+    match completed.inspect_err(|_| node.connections.handshake_failed(peer))? {
+        Some(CompletedHandshake { stream, peer, .. }) => {
             let replace = node.name > peer.name;
-            Start { peer, stream, last: Vec::new(), replace, guest: None }.begin(node)
+            NewConnection { peer, stream, last: Vec::new(), replace, guest: None }.start(node)
         }
         None => Ok(()),
     }
@@ -182,7 +184,7 @@ async fn attempt_at(
 
 /// Runs one step of an attempt, and releases the dial permit if it takes longer than `hold_for`. This keeps
 /// unresponsive peers from delaying other attempts.
-async fn with_permit<T>(permit: &mut Option<Turn<'_>>, hold_for: Duration, work: impl Future<Output = T>) -> T {
+async fn with_permit<T>(permit: &mut Option<DialPermit<'_>>, hold_for: Duration, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     match timeout(hold_for, &mut work).await {
         Ok(done) => done,
@@ -198,16 +200,16 @@ pub(crate) async fn as_guest(
     settings: &Settings,
     host: &NodeName,
     cookie: Cookie,
-) -> Result<(Start, (NodeName, Creation)), Cause> {
+) -> Result<(NewConnection, (NodeName, Creation)), Cause> {
     let addresses = route::find(settings, &Directory::default(), host, || ()).await?;
     let stream = route::open(settings, host, addresses, settings.limits.setup_time).await?;
     // A guest's initiator rejects every status that does not assign a name.
     let completed = run_handshake(stream, None, host, cookie, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
-    Ok((Start::dialed(completed.peer, completed.stream), completed.assigned.ok_or(Cause::NoNameGiven)?))
+    Ok((NewConnection::dialed(completed.peer, completed.stream), completed.assigned.ok_or(Cause::NoNameGiven)?))
 }
 
-struct Shaken {
-    stream: Stream,
+struct CompletedHandshake {
+    stream: HandshakeStream,
     peer: Peer,
     /// The name that the peer assigned, if we connected as a guest.
     assigned: Option<(NodeName, Creation)>,
@@ -218,13 +220,13 @@ struct Shaken {
 /// If `refuses` rejects the peer's creation, we do not reply to its challenge, so the peer never considers us
 /// connected.
 async fn run_handshake(
-    stream: Stream,
+    stream: HandshakeStream,
     local: Option<Local>,
     peer: &NodeName,
     cookie: Cookie,
     is_stale: impl Fn() -> bool,
     refuses: impl Fn(Creation) -> bool,
-) -> Result<Option<Shaken>, Cause> {
+) -> Result<Option<CompletedHandshake>, Cause> {
     let mut handshake = OutgoingHandshake::start(stream, local, peer, cookie).await?;
     let reply = loop {
         if let Response::Challenge { reply } = handshake.read_response().await? {
@@ -243,5 +245,5 @@ async fn run_handshake(
     }
     handshake.answer_challenge(reply).await?;
     let peer = handshake.read_ack().await?;
-    Ok(Some(Shaken { stream: handshake.stream, peer, assigned: handshake.assigned }))
+    Ok(Some(CompletedHandshake { stream: handshake.stream, peer, assigned: handshake.assigned }))
 }

@@ -14,13 +14,13 @@ use super::Connection;
 use crate::call::Outcome;
 use crate::destination::Destination;
 use crate::drain::refuse_server_call;
-use crate::erpc::Short;
+use crate::erpc::InlineValue;
 use crate::error_chain::ErrorChain;
 use crate::events::DownReason;
 use crate::inner::Inner;
+use crate::pending_calls::Completer;
 use crate::process;
 use crate::service::spawn;
-use crate::waiting::Completer;
 
 /// Handles one message without blocking.
 ///
@@ -43,53 +43,55 @@ pub(super) fn message(
         return Err(FOREIGN_SENDER);
     }
     match control {
-        Control::Link { .. } | Control::Monitor { .. } if connection.is_overtied() => return Err(TOO_MANY_LINKS),
+        Control::Link { .. } | Control::Monitor { .. } if connection.has_too_many_links() => {
+            return Err(TOO_MANY_LINKS);
+        }
         Control::Send { to, .. } => {
             // Only replies to the node's own caller process are matched by the alias in their tag.
             if to == node.caller
                 && let Some(alias) = tag_alias(&payload)
-                && node.waiting.settle(&node.numbers, &alias, Outcome::Reply(payload.clone()))
+                && node.pending_calls.complete(&node.ids, &alias, Outcome::Reply(payload.clone()))
             {
                 return Ok(());
             }
-            if let Some(cell) = node.cell(&to)
-                && !(node.drain.refuses_calls() && refuse_server_call(connection, &cell, Target::Pid(to), &payload))
+            if let Some(process) = node.process(&to)
+                && !(node.drain.refuses_calls() && refuse_server_call(connection, &process, Target::Pid(to), &payload))
             {
-                cell.message(process::Message::arrived(payload));
+                process.deliver(process::Message::from_peer(payload));
             }
         }
         Control::RegSend { to, .. } => {
-            if let Some(cell) = node.processes.named(&to)
-                && !(node.drain.refuses_calls() && refuse_server_call(connection, &cell, Target::Name(to), &payload))
+            if let Some(process) = node.processes.named(&to)
+                && !(node.drain.refuses_calls() && refuse_server_call(connection, &process, Target::Name(to), &payload))
             {
-                cell.message(process::Message::arrived(payload));
+                process.deliver(process::Message::from_peer(payload));
             }
         }
-        Control::AliasSend { to, .. } => node.through_alias(&to, payload),
+        Control::AliasSend { to, .. } => node.deliver_to_alias(&to, payload),
         Control::Link { from, to } => {
-            node.link_arrives(connection, from, to);
+            node.handle_link(connection, from, to);
         }
-        Control::UnlinkId { id, from, to } => node.unlink_arrives(connection, id, from, to),
-        Control::UnlinkIdAck { id, from, to } => node.unlink_ack_arrives(connection, id, &from, &to),
-        Control::Exit { from, to } => node.linked_exit_arrives(connection, &from, &to, &payload),
-        Control::Exit2 { from, to } => node.exit_arrives(&from, &to.into(), payload),
-        Control::RegExit2 { from, to } => node.exit_arrives(&from, &Destination::Name(to), payload),
-        Control::AliasExit2 { from, to } => node.exit_arrives(&from, &Destination::Alias(to), payload),
+        Control::UnlinkId { id, from, to } => node.handle_unlink(connection, id, from, to),
+        Control::UnlinkIdAck { id, from, to } => node.handle_unlink_ack(connection, id, &from, &to),
+        Control::Exit { from, to } => node.handle_linked_exit(connection, &from, &to, &payload),
+        Control::Exit2 { from, to } => node.handle_exit(&from, &to.into(), payload),
+        Control::RegExit2 { from, to } => node.handle_exit(&from, &Destination::Name(to), payload),
+        Control::AliasExit2 { from, to } => node.handle_exit(&from, &Destination::Alias(to), payload),
         Control::Monitor { from, to, reference } => {
-            node.monitor_arrives(connection, from, to, reference);
+            node.handle_monitor(connection, from, to, reference);
         }
-        Control::Demonitor { to, reference, .. } => node.demonitor_arrives(connection, &to, &reference),
-        Control::MonitorExit { to, reference, .. } => node.down_arrives(connection, &to, &reference, payload),
+        Control::Demonitor { to, reference, .. } => node.handle_demonitor(connection, &to, &reference),
+        Control::MonitorExit { to, reference, .. } => node.handle_down(connection, &to, &reference, payload),
         Control::GroupLeader { from, to } => {
-            if let Some(cell) = node.cell(&to) {
-                cell.set_group_leader(from);
+            if let Some(process) = node.process(&to) {
+                process.set_group_leader(from);
             }
         }
         Control::SpawnRequest(request) => {
             *clock = spawn::request(node, connection, request, payload, now.unwrap_or_else(Instant::now));
         }
         Control::SpawnReply { reference, flags, result, .. } => {
-            node.spawn_reply_arrives(connection, &reference, flags, result);
+            node.handle_spawn_reply(connection, &reference, flags, result);
         }
         _ => return Err("unsupported signal"),
     }
@@ -121,24 +123,24 @@ const FOREIGN_SENDER: &str = "the sender of a signal belongs to another node";
 
 /// Completes a pending call without blocking, and adds its waker to `wakers`. Returns `false`, leaving the frame
 /// unread, if it is not the reply to a call.
-pub(super) fn answer(node: &Inner, answer: Answer<'_>, completer: &mut Completer<'_>, wakers: &mut Vec<Waker>) -> bool {
-    if !answer.is_end() {
+pub(super) fn reply(node: &Inner, reply: Answer<'_>, completer: &mut Completer<'_>, wakers: &mut Vec<Waker>) -> bool {
+    if !reply.is_end() {
         // A call only needs the result, not the confirmation that its process was spawned.
         let can_skip = node.spawns.is_empty();
         if can_skip {
-            answer.pass();
+            reply.pass();
         }
         return can_skip;
     }
-    let number = node.numbers.number_in(answer.words);
-    let outcome = |is_brief| match answer.end() {
-        Some((reference, reason)) if is_brief && let Some(value) = Short::returned(reference, reason) => {
-            answer.pass();
+    let number = node.ids.number_in(reply.words);
+    let outcome = |accepts_inline| match reply.end() {
+        Some((reference, reason)) if accepts_inline && let Some(value) = InlineValue::returned(reference, reason) => {
+            reply.pass();
             Outcome::Returned(value)
         }
-        _ => Outcome::Down(answer.into_reason()),
+        _ => Outcome::Down(reply.into_reason()),
     };
-    match number.and_then(|number| completer.end(number, outcome)) {
+    match number.and_then(|number| completer.complete(number, outcome)) {
         Some(waker) => {
             wakers.extend(waker);
             true

@@ -14,21 +14,21 @@ const MAX_FREE_NAMES: usize = 1000;
 
 /// The pool of released guest names, oldest first.
 #[derive(Clone, Default)]
-pub(crate) struct Guests(Arc<Mutex<VecDeque<(NodeName, Creation)>>>);
+pub(crate) struct GuestNames(Arc<Mutex<VecDeque<(NodeName, Creation)>>>);
 
 /// A name assigned to a guest. Dropping it releases the name.
-pub(crate) struct GivenName {
-    guests: Guests,
+pub(crate) struct GuestName {
+    guests: GuestNames,
     pub(crate) name: NodeName,
     pub(crate) creation: Creation,
 }
 
-impl Guests {
+impl GuestNames {
     /// Assigns an unused name on this host.
     ///
     /// # Errors
     /// Fails if the host is not valid in a node name.
-    pub(crate) fn give(&self, host: &str) -> Result<GivenName, NameError> {
+    pub(crate) fn assign(&self, host: &str) -> Result<GuestName, NameError> {
         let freed = {
             let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             let index = free.iter().rposition(|(name, _)| name.host() == host);
@@ -38,11 +38,11 @@ impl Guests {
             Some((name, creation)) => (name, next_creation(creation)),
             None => (format!("{}@{host}", base36(rand::random())).parse()?, rand::random_range(4..=u32::MAX)),
         };
-        Ok(GivenName { guests: self.clone(), name, creation: Creation::new(creation) })
+        Ok(GuestName { guests: self.clone(), name, creation: Creation::new(creation) })
     }
 }
 
-impl Drop for GivenName {
+impl Drop for GuestName {
     fn drop(&mut self) {
         let mut free = self.guests.0.lock().unwrap_or_else(PoisonError::into_inner);
         if free.len() >= MAX_FREE_NAMES {
@@ -72,29 +72,31 @@ mod tests {
 
     #[test]
     fn reuses_released_name_on_same_host_with_next_creation() {
-        let guests = Guests::default();
-        let one = guests.give("h").unwrap();
-        let two = guests.give("h").unwrap();
+        let guests = GuestNames::default();
+        let one = guests.assign("h").unwrap();
+        let two = guests.assign("h").unwrap();
         assert_ne!(one.name, two.name);
         assert!(one.name.host() == "h" && one.creation.get() >= 4);
         let (name, creation) = (one.name.clone(), one.creation);
         drop(one);
-        assert_ne!(guests.give("other").unwrap().name, name);
-        let again = guests.give("h").unwrap();
+        assert_ne!(guests.assign("other").unwrap().name, name);
+        let again = guests.assign("h").unwrap();
         assert_eq!((&again.name, again.creation.get()), (&name, next_creation(creation)));
         assert_eq!(next_creation(Creation::new(u32::MAX)), 4);
     }
 
     #[test]
     fn rejects_invalid_host() {
-        let guests = Guests::default();
-        assert!(guests.give("").is_err() && guests.give("a@b").is_err() && guests.give(&"x".repeat(300)).is_err());
+        let guests = GuestNames::default();
+        assert!(
+            guests.assign("").is_err() && guests.assign("a@b").is_err() && guests.assign(&"x".repeat(300)).is_err()
+        );
     }
 
     #[test]
     fn limits_number_of_released_names() {
-        let guests = Guests::default();
-        let assigned: Vec<GivenName> = (0..MAX_FREE_NAMES + 10).map(|_| guests.give("h").unwrap()).collect();
+        let guests = GuestNames::default();
+        let assigned: Vec<GuestName> = (0..MAX_FREE_NAMES + 10).map(|_| guests.assign("h").unwrap()).collect();
         drop(assigned);
         assert_eq!(guests.0.lock().unwrap().len(), MAX_FREE_NAMES);
     }

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use beamline_proto::handshake::{HandshakeError, Initiator, Local, Peer, Progress};
 use beamline_proto::{Cookie, Creation, NodeName};
 
-use super::stream::Stream;
+use super::stream::HandshakeStream;
 use crate::cause::{Cause, Side};
 
 /// A handshake that we initiated and that has not finished yet.
 pub(crate) struct OutgoingHandshake {
-    pub(super) stream: Stream,
+    pub(super) stream: HandshakeStream,
     pub(super) initiator: Initiator,
     /// The name and creation that the peer assigned to us, if we connect as a guest.
     pub(crate) assigned: Option<(NodeName, Creation)>,
@@ -46,7 +46,7 @@ impl From<Failure> for Cause {
 impl OutgoingHandshake {
     /// Sends our name to `peer`. Without `local`, connects as a guest and asks the peer to assign a name.
     pub(crate) async fn start(
-        mut stream: Stream,
+        mut stream: HandshakeStream,
         local: Option<Local>,
         peer: &NodeName,
         cookie: Cookie,

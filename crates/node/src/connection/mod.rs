@@ -1,25 +1,25 @@
-//! A connection to one peer. Outgoing signals go through [`outlet`] and [`queue`], and incoming signals through
+//! A connection to one peer. Outgoing signals go through [`send_state`] and [`queue`], and incoming signals through
 //! [`reader`] and [`dispatch`].
 
 pub(crate) mod accept;
-mod barred;
+mod blocklist;
+mod budget;
 pub(crate) mod dial;
 mod dispatch;
 pub(crate) mod guests;
 pub(crate) mod handshake;
 pub(crate) mod hints;
 mod incarnations;
-mod outlet;
 #[cfg(test)]
 mod protocol_tests;
 mod queue;
 mod reader;
-mod room;
 mod route;
 mod send;
-pub(crate) mod slots;
+mod send_state;
 pub(crate) mod start;
 pub(crate) mod stream;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -33,17 +33,17 @@ use beamline_proto::handshake::Peer;
 use beamline_term::Port;
 use tokio::sync::{Notify, watch};
 
-use self::outlet::{Next, Outlet, Sink, Socket};
 use self::queue::Cost;
-pub(crate) use self::send::{Held, Unsent, payload};
+pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, payload};
+use self::send_state::{SendState, Sink, Socket, WriteAction};
 use crate::config::Limits;
 use crate::events::DownReason;
 use crate::metrics::ConnectionMetrics;
-use crate::process::Roll;
+use crate::process::LinkedProcesses;
 
 /// A connection's socket addresses, and the Erlang port that represents it in tools.
 #[derive(Debug, Clone)]
-pub(crate) struct Ends {
+pub(crate) struct SocketAddresses {
     pub(crate) port: Port,
     pub(crate) local: SocketAddr,
     pub(crate) remote: SocketAddr,
@@ -52,12 +52,12 @@ pub(crate) struct Ends {
 /// An established connection to a peer.
 pub(crate) struct Connection {
     pub(crate) peer: Peer,
-    pub(crate) ends: Ends,
+    pub(crate) addresses: SocketAddresses,
     pub(crate) metrics: ConnectionMetrics,
     limits: Limits,
-    outlet: Mutex<Outlet>,
+    state: Mutex<SendState>,
     /// The total size of the replies that are waiting for queue capacity.
-    waiting_answers: AtomicUsize,
+    waiting_reply_bytes: AtomicUsize,
     /// Notified when a large message has been written, which unblocks later signals from its sender.
     large_done: Notify,
     wake: Notify,
@@ -65,7 +65,7 @@ pub(crate) struct Connection {
     received: AtomicBool,
     closed: watch::Sender<Option<DownReason>>,
     /// The processes that have links or monitors over this connection.
-    pub(crate) roll: Roll,
+    pub(crate) linked_processes: LinkedProcesses,
 }
 
 impl std::fmt::Debug for Connection {
@@ -79,29 +79,34 @@ impl std::fmt::Debug for Connection {
 pub(crate) struct Closed;
 
 impl Connection {
-    pub(crate) fn new(peer: Peer, ends: Ends, limits: &Limits, metrics: ConnectionMetrics) -> Connection {
+    pub(crate) fn new(
+        peer: Peer,
+        addresses: SocketAddresses,
+        limits: &Limits,
+        metrics: ConnectionMetrics,
+    ) -> Connection {
         Connection {
-            outlet: Mutex::new(Outlet::new(peer.flags, limits.queue_bytes)),
+            state: Mutex::new(SendState::new(peer.flags, limits.queue_bytes)),
             peer,
-            ends,
+            addresses,
             metrics,
             limits: limits.clone(),
-            waiting_answers: AtomicUsize::new(0),
+            waiting_reply_bytes: AtomicUsize::new(0),
             large_done: Notify::new(),
             wake: Notify::new(),
             received: AtomicBool::new(true),
             closed: watch::Sender::new(None),
-            roll: Roll::default(),
+            linked_processes: LinkedProcesses::default(),
         }
     }
 
     /// Returns a number that is unique among this node's connections.
     pub(crate) fn number(&self) -> u64 {
-        self.ends.port.id()
+        self.addresses.port.id()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Outlet> {
-        self.outlet.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, SendState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn is_hidden(&self) -> bool {
@@ -119,10 +124,10 @@ impl Connection {
             return;
         }
         let socket = {
-            let mut outlet = self.lock();
-            outlet.close();
+            let mut state = self.lock();
+            state.close();
             // A stopped node has no writer task left to close the socket.
-            if is_stopped { outlet.take_socket() } else { None }
+            if is_stopped { state.take_socket() } else { None }
         };
         drop(socket);
         self.large_done.notify_waiters();
@@ -139,17 +144,17 @@ impl Connection {
     }
 
     /// Writes newly queued data or wakes the writer task, as `next` requires.
-    fn proceed(&self, next: Next) {
+    fn start_write(&self, next: WriteAction) {
         match next {
-            Next::Nothing => {}
-            Next::Wake => self.wake.notify_one(),
-            Next::Write(mut sink) => match sink.write_now() {
+            WriteAction::Nothing => {}
+            WriteAction::Wake => self.wake.notify_one(),
+            WriteAction::Write(mut sink) => match sink.write_now() {
                 Ok(cost) => {
                     self.record_batch(&mut sink);
                     let (wake, queued) = {
-                        let mut outlet = self.lock();
-                        outlet.give_back(cost);
-                        (outlet.bring_back(sink), outlet.queued())
+                        let mut state = self.lock();
+                        state.release(cost);
+                        (state.return_sink(sink), state.queued())
                     };
                     self.notify_released(cost, queued);
                     if wake {
@@ -163,16 +168,16 @@ impl Connection {
 
     /// Records a batch in the metrics.
     fn record_batch(&self, sink: &mut Sink) {
-        let flow = std::mem::take(&mut sink.batch.flow);
-        self.metrics.written.add(flow.bytes, flow.messages, flow.ticks);
+        let counts = std::mem::take(&mut sink.batch.counts);
+        self.metrics.written.add(counts.bytes, counts.messages, counts.ticks);
     }
 
     /// Releases the queue capacity of written data.
-    fn give_back(&self, cost: Cost) {
+    fn release(&self, cost: Cost) {
         let queued = {
-            let mut outlet = self.lock();
-            outlet.give_back(cost);
-            outlet.queued()
+            let mut state = self.lock();
+            state.release(cost);
+            state.queued()
         };
         self.notify_released(cost, queued);
     }
@@ -195,7 +200,7 @@ impl Connection {
 impl Connection {
     /// Returns whether the connection has too many links and monitors. Each of them, and each call in progress, holds
     /// an `Arc` of the connection, so no separate counter is needed.
-    fn is_overtied(self: &Arc<Connection>) -> bool {
+    fn has_too_many_links(self: &Arc<Connection>) -> bool {
         Arc::strong_count(self) > self.limits.ties
     }
 
@@ -206,10 +211,10 @@ impl Connection {
 
     fn uncork(&self, frames: usize) {
         let next = self.lock().uncork_batch(frames);
-        self.proceed(next);
+        self.start_write(next);
     }
 
-    fn hear(&self) {
+    fn mark_received(&self) {
         self.received.store(true, Ordering::Relaxed);
     }
 }
@@ -225,27 +230,27 @@ impl Connection {
         self.wake.notified().await;
     }
 
-    fn was_heard(&self) -> bool {
+    fn take_received(&self) -> bool {
         self.received.swap(false, Ordering::Relaxed)
     }
 
     fn tick(&self) {
         let queued = {
-            let mut outlet = self.lock();
-            outlet.tick();
-            outlet.queued()
+            let mut state = self.lock();
+            state.tick();
+            state.queued()
         };
         // Keep the gauge current even when the peer is not reading.
         self.metrics.queue_bytes.set(queued as f64);
     }
 
-    fn gathered(&self) -> Option<usize> {
-        self.lock().gathered()
+    fn batching_count(&self) -> Option<usize> {
+        self.lock().batching_count()
     }
 
     /// Takes the socket with the next batch, unless another task is writing.
     fn take(&self) -> Option<Box<Sink>> {
-        let mut sink = self.lock().take_gathered()?;
+        let mut sink = self.lock().take_for_writer()?;
         self.record_batch(&mut sink);
         Some(sink)
     }
@@ -253,13 +258,13 @@ impl Connection {
     /// Continues after a batch was written. Returns the next batch, or puts the socket back if the queue is empty or it
     /// is worth waiting for more.
     fn written(&self, mut sink: Box<Sink>) -> Option<Box<Sink>> {
-        let mut outlet = self.lock();
-        if outlet.gathered().is_none() && outlet.refill(&mut sink) {
-            drop(outlet);
+        let mut state = self.lock();
+        if state.batching_count().is_none() && state.refill(&mut sink) {
+            drop(state);
             self.record_batch(&mut sink);
             return Some(sink);
         }
-        outlet.bring_back(sink);
+        state.return_sink(sink);
         None
     }
 

@@ -16,7 +16,7 @@ use bytes::Bytes;
 /// Small messages are collected into chunks of about this size.
 const CHUNK_SIZE: usize = 64 << 10;
 /// Payloads of at least this size are written without copying. Smaller ones are cheaper to copy.
-pub(super) const SHARED: usize = 8 << 10;
+pub(super) const ZERO_COPY_THRESHOLD: usize = 8 << 10;
 /// The bytes of large messages to write before small messages get another turn.
 const FRAGMENT_BYTES_PER_BATCH: usize = 256 << 10;
 /// The number of empty buffers kept for reuse.
@@ -94,11 +94,11 @@ enum Backlog {
 
 impl Fragmented {
     /// Returns whether a signal must wait for this message or for one in its backlog.
-    fn holds(&self, control: &Control) -> bool {
+    fn blocks(&self, control: &Control) -> bool {
         !control.may_overtake(&self.control)
             || self.backlog.iter().any(|backlog| match backlog {
                 Backlog::Small(earlier, _) => !control.may_overtake(earlier),
-                Backlog::Fragmented(large) => large.holds(control),
+                Backlog::Fragmented(large) => large.blocks(control),
             })
     }
 }
@@ -139,7 +139,7 @@ impl Queue {
     }
 
     /// Returns whether a chunk has been filled, by many small messages or one larger one.
-    pub(super) fn has_piece(&self) -> bool {
+    pub(super) fn has_full_chunk(&self) -> bool {
         !self.full.is_empty()
     }
 
@@ -149,12 +149,12 @@ impl Queue {
     }
 
     /// Returns whether a signal must wait for a large message between the same pair of processes.
-    pub(super) fn holds(&self, signal: &impl Signal) -> bool {
+    pub(super) fn blocks(&self, signal: &impl Signal) -> bool {
         if self.large.is_empty() {
             return false;
         }
         let control = signal.to_control();
-        self.large.iter().any(|large| large.holds(&control))
+        self.large.iter().any(|large| large.blocks(&control))
     }
 
     /// Returns the large message that a signal must wait for.
@@ -162,11 +162,11 @@ impl Queue {
     /// A signal can be blocked by several, for example if it is sent to a name, which can refer to any process. Those
     /// messages are then chained, and the signal goes after the last.
     fn blocker_of(&mut self, control: &Control) -> Option<&mut Fragmented> {
-        let first = self.large.iter().position(|large| large.holds(control))?;
+        let first = self.large.iter().position(|large| large.blocks(control))?;
         let others = self.large.split_off(first + 1);
         for other in others {
             match self.large.get_mut(first) {
-                Some(large) if other.holds(control) => large.backlog.push_back(Backlog::Fragmented(other)),
+                Some(large) if other.blocks(control) => large.backlog.push_back(Backlog::Fragmented(other)),
                 _ => self.large.push_back(other),
             }
         }
@@ -197,7 +197,7 @@ impl Queue {
     }
 
     /// Appends the reply to a completed function call. It can overtake everything in the queue.
-    pub(super) fn answer(
+    pub(super) fn write_reply(
         &mut self,
         request: &Execute,
         process: &Pid,
@@ -235,7 +235,7 @@ impl Queue {
             }
             return Ok(());
         }
-        if payload.len() < SHARED || !self.large.is_empty() {
+        if payload.len() < ZERO_COPY_THRESHOLD || !self.large.is_empty() {
             return self.write(control, |out| payload.write(out), cost);
         }
         let before = self.tail.len();
@@ -266,14 +266,14 @@ impl Queue {
 
     /// Moves all small messages and a limited amount of fragments into `batch`.
     pub(super) fn take(&mut self, batch: &mut Batch) {
-        batch.flow.messages += std::mem::take(&mut self.messages);
-        batch.flow.ticks += std::mem::take(&mut self.ticks);
+        batch.counts.messages += std::mem::take(&mut self.messages);
+        batch.counts.ticks += std::mem::take(&mut self.ticks);
         if !self.full.is_empty() {
-            batch.flow.bytes += self.full.iter().map(|chunk| chunk.bytes().len()).sum::<usize>();
+            batch.counts.bytes += self.full.iter().map(|chunk| chunk.bytes().len()).sum::<usize>();
             batch.chunks.append(&mut self.full);
         }
         if !self.tail.is_empty() {
-            batch.flow.bytes += self.tail.len();
+            batch.counts.bytes += self.tail.len();
             batch.chunks.push_back(self.take_tail());
         }
         let mut size = 0;
@@ -283,8 +283,8 @@ impl Queue {
             let mut head = Vec::new();
             let Some(part) = large.fragments.next(&mut head) else { continue };
             size += part.len();
-            batch.flow.bytes += head.len() + part.len();
-            batch.flow.messages += usize::from(large.fragments.is_done());
+            batch.counts.bytes += head.len() + part.len();
+            batch.counts.messages += usize::from(large.fragments.is_done());
             batch.chunks.push_back(Chunk { data: Data::Owned(head), cost: Cost::default() });
             if !large.fragments.is_done() {
                 push_shared(&mut batch.chunks, part.into_pieces(), Cost::default());
@@ -295,7 +295,7 @@ impl Queue {
             while let Some(backlog) = large.backlog.pop_front() {
                 match backlog {
                     Backlog::Small(_, chunk) => {
-                        batch.flow.bytes += chunk.bytes().len();
+                        batch.counts.bytes += chunk.bytes().len();
                         batch.chunks.push_back(chunk);
                     }
                     Backlog::Fragmented(mut next) => {
@@ -342,7 +342,7 @@ pub(super) struct Batch {
     written: usize,
     emptied: Vec<Vec<u8>>,
     /// The counts that have not been recorded in the metrics yet.
-    pub(super) flow: BatchCounts,
+    pub(super) counts: BatchCounts,
 }
 
 /// The amount of data in a batch.
@@ -355,7 +355,7 @@ pub(super) struct BatchCounts {
 
 impl BatchCounts {
     /// Returns whether the batch contains anything other than ticks.
-    pub(super) fn says_something(&self) -> bool {
+    pub(super) fn has_signals(&self) -> bool {
         self.bytes > self.ticks * frame::TICK.len()
     }
 }
@@ -366,7 +366,7 @@ impl Batch {
     }
 
     /// Returns the remaining data, if it is a single chunk.
-    pub(super) fn lone(&self) -> Option<&[u8]> {
+    pub(super) fn single_chunk(&self) -> Option<&[u8]> {
         match self.chunks.len() {
             1 => self.chunks.front().and_then(|chunk| chunk.bytes().get(self.written..)),
             _ => None,
@@ -472,7 +472,7 @@ mod tests {
         push(&mut queue, &send(1, 2), 1, 10);
         push(&mut queue, &send(3, 2), 2, 10);
         push(&mut queue, &send(1, 4), 3, 600 << 10);
-        assert!(queue.holds(&send(1, 2)) && queue.holds(&send(1, 4)) && !queue.holds(&send(3, 2)));
+        assert!(queue.blocks(&send(1, 2)) && queue.blocks(&send(1, 4)) && !queue.blocks(&send(3, 2)));
         take(&mut queue, &mut batch, &mut stream, usize::MAX);
         assert!(stream.len() < FRAGMENT_BYTES_PER_BATCH + (128 << 10), "the batch is too large: {}", stream.len());
         push(&mut queue, &send(3, 4), 4, 10);

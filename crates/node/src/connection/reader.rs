@@ -29,7 +29,7 @@ pub(super) async fn run(
 ) -> DownReason {
     let buffer_len = buffer.len();
     let frames = Reader::new(connection.peer.flags, node.settings.limits.max_message, buffer);
-    let mut frames = frames.of_node(node.numbers.origin());
+    let mut frames = frames.of_node(node.ids.origin());
     let (mut bytes_read, mut bytes_since_yield) = (buffer_len, 0);
     let mut wakers = Vec::new();
     // This must be unconstrained. Otherwise it would not register its waker when the task's budget is exhausted.
@@ -74,7 +74,7 @@ pub(super) async fn run(
             Ok(Ok(count)) if count > 0 => {
                 bytes_read = count;
                 bytes_since_yield += count;
-                connection.hear();
+                connection.mark_received();
             }
             Ok(_) => return DownReason::ConnectionClosed,
             Err(reason) => return reason,
@@ -97,10 +97,10 @@ fn handle_batch(
     bytes_read: usize,
     wakers: &mut Vec<Waker>,
 ) -> Result<usize, DownReason> {
-    let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, node.waiting.completer());
+    let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, node.pending_calls.completer());
     while count + ticks < FRAMES_PER_YIELD {
-        if let Some(answer) = frames.next_answer()
-            && dispatch::answer(node, answer, &mut completer, wakers)
+        if let Some(reply) = frames.next_answer()
+            && dispatch::reply(node, reply, &mut completer, wakers)
         {
             count += 1;
             continue;

@@ -8,7 +8,7 @@ use beamline_proto::NodeName;
 use beamline_proto::epmd::Name;
 use tokio::time::timeout;
 
-use super::stream::Stream;
+use super::stream::HandshakeStream;
 use crate::cause::{Cause, Step};
 use crate::config::Settings;
 use crate::epmd::{Directory, EpmdError};
@@ -64,10 +64,10 @@ pub(super) async fn open(
     peer: &NodeName,
     addresses: Vec<SocketAddr>,
     limit: Duration,
-) -> Result<Stream, Cause> {
+) -> Result<HandshakeStream, Cause> {
     let mut last = None;
     for address in addresses {
-        match Stream::connect(&*settings.transport, peer, address, limit, settings.limits.setup_time).await {
+        match HandshakeStream::connect(&*settings.transport, peer, address, limit, settings.limits.setup_time).await {
             Ok(stream) => return Ok(stream),
             Err(cause) => last = Some(cause),
         }

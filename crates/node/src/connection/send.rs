@@ -15,8 +15,8 @@ use beamline_term::serde::{Error, to_rope};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::outlet::Outlet;
-use super::queue::{Cost, SHARED};
+use super::queue::{Cost, ZERO_COPY_THRESHOLD};
+use super::send_state::SendState;
 use super::{Closed, Connection};
 use crate::events::DownReason;
 
@@ -25,53 +25,53 @@ const CONTROL_SIZE: usize = 96;
 
 /// Encodes a message without copying large binaries.
 pub(crate) fn payload(message: &(impl Serialize + ?Sized)) -> Result<Payload, Error> {
-    to_rope(message, SHARED).map(Payload::from)
+    to_rope(message, ZERO_COPY_THRESHOLD).map(Payload::from)
 }
 
 /// The reason why a message was not queued.
 #[derive(Debug)]
-pub(crate) enum Unsent {
+pub(crate) enum EnqueueError {
     /// The connection is closed.
     Closed,
     /// The message exceeds the maximum size.
     TooLarge(FrameError),
 }
 
-impl From<Closed> for Unsent {
-    fn from(Closed: Closed) -> Unsent {
-        Unsent::Closed
+impl From<Closed> for EnqueueError {
+    fn from(Closed: Closed) -> EnqueueError {
+        EnqueueError::Closed
     }
 }
 
 /// Queue capacity reserved for one message. Dropping it releases the capacity.
-pub(crate) struct Taken<'a> {
+pub(crate) struct Reservation<'a> {
     connection: &'a Connection,
     cost: Cost,
 }
 
-impl Taken<'_> {
+impl Reservation<'_> {
     /// Transfers the capacity to the message that is being queued.
     fn spend(mut self) -> Cost {
         std::mem::take(&mut self.cost)
     }
 }
 
-impl Drop for Taken<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         if self.cost != Cost::default() {
             // Nothing was written, so there is no need to notify `large_done`.
-            self.connection.lock().give_back(self.cost);
+            self.connection.lock().release(self.cost);
         }
     }
 }
 
 /// A guard that counts a sender as waiting for capacity.
-struct InLine<'a> {
+struct SendTicket<'a> {
     connection: &'a Connection,
     is_large: bool,
 }
 
-impl Drop for InLine<'_> {
+impl Drop for SendTicket<'_> {
     fn drop(&mut self) {
         self.connection.lock().budget(self.is_large).remove_waiter();
     }
@@ -79,23 +79,23 @@ impl Drop for InLine<'_> {
 
 impl Connection {
     /// Queues a message, waiting for capacity if necessary. It will be written unless the connection closes.
-    pub(crate) async fn deliver(&self, control: &Control, payload: &Payload) -> Result<(), Unsent> {
+    pub(crate) async fn deliver(&self, control: &Control, payload: &Payload) -> Result<(), EnqueueError> {
         // A sender that never has to wait still yields after 128 small messages or 128 KiB.
         for _ in 0..=payload.len().min(WHOLE) / 1024 {
             tokio::task::coop::consume_budget().await;
         }
         let (size, is_large) = self.size_of(payload.len());
-        if let Some(sent) = self.push(control, payload, |outlet| outlet.take_room(size, is_large)) {
+        if let Some(sent) = self.push(control, payload, |state| state.take_budget(size, is_large)) {
             return sent;
         }
         loop {
-            let room = self.room(payload.len()).await?;
+            let reservation = self.reserve(payload.len()).await?;
             let done = self.large_done.notified();
-            let mut room = Some(room);
-            if let Some(sent) = self.push(control, payload, |_| room.take().map(Taken::spend)) {
+            let mut reservation = Some(reservation);
+            if let Some(sent) = self.push(control, payload, |_| reservation.take().map(Reservation::spend)) {
                 return sent;
             }
-            drop(room);
+            drop(reservation);
             // A large message between the same two processes is still being written.
             done.await;
         }
@@ -107,31 +107,31 @@ impl Connection {
         &self,
         control: &Control,
         payload: &Payload,
-        take: impl FnOnce(&mut Outlet) -> Option<Cost>,
-    ) -> Option<Result<(), Unsent>> {
-        let mut outlet = self.lock();
-        if outlet.closed {
-            return Some(Err(Unsent::Closed));
+        take: impl FnOnce(&mut SendState) -> Option<Cost>,
+    ) -> Option<Result<(), EnqueueError>> {
+        let mut state = self.lock();
+        if state.closed {
+            return Some(Err(EnqueueError::Closed));
         }
-        if outlet.queue.holds(control) {
+        if state.queue.blocks(control) {
             return None;
         }
-        let spent = take(&mut outlet)?;
-        let kept = self.cap_at_half(&mut outlet, spent);
-        if let Err(error) = outlet.queue.push(control, payload, |_| kept) {
-            outlet.give_back(kept);
-            return Some(Err(Unsent::TooLarge(error)));
+        let spent = take(&mut state)?;
+        let kept = self.cap_at_half(&mut state, spent);
+        if let Err(error) = state.queue.push(control, payload, |_| kept) {
+            state.release(kept);
+            return Some(Err(EnqueueError::TooLarge(error)));
         }
-        let next = outlet.next();
-        drop(outlet);
-        self.proceed(next);
+        let next = state.next();
+        drop(state);
+        self.start_write(next);
         Some(Ok(()))
     }
 
     /// Shrinks a reservation to half of the large budget, so that a huge message does not block other large messages.
-    fn cap_at_half(&self, outlet: &mut Outlet, taken: Cost) -> Cost {
+    fn cap_at_half(&self, state: &mut SendState, taken: Cost) -> Cost {
         let excess = taken.large.saturating_sub(self.limits.queue_bytes / 2);
-        outlet.give_back(Cost { large: excess, ..Cost::default() });
+        state.release(Cost { large: excess, ..Cost::default() });
         Cost { large: taken.large - excess, ..taken }
     }
 
@@ -143,18 +143,18 @@ impl Connection {
         length: usize,
         payload: impl FnOnce(&mut Vec<u8>),
     ) -> Option<()> {
-        let mut outlet = self.lock();
-        if length >= SHARED || outlet.closed || outlet.queue.holds(signal) {
+        let mut state = self.lock();
+        if length >= ZERO_COPY_THRESHOLD || state.closed || state.queue.blocks(signal) {
             return None;
         }
-        let spent = outlet.take_room(length + CONTROL_SIZE, false)?;
-        if outlet.queue.write(signal, payload, |_| spent).is_err() {
-            outlet.give_back(spent);
+        let spent = state.take_budget(length + CONTROL_SIZE, false)?;
+        if state.queue.write(signal, payload, |_| spent).is_err() {
+            state.release(spent);
             return None;
         }
-        let next = outlet.next();
-        drop(outlet);
-        self.proceed(next);
+        let next = state.next();
+        drop(state);
+        self.start_write(next);
         Some(())
     }
 
@@ -162,25 +162,25 @@ impl Connection {
     /// effect, if the reason is not small or there is no capacity.
     ///
     /// The reply cannot be blocked by an earlier signal, because the peer has not seen this pid yet.
-    pub(crate) fn try_answer(
+    pub(crate) fn try_reply(
         &self,
         request: &Execute,
         process: &Pid,
         length: usize,
         reason: impl FnOnce(&mut Vec<u8>),
     ) -> Option<()> {
-        let mut outlet = self.lock();
-        if length >= SHARED || outlet.closed {
+        let mut state = self.lock();
+        if length >= ZERO_COPY_THRESHOLD || state.closed {
             return None;
         }
-        let spent = outlet.take_room(length + 2 * CONTROL_SIZE, false)?;
-        if outlet.queue.answer(request, process, reason, spent).is_err() {
-            outlet.give_back(spent);
+        let spent = state.take_budget(length + 2 * CONTROL_SIZE, false)?;
+        if state.queue.write_reply(request, process, reason, spent).is_err() {
+            state.release(spent);
             return None;
         }
-        let next = outlet.next();
-        drop(outlet);
-        self.proceed(next);
+        let next = state.next();
+        drop(state);
+        self.start_write(next);
         Some(())
     }
 
@@ -191,41 +191,41 @@ impl Connection {
     }
 
     /// Waits for and reserves capacity for a payload of this size.
-    pub(crate) async fn room(&self, payload: usize) -> Result<Taken<'_>, Closed> {
+    pub(crate) async fn reserve(&self, payload: usize) -> Result<Reservation<'_>, Closed> {
         let (size, is_large) = self.size_of(payload);
         let (semaphore, _ticket) = {
-            let mut outlet = self.lock();
-            if let Some(cost) = outlet.take_room(size, is_large) {
-                return Ok(Taken { connection: self, cost });
+            let mut state = self.lock();
+            if let Some(cost) = state.take_budget(size, is_large) {
+                return Ok(Reservation { connection: self, cost });
             }
-            self.metrics.queue_bytes.set(outlet.queued() as f64);
-            (outlet.budget(is_large).queue_up(), InLine { connection: self, is_large })
+            self.metrics.queue_bytes.set(state.queued() as f64);
+            (state.budget(is_large).add_waiter(), SendTicket { connection: self, is_large })
         };
         semaphore.acquire_many(size as u32).await.map_err(|_| Closed)?.forget();
-        Ok(Taken { connection: self, cost: Cost::of(size, is_large) })
+        Ok(Reservation { connection: self, cost: Cost::of(size, is_large) })
     }
 
-    /// Like [`Connection::room`], but does not wait.
-    pub(crate) fn try_room(&self, payload: usize) -> Option<Taken<'_>> {
+    /// Like [`Connection::reserve`], but does not wait.
+    pub(crate) fn try_reserve(&self, payload: usize) -> Option<Reservation<'_>> {
         let (size, is_large) = self.size_of(payload);
-        let cost = self.lock().take_room(size, is_large)?;
-        Some(Taken { connection: self, cost })
+        let cost = self.lock().take_budget(size, is_large)?;
+        Some(Reservation { connection: self, cost })
     }
 
     /// Reserves capacity for a reply of this size. Closes the connection if too much reply data is already waiting.
-    pub(crate) async fn room_for_answer(&self, payload: usize) -> Result<Taken<'_>, Closed> {
-        if let Some(room) = self.try_room(payload) {
-            return Ok(room);
+    pub(crate) async fn reserve_for_reply(&self, payload: usize) -> Result<Reservation<'_>, Closed> {
+        if let Some(reservation) = self.try_reserve(payload) {
+            return Ok(reservation);
         }
         let _waiting = WaitingReply::new(self, payload + TASK_OVERHEAD);
-        self.room(payload).await
+        self.reserve(payload).await
     }
 
     /// Queues a message if there is capacity for it right now.
-    pub(crate) fn offer(&self, control: &Control, payload: &Bytes) -> Option<()> {
+    pub(crate) fn try_send(&self, control: &Control, payload: &Bytes) -> Option<()> {
         let written = self.try_deliver(control, payload.len(), |out| out.extend_from_slice(payload));
         if written.is_none() {
-            let _promise = self.promise(self.try_room(payload.len())?);
+            let _bulk = self.set_aside(self.try_reserve(payload.len())?);
             // A message that is too large for a frame is dropped, as if the receiver did not exist.
             let _ = self.send_bytes(control, payload);
         }
@@ -234,108 +234,108 @@ impl Connection {
 
     /// Makes a reservation available to the signals that are sent next, for replies that go out as signals that cannot
     /// wait. Unused capacity is released when the guard is dropped.
-    pub(crate) fn promise(&self, room: Taken<'_>) -> Promise<'_> {
-        let mut outlet = self.lock();
-        let cost = self.cap_at_half(&mut outlet, room.spend());
-        outlet.promised += cost;
-        drop(outlet);
-        Promise { connection: self, cost }
+    pub(crate) fn set_aside(&self, reservation: Reservation<'_>) -> BulkReservation<'_> {
+        let mut state = self.lock();
+        let cost = self.cap_at_half(&mut state, reservation.spend());
+        state.set_aside += cost;
+        drop(state);
+        BulkReservation { connection: self, cost }
     }
 
     /// Queues a signal that cannot wait, such as a reply, acknowledgement or exit signal. Closes the connection if too
     /// many of them accumulate.
     pub(crate) fn send(&self, signal: &impl Signal, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
-        self.push_urgent(|outlet| {
-            let Outlet { queue, promised, reserved, .. } = outlet;
-            queue.write(signal, payload, |size| charge(promised, reserved, size, size > WHOLE))
+        self.push_urgent(|state| {
+            let SendState { queue, set_aside, reserved, .. } = state;
+            queue.write(signal, payload, |size| charge(set_aside, reserved, size, size > WHOLE))
         })
     }
 
     /// Like [`Connection::send`], with an already encoded payload.
     pub(crate) fn send_bytes(&self, control: &Control, payload: &Bytes) -> Result<(), FrameError> {
         let payload = Payload::from(payload.clone());
-        self.push_urgent(|outlet| {
-            let Outlet { queue, promised, reserved, .. } = outlet;
-            queue.push(control, &payload, |size| charge(promised, reserved, size, payload.len() > WHOLE))
+        self.push_urgent(|state| {
+            let SendState { queue, set_aside, reserved, .. } = state;
+            queue.push(control, &payload, |size| charge(set_aside, reserved, size, payload.len() > WHOLE))
         })
     }
 
     /// Returns whether a payload of this size would use the second half of the reserve. Signals that can wait must
     /// leave that half free.
-    pub(crate) fn is_strained(&self, payload: usize) -> bool {
-        let Outlet { promised, reserved, .. } = &*self.lock();
-        let (drawn, promised, reserve) = match payload > WHOLE {
-            true => (reserved.large_reserve, promised.large, self.limits.max_message),
-            false => (reserved.reserve, promised.small, self.limits.queue_reserve),
+    pub(crate) fn is_reserve_low(&self, payload: usize) -> bool {
+        let SendState { set_aside, reserved, .. } = &*self.lock();
+        let (drawn, set_aside, reserve) = match payload > WHOLE {
+            true => (reserved.large_reserve, set_aside.large, self.limits.max_message),
+            false => (reserved.reserve, set_aside.small, self.limits.queue_reserve),
         };
         let size = payload + CONTROL_SIZE;
-        size > promised && drawn + size > reserve / 2
+        size > set_aside && drawn + size > reserve / 2
     }
 
     /// Holds back the following signals until the guard is dropped, so that they go out in one write.
-    pub(crate) fn together(&self) -> Together<'_> {
+    pub(crate) fn batch(&self) -> SignalBatch<'_> {
         self.lock().cork();
-        Together(self)
+        SignalBatch(self)
     }
 
-    fn push_urgent(&self, push: impl FnOnce(&mut Outlet) -> Result<(), FrameError>) -> Result<(), FrameError> {
-        let mut outlet = self.lock();
-        if outlet.closed {
+    fn push_urgent(&self, push: impl FnOnce(&mut SendState) -> Result<(), FrameError>) -> Result<(), FrameError> {
+        let mut state = self.lock();
+        if state.closed {
             return Ok(());
         }
-        let before = outlet.reserved;
-        push(&mut outlet)?;
-        let now = outlet.reserved;
-        let next = outlet.next();
-        drop(outlet);
+        let before = state.reserved;
+        push(&mut state)?;
+        let now = state.reserved;
+        let next = state.next();
+        drop(state);
         // A single signal can exceed the reserve if the reserve was empty.
         let is_flooded = now.reserve > self.limits.queue_reserve && before.reserve > 0
             || now.large_reserve > self.limits.max_message && before.large_reserve > 0;
         if is_flooded {
             self.close(DownReason::Flooded);
         }
-        self.proceed(next);
+        self.start_write(next);
         Ok(())
     }
 }
 
 /// A guard that combines signals into one write.
-pub(crate) struct Together<'a>(&'a Connection);
+pub(crate) struct SignalBatch<'a>(&'a Connection);
 
-impl Drop for Together<'_> {
+impl Drop for SignalBatch<'_> {
     fn drop(&mut self) {
         let next = self.0.lock().uncork();
-        self.0.proceed(next);
+        self.0.start_write(next);
     }
 }
 
 /// Queue capacity set aside for the signals that are sent next.
-pub(crate) struct Promise<'a> {
+pub(crate) struct BulkReservation<'a> {
     connection: &'a Connection,
     cost: Cost,
 }
 
-impl Drop for Promise<'_> {
+impl Drop for BulkReservation<'_> {
     fn drop(&mut self) {
-        let mut outlet = self.connection.lock();
-        let promised = &mut outlet.promised;
+        let mut state = self.connection.lock();
+        let set_aside = &mut state.set_aside;
         // The pool is shared, so other senders may have used our share and left theirs.
         let left = Cost {
-            small: self.cost.small.min(promised.small),
-            large: self.cost.large.min(promised.large),
+            small: self.cost.small.min(set_aside.small),
+            large: self.cost.large.min(set_aside.large),
             ..Cost::default()
         };
-        promised.small -= left.small;
-        promised.large -= left.large;
-        outlet.give_back(left);
+        set_aside.small -= left.small;
+        set_aside.large -= left.large;
+        state.release(left);
     }
 }
 
 /// Charges `size` bytes to the capacity that was set aside, and the remainder to the reserve.
-fn charge(promised: &mut Cost, reserved: &mut Cost, size: usize, is_large: bool) -> Cost {
+fn charge(set_aside: &mut Cost, reserved: &mut Cost, size: usize, is_large: bool) -> Cost {
     let (pool, used) = match is_large {
-        true => (&mut promised.large, &mut reserved.large_reserve),
-        false => (&mut promised.small, &mut reserved.reserve),
+        true => (&mut set_aside.large, &mut reserved.large_reserve),
+        false => (&mut set_aside.small, &mut reserved.reserve),
     };
     let drawn = size.min(*pool);
     let rest = size - drawn;
@@ -358,11 +358,11 @@ pub(crate) struct WaitingReply<C: Deref<Target = Connection>> {
 }
 
 /// A [`WaitingReply`] guard that can be stored with a process.
-pub(crate) type Held = WaitingReply<Arc<Connection>>;
+pub(crate) type OwnedWaitingReply = WaitingReply<Arc<Connection>>;
 
 impl<C: Deref<Target = Connection>> WaitingReply<C> {
     pub(crate) fn new(connection: C, size: usize) -> WaitingReply<C> {
-        let before = connection.waiting_answers.fetch_add(size, Ordering::Relaxed);
+        let before = connection.waiting_reply_bytes.fetch_add(size, Ordering::Relaxed);
         if before > 0 && before + size > connection.limits.max_message {
             connection.close(DownReason::Flooded);
         }
@@ -372,6 +372,6 @@ impl<C: Deref<Target = Connection>> WaitingReply<C> {
 
 impl<C: Deref<Target = Connection>> Drop for WaitingReply<C> {
     fn drop(&mut self) {
-        self.connection.waiting_answers.fetch_sub(self.size, Ordering::Relaxed);
+        self.connection.waiting_reply_bytes.fetch_sub(self.size, Ordering::Relaxed);
     }
 }

@@ -6,18 +6,18 @@ use beamline_proto::handshake::Peer;
 use tokio::io::AsyncWriteExt;
 use tracing::{Instrument, Span};
 
-use super::guests::GivenName;
-use super::stream::Stream;
-use super::{Connection, Ends, reader, writer};
+use super::guests::GuestName;
+use super::stream::HandshakeStream;
+use super::{Connection, SocketAddresses, reader, writer};
 use crate::cause::Cause;
 use crate::events::DownReason;
 use crate::inner::Inner;
 use crate::transport::Channel;
 
 /// A connection whose handshake is complete but whose tasks have not started yet.
-pub(crate) struct Start {
+pub(crate) struct NewConnection {
     pub(crate) peer: Peer,
-    pub(crate) stream: Stream,
+    pub(crate) stream: HandshakeStream,
     /// Our last handshake packet, which is written before anything else. The writer task sends it, so the peer never
     /// receives it before the connection is installed here.
     pub(crate) last: Vec<u8>,
@@ -25,46 +25,46 @@ pub(crate) struct Start {
     /// simultaneous connect. Both sides keep the attempt from the greater name.
     pub(crate) replace: bool,
     /// The name assigned to the peer if it is a guest. It is held until the connection closes.
-    pub(crate) guest: Option<GivenName>,
+    pub(crate) guest: Option<GuestName>,
 }
 
-impl Start {
+impl NewConnection {
     /// Wraps a completed outgoing handshake.
-    pub(crate) fn dialed(peer: Peer, stream: Stream) -> Start {
-        Start { peer, stream, last: Vec::new(), replace: false, guest: None }
+    pub(crate) fn dialed(peer: Peer, stream: HandshakeStream) -> NewConnection {
+        NewConnection { peer, stream, last: Vec::new(), replace: false, guest: None }
     }
 
     /// Installs the connection and starts its tasks in the current span.
     ///
     /// # Errors
     /// Fails if an existing connection takes precedence, or if the node is stopping.
-    pub(crate) fn begin(self, node: &Arc<Inner>) -> Result<(), Cause> {
-        let Start { peer, stream, last, replace, guest } = self;
+    pub(crate) fn start(self, node: &Arc<Inner>) -> Result<(), Cause> {
+        let NewConnection { peer, stream, last, replace, guest } = self;
         let metrics = node.metrics.connection(&peer);
         let (local, remote) = (stream.channel.local, stream.channel.peer);
-        let ends = Ends { port: node.numbers.port(), local, remote };
-        let connection = Arc::new(Connection::new(peer, ends, &node.settings.limits, metrics));
+        let addresses = SocketAddresses { port: node.ids.port(), local, remote };
+        let connection = Arc::new(Connection::new(peer, addresses, &node.settings.limits, metrics));
         let notify = |earlier: Option<&Arc<Connection>>| {
             if let Some(earlier) = earlier {
-                node.tell_down(earlier, &DownReason::WaitPending);
+                node.notify_down(earlier, &DownReason::WaitPending);
             }
-            node.tell_up(&connection);
+            node.notify_up(&connection);
         };
-        if let Some(earlier) = node.slots.install(&connection, replace, notify).map_err(|()| Cause::NameClash)? {
+        if let Some(earlier) = node.connections.install(&connection, replace, notify).map_err(|()| Cause::NameClash)? {
             earlier.close(DownReason::WaitPending);
             node.connection_lost(&earlier);
         }
         // The node began to stop during the handshake, and may have missed this connection.
         if node.is_stopping() {
             connection.close(DownReason::Stopped);
-            if node.slots.remove(&connection, || ()) {
-                node.answers_lost(&connection);
+            if node.connections.remove(&connection, || ()) {
+                node.fail_pending_requests(&connection);
             }
             return Err(Cause::Stopped);
         }
         let span = Span::current();
         span.record("hidden", connection.is_hidden());
-        let Stream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
+        let HandshakeStream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
         let (tick_interval, intensity) = (node.settings.tick_interval(), node.settings.net_tickintensity);
         let writer = Arc::clone(&connection);
         let write_task = async move {
@@ -78,14 +78,14 @@ impl Start {
             writer::run(writer, write, tick_interval, intensity).await;
         };
         node.spawn(write_task.instrument(span.clone()));
-        let node_of_task = Arc::clone(node);
+        let task_node = Arc::clone(node);
         let read_task = async move {
             let _guest = guest;
-            let reason = reader::run(&node_of_task, &connection, read, buffer).await;
+            let reason = reader::run(&task_node, &connection, read, buffer).await;
             connection.close(reason);
             let reason = connection.closed().await;
-            if node_of_task.slots.remove(&connection, || node_of_task.tell_down(&connection, &reason)) {
-                node_of_task.connection_lost(&connection);
+            if task_node.connections.remove(&connection, || task_node.notify_down(&connection, &reason)) {
+                task_node.connection_lost(&connection);
             }
         };
         node.spawn(read_task.instrument(span));

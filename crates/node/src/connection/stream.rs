@@ -15,16 +15,16 @@ use crate::cause::{Cause, Step};
 use crate::transport::{Channel, Transport};
 
 /// A channel during the handshake. Bytes received after the last packet stay in `buffer`.
-pub(crate) struct Stream {
+pub(crate) struct HandshakeStream {
     pub(super) channel: Channel,
     pub(super) buffer: BytesMut,
     framing: Framing,
     packet_timeout: Duration,
 }
 
-impl Stream {
-    pub(super) fn new(channel: Channel, framing: Framing, packet_timeout: Duration) -> Stream {
-        Stream { channel, buffer: BytesMut::new(), framing, packet_timeout }
+impl HandshakeStream {
+    pub(super) fn new(channel: Channel, framing: Framing, packet_timeout: Duration) -> HandshakeStream {
+        HandshakeStream { channel, buffer: BytesMut::new(), framing, packet_timeout }
     }
 
     /// Opens a channel to `peer` at `address`.
@@ -34,9 +34,9 @@ impl Stream {
         address: SocketAddr,
         connect_timeout: Duration,
         packet_timeout: Duration,
-    ) -> Result<Stream, Cause> {
+    ) -> Result<HandshakeStream, Cause> {
         match timeout(connect_timeout, transport.connect(peer, address)).await {
-            Ok(Ok(channel)) => Ok(Stream::new(channel, transport.framing(), packet_timeout)),
+            Ok(Ok(channel)) => Ok(HandshakeStream::new(channel, transport.framing(), packet_timeout)),
             Ok(Err(source)) => Err(Cause::PortRefused { address, source: Arc::new(source) }),
             Err(_) => Err(Cause::TimedOut { step: Step::Connecting, after: connect_timeout }),
         }

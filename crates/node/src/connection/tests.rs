@@ -28,7 +28,7 @@ fn new_connection(limits: &Limits) -> Connection {
     let metrics = NodeMetrics::new(&"a@h".parse().unwrap()).connection(&peer);
     let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
     let port = Port::at(&Origin::new(atom("a@h"), Creation::new(1)), 1);
-    Connection::new(peer, Ends { port, local: anywhere, remote: anywhere }, limits, metrics)
+    Connection::new(peer, SocketAddresses { port, local: anywhere, remote: anywhere }, limits, metrics)
 }
 
 fn message() -> Control {
@@ -70,7 +70,7 @@ async fn gauge_shows_bytes_that_peer_has_not_read() {
     connection.open(Box::pin(tokio::io::sink()));
     let mut sink = connection.take().unwrap();
     let cost = sink.write_now().unwrap();
-    connection.give_back(cost);
+    connection.release(cost);
     assert!((queue_bytes(&snapshotter), connection.queued()) == (0.0, 0));
 }
 
@@ -161,11 +161,11 @@ async fn oversized_message_leaves_half_of_budget_free() {
     let huge = Bytes::from(vec![106; 10 << 20]);
     let connection = new_connection(&Limits::default());
     connection.deliver(&message(), &huge.clone().into()).await.unwrap();
-    assert!(connection.try_room(100_000).is_some());
+    assert!(connection.try_reserve(100_000).is_some());
     // The same applies to a reply.
     let connection = new_connection(&Limits::default());
-    let promise = connection.promise(connection.room_for_answer(huge.len()).await.unwrap());
+    let bulk = connection.set_aside(connection.reserve_for_reply(huge.len()).await.unwrap());
     connection.send_bytes(&message(), &huge).unwrap();
-    drop(promise);
-    assert!(connection.try_room(100_000).is_some());
+    drop(bulk);
+    assert!(connection.try_reserve(100_000).is_some());
 }

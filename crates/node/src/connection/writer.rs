@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::Connection;
-use super::outlet::Sink;
+use super::send_state::Sink;
 use crate::events::DownReason;
 
 /// Runs until the connection closes. Sends a tick after each `tick_interval` without other output, and closes the
@@ -33,7 +33,7 @@ pub(super) async fn run(
         tokio::select! {
             biased;
             _ = ticker.tick() => {
-                silent = if connection.was_heard() { 0 } else { silent + 1 };
+                silent = if connection.take_received() { 0 } else { silent + 1 };
                 match silent >= intensity {
                     true => connection.close(DownReason::NetTickTimeout),
                     false => connection.tick(),
@@ -52,7 +52,7 @@ pub(super) async fn run(
             // Let runnable senders go first, so that their signals join this write.
             let mut last_count = 0;
             for _ in 0..max_yields {
-                let Some(queued) = connection.gathered().filter(|queued| *queued > last_count) else { break };
+                let Some(queued) = connection.batching_count().filter(|queued| *queued > last_count) else { break };
                 last_count = queued;
                 tokio::task::yield_now().await;
             }
@@ -76,9 +76,9 @@ async fn write(sink: Option<&mut Sink>, connection: &Connection) -> io::Result<(
     let Some(sink) = sink else { return pending().await };
     while !sink.batch.is_empty() {
         let cost = poll_fn(|context| sink.poll_write(context)).await?;
-        connection.give_back(cost);
+        connection.release(cost);
     }
     sink.socket.flush().await?;
-    sink.keeps = false;
+    sink.needs_flush = false;
     Ok(())
 }

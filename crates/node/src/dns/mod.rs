@@ -13,9 +13,9 @@
 //! hickory implements the protocol. This module handles the configuration files, the search list and error
 //! classification.
 
-mod ask;
 mod error;
 mod names;
+mod query;
 mod resolver;
 mod servers;
 
@@ -33,7 +33,7 @@ pub use error::{DnsError, DnsReason};
 pub use resolver::DnsResolver;
 
 use crate::resolver::Family;
-use ask::{Found, Question, Setup};
+use query::{DnsConfig, QueryKind, RecordSet};
 use servers::LookupState;
 
 /// The cap for lookup deadlines, which prevents an overflow of [`Instant`].
@@ -58,7 +58,7 @@ pub struct DnsOptions {
     pub ndots: Option<usize>,
     /// The timeout for one lookup, including the whole search list. Defaults to 10 s.
     pub deadline: Duration,
-    /// Whether to cache answers for their TTL, up to [`Dns::LONGEST`]. Negative answers are never cached. Defaults to
+    /// Whether to cache answers for their TTL, up to [`Dns::MAX_TTL`]. Negative answers are never cached. Defaults to
     /// `false`, like the system resolver.
     pub cache: bool,
 }
@@ -109,13 +109,13 @@ impl<T> Answer<T> {
 #[derive(Debug, Clone, Default)]
 pub struct Dns {
     options: Arc<DnsOptions>,
-    current: Arc<Mutex<Option<Arc<Setup>>>>,
+    current: Arc<Mutex<Option<Arc<DnsConfig>>>>,
 }
 
 impl Dns {
     /// The longest time that an answer is cached if [`DnsOptions::cache`] is set. Some servers give every answer a TTL
     /// of many minutes.
-    pub const LONGEST: Duration = Duration::from_secs(30);
+    pub const MAX_TTL: Duration = Duration::from_secs(30);
 
     /// Creates a client with these options.
     pub fn new(options: DnsOptions) -> Self {
@@ -140,7 +140,7 @@ impl Dns {
     /// failures stop it, because a later domain could have a wildcard that matches anything. Once a name has resolved
     /// in one domain, later domains are not tried until `resolv.conf` changes.
     pub async fn addresses(&self, name: &str, family: Option<Family>) -> Result<Answer<IpAddr>, DnsError> {
-        Ok(self.find(name, Question::Addresses(family)).await?.addresses())
+        Ok(self.find(name, QueryKind::Addresses(family)).await?.addresses())
     }
 
     /// Looks up the targets of a name's SRV records, without their trailing dots. Searches like
@@ -149,26 +149,26 @@ impl Dns {
     /// # Errors
     /// Fails if the name has no SRV records or the lookup cannot be completed.
     pub async fn targets(&self, name: &str) -> Result<Answer<String>, DnsError> {
-        Ok(self.find(name, Question::Targets).await?.targets())
+        Ok(self.find(name, QueryKind::Targets).await?.targets())
     }
 
-    async fn find(&self, name: &str, question: Question) -> Result<Found, DnsError> {
+    async fn find(&self, name: &str, kind: QueryKind) -> Result<RecordSet, DnsError> {
         let (mut asked, mut servers) = (Vec::new(), Vec::new());
         let (state, deadline) = (LookupState::default(), Instant::now() + self.options.deadline.min(MAX_DEADLINE));
         let all = async {
-            let setup = self.setup().await?;
-            servers = setup.servers.addresses();
+            let config = self.config().await?;
+            servers = config.servers.addresses();
             let mut failure = DnsReason::NxDomain;
-            let (candidates, is_known) = setup.candidates(name, question)?;
+            let (candidates, is_known) = config.candidates(name, kind)?;
             for candidate in candidates {
                 asked.push(candidate.to_ascii());
-                match setup.ask(&candidate, question, &state, deadline).await {
+                match config.query(&candidate, kind, &state, deadline).await {
                     Ok(found) => {
-                        setup.found(name, question, candidate);
+                        config.remember_match(name, kind, candidate);
                         return Ok(found);
                     }
                     // This candidate does not exist, or the one that matched before is still to be tried.
-                    Err(reason) if is_known || reason.is_negative() || question.goes_on_after(&reason) => {
+                    Err(reason) if is_known || reason.is_negative() || kind.continues_after(&reason) => {
                         failure = failure.max(reason)
                     }
                     Err(reason) => return Err(reason),
@@ -177,23 +177,23 @@ impl Dns {
             Err(failure)
         };
         let result = timeout(self.options.deadline, all).await.unwrap_or(Err(DnsReason::Timeout));
-        result.map_err(|reason| DnsError { name: name.to_owned(), records: question.records(), asked, servers, reason })
+        result.map_err(|reason| DnsError { name: name.to_owned(), records: kind.records(), asked, servers, reason })
     }
 
     /// Returns the configuration, reloading it if the file has changed.
-    async fn setup(&self) -> Result<Arc<Setup>, DnsReason> {
+    async fn config(&self) -> Result<Arc<DnsConfig>, DnsReason> {
         let path = &self.options.resolv_conf;
         let text = read(path).await.or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Ok(String::new()),
             _ => Err(DnsReason::Config { text: format!("cannot read {}: {error}", path.display()) }),
         })?;
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(setup) = current.as_ref().filter(|setup| setup.text == text) {
-            return Ok(Arc::clone(setup));
+        if let Some(config) = current.as_ref().filter(|config| config.text == text) {
+            return Ok(Arc::clone(config));
         }
-        let setup = Arc::new(Setup::new(&self.options, text)?);
-        *current = Some(Arc::clone(&setup));
-        Ok(setup)
+        let config = Arc::new(DnsConfig::new(&self.options, text)?);
+        *current = Some(Arc::clone(&config));
+        Ok(config)
     }
 }
 

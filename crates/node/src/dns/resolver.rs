@@ -8,7 +8,7 @@ use std::{
 
 use beamline_proto::NodeName;
 
-use super::{Answer, Dns, ask::Question, names, read};
+use super::{Answer, Dns, names, query::QueryKind, read};
 use crate::resolver::{BoxFuture, Family, Resolver, Route};
 
 /// A resolver that does not use the C library. The [module documentation](super) explains when you need it.
@@ -54,7 +54,7 @@ impl DnsResolver {
             addresses = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         }
         if addresses.is_empty() {
-            let Answer { records, .. } = self.dns.find(host, Question::Reachable(self.family)).await?.addresses();
+            let Answer { records, .. } = self.dns.find(host, QueryKind::Reachable(self.family)).await?.addresses();
             addresses = records;
         }
         self.family.sort(&mut addresses);

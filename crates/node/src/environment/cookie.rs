@@ -72,7 +72,7 @@ pub fn find(
 
 /// Returns every cookie that [`find`] considers, in order of precedence, each with a description of its source. For
 /// tools that show the configuration.
-pub fn survey(
+pub fn find_all(
     given: Option<&str>,
     file: Option<&Path>,
     variable: impl Fn(&str) -> Option<String>,
@@ -92,6 +92,16 @@ pub fn survey(
         found.push((path.display().to_string(), read(&path, GROUP_AND_OTHERS)));
     }
     found
+}
+
+/// The old name of [`find_all`].
+#[deprecated(since = "0.2.0", note = "use `find_all`")]
+pub fn survey(
+    given: Option<&str>,
+    file: Option<&Path>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Vec<(String, Result<Cookie, CookieError>)> {
+    find_all(given, file, variable)
 }
 
 /// Returns the cookie on `erl`'s command line and the variable that sets it. Invalid flags are ignored here, and
@@ -205,7 +215,7 @@ mod tests {
         let with = |name: &str| if name == "BEAMLINE_COOKIE" { Some("fives".to_owned()) } else { variables(name) };
         assert_eq!(find(None, None, with).unwrap().len(), 5);
         assert_eq!(find(Some("flagged"), None, with).unwrap().len(), 7);
-        let all = survey(Some("flagged"), None, with);
+        let all = find_all(Some("flagged"), None, with);
         let lengths: Vec<_> = all.iter().map(|(_, cookie)| cookie.as_ref().unwrap().len()).collect();
         assert_eq!((lengths, &*all[0].0, &*all[1].0), (vec![7, 5, 4, 3], "--cookie", "the variable BEAMLINE_COOKIE"));
     }

@@ -14,7 +14,7 @@ use super::FunctionName;
 const MAX_DEPTH: usize = 8;
 
 /// Returns the function and arguments that `erlang:apply/3` would call.
-pub(super) fn applied(mut arguments: Bytes) -> Result<(FunctionName, Bytes), DecodeError> {
+pub(super) fn unwrap(mut arguments: Bytes) -> Result<(FunctionName, Bytes), DecodeError> {
     let mut name = FunctionName { module: atom("erlang"), function: atom("apply") };
     for _ in 0..MAX_DEPTH {
         let mut decoder = Decoder::new(&arguments);
@@ -60,7 +60,7 @@ mod tests {
     use beamline_term::Term;
     use beamline_term::codec::encode;
 
-    use super::super::{Module, Raise, Table};
+    use super::super::{FunctionTable, Module, Raise};
     use super::*;
 
     /// Encodes `m:f(x)` wrapped in `depth` calls of `erlang:apply/3`.
@@ -79,7 +79,7 @@ mod tests {
     }
 
     async fn call(arguments: Bytes) -> Result<Vec<u8>, Raise> {
-        let table = Table::new([Module::new("m").function("f", |value: Term| async move { Ok(value) })]);
+        let table = FunctionTable::new([Module::new("m").function("f", |value: Term| async move { Ok(value) })]);
         table.call(&("erlang", "apply").into(), arguments, &atom("a@h"), &atom("a@h")).await
     }
 

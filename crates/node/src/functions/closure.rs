@@ -10,7 +10,7 @@ use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{atom, serde};
 use bytes::Bytes;
 
-use super::{Answer, Raise};
+use super::{CallFuture, Raise};
 use crate::process::Mfa;
 
 /// An async closure that can be exported. It takes up to eight deserializable arguments and returns `Result<T, Raise>`,
@@ -20,7 +20,7 @@ pub trait Function<Arguments>: Send + Sync + 'static {
     const ARITY: usize;
 
     #[doc(hidden)]
-    fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> Answer;
+    fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture;
 }
 
 /// Rewrites a byte list (`[5]` arrives as the string "\x05") as a list of integers. Other lists are returned unchanged.
@@ -48,14 +48,14 @@ macro_rules! function {
             const ARITY: usize = $arity;
 
             #[allow(non_snake_case, reason = "type names double as variables")]
-            fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> Answer {
+            fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
                 // All user code, including deserialization, runs only when this future is polled.
                 Box::pin(async move {
                     let future = (|| {
                         let list = plain_list(&arguments);
                         let mut decoder = Decoder::new(&list);
-                        decoder.list_header().map_err(|_| Raise::arguments())?;
-                        $(let $name: $name = serde::read(&mut decoder).map_err(|_| Raise::arguments())?;)*
+                        decoder.list_header().map_err(|_| Raise::function_clause())?;
+                        $(let $name: $name = serde::read(&mut decoder).map_err(|_| Raise::function_clause())?;)*
                         // An improper list such as `[1 | x]` can only be detected at its tail.
                         if $arity > 0 && decoder.list_header() != Ok(0) {
                             return Err(Raise::error(atom("badarg")));
@@ -71,7 +71,7 @@ macro_rules! function {
                         serde::write(&value, &mut out)?;
                         Ok(out)
                     });
-                    written.map_err(|raise| raise.located(Mfa { module, function, arity: $arity }, arguments))
+                    written.map_err(|raise| raise.with_frame(Mfa { module, function, arity: $arity }, arguments))
                 })
             }
         }
@@ -90,12 +90,12 @@ function!(8 A B C D E G H I);
 
 #[cfg(test)]
 mod tests {
-    use super::super::{FunctionName, Module, Table};
+    use super::super::{FunctionName, FunctionTable, Module};
     use super::*;
     use beamline_term::Term;
 
     async fn call(name: (&'static str, &'static str), arguments: Term) -> Result<Term, Raise> {
-        let table = Table::new([Module::new("m")
+        let table = FunctionTable::new([Module::new("m")
             .function("world", || async { Ok(atom("world")) })
             .function("add", |a: i64, b: i64| async move { Ok(a + b) })
             .function("greet", |name: String| async move { Ok(format!("hello {name}")) })

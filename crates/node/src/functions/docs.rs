@@ -3,7 +3,7 @@
 
 use beamline_term::{Atom, Term, atom};
 
-use super::{HashMap, Module, Table};
+use super::{FunctionTable, HashMap, Module};
 
 /// The documentation of a module and its functions.
 #[derive(Clone, Default)]
@@ -45,7 +45,7 @@ impl Module {
     }
 }
 
-impl Table {
+impl FunctionTable {
     /// Returns a module's `{docs_v1, ..}` record, if the module exists.
     pub(crate) fn docs(&self, module: &Atom) -> Option<Term> {
         let modules = self.0.load();
@@ -80,11 +80,11 @@ mod tests {
         let nothing = || async { Ok(1) };
         let one = Module::new("m").doc("All.").function("a", nothing).doc("The a.").function("b", nothing);
         let two = Module::new("m").function("c", nothing).doc("The c.");
-        let docs = Table::new([one, two]).docs(&atom("m")).expect("the module exists").to_string();
+        let docs = FunctionTable::new([one, two]).docs(&atom("m")).expect("the module exists").to_string();
         for part in ["\"en\" => \"All.\"", "{:function, :a, 0}, 0, [\"a/0\"], %{\"en\" => \"The a.\"}"] {
             assert!(docs.contains(part), "{docs}");
         }
         assert!(docs.contains("{:function, :b, 0}, 0, [\"b/0\"], :none") && docs.contains("The c."), "{docs}");
-        assert_eq!(Table::new([]).docs(&atom("m")), None);
+        assert_eq!(FunctionTable::new([]).docs(&atom("m")), None);
     }
 }

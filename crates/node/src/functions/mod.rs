@@ -6,7 +6,7 @@
 mod apply;
 mod closure;
 mod docs;
-mod pace;
+mod inline_score;
 mod raise;
 
 use std::future::Future;
@@ -19,21 +19,21 @@ use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 
-use crate::process::{Code, Mfa, detached};
+use crate::process::{EntryPoint, Mfa, detached};
 
 pub(crate) use apply::last_element;
 pub use closure::Function;
-pub(crate) use pace::Pace;
+pub(crate) use inline_score::InlineScore;
 pub use raise::{Kind, Raise};
 
-pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<Vec<u8>, Raise>> + Send>>;
+pub(crate) type CallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Raise>> + Send>>;
 /// A map with a randomly seeded hasher that is faster than the standard one.
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 #[derive(Clone)]
 enum Handler {
-    Plain(Arc<dyn Fn(Mfa, Bytes) -> Answer + Send + Sync>),
+    Plain(Arc<dyn Fn(Mfa, Bytes) -> CallFuture + Send + Sync>),
     /// A function that also receives its caller.
-    WithOrigin(Arc<dyn Fn(Origin, Mfa, Bytes) -> Answer + Send + Sync>),
+    WithOrigin(Arc<dyn Fn(Origin, Mfa, Bytes) -> CallFuture + Send + Sync>),
 }
 
 /// The access rule that decides which nodes can call a module's functions.
@@ -59,7 +59,7 @@ impl Access {
     }
 }
 
-/// Information about the caller of a function. See [`Module::function_from`].
+/// Information about the caller of a function. See [`Module::function_with_origin`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Origin {
@@ -104,27 +104,27 @@ pub struct Module {
 /// cannot change it.
 #[derive(Clone)]
 struct Entry {
-    function: Arc<Exported>,
+    function: Arc<ExportedFunction>,
     access: Access,
 }
 
 /// An exported function.
-pub(crate) struct Exported {
+pub(crate) struct ExportedFunction {
     mfa: Mfa,
     handler: Handler,
     /// `None` if the function needs a process and can never run inline.
-    pace: Option<Pace>,
+    inline_score: Option<InlineScore>,
 }
 
-impl Exported {
-    pub(crate) fn pace(&self) -> Option<&Pace> {
-        self.pace.as_ref()
+impl ExportedFunction {
+    pub(crate) fn inline_score(&self) -> Option<&InlineScore> {
+        self.inline_score.as_ref()
     }
 }
 
 /// The available information about a caller.
 #[derive(Clone, Copy)]
-pub(crate) struct By<'a> {
+pub(crate) struct CallerInfo<'a> {
     /// The calling node.
     pub(crate) node: &'a Atom,
     /// Evaluated lazily, because few functions need it.
@@ -134,22 +134,22 @@ pub(crate) struct By<'a> {
 }
 
 /// A call that has been dispatched.
-pub(crate) struct Begun {
-    pub(crate) answer: Answer,
+pub(crate) struct RunningCall {
+    pub(crate) future: CallFuture,
     /// The function, if it was found.
-    pub(crate) function: Option<Arc<Exported>>,
+    pub(crate) function: Option<Arc<ExportedFunction>>,
 }
 
-impl Begun {
+impl RunningCall {
     /// Returns the initial call to report for the process that runs this call.
-    pub(crate) fn code(&self) -> Code {
-        self.function.as_ref().map_or(Code::service("undefined"), |function| Code::Function(function.mfa))
+    pub(crate) fn entry_point(&self) -> EntryPoint {
+        self.function.as_ref().map_or(EntryPoint::service("undefined"), |function| EntryPoint::Function(function.mfa))
     }
 }
 
-impl From<Answer> for Begun {
-    fn from(answer: Answer) -> Begun {
-        Begun { answer, function: None }
+impl From<CallFuture> for RunningCall {
+    fn from(future: CallFuture) -> RunningCall {
+        RunningCall { future, function: None }
     }
 }
 
@@ -191,15 +191,15 @@ impl Module {
         let handler = Handler::Plain(Arc::new(move |mfa: Mfa, arguments| {
             Arc::clone(&function).call(mfa.module, mfa.function, arguments)
         }));
-        self.insert(name, F::ARITY, handler, Some(Pace::default()));
+        self.insert(name, F::ARITY, handler, Some(InlineScore::default()));
         self
     }
 
-    fn insert(&mut self, function: &'static str, arity: usize, handler: Handler, pace: Option<Pace>) {
+    fn insert(&mut self, function: &'static str, arity: usize, handler: Handler, inline_score: Option<InlineScore>) {
         let mfa = Mfa { module: self.name, function, arity };
         let name = (function, arity);
         self.last = Some(name);
-        let function = Arc::new(Exported { mfa, handler, pace });
+        let function = Arc::new(ExportedFunction { mfa, handler, inline_score });
         self.functions.insert(name, Entry { function, access: self.access.clone() });
     }
 
@@ -209,21 +209,21 @@ impl Module {
     /// use beamline_node::{Module, Origin};
     /// use beamline_term::Term;
     ///
-    /// let module = Module::new("who").function_from("am_i", 0, |origin: Origin, _: Vec<Term>| async move {
+    /// let module = Module::new("caller").function_with_origin("node", 0, |origin: Origin, _: Vec<Term>| async move {
     ///     Ok(origin.node.into())
     /// });
     /// ```
-    pub fn function_from<F, Fut>(mut self, name: &'static str, arity: usize, function: F) -> Module
+    pub fn function_with_origin<F, Fut>(mut self, name: &'static str, arity: usize, function: F) -> Module
     where
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, origin_handler(function), Some(Pace::default()));
+        self.insert(name, arity, origin_handler(function), Some(InlineScore::default()));
         self
     }
 
-    /// Like [`function_from`](Module::function_from), for a long-running function that receives messages in the spawned
-    /// process. It never runs in the reader task.
+    /// Like [`function_with_origin`](Module::function_with_origin), for a long-running function that receives messages
+    /// in the spawned process. It never runs in the reader task.
     pub(crate) fn process<F, Fut>(mut self, name: &'static str, arity: usize, function: F) -> Module
     where
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
@@ -250,15 +250,15 @@ where
     Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
 {
     let function = Arc::new(function);
-    Handler::WithOrigin(Arc::new(move |origin, mfa: Mfa, arguments: Bytes| -> Answer {
+    Handler::WithOrigin(Arc::new(move |origin, mfa: Mfa, arguments: Bytes| -> CallFuture {
         let function = Arc::clone(&function);
         Box::pin(async move {
             let list = Decoder::new(&arguments).term().ok().and_then(|list| Some(list.as_list()?.to_vec()));
             let result = match list {
                 Some(list) => function(origin, list).await,
-                None => Err(Raise::arguments()),
+                None => Err(Raise::function_clause()),
             };
-            let value = result.map_err(|raise| raise.located(mfa, arguments))?;
+            let value = result.map_err(|raise| raise.with_frame(mfa, arguments))?;
             let mut out = Vec::new();
             encode::term(&mut out, &value);
             Ok(out)
@@ -289,30 +289,30 @@ impl From<(Atom, Atom)> for FunctionName {
 
 /// A [`FunctionName`] borrowed from a request, so that most lookups need no copy.
 #[derive(Clone, Copy)]
-pub(crate) struct Named<'a> {
+pub(crate) struct FunctionNameRef<'a> {
     pub(crate) module: &'a str,
     pub(crate) function: &'a str,
 }
 
-impl Named<'_> {
+impl FunctionNameRef<'_> {
     /// Returns `None` if the names are not valid atoms.
     fn to_name(self) -> Option<FunctionName> {
         Some(FunctionName { module: Atom::new(self.module).ok()?, function: Atom::new(self.function).ok()? })
     }
 }
 
-impl<'a> From<&'a FunctionName> for Named<'a> {
-    fn from(FunctionName { module, function }: &'a FunctionName) -> Named<'a> {
-        Named { module: module.as_str(), function: function.as_str() }
+impl<'a> From<&'a FunctionName> for FunctionNameRef<'a> {
+    fn from(FunctionName { module, function }: &'a FunctionName) -> FunctionNameRef<'a> {
+        FunctionNameRef { module: module.as_str(), function: function.as_str() }
     }
 }
 
 /// The table of a node's exported modules.
-pub(crate) struct Table(ArcSwap<HashMap<&'static str, Module>>);
+pub(crate) struct FunctionTable(ArcSwap<HashMap<&'static str, Module>>);
 
-impl Table {
-    pub(crate) fn new(modules: impl IntoIterator<Item = Module>) -> Table {
-        let table = Table(ArcSwap::default());
+impl FunctionTable {
+    pub(crate) fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
+        let table = FunctionTable(ArcSwap::default());
         modules.into_iter().for_each(|module| table.add(module));
         table
     }
@@ -355,33 +355,45 @@ impl Table {
     }
 
     /// Calls a function. `arguments` is an encoded list.
-    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> Answer {
-        let by = By { node: caller, group_leader: &|| None, process: None };
-        self.start(name.into(), arguments, by, local_node).answer
+    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> CallFuture {
+        let caller_info = CallerInfo { node: caller, group_leader: &|| None, process: None };
+        self.start(name.into(), arguments, caller_info, local_node).future
     }
 
-    /// Like [`Table::call`], but also returns the function, whose timing history decides where it runs.
-    pub(crate) fn start(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, local_node: &Atom) -> Begun {
+    /// Like [`FunctionTable::call`], but also returns the function, whose timing history decides where it runs.
+    pub(crate) fn start(
+        &self,
+        named: FunctionNameRef<'_>,
+        arguments: Bytes,
+        caller_info: CallerInfo<'_>,
+        local_node: &Atom,
+    ) -> RunningCall {
         if named.module != "erlang" || named.function != "apply" {
-            return self.start_named(named, arguments, by, local_node);
+            return self.start_named(named, arguments, caller_info, local_node);
         }
-        match apply::applied(arguments) {
-            Ok((name, arguments)) => self.start_named((&name).into(), arguments, by, local_node),
+        match apply::unwrap(arguments) {
+            Ok((name, arguments)) => self.start_named((&name).into(), arguments, caller_info, local_node),
             Err(_) => {
-                let answer: Answer = Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) });
-                answer.into()
+                let future: CallFuture = Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) });
+                future.into()
             }
         }
     }
 
-    fn start_named(&self, named: Named<'_>, arguments: Bytes, by: By<'_>, local_node: &Atom) -> Begun {
-        let caller = by.node;
-        let undefined = |arguments: Bytes| -> Begun {
-            let answer: Answer = match named.to_name() {
+    fn start_named(
+        &self,
+        named: FunctionNameRef<'_>,
+        arguments: Bytes,
+        caller_info: CallerInfo<'_>,
+        local_node: &Atom,
+    ) -> RunningCall {
+        let caller = caller_info.node;
+        let undefined = |arguments: Bytes| -> RunningCall {
+            let future: CallFuture = match named.to_name() {
                 Some(name) => Box::pin(async move { Err(Raise::undefined(name, arguments)) }),
                 None => Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) }),
             };
-            answer.into()
+            future.into()
         };
         let arity = match apply::length(&arguments) {
             Ok(arity) => arity,
@@ -396,20 +408,21 @@ impl Table {
         };
         if caller != local_node && !access.allows(caller) {
             let raise = Raise::error(beamline_term::atom("access_denied"));
-            let answer: Answer = Box::pin(async move { Err(raise) });
-            return answer.into();
+            let future: CallFuture = Box::pin(async move { Err(raise) });
+            return future.into();
         }
         // A slow function would keep the whole read buffer alive, so detach its arguments.
-        let is_quick = function.pace().is_some_and(Pace::is_quick);
+        let is_quick = function.inline_score().is_some_and(InlineScore::is_quick);
         let arguments = if is_quick { arguments } else { detached(arguments) };
-        let answer = match &function.handler {
+        let future = match &function.handler {
             Handler::Plain(handler) => handler(function.mfa, arguments),
             Handler::WithOrigin(handler) => {
-                let (node, group_leader, process) = (caller.clone(), (by.group_leader)(), by.process.cloned());
+                let (node, group_leader, process) =
+                    (caller.clone(), (caller_info.group_leader)(), caller_info.process.cloned());
                 let origin = Origin { node, group_leader, process };
                 handler(origin, function.mfa, arguments)
             }
         };
-        Begun { answer, function: Some(Arc::clone(function)) }
+        RunningCall { future, function: Some(Arc::clone(function)) }
     }
 }

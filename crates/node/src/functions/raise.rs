@@ -88,12 +88,12 @@ impl Raise {
     }
 
     /// Creates the error for arguments of the wrong type.
-    pub(crate) fn arguments() -> Raise {
+    pub(crate) fn function_clause() -> Raise {
         Raise::error(Term::atom("function_clause"))
     }
 
     /// Adds a stack frame for the function that raised this, unless there is a stack trace already.
-    pub(crate) fn located(self, mfa: Mfa, arguments: Bytes) -> Raise {
+    pub(crate) fn with_frame(self, mfa: Mfa, arguments: Bytes) -> Raise {
         let Mfa { module, function, arity } = mfa;
         let name = || FunctionName::from((module, function));
         match (&self.stack, self.reason.is_atom("function_clause")) {
@@ -191,7 +191,7 @@ mod tests {
         let node = || "b@h".parse().unwrap();
         let stack = Term::list([atom("there").into()]);
         let raised = CallError::Raised { node: node(), reason: atom("oops").into(), stack: stack.clone() };
-        let raise = Raise::from(raised).located(Mfa { module: "m", function: "f", arity: 0 }, Bytes::new());
+        let raise = Raise::from(raised).with_frame(Mfa { module: "m", function: "f", arity: 0 }, Bytes::new());
         assert_eq!((raise.kind, &raise.reason, raise.stack()), (Kind::Error, &atom("oops").into(), stack));
         let thrown = CallError::Thrown { node: node(), value: 1.into() };
         assert_eq!(Raise::from(thrown), Raise::throw(1));

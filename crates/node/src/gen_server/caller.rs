@@ -8,12 +8,12 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::inner::Inner;
-use crate::process::Cell;
+use crate::process::ProcessState;
 
 /// A handle for replying to a call. You can store it or move it to another task, and reply once.
 pub struct Caller<R> {
     node: Arc<Inner>,
-    server: Arc<Cell>,
+    server: Arc<ProcessState>,
     from: Pid,
     tag: Term,
     reply: PhantomData<fn(R)>,
@@ -26,11 +26,11 @@ impl<R> std::fmt::Debug for Caller<R> {
 }
 
 impl<R> Caller<R> {
-    pub(super) fn new(node: &Arc<Inner>, server: &Arc<Cell>, from: Pid, tag: Term) -> Caller<R> {
+    pub(super) fn new(node: &Arc<Inner>, server: &Arc<ProcessState>, from: Pid, tag: Term) -> Caller<R> {
         Caller { node: Arc::clone(node), server: Arc::clone(server), from, tag, reply: PhantomData }
     }
 
-    pub(super) fn again(&self) -> Caller<R> {
+    pub(super) fn duplicate(&self) -> Caller<R> {
         Caller::new(&self.node, &self.server, self.from.clone(), self.tag.clone())
     }
 

@@ -18,7 +18,7 @@ use crate::destination::Destination;
 use crate::error::SendError;
 use crate::inner::Inner;
 use crate::node::Node;
-use crate::process::{Cell, Code, Down, NameTaken, Process, Tie, encoded, reason_term};
+use crate::process::{Down, EntryPoint, LocalRegisterError, Process, ProcessState, StartMode, encoded, reason_term};
 use crate::reason::Reason;
 
 /// A typed handle to a local or remote server, identified by pid or name. It is cheap to clone, and dropping it does
@@ -29,7 +29,7 @@ use crate::reason::Reason;
 pub struct Server<S> {
     node: Arc<Inner>,
     /// The process that requests are sent from.
-    sender: Arc<Cell>,
+    sender: Arc<ProcessState>,
     to: Destination,
     server: PhantomData<fn() -> S>,
 }
@@ -47,7 +47,7 @@ impl<S> std::fmt::Debug for Server<S> {
 }
 
 impl<S> Server<S> {
-    fn with_sender(&self, sender: &Arc<Cell>) -> Server<S> {
+    fn with_sender(&self, sender: &Arc<ProcessState>) -> Server<S> {
         Server { node: Arc::clone(&self.node), sender: Arc::clone(sender), to: self.to.clone(), server: PhantomData }
     }
 }
@@ -67,7 +67,7 @@ impl<S: GenServer> Server<S> {
     /// # }
     /// ```
     pub fn called_by(&self, process: &Process) -> Server<S> {
-        self.with_sender(&process.cell)
+        self.with_sender(&process.state)
     }
 
     /// The old name of [`called_by`](Server::called_by).
@@ -98,7 +98,11 @@ impl<S: GenServer> Server<S> {
     {
         let call = Call::to(&self.node, self.to.clone(), request);
         // The default sender needs no allocation for options.
-        if Arc::ptr_eq(&self.sender, &self.node.caller_cell) { call } else { call.in_name_of(self.sender.pid.clone()) }
+        if Arc::ptr_eq(&self.sender, &self.node.caller_process) {
+            call
+        } else {
+            call.sent_from(self.sender.pid.clone())
+        }
     }
 
     /// Sends a request without waiting for a reply, like `GenServer.cast`.
@@ -140,18 +144,18 @@ impl<S: GenServer> Server<S> {
 /// Waits until a process has exited. If `stop` is set, first sends a system message that asks it to stop with that
 /// reason.
 pub(crate) async fn wait_for_exit(node: &Arc<Inner>, to: Destination, stop: Option<Reason>) -> Option<Down> {
-    if let Some(pid) = node.itself(&to) {
+    if let Some(pid) = node.calling_self(&to) {
         tracing::warn!(pid = ?pid, "a server cannot wait for its own exit");
-        return Some(Down::new(node.numbers.reference().0, pid, atom("calling_self")));
+        return Some(Down::new(node.ids.reference().0, pid, atom("calling_self")));
     }
     let (mut result_tx, result_rx) = oneshot::channel();
-    node.spawn_process(&node.caller_cell, Tie::None, Code::service("ended"), move |mut me| {
+    node.spawn_process(&node.caller_process, StartMode::None, EntryPoint::service("ended"), move |mut me| {
         // Monitor before the task runs, or the reason of an earlier exit would be lost.
         let monitor = me.monitor(to.clone());
         if let Some(Reason(reason)) = stop {
             let from: Term = (me.pid().clone(), monitor.clone()).into();
             let message: Term = (atom("system"), from, Term::from((atom("terminate"), reason))).into();
-            me.node.send_now(&me.cell, &to, encoded(&message), true);
+            me.node.send_now(&me.state, &to, encoded(&message), true);
         }
         async move {
             let down = tokio::select! {
@@ -182,7 +186,7 @@ fn cast_message(request: &impl Serialize) -> Result<Bytes, beamline_term::serde:
 pub enum StartServerError {
     /// The name could not be registered.
     #[error(transparent)]
-    Name(#[from] NameTaken),
+    Name(#[from] LocalRegisterError),
     /// `init` stopped the server or panicked.
     #[error("the server exited during init: {reason}")]
     Init {
@@ -198,8 +202,8 @@ pub enum StartServerError {
 #[must_use = "a server is not started until this is awaited"]
 pub struct StartServer<S> {
     node: Arc<Inner>,
-    parent: Arc<Cell>,
-    tie: Tie,
+    parent: Arc<ProcessState>,
+    mode: StartMode,
     state: S,
     name: Option<String>,
 }
@@ -213,8 +217,8 @@ impl<S> std::fmt::Debug for StartServer<S> {
 impl Node {
     /// Starts a server, like `GenServer.start`.
     pub fn start_server<S: GenServer>(&self, state: S) -> StartServer<S> {
-        let (node, parent) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_cell));
-        StartServer { node, parent, tie: Tie::None, state, name: None }
+        let (node, parent) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_process));
+        StartServer { node, parent, mode: StartMode::None, state, name: None }
     }
 
     /// Returns a handle to a server that is already running, on this node or another.
@@ -226,7 +230,7 @@ impl Node {
     /// # }
     /// ```
     pub fn server<S: GenServer>(&self, server: impl Into<Destination>) -> Server<S> {
-        let (node, sender) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_cell));
+        let (node, sender) = (Arc::clone(self.inner()), Arc::clone(&self.inner().caller_process));
         Server { node, sender, to: server.into(), server: PhantomData }
     }
 }
@@ -235,8 +239,8 @@ impl Process {
     /// Starts a server that is linked to this process, like `GenServer.start_link`. The handle sends requests on behalf
     /// of this process, as with [`Server::called_by`].
     pub fn start_server<S: GenServer>(&self, state: S) -> StartServer<S> {
-        let (node, parent) = (Arc::clone(&self.node), Arc::clone(&self.cell));
-        StartServer { node, parent, tie: Tie::Link, state, name: None }
+        let (node, parent) = (Arc::clone(&self.node), Arc::clone(&self.state));
+        StartServer { node, parent, mode: StartMode::Link, state, name: None }
     }
 }
 
@@ -254,17 +258,17 @@ impl<S: GenServer> IntoFuture for StartServer<S> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let StartServer { node, parent, tie, state, name } = self;
+            let StartServer { node, parent, mode, state, name } = self;
             let ((result_tx, result_rx), mut exited) = (oneshot::channel(), None);
-            let (pid, _) = node.spawn_process(&parent, tie, Code::server::<S>(), |me| {
-                exited = Some(me.cell.when_ended());
+            let (pid, _) = node.spawn_process(&parent, mode, EntryPoint::server::<S>(), |me| {
+                exited = Some(me.state.subscribe_exit());
                 async move {
                     if let Some(name) = name
                         && let Err(error) = me.register(name)
                     {
                         // A process that saw the name may have killed this one already. That exit reason is then
                         // reported instead.
-                        if !matches!(error, NameTaken::NoProcess { .. }) {
+                        if !matches!(error, LocalRegisterError::NoProcess { .. }) {
                             let _ = result_tx.send(Err(error.into()));
                         }
                         return;
@@ -275,7 +279,7 @@ impl<S: GenServer> IntoFuture for StartServer<S> {
                     run::run(state, me, on_init).await;
                 }
             });
-            match node.begun(&parent, &pid, result_rx, "kill").await {
+            match node.wait_for_start(&parent, &pid, result_rx, "kill").await {
                 Some(Ok(())) => Ok(Server { node, sender: parent, to: Destination::Pid(pid), server: PhantomData }),
                 Some(Err(error)) => Err(error),
                 // The server panicked or was killed before `init` finished.

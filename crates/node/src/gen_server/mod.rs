@@ -22,8 +22,8 @@ pub use caller::Caller;
 pub(crate) use client::wait_for_exit;
 pub use client::{Server, StartServer, StartServerError};
 pub use multi_call::{MultiCall, Replies};
-pub(crate) use run::is_orderly;
-pub(crate) use system::System;
+pub(crate) use run::is_clean_exit;
+pub(crate) use system::SystemState;
 
 use crate::process::Process;
 use crate::reason::Reason;

@@ -9,10 +9,10 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::caller::encode;
-use super::system::System;
+use super::system::SystemState;
 use super::{Answer, Caller, GenServer, Next};
 use crate::error_chain::ErrorChain;
-use crate::process::{Message, Process, caught_as_term, encoded};
+use crate::process::{Message, Process, catch_panic_as_term, encoded};
 use crate::reason::Reason;
 use crate::request::Request;
 
@@ -20,7 +20,7 @@ use crate::request::Request;
 enum ServerMessage<S: GenServer> {
     Call(Pid, Term, Result<S::Call, beamline_term::serde::Error>),
     Cast(S::Cast),
-    System(Request),
+    SystemState(Request),
     ParentExit(Term),
     Info(S::Info),
 }
@@ -30,11 +30,11 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
     let mut next = state.init(&mut me).await;
     if let Next::Stop(Reason(reason)) = next {
         // Exit first, so that the name is free if the caller retries.
-        me.cell.end(encoded(&reason));
+        me.state.terminate(encoded(&reason));
         return on_init(Err(reason));
     }
     on_init(Ok(()));
-    let (mut system, mut final_reply) = (System::default(), None);
+    let (mut system, mut final_reply) = (SystemState::default(), None);
     let reason = loop {
         next = match next {
             Next::Stop(Reason(reason)) => break reason,
@@ -61,19 +61,19 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
         };
     };
     // Send the final reply even if `terminate` panics.
-    let terminated = caught_as_term(pin!(state.terminate(&reason, &mut me))).await;
+    let terminated = catch_panic_as_term(pin!(state.terminate(&reason, &mut me))).await;
     let reason = terminated.err().unwrap_or(reason);
     if let Some((caller, reply)) = final_reply {
         caller.reply_encoded(&reply);
     }
-    if !is_orderly(&reason) {
+    if !is_clean_exit(&reason) {
         error!(pid = ?me.pid(), "server terminating: {reason}");
     }
     me.exit(reason).await;
 }
 
 /// Returns whether this exit reason is a clean shutdown rather than a failure.
-pub(crate) fn is_orderly(reason: &Term) -> bool {
+pub(crate) fn is_clean_exit(reason: &Term) -> bool {
     let is_shutdown = |tuple: &[Term]| matches!(tuple, [head, _] if head.is_atom("shutdown"));
     reason.is_atom("normal") || reason.is_atom("shutdown") || reason.as_tuple().is_some_and(is_shutdown)
 }
@@ -96,11 +96,11 @@ async fn handle_message<S: GenServer>(
     state: &mut S,
     me: &mut Process,
     message: &Message,
-    system: &mut System,
+    system: &mut SystemState,
 ) -> Option<Handled<S>> {
     let next = match decode_message::<S>(me, message) {
         Ok(ServerMessage::Call(from, tag, request)) => {
-            let caller = Caller::new(&me.node, &me.cell, from, tag);
+            let caller = Caller::new(&me.node, &me.state, from, tag);
             match request {
                 Ok(request) => return Some(call(state, me, caller, request).await),
                 Err(error) => {
@@ -113,7 +113,7 @@ async fn handle_message<S: GenServer>(
         Ok(ServerMessage::Cast(request)) => state.cast(request, me).await,
         Ok(ServerMessage::Info(message)) => state.info(message, me).await,
         Ok(ServerMessage::ParentExit(reason)) => Next::Stop(reason.into()),
-        Ok(ServerMessage::System(request)) => Next::Stop(system.handle(me, state.state(), &request)?.into()),
+        Ok(ServerMessage::SystemState(request)) => Next::Stop(system.handle(me, state.state(), &request)?.into()),
         Err(error) => {
             warn!(pid = ?me.pid(), "server dropped a message that it cannot decode: {}", ErrorChain(&error));
             return None;
@@ -123,7 +123,7 @@ async fn handle_message<S: GenServer>(
 }
 
 async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::Reply>, request: S::Call) -> Handled<S> {
-    let Answer { reply, next } = state.call(request, caller.again(), me).await;
+    let Answer { reply, next } = state.call(request, caller.duplicate(), me).await;
     let Some(reply) = reply else { return next.into() };
     match encode(&reply) {
         Ok(reply) if matches!(next, Next::Stop(_)) => Handled { next, reply: Some((caller, reply)) },
@@ -156,7 +156,7 @@ fn decode_message<S: GenServer>(
                 if let Some((from, tag)) = from(&mut decoder)
                     && let Ok(body) = decoder.term()
                 {
-                    return Ok(ServerMessage::System(Request { from, tag, body }));
+                    return Ok(ServerMessage::SystemState(Request { from, tag, body }));
                 }
             }
             ("EXIT", 3) => {

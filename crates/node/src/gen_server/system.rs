@@ -7,11 +7,11 @@ use crate::request::Request;
 
 /// The part of a process's state that system messages control.
 #[derive(Debug, Default)]
-pub(crate) struct System {
+pub(crate) struct SystemState {
     suspended: bool,
 }
 
-impl System {
+impl SystemState {
     pub(crate) fn is_suspended(&self) -> bool {
         self.suspended
     }

@@ -47,12 +47,12 @@ pub(crate) struct Mailbox {
 
 /// The message counters of a mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Traffic {
+pub(crate) struct MessageCounts {
     pub(crate) received: u64,
     pub(crate) handled: u64,
 }
 
-impl Traffic {
+impl MessageCounts {
     /// Returns the number of queued messages.
     pub(crate) fn waiting(self) -> usize {
         usize::try_from(self.received.saturating_sub(self.handled)).unwrap_or(usize::MAX)
@@ -83,7 +83,7 @@ impl Drop for WaitingGuard<'_> {
 
 /// The private side of a mailbox, owned by the process.
 #[derive(Debug, Default)]
-pub(crate) struct Taken(VecDeque<Entry>);
+pub(crate) struct PrivateQueue(VecDeque<Entry>);
 
 /// The error returned when a message exceeds the mailbox limit.
 #[derive(Debug)]
@@ -131,10 +131,10 @@ impl Mailbox {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn traffic(&self) -> Traffic {
+    pub(crate) fn message_counts(&self) -> MessageCounts {
         // Read `handled` first, so that it cannot exceed `received`.
         let handled = self.handled.load(Ordering::Relaxed);
-        Traffic { received: self.lock().next, handled }
+        MessageCounts { received: self.lock().next, handled }
     }
 
     /// Returns whether the process has seen all messages and is waiting for more, or has never taken one.
@@ -173,7 +173,7 @@ impl Mailbox {
     /// order. Returns `None` if the mailbox is closed.
     pub(crate) async fn receive(
         &self,
-        taken: &mut Taken,
+        taken: &mut PrivateQueue,
         mark: Mark,
         mut wanted: impl FnMut(&Message) -> bool,
     ) -> Option<Message> {
@@ -216,7 +216,7 @@ impl Mailbox {
 
 impl Mailbox {
     /// Returns the next message, if it arrived before `mark`.
-    pub(crate) fn receive_before(&self, taken: &mut Taken, mark: Mark) -> Option<Message> {
+    pub(crate) fn receive_before(&self, taken: &mut PrivateQueue, mark: Mark) -> Option<Message> {
         if taken.0.is_empty() {
             std::mem::swap(&mut taken.0, &mut self.lock().queue);
         }
@@ -245,13 +245,13 @@ mod tests {
 
     fn push(mailbox: &Mailbox, numbers: impl IntoIterator<Item = i64>) {
         for number in numbers {
-            mailbox.push(Message::of(&Term::from(number))).unwrap();
+            mailbox.push(Message::from_term(&Term::from(number))).unwrap();
         }
     }
 
     #[tokio::test]
     async fn selective_receive_keeps_other_messages_in_order() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..6);
         let odd = |message: &Message| number(message) % 2 == 1;
         assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, odd).await.unwrap()), 1);
@@ -266,17 +266,17 @@ mod tests {
 
     #[tokio::test]
     async fn counts_received_and_handled_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..6);
         mailbox.receive(&mut taken, Mark::START, |message| number(message) == 3).await.unwrap();
         mailbox.receive_before(&mut taken, mailbox.mark()).unwrap();
-        let traffic = mailbox.traffic();
-        assert_eq!((traffic, traffic.waiting()), (Traffic { received: 6, handled: 2 }, 4));
+        let message_counts = mailbox.message_counts();
+        assert_eq!((message_counts, message_counts.waiting()), (MessageCounts { received: 6, handled: 2 }, 4));
     }
 
     #[tokio::test(start_paused = true)]
     async fn tests_each_message_once_per_receive() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         let mut scanned = 0;
         let receive = mailbox.receive(&mut taken, Mark::START, |message| {
             scanned += 1;
@@ -295,7 +295,7 @@ mod tests {
 
     #[tokio::test]
     async fn mark_skips_earlier_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..1000);
         assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, |_| true).await.unwrap()), 0);
         push(&mailbox, 1000..1010);
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn receive_before_stops_at_mark() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..2);
         let mark = mailbox.mark();
         push(&mailbox, 2..3);
@@ -323,7 +323,7 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_receive_loses_no_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..3);
         let never = mailbox.receive(&mut taken, Mark::START, |_| false);
         assert!(timeout(Duration::from_millis(1), never).await.is_err());
@@ -334,7 +334,7 @@ mod tests {
 
     #[tokio::test]
     async fn frees_memory_after_burst() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), Taken::default());
+        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
         push(&mailbox, 0..10_000);
         mailbox.receive_before(&mut taken, mailbox.mark()).unwrap();
         push(&mailbox, 0..10_000);
@@ -349,7 +349,7 @@ mod tests {
     fn small_messages_count_towards_limit() {
         let mailbox = Mailbox::new(64 << 20);
         mailbox.set_limit(10 * OVERHEAD);
-        let fit = (0..100).take_while(|_| mailbox.push(Message::of(&Term::from(1))).is_ok()).count();
+        let fit = (0..100).take_while(|_| mailbox.push(Message::from_term(&Term::from(1))).is_ok()).count();
         assert_eq!(fit, 9);
     }
 
@@ -359,7 +359,7 @@ mod tests {
         fn behaves_like_a_list(steps in prop::collection::vec((any::<bool>(), 0..4i64), 1..80)) {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             runtime.block_on(async {
-                let (mailbox, mut taken, mut model) = (Mailbox::new(64 << 20), Taken::default(), Vec::new());
+                let (mailbox, mut taken, mut model) = (Mailbox::new(64 << 20), PrivateQueue::default(), Vec::new());
                 for (send, value) in steps {
                     if send {
                         push(&mailbox, [value]);

@@ -107,11 +107,11 @@ impl Message {
     }
 
     /// Creates a message from a payload in a connection's read buffer.
-    pub(crate) fn arrived(payload: Bytes) -> Message {
+    pub(crate) fn from_peer(payload: Bytes) -> Message {
         Message { payload: detached(payload) }
     }
 
-    pub(crate) fn of(term: &Term) -> Message {
+    pub(crate) fn from_term(term: &Term) -> Message {
         Message { payload: encoded(term) }
     }
 
@@ -138,7 +138,7 @@ impl Message {
     }
 
     /// Creates `{'EXIT', From, Reason}`.
-    pub(super) fn exit_of(from: &Pid, reason: &Bytes) -> Message {
+    pub(super) fn exit(from: &Pid, reason: &Bytes) -> Message {
         let mut out = Vec::with_capacity(64 + reason.len());
         encode::tuple_header(&mut out, 3);
         encode::atom_str(&mut out, "EXIT");
@@ -293,7 +293,9 @@ mod tests {
         let (pid, reference) = (Pid::at(&origin, 1, 2), Reference::at(&origin, &[1, 2, 3]).unwrap());
         let reason: Term = (atom("shutdown"), 1).into();
         let message = |object: &Term, reason: &Term| {
-            Message::of(&(atom("DOWN"), reference.clone(), atom("process"), object.clone(), reason.clone()).into())
+            Message::from_term(
+                &(atom("DOWN"), reference.clone(), atom("process"), object.clone(), reason.clone()).into(),
+            )
         };
         for object in [Term::from(pid.clone()), (atom("name"), atom("a@h")).into()] {
             let down = Down::new(reference.clone(), object.clone(), reason.clone());
@@ -301,11 +303,11 @@ mod tests {
             let down = Down::new(reference.clone(), object.clone(), "noproc");
             assert_eq!(message(&object, &atom("noproc").into()).decode::<Info>().unwrap(), Info::Down(down));
         }
-        let exit = Message::of(&(atom("EXIT"), pid.clone(), reason.clone()).into());
+        let exit = Message::from_term(&(atom("EXIT"), pid.clone(), reason.clone()).into());
         assert_eq!(exit.decode::<Exit>().unwrap(), Exit::new(pid, reason));
         assert!(exit.decode::<Down>().is_err());
         assert!(matches!(exit.decode::<Info>().unwrap(), Info::Exit(_)));
-        assert_eq!(Message::of(&1.into()).decode::<Info>().unwrap(), Info::Tick(1));
+        assert_eq!(Message::from_term(&1.into()).decode::<Info>().unwrap(), Info::Tick(1));
     }
 
     #[test]
@@ -315,7 +317,7 @@ mod tests {
         let long = encoded(&Term::from(BigInt::from(1) << 530_000));
         assert!(Decoder::new(&long).term().is_err());
         for reason in [long, Bytes::from_static(&[119, 1, 255])] {
-            let exit = Message::exit_of(&pid, &reason);
+            let exit = Message::exit(&pid, &reason);
             assert_eq!(exit.as_exit(), Some(Exit::new(pid.clone(), "unknown")));
             for tag in [None, Some(atom("GONE").into())] {
                 let object = (&Target::Pid(pid.clone()), pid.node());
@@ -326,16 +328,16 @@ mod tests {
             let other = [&[104, 2, 97, 1][..], &reason].concat();
             assert!(Message::new(other.into()).term().is_err(), "other messages are not changed");
         }
-        assert!(Message::exit_of(&pid, &reason("normal")).without_reason().is_none());
+        assert!(Message::exit(&pid, &reason("normal")).without_reason().is_none());
     }
 
     #[test]
     fn small_message_does_not_retain_read_buffer() {
         let read = Bytes::from(vec![106; 100_000]);
-        let small = Message::arrived(read.slice(..20));
+        let small = Message::from_peer(read.slice(..20));
         assert_eq!(small.encoded(), &read[..20]);
         assert!(read.is_unique());
-        let large = Message::arrived(read.slice(..90_000));
+        let large = Message::from_peer(read.slice(..90_000));
         assert!(!read.is_unique(), "a message of {} bytes is not copied", large.len());
     }
 }

@@ -4,30 +4,30 @@
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | [`cell`] | the shared state of one process; its lock is the only one that a signal takes |
-//! | [`code`] | the entry point that tools show |
+//! | [`state`] | the shared state of one process; its lock is the only one that a signal takes |
+//! | [`entry_point`] | the entry point that tools show |
 //! | [`mailbox`] | the mailbox and selective receive |
-//! | [`life`] | spawning and exiting |
-//! | [`outgoing`], [`post`], [`parked`] | outgoing signals, sending them to peers, and holding them until that is possible |
-//! | [`incoming`], [`roll`] | signals from peers, and the processes to notify when a connection closes |
+//! | [`lifecycle`] | spawning and exiting |
+//! | [`outgoing`], [`remote`], [`pending`] | outgoing signals, sending them to peers, and holding them until that is possible |
+//! | [`incoming`], [`linked`] | signals from peers, and the processes to notify when a connection closes |
 //! | [`io`] | printing through the group leader |
 //! | [`node`] | the process methods of [`Node`](crate::Node) |
 //!
 //! The rules for links, monitors and aliases are in `beamline_proto::links`.
 
-mod cell;
-mod code;
+mod entry_point;
 mod incoming;
 mod io;
-mod life;
+mod lifecycle;
+mod linked;
 mod mailbox;
 mod message;
 mod node;
 mod options;
 mod outgoing;
-mod parked;
-mod post;
-mod roll;
+mod pending;
+mod remote;
+mod state;
 mod table;
 
 use std::future::{Future, poll_fn};
@@ -43,20 +43,20 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::coop::{consume_budget, unconstrained};
 
-pub use cell::ProcessInfo;
 pub use mailbox::Mark;
 pub use message::{Down, Exit, Message};
 pub use options::{AliasKind, MonitorOptions};
-pub use table::NameTaken;
+pub use state::ProcessInfo;
+pub use table::LocalRegisterError;
 
-pub(crate) use cell::{Birth, Cell};
-pub(crate) use code::{Code, Mfa};
-pub(crate) use life::{Tie, caught_as_term, panic_reason};
-pub(crate) use mailbox::Taken;
+pub(crate) use entry_point::{EntryPoint, Mfa};
+pub(crate) use lifecycle::{StartMode, catch_panic_as_term, panic_reason};
+pub(crate) use linked::{ConnectionRef, LinkedProcesses};
+pub(crate) use mailbox::PrivateQueue;
 pub(crate) use message::{detached, encoded, reason, reason_term};
-pub(crate) use node::{alias, answer_to};
-pub(crate) use roll::{Line, Roll};
-pub(crate) use table::Table;
+pub(crate) use node::{alias, build_reply};
+pub(crate) use state::{ProcessState, SpawnInfo};
+pub(crate) use table::ProcessTable;
 
 use crate::call::Call;
 use crate::connection;
@@ -101,8 +101,8 @@ const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
 /// current `.await`.
 pub struct Process {
     pub(crate) node: Arc<Inner>,
-    pub(crate) cell: Arc<Cell>,
-    pub(crate) taken: Taken,
+    pub(crate) state: Arc<ProcessState>,
+    pub(crate) taken: PrivateQueue,
     /// The number of receives so far, for cooperative yielding.
     pub(crate) receives: u8,
     /// The parent, if it spawned this process with a link.
@@ -111,14 +111,20 @@ pub struct Process {
 
 impl std::fmt::Debug for Process {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Process({:?})", self.cell.pid)
+        write!(f, "Process({:?})", self.state.pid)
     }
 }
 
 impl Process {
     /// Creates the handle for a process that the node itself starts.
-    pub(crate) fn of(node: &Arc<Inner>, cell: &Arc<Cell>) -> Process {
-        Process { node: Arc::clone(node), cell: Arc::clone(cell), taken: Taken::default(), receives: 0, parent: None }
+    pub(crate) fn new(node: &Arc<Inner>, process: &Arc<ProcessState>) -> Process {
+        Process {
+            node: Arc::clone(node),
+            state: Arc::clone(process),
+            taken: PrivateQueue::default(),
+            receives: 0,
+            parent: None,
+        }
     }
 }
 
@@ -164,25 +170,25 @@ impl Process {
     /// Returns the current end of the mailbox, so that [`receive_since`](Process::receive_since) can skip all earlier
     /// messages.
     pub fn mark(&self) -> Mark {
-        self.cell.mailbox.mark()
+        self.state.mailbox.mark()
     }
 
     /// Waits for the first matching message that arrived after `mark`. Use this for replies, to avoid scanning the
     /// messages that were queued before the request.
     pub async fn receive_since(&mut self, mark: Mark, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
-        self.node.eased(&self.cell).await;
+        self.node.wait_for_backlog(&self.state).await;
         // With a busy mailbox this would never yield, which would starve other tasks and keep exit signals from
         // terminating the process.
         self.receives = self.receives.wrapping_add(1);
         if self.receives.is_multiple_of(RECEIVES_PER_BUDGET_UNIT) {
             consume_budget().await;
         }
-        self.cell.mailbox.receive(&mut self.taken, mark, wanted).await
+        self.state.mailbox.receive(&mut self.taken, mark, wanted).await
     }
 
     /// Returns the next message, if it arrived before `mark`.
     pub(crate) fn receive_before(&mut self, mark: Mark) -> Option<Message> {
-        self.cell.mailbox.receive_before(&mut self.taken, mark)
+        self.state.mailbox.receive_before(&mut self.taken, mark)
     }
 
     /// Waits for a monitor's DOWN message. Returns `None` if this process is exiting.
@@ -195,7 +201,7 @@ impl Process {
     /// Each message counts as its encoded size plus about 50 bytes. Defaults to
     /// [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), which is 64 MiB.
     pub fn set_mailbox_limit(&self, bytes: usize) {
-        self.cell.mailbox.set_limit(bytes);
+        self.state.mailbox.set_limit(bytes);
     }
 }
 
@@ -218,7 +224,7 @@ async fn within<T>(time: Duration, future: impl Future<Output = T>) -> Option<T>
 impl Process {
     /// Returns the pid of this process.
     pub fn pid(&self) -> &Pid {
-        &self.cell.pid
+        &self.state.pid
     }
 
     /// Returns the name of the node that this process runs on.
@@ -240,7 +246,7 @@ impl Process {
     /// # Errors
     /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
     pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
-        self.node.send_from(&self.cell, to.into(), connection::payload(message)?).await
+        self.node.send_from(&self.state, to.into(), connection::payload(message)?).await
     }
 
     /// Calls a function on a node, like [`Node::call`](crate::Node::call).
@@ -250,7 +256,7 @@ impl Process {
         function: impl Into<FunctionName>,
         arguments: impl Serialize,
     ) -> Call<T> {
-        Call::function(&self.node, peer, function.into(), &arguments).in_name_of(self.pid().clone())
+        Call::function(&self.node, peer, function.into(), &arguments).sent_from(self.pid().clone())
     }
 
     /// Calls a local or remote `GenServer`, like [`Node::call_server`](crate::Node::call_server). The reply bypasses
@@ -260,7 +266,7 @@ impl Process {
         server: impl Into<Destination>,
         request: impl Serialize,
     ) -> Call<T> {
-        Call::to(&self.node, server.into(), &request).in_name_of(self.pid().clone())
+        Call::to(&self.node, server.into(), &request).sent_from(self.pid().clone())
     }
 
     /// The old name of [`call_server`](Process::call_server).
@@ -283,7 +289,7 @@ impl Process {
     /// # }
     /// ```
     pub fn send_after(&self, time: Duration, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Timer {
-        Timer::start(&self.node, Arc::clone(&self.cell), time, to.into(), message)
+        Timer::start(&self.node, Arc::clone(&self.state), time, to.into(), message)
     }
 
     /// Replies to a `GenServer.call` that was received as a plain message. See [`Request`](crate::Request).
@@ -291,25 +297,25 @@ impl Process {
     /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
     /// receive waits until it has been sent.
     pub fn reply(&self, request: &crate::Request, reply: impl Into<Term>) {
-        self.node.reply(&self.cell, &request.from, &request.tag, &encoded(&reply.into()));
+        self.node.reply(&self.state, &request.from, &request.tag, &encoded(&reply.into()));
     }
 
     /// Creates an alias: a reference that delivers messages to this process until it is deactivated.
     pub fn alias(&self, kind: AliasKind) -> Reference {
-        let (reference, number) = self.node.numbers.reference();
+        let (reference, number) = self.node.ids.reference();
         let rule = match kind {
             AliasKind::Explicit => Alias::Explicit,
             AliasKind::Reply => Alias::Reply,
         };
-        self.node.make_alias(&self.cell, reference.clone(), number, rule);
+        self.node.make_alias(&self.state, reference.clone(), number, rule);
         reference
     }
 
     /// Deactivates an alias, so that later messages to it are dropped. Returns `false` if it is not an active alias of
     /// this process.
     pub fn unalias(&self, alias: &Reference) -> bool {
-        if let Some(number) = self.node.numbers.number_of(alias)
-            && self.cell.with(|state| state.ties.unalias(alias)) == Some(true)
+        if let Some(number) = self.node.ids.number_of(alias)
+            && self.state.with(|state| state.links.unalias(alias)) == Some(true)
         {
             self.node.processes.remove_alias(number);
             return true;
@@ -334,17 +340,17 @@ impl Process {
     /// # }
     /// ```
     pub fn monitor(&self, target: impl Into<Destination>) -> Reference {
-        self.node.monitor(&self.cell, target.into(), None, None)
+        self.node.monitor(&self.state, target.into(), None, None)
     }
 
     /// Like [`monitor`](Process::monitor), with an alias for replies or a custom tag instead of `DOWN`.
     pub fn monitor_with(&self, target: impl Into<Destination>, options: MonitorOptions) -> Reference {
-        self.node.monitor(&self.cell, target.into(), options.tag, options.alias)
+        self.node.monitor(&self.state, target.into(), options.tag, options.alias)
     }
 
     /// Removes a monitor. A DOWN message that has already arrived stays in the mailbox.
     pub fn demonitor(&self, reference: &Reference) {
-        self.node.demonitor(&self.cell, reference);
+        self.node.demonitor(&self.state, reference);
     }
 
     /// Removes a monitor and its DOWN message, if that has arrived. Like `demonitor(Ref, [flush])`.
@@ -352,7 +358,7 @@ impl Process {
         self.demonitor(reference);
         let is_down = |message: &Message| message.as_down_of(reference).is_some();
         // Bypass `receive_since`, which waits while many replies are buffered.
-        within(Duration::ZERO, self.cell.mailbox.receive(&mut self.taken, Mark::START, is_down)).await;
+        within(Duration::ZERO, self.state.mailbox.receive(&mut self.taken, Mark::START, is_down)).await;
     }
 
     /// Links this process to another. When either exits with a reason other than `normal`, the other exits too.
@@ -370,18 +376,18 @@ impl Process {
     /// # }
     /// ```
     pub fn link(&self, pid: &Pid) {
-        self.node.link(&self.cell, pid);
+        self.node.link(&self.state, pid);
     }
 
     /// Removes a link. After this returns, no further exit signal arrives through it.
     pub fn unlink(&self, pid: &Pid) {
-        self.node.unlink(&self.cell, pid);
+        self.node.unlink(&self.state, pid);
     }
 
     /// Sets whether exit signals arrive as `{'EXIT', pid, reason}` messages instead of terminating this process, and
     /// returns the previous setting. A `kill` from [`send_exit`](Process::send_exit) cannot be trapped.
     pub fn trap_exit(&self, trap: bool) -> bool {
-        self.cell.trap_exit(trap)
+        self.state.trap_exit(trap)
     }
 
     /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`.
@@ -389,12 +395,12 @@ impl Process {
     /// `kill` terminates it with the reason `killed`, even if it traps exits. `normal` has no effect on a process that
     /// does not trap exits, unless it is this process.
     pub fn send_exit(&self, pid: &Pid, reason: impl Into<Reason>) {
-        self.node.exit(&self.cell, pid, &reason.into().0);
+        self.node.exit(&self.state, pid, &reason.into().0);
     }
 
     /// Exits this process with the given reason. The future never completes.
     pub async fn exit(self, reason: impl Into<Reason>) -> std::convert::Infallible {
-        self.cell.end(encoded(&reason.into().0));
+        self.state.terminate(encoded(&reason.into().0));
         std::future::pending().await
     }
 }
@@ -407,7 +413,7 @@ impl Process {
         F: FnOnce(Process) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.node.spawn_process(&self.cell, Tie::None, Code::of::<F>(), run).0
+        self.node.spawn_process(&self.state, StartMode::None, EntryPoint::of::<F>(), run).0
     }
 
     /// Spawns a local process and links to it before it runs.
@@ -416,7 +422,7 @@ impl Process {
         F: FnOnce(Process) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.node.spawn_process(&self.cell, Tie::Link, Code::of::<F>(), run).0
+        self.node.spawn_process(&self.state, StartMode::Link, EntryPoint::of::<F>(), run).0
     }
 
     /// Spawns a local process and monitors it before it runs.
@@ -425,26 +431,26 @@ impl Process {
         F: FnOnce(Process) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        let (pid, monitor) = self.node.spawn_process(&self.cell, Tie::Monitor, Code::of::<F>(), run);
-        (pid, monitor.unwrap_or_else(|| self.node.numbers.reference().0))
+        let (pid, monitor) = self.node.spawn_process(&self.state, StartMode::Monitor, EntryPoint::of::<F>(), run);
+        (pid, monitor.unwrap_or_else(|| self.node.ids.reference().0))
     }
 
     /// Registers this process under a local name. The name is released when the process exits.
     ///
     /// # Errors
     /// Fails if the name is taken or this process already has a name.
-    pub fn register(&self, name: impl Into<String>) -> Result<(), NameTaken> {
+    pub fn register(&self, name: impl Into<String>) -> Result<(), LocalRegisterError> {
         self.node.register(&name.into(), self.pid())
     }
 
     /// Returns the group leader, which handles this process's input and output and can be on another node.
     pub fn group_leader(&self) -> Pid {
-        self.cell.group_leader()
+        self.state.group_leader()
     }
 
     /// Makes `leader` the group leader of the local or remote process `pid`.
     pub fn set_group_leader(&self, leader: &Pid, pid: &Pid) {
-        self.node.lead(&self.cell, leader, pid);
+        self.node.set_group_leader(&self.state, leader, pid);
     }
 
     /// Returns the local process that is registered under this name.

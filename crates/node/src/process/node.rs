@@ -12,8 +12,8 @@ use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::{Cell, Code, Message, NameTaken, Process, ProcessInfo, Tie};
-use crate::connection::Unsent;
+use super::{EntryPoint, LocalRegisterError, Message, Process, ProcessInfo, ProcessState, StartMode};
+use crate::connection::EnqueueError;
 use crate::destination::Destination;
 use crate::error::SendError;
 use crate::inner::Inner;
@@ -28,14 +28,14 @@ impl Node {
         F: FnOnce(Process) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.inner().spawn_process(&self.inner().caller_cell, Tie::None, Code::of::<F>(), run).0
+        self.inner().spawn_process(&self.inner().caller_process, StartMode::None, EntryPoint::of::<F>(), run).0
     }
 
     /// Registers a local process under a name that others can send to. The name is released when the process exits.
     ///
     /// # Errors
     /// Fails if the name is taken, or the process already has a name or has exited.
-    pub fn register(&self, name: impl Into<String>, pid: &Pid) -> Result<(), NameTaken> {
+    pub fn register(&self, name: impl Into<String>, pid: &Pid) -> Result<(), LocalRegisterError> {
         self.inner().register(&name.into(), pid)
     }
 
@@ -51,50 +51,50 @@ impl Node {
 
     /// Returns whether a local process is alive.
     pub fn is_alive(&self, pid: &Pid) -> bool {
-        self.inner().cell(pid).is_some_and(|cell| cell.is_alive())
+        self.inner().process(pid).is_some_and(|process| process.is_alive())
     }
 
     /// Returns information about a local process, or `None` if it is not alive. Its messages are not included.
     pub fn process_info(&self, pid: &Pid) -> Option<ProcessInfo> {
-        self.inner().cell(pid)?.info()
+        self.inner().process(pid)?.info()
     }
 
     /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`. The reason `"kill"`
     /// terminates it even if it traps exits.
-    pub fn exit(&self, pid: &Pid, reason: impl Into<Reason>) {
+    pub fn send_exit(&self, pid: &Pid, reason: impl Into<Reason>) {
         let inner = self.inner();
-        inner.exit(&inner.caller_cell, pid, &reason.into().0);
+        inner.exit(&inner.caller_process, pid, &reason.into().0);
     }
 
     /// Sends `message` after `time`, unless the timer is cancelled first.
     pub fn send_after(&self, time: Duration, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Timer {
-        Timer::start(self.inner(), Arc::clone(&self.inner().caller_cell), time, to.into(), message)
+        Timer::start(self.inner(), Arc::clone(&self.inner().caller_process), time, to.into(), message)
     }
 }
 
 impl Inner {
     /// Kills a local or remote process on behalf of the node.
     pub(crate) fn kill(self: &Arc<Self>, pid: &Pid) {
-        self.exit(&self.caller_cell, pid, &Term::atom("kill"));
+        self.exit(&self.caller_process, pid, &Term::atom("kill"));
     }
 
     /// Sends a message on behalf of the node, connecting first if necessary.
     pub(crate) async fn send(self: &Arc<Self>, to: Destination, message: Message) -> Result<(), SendError> {
-        self.send_from(&self.caller_cell, to, message.encoded().clone().into()).await
+        self.send_from(&self.caller_process, to, message.encoded().clone().into()).await
     }
 
-    pub(crate) fn register(&self, name: &str, pid: &Pid) -> Result<(), NameTaken> {
-        let name = Atom::new(name).map_err(|source| NameTaken::NoAtom { text: name.to_owned(), source })?;
-        match self.cell(pid) {
-            Some(cell) => self.processes.register(&name, &cell),
-            None => Err(NameTaken::NoProcess { pid: pid.clone() }),
+    pub(crate) fn register(&self, name: &str, pid: &Pid) -> Result<(), LocalRegisterError> {
+        let name = Atom::new(name).map_err(|source| LocalRegisterError::NoAtom { text: name.to_owned(), source })?;
+        match self.process(pid) {
+            Some(process) => self.processes.register(&name, &process),
+            None => Err(LocalRegisterError::NoProcess { pid: pid.clone() }),
         }
     }
 
     /// Sends a message from a process, after its earlier signals to the same node. Connects first if necessary.
     pub(crate) async fn send_from(
         self: &Arc<Self>,
-        from: &Arc<Cell>,
+        from: &Arc<ProcessState>,
         to: Destination,
         payload: Payload,
     ) -> Result<(), SendError> {
@@ -110,76 +110,82 @@ impl Inner {
                 (alias.node(), Control::AliasSend { from: sender, to: alias.clone() })
             }
             _ => {
-                self.deliver_here(&to, payload.into_bytes());
+                self.deliver_local(&to, payload.into_bytes());
                 return Ok(());
             }
         };
-        self.turn(from, node).await;
-        let connection = match self.slots.get(node) {
+        self.wait_for_pending(from, node).await;
+        let connection = match self.connections.get(node) {
             Some(connection) => connection,
             None => match NodeName::from_atom(node) {
-                Ok(peer) => self.reach(&peer).await?,
+                Ok(peer) => self.get_or_connect(&peer).await?,
                 // A pid with an invalid node name cannot exist.
                 Err(_) => return Ok(()),
             },
         };
         connection.deliver(&control, &payload).await.map_err(|error| match error {
-            Unsent::Closed => SendError::NodeDown { node: connection.peer.name.clone() },
-            Unsent::TooLarge(error) => SendError::TooLarge(error),
+            EnqueueError::Closed => SendError::NodeDown { node: connection.peer.name.clone() },
+            EnqueueError::TooLarge(error) => SendError::TooLarge(error),
         })
     }
 
     /// Replies to a `gen_server` call. The reply is buffered if the send queue is full, and dropped if the caller's
     /// node is not connected.
-    pub(crate) fn reply(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, reply: &Bytes) {
-        let (to, message) = answer_to(to, tag, reply);
-        self.send_if_connected(own, &to, message, true);
+    pub(crate) fn reply(self: &Arc<Self>, sender: &Arc<ProcessState>, to: &Pid, tag: &Term, reply: &Bytes) {
+        let (to, message) = build_reply(to, tag, reply);
+        self.send_if_connected(sender, &to, message, true);
     }
 
     /// Like [`Inner::reply`], for the short replies of built-in services. They use the reserve, so that a peer that is
     /// not reading cannot block a service.
-    pub(crate) fn reply_at_once(self: &Arc<Self>, own: &Arc<Cell>, to: &Pid, tag: &Term, reply: impl Into<Term>) {
-        let (to, message) = answer_to(to, tag, &super::encoded(&reply.into()));
-        self.send_if_connected(own, &to, message, false);
+    pub(crate) fn reply_from_service(
+        self: &Arc<Self>,
+        sender: &Arc<ProcessState>,
+        to: &Pid,
+        tag: &Term,
+        reply: impl Into<Term>,
+    ) {
+        let (to, message) = build_reply(to, tag, &super::encoded(&reply.into()));
+        self.send_if_connected(sender, &to, message, false);
     }
 
     /// Sends a short message from a built-in service, without waiting or connecting.
-    pub(crate) fn tell(self: &Arc<Self>, to: Pid, message: impl Into<Term>) {
-        self.send_if_connected(&self.caller_cell, &Destination::Pid(to), super::encoded(&message.into()), false);
+    pub(crate) fn send_from_service(self: &Arc<Self>, to: Pid, message: impl Into<Term>) {
+        self.send_if_connected(&self.caller_process, &Destination::Pid(to), super::encoded(&message.into()), false);
     }
 
-    fn send_if_connected(self: &Arc<Self>, own: &Arc<Cell>, to: &Destination, message: Bytes, waits: bool) {
-        if to.node().is_none_or(|node| self.is_near(node)) {
-            self.send_now(own, to, message, waits);
+    fn send_if_connected(self: &Arc<Self>, sender: &Arc<ProcessState>, to: &Destination, message: Bytes, waits: bool) {
+        if to.node().is_none_or(|node| self.is_local_or_connected(node)) {
+            self.send_now(sender, to, message, waits);
         }
     }
 
     /// Returns whether a node is this one or a connected peer.
-    pub(crate) fn is_near(&self, node: &Atom) -> bool {
-        node == self.name.as_atom() || self.slots.get(node).is_some()
+    pub(crate) fn is_local_or_connected(&self, node: &Atom) -> bool {
+        node == self.name.as_atom() || self.connections.get(node).is_some()
     }
 
     /// Like [`Inner::reply`], but the calling task waits for queue capacity. Waiting replies share a limit with
     /// function results.
-    pub(crate) async fn send_reply(self: &Arc<Self>, own: &Arc<Cell>, to: Destination, message: Bytes) {
+    pub(crate) async fn send_reply(self: &Arc<Self>, sender: &Arc<ProcessState>, to: Destination, message: Bytes) {
         let peer = match &to {
-            Destination::Pid(pid) => self.slots.get(pid.node()),
-            Destination::Alias(alias) => self.slots.get(alias.node()),
+            Destination::Pid(pid) => self.connections.get(pid.node()),
+            Destination::Alias(alias) => self.connections.get(alias.node()),
             _ => None,
         };
         if let Some(connection) = peer {
-            self.turn(own, connection.peer.name.as_atom()).await;
-            let room = connection.room_for_answer(message.len()).await;
-            let _promise = room.map(|room| connection.promise(room));
-            return self.send_now(own, &to, message, false);
+            self.wait_for_pending(sender, connection.peer.name.as_atom()).await;
+            let reservation = connection.reserve_for_reply(message.len()).await;
+            let _bulk = reservation.map(|reservation| connection.set_aside(reservation));
+            return self.send_now(sender, &to, message, false);
         }
-        self.send_if_connected(own, &to, message, false);
+        self.send_if_connected(sender, &to, message, false);
     }
 }
 
 /// Builds the reply to a `gen_server` call, with the tag unchanged. It is addressed to the alias in the tag if there is
 /// one, and to the caller otherwise.
-pub(crate) fn answer_to(to: &Pid, tag: &Term, reply: &Bytes) -> (Destination, Bytes) {
+pub(crate) fn build_reply(to: &Pid, tag: &Term, reply: &Bytes) -> (Destination, Bytes) {
     let mut out = Vec::with_capacity(64 + reply.len());
     encode::tuple_header(&mut out, 2);
     encode::term(&mut out, tag);

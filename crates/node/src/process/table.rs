@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use beamline_term::{Atom, Pid};
 
-use super::Cell;
-use crate::reference::ByNumber;
+use super::ProcessState;
+use crate::ids::BuildNumberHasher;
 
 #[derive(Default)]
-pub(crate) struct Table {
-    cells: papaya::HashMap<u64, Arc<Cell>, ByNumber>,
-    names: papaya::HashMap<Atom, Arc<Cell>, foldhash::fast::RandomState>,
+pub(crate) struct ProcessTable {
+    processes: papaya::HashMap<u64, Arc<ProcessState>, BuildNumberHasher>,
+    names: papaya::HashMap<Atom, Arc<ProcessState>, foldhash::fast::RandomState>,
     /// Keyed by the number of the reference.
-    aliases: papaya::HashMap<u64, Arc<Cell>, ByNumber>,
+    aliases: papaya::HashMap<u64, Arc<ProcessState>, BuildNumberHasher>,
 }
 
 /// The error returned when a local name cannot be registered. No registration is changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum NameTaken {
+pub enum LocalRegisterError {
     /// Another process has the name.
     #[error("the name {name} is taken by {pid:?}; choose another name or stop that process")]
     Taken {
@@ -51,54 +51,54 @@ pub enum NameTaken {
     },
 }
 
-impl Table {
-    pub(crate) fn insert(&self, number: u64, cell: Arc<Cell>) {
-        self.cells.pin().insert(number, cell);
+impl ProcessTable {
+    pub(crate) fn insert(&self, number: u64, process: Arc<ProcessState>) {
+        self.processes.pin().insert(number, process);
     }
 
     pub(crate) fn remove(&self, number: u64) {
-        self.cells.pin().remove(&number);
+        self.processes.pin().remove(&number);
     }
 
-    pub(crate) fn get(&self, number: u64) -> Option<Arc<Cell>> {
-        self.cells.pin().get(&number).cloned()
+    pub(crate) fn get(&self, number: u64) -> Option<Arc<ProcessState>> {
+        self.processes.pin().get(&number).cloned()
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.cells.len()
+        self.processes.len()
     }
 
     /// Returns all processes, oldest first.
-    pub(crate) fn in_order(&self) -> Vec<Arc<Cell>> {
-        let mut cells = self.all();
-        cells.sort_unstable_by_key(|cell| cell.number);
-        cells
+    pub(crate) fn in_order(&self) -> Vec<Arc<ProcessState>> {
+        let mut processes = self.all();
+        processes.sort_unstable_by_key(|process| process.number);
+        processes
     }
 
     /// Returns the memory that the node tracks for all processes, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        self.cells.pin().values().map(|cell| cell.memory()).sum()
+        self.processes.pin().values().map(|process| process.memory()).sum()
     }
 
-    pub(crate) fn all(&self) -> Vec<Arc<Cell>> {
-        self.cells.pin().values().cloned().collect()
+    pub(crate) fn all(&self) -> Vec<Arc<ProcessState>> {
+        self.processes.pin().values().cloned().collect()
     }
 
     /// Registers a name, unless it is taken or the process already has one.
-    pub(crate) fn register(&self, name: &Atom, cell: &Arc<Cell>) -> Result<(), NameTaken> {
+    pub(crate) fn register(&self, name: &Atom, process: &Arc<ProcessState>) -> Result<(), LocalRegisterError> {
         let names = self.names.pin();
-        while let Err(taken) = names.try_insert(name.clone(), Arc::clone(cell)) {
+        while let Err(taken) = names.try_insert(name.clone(), Arc::clone(process)) {
             let holder = taken.current;
             if holder.is_alive() {
-                return Err(NameTaken::Taken { name: name.clone(), pid: holder.pid.clone() });
+                return Err(LocalRegisterError::Taken { name: name.clone(), pid: holder.pid.clone() });
             }
             // The holder has exited but has not been cleaned up yet.
             self.unregister_from(name, holder);
         }
-        let named = cell.set_name(name);
+        let named = process.set_name(name);
         if named.is_err() {
             // The name may belong to another process by now.
-            self.unregister_from(name, cell);
+            self.unregister_from(name, process);
         }
         named
     }
@@ -106,8 +106,8 @@ impl Table {
     /// Removes a name. Returns `false` if it was not registered.
     pub(crate) fn unregister(&self, name: &Atom) -> bool {
         match self.names.pin().remove(name) {
-            Some(cell) => {
-                cell.clear_name();
+            Some(process) => {
+                process.clear_name();
                 true
             }
             None => false,
@@ -115,18 +115,18 @@ impl Table {
     }
 
     /// Removes a name only if it still belongs to this process.
-    pub(crate) fn unregister_from(&self, name: &Atom, cell: &Arc<Cell>) {
+    pub(crate) fn unregister_from(&self, name: &Atom, process: &Arc<ProcessState>) {
         // It is fine if the name was removed or has a new owner.
-        let _ = self.names.pin().remove_if(name, |_, holder| Arc::ptr_eq(holder, cell));
+        let _ = self.names.pin().remove_if(name, |_, holder| Arc::ptr_eq(holder, process));
     }
 
     /// Returns the pid registered under a name, if that process is alive.
     pub(crate) fn whereis(&self, name: &Atom) -> Option<Pid> {
-        self.named(name).filter(|cell| cell.is_alive()).map(|cell| cell.pid.clone())
+        self.named(name).filter(|process| process.is_alive()).map(|process| process.pid.clone())
     }
 
     /// Returns the process registered under a name, even if it has just exited.
-    pub(crate) fn named(&self, name: &Atom) -> Option<Arc<Cell>> {
+    pub(crate) fn named(&self, name: &Atom) -> Option<Arc<ProcessState>> {
         self.names.pin().get(name).cloned()
     }
 
@@ -134,15 +134,15 @@ impl Table {
         self.names.pin().keys().cloned().collect()
     }
 
-    pub(crate) fn add_alias(&self, number: u64, cell: &Arc<Cell>) {
-        self.aliases.pin().insert(number, Arc::clone(cell));
+    pub(crate) fn add_alias(&self, number: u64, process: &Arc<ProcessState>) {
+        self.aliases.pin().insert(number, Arc::clone(process));
     }
 
     pub(crate) fn remove_alias(&self, number: u64) {
         self.aliases.pin().remove(&number);
     }
 
-    pub(crate) fn by_alias(&self, number: u64) -> Option<Arc<Cell>> {
+    pub(crate) fn by_alias(&self, number: u64) -> Option<Arc<ProcessState>> {
         self.aliases.pin().get(&number).cloned()
     }
 }

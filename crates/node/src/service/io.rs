@@ -14,7 +14,7 @@ pub(super) fn handle(me: &Process, message: Term) {
     if !tag.is_atom("io_request") {
         return;
     }
-    me.node.tell(from.clone(), (atom("io_reply"), reply_as.clone(), execute(request)));
+    me.node.send_from_service(from.clone(), (atom("io_reply"), reply_as.clone(), execute(request)));
 }
 
 fn execute(request: &Term) -> Term {
@@ -86,20 +86,20 @@ impl Display for Characters<'_> {
 mod tests {
     use beamline_term::term;
 
-    use super::super::listening::{Listening, Unwanted};
+    use super::super::log_capture::{LogCapture, PanicOnFormat};
     use super::*;
 
     #[test]
     fn formats_output_only_if_target_is_enabled() {
         let put = |text: &str| (atom("put_chars"), atom("unicode"), text).into();
-        let logged = Listening::to("beamline::output", || assert!(execute(&put("one\n")).is_atom("ok")));
+        let logged = LogCapture::run("beamline::output", || assert!(execute(&put("one\n")).is_atom("ok")));
         assert_eq!(logged, ["INFO one"]);
-        Listening::to("another", || print(&Unwanted));
+        LogCapture::run("another", || print(&PanicOnFormat));
     }
 
     #[test]
     fn logs_output_as_text() {
-        let logged = |request: Term| Listening::to("beamline::output", || assert!(execute(&request).is_atom("ok")));
+        let logged = |request: Term| LogCapture::run("beamline::output", || assert!(execute(&request).is_atom("ok")));
         let pieces = (0..1000).fold(Term::nil(), |before, _| Term::list([before, "x".into()]));
         assert_eq!(logged((atom("put_chars"), atom("unicode"), pieces).into()), [format!("INFO {}", "x".repeat(1000))]);
         assert_eq!(logged(term!({:put_chars, :unicode, :io_lib, :format, ["~s is ~p~n", ["a", :b]]})), ["INFO a is b"]);

@@ -42,21 +42,21 @@ impl Display for LogEvent<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::listening::{Listening, Unwanted};
+    use super::super::log_capture::{LogCapture, PanicOnFormat};
     use super::*;
     use beamline_term::{atom, term};
 
     #[test]
     fn formats_event_only_if_target_is_enabled() {
         let event = [Term::from("log me"), term!(%{domain: [:elixir]})];
-        let logged = Listening::to("beamline::remote", || {
+        let logged = LogCapture::run("beamline::remote", || {
             log(Some(&atom("error")), &LogEvent(&event));
             log(Some(&atom("notice")), &LogEvent(&event));
         });
         assert_eq!(logged, ["ERROR log me", "INFO log me"]);
-        Listening::to("another", || {
-            log(Some(&atom("error")), &Unwanted);
-            log(Some(&atom("notice")), &Unwanted);
+        LogCapture::run("another", || {
+            log(Some(&atom("error")), &PanicOnFormat);
+            log(Some(&atom("notice")), &PanicOnFormat);
         });
     }
 

@@ -3,12 +3,12 @@
 pub(crate) mod global;
 mod io;
 mod io_lib;
-mod keep;
 #[cfg(test)]
-mod listening;
+mod log_capture;
 mod logger;
 mod net_kernel;
 pub(crate) mod pg;
+mod restart;
 mod rex;
 mod running;
 pub(crate) mod spawn;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use beamline_term::Term;
 
-use self::keep::Service;
+use self::restart::Service;
 use crate::inner::Inner;
 use crate::process::Process;
 
@@ -26,10 +26,10 @@ pub(crate) fn start(node: &Arc<Inner>, inputs: global::Inputs) {
     let service = |name, run| Service { name, pid: None, run };
     // The group leader for our remote calls must keep its pid across restarts.
     let user = Service { pid: Some(node.caller.clone()), ..service("user", |me| Box::pin(serve(me, io::handle))) };
-    user.keep(node);
-    service("net_kernel", |me| Box::pin(serve(me, net_kernel::handle))).keep(node);
-    service("rex", |me| Box::pin(rex::run(me))).keep(node);
-    service("logger_proxy", |me| Box::pin(serve(me, logger::handle))).keep(node);
+    user.supervise(node);
+    service("net_kernel", |me| Box::pin(serve(me, net_kernel::handle))).supervise(node);
+    service("rex", |me| Box::pin(rex::run(me))).supervise(node);
+    service("logger_proxy", |me| Box::pin(serve(me, logger::handle))).supervise(node);
     global::start(node, inputs);
 }
 

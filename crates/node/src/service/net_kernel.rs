@@ -12,5 +12,5 @@ pub(super) fn handle(me: &Process, message: Term) {
         // This includes the legacy spawn calls, which spawn requests have replaced.
         _ => (atom("error"), atom("badarg")).into(),
     };
-    me.node.reply_at_once(&me.cell, &request.from, &request.tag, reply);
+    me.node.reply_from_service(&me.state, &request.from, &request.tag, reply);
 }

@@ -12,12 +12,12 @@ use beamline_term::{Atom, Pid, Term, atom};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::running::Running;
+use super::running::CallPermit;
 use crate::destination::Destination;
-use crate::drain::Unanswered;
+use crate::drain::InFlightCall;
 use crate::functions::FunctionName;
 use crate::inner::Inner;
-use crate::process::{Cell, Message, Process, answer_to, caught_as_term, encoded};
+use crate::process::{Message, Process, ProcessState, build_reply, catch_panic_as_term, encoded};
 use crate::request::{Request, cast_body};
 
 /// Serves requests until the process exits. Calls in progress continue after that.
@@ -60,7 +60,7 @@ fn handle(me: &Process, message: Term, blocking: &mpsc::UnboundedSender<Job>) {
 /// Handles `{call | block_call, M, F, A, GroupLeader}` in a `gen_server` request.
 fn call(me: &Process, request: Request, blocking: &mpsc::UnboundedSender<Job>) {
     let Request { from, tag, body } = request;
-    let reply_to = ReplyTo::Caller { rex: Arc::clone(&me.cell), from, tag };
+    let reply_to = ReplyTo::Caller { rex: Arc::clone(&me.state), from, tag };
     match body.as_tuple() {
         Some([kind, module, function, arguments, _]) if kind.is_atom("call") => {
             start(me, (module, function, arguments), reply_to, None);
@@ -78,7 +78,7 @@ fn handle_plain(me: &Process, from: &Pid, body: &Term) {
     let to = from.clone();
     if body.is_atom("features_request") {
         let features = Term::list([Term::atom("erpc")]);
-        return me.node.tell(to, (atom("features_reply"), me.node.name.to_atom(), features));
+        return me.node.send_from_service(to, (atom("features_reply"), me.node.name.to_atom(), features));
     }
     match body.as_tuple() {
         Some([tag, module, function, arguments, _]) if tag.is_atom("call") => {
@@ -87,13 +87,13 @@ fn handle_plain(me: &Process, from: &Pid, body: &Term) {
         Some([tag, Term::Atom(name), message]) if tag.is_atom("sbcast") => {
             let node_name = me.node.name.to_atom();
             let reply: Term = match me.node.processes.named(name) {
-                Some(cell) => {
-                    cell.message(Message::of(message));
+                Some(process) => {
+                    process.deliver(Message::from_term(message));
                     node_name.clone().into()
                 }
                 None => (atom("nonexisting_name"), name.clone()).into(),
             };
-            me.node.tell(to, (atom("rex"), node_name, reply));
+            me.node.send_from_service(to, (atom("rex"), node_name, reply));
         }
         _ => {}
     }
@@ -110,14 +110,14 @@ fn start(
     let (Term::Atom(module), Term::Atom(function), Some(_)) = (module, function, arguments.as_list()) else {
         return reply_to.refuse(&node, atom("badarg"));
     };
-    if let Some(reason) = Running::refusal(&node, !matches!(reply_to, ReplyTo::None)) {
+    if let Some(reason) = CallPermit::refusal(&node, !matches!(reply_to, ReplyTo::None)) {
         return reply_to.refuse(&node, (atom("EXIT"), Atom::from_static(reason)));
     }
     let mut list = Vec::new();
     encode::term(&mut list, arguments);
     let name = FunctionName { module: module.clone(), function: function.clone() };
-    let running = Running::start(&node, list.len());
-    let in_flight = Unanswered::new(&node);
+    let running = CallPermit::start(&node, list.len());
+    let in_flight = InFlightCall::new(&node);
     let job = Job { name, arguments: list.into(), reply_to, running, in_flight };
     match queue {
         // The receiver lives as long as this sender.
@@ -133,8 +133,8 @@ struct Job {
     name: FunctionName,
     arguments: Bytes,
     reply_to: ReplyTo,
-    running: Running,
-    in_flight: Unanswered,
+    running: CallPermit,
+    in_flight: InFlightCall,
 }
 
 impl Job {
@@ -144,7 +144,7 @@ impl Job {
         // The caller knows the cookie, but these requests do not identify its node.
         let caller = Atom::from_static("");
         let call = pin!(async { node.functions.call(&name, arguments, &caller, node.name.as_atom()).await });
-        let value = match caught_as_term(call).await {
+        let value = match catch_panic_as_term(call).await {
             Ok(Ok(value)) => Decoder::new(&value.into()).term().unwrap_or_else(|_| Term::atom("undefined")),
             Ok(Err(raise)) => raise.badrpc(),
             Err(panic) => (atom("badrpc"), Term::from((atom("EXIT"), panic))).into(),
@@ -158,7 +158,7 @@ impl Job {
 struct Reply {
     reply_to: ReplyTo,
     value: Term,
-    _in_flight: Unanswered,
+    _in_flight: InFlightCall,
 }
 
 impl Reply {
@@ -172,7 +172,7 @@ enum ReplyTo {
     None,
     /// The caller of a `gen_server:call`. The reply is sent from `rex`.
     Caller {
-        rex: Arc<Cell>,
+        rex: Arc<ProcessState>,
         from: Pid,
         tag: Term,
     },
@@ -185,12 +185,12 @@ impl ReplyTo {
         match self {
             ReplyTo::None => {}
             ReplyTo::Caller { rex, from, tag } => {
-                let (to, message) = answer_to(&from, &tag, &encoded(&reply));
+                let (to, message) = build_reply(&from, &tag, &encoded(&reply));
                 node.send_reply(&rex, to, message).await;
             }
             ReplyTo::Process(pid) => {
                 let message: Term = (atom("rex"), reply).into();
-                node.send_reply(&node.caller_cell, Destination::Pid(pid), encoded(&message)).await;
+                node.send_reply(&node.caller_process, Destination::Pid(pid), encoded(&message)).await;
             }
         }
     }
@@ -200,8 +200,8 @@ impl ReplyTo {
         let reply = (atom("badrpc"), reason.into());
         match self {
             ReplyTo::None => {}
-            ReplyTo::Caller { rex, from, tag } => node.reply_at_once(&rex, &from, &tag, reply),
-            ReplyTo::Process(pid) => node.tell(pid, (atom("rex"), Term::from(reply))),
+            ReplyTo::Caller { rex, from, tag } => node.reply_from_service(&rex, &from, &tag, reply),
+            ReplyTo::Process(pid) => node.send_from_service(pid, (atom("rex"), Term::from(reply))),
         }
     }
 }

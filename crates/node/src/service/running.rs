@@ -5,16 +5,16 @@ use std::sync::atomic::Ordering;
 
 use crate::drain::DRAINING;
 use crate::inner::Inner;
-use crate::metrics::Counted;
+use crate::metrics::GaugeGuard;
 
 /// A guard that counts a call as running until it is dropped.
-pub(super) struct Running {
+pub(super) struct CallPermit {
     node: Arc<Inner>,
     size: usize,
-    _counted: Counted,
+    _counted: GaugeGuard,
 }
 
-impl Running {
+impl CallPermit {
     /// Returns whether another call is within the limits. Concurrent checks can all succeed and overshoot them
     /// slightly.
     pub(super) fn is_allowed(node: &Inner) -> bool {
@@ -28,18 +28,18 @@ impl Running {
         if is_awaited && node.drain.refuses_calls() {
             return Some(DRAINING);
         }
-        (!Running::is_allowed(node)).then_some("system_limit")
+        (!CallPermit::is_allowed(node)).then_some("system_limit")
     }
 
     /// Starts counting a call whose arguments take `size` bytes.
-    pub(super) fn start(node: &Arc<Inner>, size: usize) -> Running {
+    pub(super) fn start(node: &Arc<Inner>, size: usize) -> CallPermit {
         node.running_calls.fetch_add(1, Ordering::Relaxed);
         node.running_bytes.fetch_add(size, Ordering::Relaxed);
-        Running { node: Arc::clone(node), size, _counted: Counted::one(&node.metrics.running_calls) }
+        CallPermit { node: Arc::clone(node), size, _counted: GaugeGuard::new(&node.metrics.running_calls) }
     }
 }
 
-impl Drop for Running {
+impl Drop for CallPermit {
     fn drop(&mut self) {
         self.node.running_calls.fetch_sub(1, Ordering::Relaxed);
         self.node.running_bytes.fetch_sub(self.size, Ordering::Relaxed);

@@ -180,7 +180,7 @@ impl Children {
         Ok(())
     }
 
-    pub(super) async fn restart_by_hand(&mut self, me: &Process, id: &str) -> Result<Pid, SupervisorError> {
+    pub(super) async fn restart_stopped(&mut self, me: &Process, id: &str) -> Result<Pid, SupervisorError> {
         let (key, child) = self.stopped(id)?;
         let pid =
             child.spec.start(me).await.map_err(|reason| SupervisorError::NotStarted { id: id.to_owned(), reason })?;

@@ -134,7 +134,7 @@ impl SupervisorHandle {
 
     /// Returns whether the supervisor is running.
     pub fn is_alive(&self) -> bool {
-        self.node.cell(&self.pid).is_some_and(|cell| cell.is_alive())
+        self.node.process(&self.pid).is_some_and(|process| process.is_alive())
     }
 
     async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, SupervisorError> {

@@ -9,25 +9,25 @@ use tokio::sync::{mpsc, oneshot};
 use super::children::{Children, Outcome};
 use super::handle::{ChildInfo, ChildState, Command, SupervisorError, SupervisorHandle};
 use super::{ChildSpec, Supervisor};
-use crate::gen_server::System;
+use crate::gen_server::SystemState;
 use crate::inner::Inner;
-use crate::process::{Cell, Code, Message, Mfa, Process, Tie};
+use crate::process::{EntryPoint, Message, Mfa, Process, ProcessState, StartMode};
 use crate::request::Request;
 
 /// The initial call by which tools recognise a supervisor.
-const CODE: Code = Code::Function(Mfa { module: "supervisor", function: "beamline", arity: 1 });
+const ENTRY_POINT: EntryPoint = EntryPoint::Function(Mfa { module: "supervisor", function: "beamline", arity: 1 });
 
 /// Starts a supervisor and waits until its children have started.
 pub(super) async fn start(
     node: &Arc<Inner>,
-    parent: &Arc<Cell>,
-    tie: Tie,
+    parent: &Arc<ProcessState>,
+    mode: StartMode,
     supervisor: Supervisor,
 ) -> Result<SupervisorHandle, SupervisorError> {
     let (commands, receiver) = mpsc::unbounded_channel();
     let (reply_tx, reply_rx) = oneshot::channel();
-    let (pid, _) = node.spawn_process(parent, tie, CODE, move |me| run(me, supervisor, receiver, reply_tx));
-    node.begun(parent, &pid, reply_rx, "shutdown").await.unwrap_or(Err(SupervisorError::Ended))?;
+    let (pid, _) = node.spawn_process(parent, mode, ENTRY_POINT, move |me| run(me, supervisor, receiver, reply_tx));
+    node.wait_for_start(parent, &pid, reply_rx, "shutdown").await.unwrap_or(Err(SupervisorError::Ended))?;
     Ok(SupervisorHandle { node: Arc::clone(node), pid, commands })
 }
 
@@ -59,7 +59,7 @@ async fn run(
         return shut_down(me, children, Term::atom("shutdown")).await;
     }
     let mut retries = VecDeque::new();
-    let mut system = System::default();
+    let mut system = SystemState::default();
     loop {
         let is_running = !system.is_suspended();
         let outcome = tokio::select! {
@@ -99,18 +99,18 @@ async fn shut_down(mut me: Process, mut children: Children, reason: Term) {
 async fn handle_message(
     me: &mut Process,
     children: &mut Children,
-    system: &mut System,
+    system: &mut SystemState,
     message: Message,
 ) -> Result<Outcome, Term> {
     if let Some(exit) = message.as_exit() {
         // The parent can stop the supervisor even without a link.
-        if me.cell.parent == exit.from {
+        if me.state.parent == exit.from {
             return Err(exit.reason);
         }
         return Ok(children.exited(me, &exit.from, &exit.reason).await.unwrap_or(Outcome::Done));
     }
     let Ok(term) = message.term() else { return Ok(Outcome::Done) };
-    if let Some(request) = Request::marked("system", &term) {
+    if let Some(request) = Request::parse_tagged("system", &term) {
         return system.handle(me, None, &request).map_or(Ok(Outcome::Done), Err);
     }
     if let Ok(request) = Request::from_term(term) {
@@ -143,7 +143,7 @@ async fn handle_call(me: &mut Process, children: &mut Children, request: &Term) 
             match command.as_atom().map_or("", Atom::as_str) {
                 "terminate_child" => children.terminate(me, id).await.map_or_else(failed, |()| ok()),
                 "delete_child" => children.delete(id).map_or_else(failed, |()| ok()),
-                "restart_child" => match children.restart_by_hand(me, id).await {
+                "restart_child" => match children.restart_stopped(me, id).await {
                     Ok(pid) => (atom("ok"), pid).into(),
                     Err(error) => failed(error),
                 },
@@ -180,7 +180,7 @@ async fn handle_command(me: &mut Process, children: &mut Children, command: Comm
     // The command takes effect even if the caller has stopped waiting.
     match command {
         Command::Start(spec, reply_tx) => drop(reply_tx.send(children.add(me, spec).await)),
-        Command::Restart(id, reply_tx) => drop(reply_tx.send(children.restart_by_hand(me, &id).await)),
+        Command::Restart(id, reply_tx) => drop(reply_tx.send(children.restart_stopped(me, &id).await)),
         Command::Terminate(id, reply_tx) => drop(reply_tx.send(children.terminate(me, &id).await)),
         Command::Delete(id, reply_tx) => drop(reply_tx.send(children.delete(&id))),
         Command::Which(reply_tx) => drop(reply_tx.send(children.info())),

@@ -10,8 +10,8 @@ use beamline_term::{Pid, Term, atom};
 
 use super::{Supervisor, run};
 use crate::error_chain::ErrorChain;
-use crate::gen_server::{GenServer, StartServer, StartServerError, is_orderly};
-use crate::process::{Code, Process, Tie, caught_as_term};
+use crate::gen_server::{GenServer, StartServer, StartServerError, is_clean_exit};
+use crate::process::{EntryPoint, Process, StartMode, catch_panic_as_term};
 
 type StartFuture = Pin<Box<dyn Future<Output = Result<Pid, Term>> + Send>>;
 
@@ -73,7 +73,8 @@ impl ChildSpec {
         let run = Arc::new(run);
         ChildSpec::new(id.into(), move |parent| {
             let run = Arc::clone(&run);
-            let (pid, _) = parent.node.spawn_process(&parent.cell, Tie::Link, Code::of::<F>(), move |me| run(me));
+            let (pid, _) =
+                parent.node.spawn_process(&parent.state, StartMode::Link, EntryPoint::of::<F>(), move |me| run(me));
             Box::pin(async move { Ok(pid) })
         })
     }
@@ -108,14 +109,14 @@ impl ChildSpec {
     pub(super) async fn start(&self, parent: &Process) -> Result<Pid, Term> {
         // A panic before the process exists is a failed start. It must not affect the supervisor or the other children.
         let starting = pin!(async { (self.start)(parent).await });
-        caught_as_term(starting).await.flatten()
+        catch_panic_as_term(starting).await.flatten()
     }
 
     /// Returns whether to restart the child after it exited with this reason.
     pub(super) fn is_restarted_after(&self, reason: &Term) -> bool {
         match self.restart {
             Restart::Permanent => true,
-            Restart::Transient => !is_orderly(reason),
+            Restart::Transient => !is_clean_exit(reason),
             Restart::Temporary => false,
         }
     }
@@ -132,9 +133,9 @@ async fn server<S: GenServer>(starting: StartServer<S>) -> Result<Pid, Term> {
 /// Creates the specification for a child supervisor.
 pub(super) fn supervisor(id: String, supervisor: Supervisor) -> ChildSpec {
     let mut spec = ChildSpec::new(id, move |parent| {
-        let (node, parent, supervisor) = (Arc::clone(&parent.node), Arc::clone(&parent.cell), supervisor.clone());
+        let (node, parent, supervisor) = (Arc::clone(&parent.node), Arc::clone(&parent.state), supervisor.clone());
         Box::pin(async move {
-            let started = run::start(&node, &parent, Tie::Link, supervisor).await;
+            let started = run::start(&node, &parent, StartMode::Link, supervisor).await;
             started.map(|handle| handle.pid().clone()).map_err(|error| (atom("shutdown"), error.to_string()).into())
         })
     });

@@ -9,11 +9,11 @@ use std::time::Duration;
 use beamline_term::{Atom, Pid, Term, atom, term};
 use tokio::time::Instant;
 
-use super::super::{alive, process_info, statistics, with};
+use super::super::{process_info, statistics, upgrade, with_node};
 use super::{applications, tree};
 use crate::functions::Module;
 use crate::inner::Inner;
-use crate::process::{Code, Message, Mfa, Process, Tie};
+use crate::process::{EntryPoint, Message, Mfa, Process, StartMode};
 use crate::request::{Request, cast_body};
 
 /// The default interval, the same as in OTP.
@@ -22,17 +22,17 @@ const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of tasks per server.
 const MAX_TASKS: usize = 64;
 
-const CODE: Code = Code::Function(Mfa { module: "appmon_info", function: "init", arity: 1 });
+const ENTRY_POINT: EntryPoint = EntryPoint::Function(Mfa { module: "appmon_info", function: "init", arity: 1 });
 
 pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("appmon_info").function(
         "start_link2",
-        with!(node, |inner, _starter: Term, client: Pid, _options: Term| Ok((atom("ok"), start(&inner, client)))),
+        with_node!(node, |inner, _starter: Term, client: Pid, _options: Term| Ok((atom("ok"), start(&inner, client)))),
     )
 }
 
 fn start(node: &Arc<Inner>, client: Pid) -> Pid {
-    let (pid, _) = node.spawn_process(&node.caller_cell, Tie::None, CODE, |me| run(me, client));
+    let (pid, _) = node.spawn_process(&node.caller_process, StartMode::None, ENTRY_POINT, |me| run(me, client));
     pid
 }
 
@@ -140,11 +140,11 @@ async fn perform(me: &Process, task: &mut Task, load: &mut Load) -> bool {
             let (master, program) = (node.caller.clone(), applications::program());
             term!([{master, (applications::name()), program}])
         }
-        "app" if task.aux == Term::from(applications::name()) => tree::of(node, me.pid()),
+        "app" if task.aux == Term::from(applications::name()) => tree::build(node, me.pid()),
         "app" => term!({[], [], [], []}),
         "load" => load.next(node),
         "pinfo" => {
-            let info = task.aux.as_pid().map(|pid| process_info::usual(node, pid));
+            let info = task.aux.as_pid().map(|pid| process_info::default_items(node, pid));
             let info = info.and_then(Result::ok).unwrap_or_else(|| Term::atom("undefined"));
             Term::charlist(&format!("Node: {}, Process: {}\n{}\n\n", node.name, task.aux, info))
         }

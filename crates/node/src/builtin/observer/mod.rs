@@ -17,10 +17,10 @@ use std::sync::{Arc, Weak};
 
 use beamline_term::{Pid, Term, atom};
 
-use super::{alive, ports, process_info, with};
+use super::{ports, process_info, upgrade, with_node};
 use crate::functions::{Module, Origin, Raise};
 use crate::inner::Inner;
-use crate::process::{Code, Process, Tie};
+use crate::process::{EntryPoint, Process, StartMode};
 
 /// Returns the modules that observer calls.
 pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
@@ -30,11 +30,11 @@ pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
 fn backend(node: &Weak<Inner>) -> Module {
     Module::new("observer_backend")
         .function("vsn", || async { Ok((atom("ok"), Term::charlist(VERSION))) })
-        .function("sys_info", with!(node, |inner| Ok(sys_info::all(&inner))))
+        .function("sys_info", with_node!(node, |inner| Ok(sys_info::all(&inner))))
         .process("fetch_stats", 2, in_process(node, stats::fetch))
         .process("procs_info", 1, in_process(node, processes::in_chunks))
         .process("etop_collect", 1, in_process(node, processes::for_etop))
-        .function("get_port_list", with!(node, |inner| Ok(ports::list(&inner))))
+        .function("get_port_list", with_node!(node, |inner| Ok(ports::list(&inner))))
         // The only sockets belong to connections, which are shown as ports.
         .function("socket_info", || async { Ok(sys_info::sockets()) })
         .function("get_socket_list", || async { Ok(Term::nil()) })
@@ -42,7 +42,7 @@ fn backend(node: &Weak<Inner>) -> Module {
         .function("get_table_list", |_kind: Term, _options: Term| async { Ok(Term::nil()) })
         .function(
             "get_table",
-            with!(node, |inner, to: Pid, _table: Term, _kind: Term| Ok(spawn_empty_table(&inner, to))),
+            with_node!(node, |inner, to: Pid, _table: Term, _kind: Term| Ok(spawn_empty_table(&inner, to))),
         )
 }
 
@@ -64,21 +64,21 @@ where
     move |origin, arguments| {
         let (node, run) = (Weak::clone(&node), run.clone());
         Box::pin(async move {
-            let node = alive(&node)?;
-            let cell = origin.process.and_then(|pid| node.cell(&pid));
+            let node = upgrade(&node)?;
+            let process = origin.process.and_then(|pid| node.process(&pid));
             // A call through `rex` has no process.
-            let cell = cell.ok_or_else(|| Raise::error(atom("notsup")))?;
-            let process = Process::of(&node, &cell);
+            let process = process.ok_or_else(|| Raise::error(atom("notsup")))?;
+            let me = Process::new(&node, &process);
             drop(node);
-            run(process, arguments).await
+            run(me, arguments).await
         })
     }
 }
 
 /// Spawns a process that immediately sends `$end_of_table`.
 fn spawn_empty_table(node: &Arc<Inner>, to: Pid) -> Term {
-    let code = Code::service("get_table");
-    let (pid, _) = node.spawn_process(&node.caller_cell, Tie::None, code, |me| async move {
+    let entry_point = EntryPoint::service("get_table");
+    let (pid, _) = node.spawn_process(&node.caller_process, StartMode::None, entry_point, |me| async move {
         let end: Term = (me.pid().clone(), atom("$end_of_table")).into();
         let _ = me.send(to, &end).await;
     });
@@ -92,9 +92,10 @@ fn proc_lib(node: &Weak<Inner>) -> Module {
         .function("get_label", |_pid: Pid| async { Ok(atom("undefined")) })
         .function(
             "initial_call",
-            with!(node, |inner, pid: Pid| Ok(inner
-                .cell(&pid)
-                .map_or_else(|| Term::atom("false"), |cell| process_info::mfa(&cell.code.initial_call())))),
+            with_node!(node, |inner, pid: Pid| Ok(inner.process(&pid).map_or_else(
+                || Term::atom("false"),
+                |process| process_info::mfa(&process.entry_point.initial_call())
+            ))),
         )
 }
 

@@ -8,7 +8,7 @@ use beamline_term::{Pid, Term, atom};
 use super::super::memory::Memory;
 use super::super::{process_info, statistics};
 use crate::functions::Raise;
-use crate::process::{Cell, Process};
+use crate::process::{Process, ProcessState};
 
 /// The number of processes per message, the same as in OTP.
 const CHUNK: usize = 10_000;
@@ -16,10 +16,10 @@ const CHUNK: usize = 10_000;
 /// Implements `procs_info(Collector)`: sends all processes in `{procs_info, self(), Records}` messages, then exits.
 pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
-    let cells = other_processes(&me);
+    let processes = other_processes(&me);
     // Send one message even if there are no processes.
-    for chunk in cells.chunks(CHUNK).chain(cells.is_empty().then_some(&[] as &[Arc<Cell>])) {
-        let records = Term::list(chunk.iter().filter_map(|cell| record(cell)));
+    for chunk in processes.chunks(CHUNK).chain(processes.is_empty().then_some(&[] as &[Arc<ProcessState>])) {
+        let records = Term::list(chunk.iter().filter_map(|process| record(process)));
         let message: Term = (atom("procs_info"), me.pid().clone(), records).into();
         me.send(to, &message).await.map_err(|_| Raise::exit(atom("noconnection")))?;
     }
@@ -29,7 +29,7 @@ pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term,
 /// Implements `etop_collect(Collector)`: sends `{self(), Info}`, where `Info` is an `etop_info` record.
 pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
-    let records: Vec<Term> = other_processes(&me).iter().filter_map(|cell| record(cell)).collect();
+    let records: Vec<Term> = other_processes(&me).iter().filter_map(|process| record(process)).collect();
     let node = &me.node;
     let info = Term::tuple([
         Term::atom("etop_info"),
@@ -39,7 +39,7 @@ pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, 
         statistics::scheduler_wall_time(node),
         statistics::run_queue(node).into(),
         Term::nil(),
-        Term::list(Memory::of(node).to_list()),
+        Term::list(Memory::measure(node).to_list()),
         Term::list(records),
     ]);
     me.send(to, &Term::from((me.pid().clone(), info))).await.map_err(|_| Raise::exit(atom("noconnection")))?;
@@ -47,30 +47,30 @@ pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, 
 }
 
 fn collector(arguments: &[Term]) -> Result<&Pid, Raise> {
-    arguments.first().and_then(Term::as_pid).ok_or_else(Raise::arguments)
+    arguments.first().and_then(Term::as_pid).ok_or_else(Raise::function_clause)
 }
 
-fn other_processes(me: &Process) -> Vec<Arc<Cell>> {
-    let mut cells = me.node.processes.in_order();
-    cells.retain(|cell| cell.number != me.cell.number);
-    cells
+fn other_processes(me: &Process) -> Vec<Arc<ProcessState>> {
+    let mut processes = me.node.processes.in_order();
+    processes.retain(|process| process.number != me.state.number);
+    processes
 }
 
 /// Returns `{etop_proc_info, Pid, Memory, Reductions, Name | Mfa, Runtime, CurrentFunction,
 /// MessageQueueLength}`, or `None` if the process has exited.
-fn record(cell: &Cell) -> Option<Term> {
-    let name = cell.name()?;
-    let traffic = cell.traffic();
-    let code = process_info::mfa(&cell.code.initial_call());
+fn record(process: &ProcessState) -> Option<Term> {
+    let name = process.name()?;
+    let message_counts = process.message_counts();
+    let code = process_info::mfa(&process.entry_point.initial_call());
     Some(Term::tuple([
         Term::atom("etop_proc_info"),
-        cell.pid.clone().into(),
-        cell.memory().into(),
-        traffic.handled.into(),
+        process.pid.clone().into(),
+        process.memory().into(),
+        message_counts.handled.into(),
         name.map_or_else(|| code.clone(), Term::from),
         0.into(),
         code,
-        traffic.waiting().into(),
+        message_counts.waiting().into(),
     ]))
 }
 

@@ -14,12 +14,12 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 /// Implements `fetch_stats(Pid, Milliseconds)`: sends `{stats, 1, SchedulerTimes, Io, Memory}` periodically, until it
 /// receives any message or the receiver exits.
 pub(super) async fn fetch(mut me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
-    let [Term::Pid(to), time] = arguments.as_slice() else { return Err(Raise::arguments()) };
-    let time = Duration::from_millis(time.as_u64().ok_or_else(Raise::arguments)?).max(MIN_INTERVAL);
+    let [Term::Pid(to), time] = arguments.as_slice() else { return Err(Raise::function_clause()) };
+    let time = Duration::from_millis(time.as_u64().ok_or_else(Raise::function_clause)?).max(MIN_INTERVAL);
     me.monitor(to);
     while me.receive_within(time).await.is_none() {
         let node = &me.node;
-        let memory = Term::list(Memory::of(node).to_list());
+        let memory = Term::list(Memory::measure(node).to_list());
         let stats: Term =
             (atom("stats"), 1, statistics::scheduler_wall_time(node), statistics::io(node), memory).into();
         if me.send(to, &stats).await.is_err() {

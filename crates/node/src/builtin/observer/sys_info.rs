@@ -8,7 +8,7 @@ use crate::inner::Inner;
 
 /// Returns all items, in the same order as OTP.
 pub(super) fn all(node: &Inner) -> Term {
-    let memory = Memory::of(node);
+    let memory = Memory::measure(node);
     let (input, output) = statistics::io_bytes(node);
     let lookup = |items: &[&'static str]| -> Vec<Term> {
         let value = |item| system_info::item(node, &Term::atom(item)).unwrap_or_else(|_| Term::atom("undefined"));

@@ -20,12 +20,12 @@ struct TreeNode {
 
 /// Returns `{RootName, [{Pid, Name}], [{ParentName, ChildName}], [{Name, Name}]}`. The last list holds the links that
 /// are not between parent and child. Names are charlists. `excluded` is the process that builds the tree.
-pub(super) fn of(node: &Inner, excluded: &Pid) -> Term {
+pub(super) fn build(node: &Inner, excluded: &Pid) -> Term {
     let infos: Vec<(Pid, ProcessInfo)> = node
         .processes
         .in_order()
         .into_iter()
-        .filter_map(|cell| Some((cell.pid.clone(), cell.info()?)))
+        .filter_map(|process| Some((process.pid.clone(), process.info()?)))
         .filter(|(pid, info)| info.group_leader == node.caller && pid != excluded)
         .collect();
     let known: HashSet<&Pid> = infos.iter().map(|(pid, _)| pid).collect();

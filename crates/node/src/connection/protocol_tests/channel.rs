@@ -9,10 +9,10 @@ use beamline_term::{Creation, Pid};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::super::queue::{Batch, Cost, Queue};
-use super::{Event, Line, Side, World};
+use super::{ConnectionId, Event, Side, World};
 
 pub(super) struct Channel {
-    pub(super) ends: [End; 2],
+    pub(super) endpoints: [Endpoint; 2],
     /// The bytes in transit to each side.
     pub(super) pipes: [BytesMut; 2],
     /// Whether the stream is broken. Each side notices after it has read the remaining bytes.
@@ -20,15 +20,15 @@ pub(super) struct Channel {
     /// The creations of the two nodes.
     pub(super) creations: [Creation; 2],
     /// Whether the initiator has the right cookie.
-    pub(super) is_welcome: bool,
+    pub(super) has_cookie: bool,
     /// The signals in transit to each side, in sending order.
     pub(super) sent: [Vec<Sent>; 2],
 }
 
-pub(super) enum End {
-    Calls(Initiator, BytesMut),
+pub(super) enum Endpoint {
+    Dialing(Initiator, BytesMut),
     /// Holds the status sent to the initiator, once its name has arrived.
-    IsCalled(Acceptor, BytesMut, Option<Status>),
+    Accepting(Acceptor, BytesMut, Option<Status>),
     Up(Box<Up>),
     Closed,
 }
@@ -40,7 +40,7 @@ pub(super) struct Up {
     pub(super) reader: Reader,
     /// The total queue capacity that was taken, and released.
     pub(super) taken: Cost,
-    pub(super) given_back: Cost,
+    pub(super) released: Cost,
 }
 
 /// A signal in transit.
@@ -55,10 +55,17 @@ pub(super) struct Sent {
 
 impl World {
     /// Queues a signal like a real connection does. `from` is the sending process, if any.
-    pub(super) fn post(&mut self, line: Line, side: Side, from: Option<&Pid>, control: Control, payload: Bytes) {
+    pub(super) fn enqueue(
+        &mut self,
+        line: ConnectionId,
+        side: Side,
+        from: Option<&Pid>,
+        control: Control,
+        payload: Bytes,
+    ) {
         self.trace(|| format!("{line}: {side} sends {control:?} with {} bytes", payload.len()));
         let channel = self.channels.get_mut(&line).expect("links and monitors do not outlive their connection");
-        let End::Up(up) = &mut channel.ends[side] else { panic!("sent on a connection that is not up") };
+        let Endpoint::Up(up) = &mut channel.endpoints[side] else { panic!("sent on a connection that is not up") };
         let taken = &mut up.taken;
         let cost = |size| {
             let cost = Cost::of(size, size > WHOLE);
@@ -76,32 +83,32 @@ impl World {
     }
 
     /// Transfers bytes on a random connection, or breaks it.
-    pub(super) fn pass_bytes(&mut self) {
+    pub(super) fn transfer_bytes(&mut self) {
         let index = self.random(self.channels.len().max(1));
         let Some(line) = self.channels.keys().nth(index).copied() else { return };
         let side = self.random(2);
-        let in_handshake = !self.channels[&line].ends.iter().all(|end| matches!(end, End::Up(_)));
+        let in_handshake = !self.channels[&line].endpoints.iter().all(|end| matches!(end, Endpoint::Up(_)));
         if self.random(if in_handshake { 40 } else { 300 }) == 0 {
             return self.cut(line);
         }
         let limit = [3, 60, 2_000, 90_000, 400_000][self.random(5)];
         let limit = 1 + self.random(limit);
         match self.random(5) {
-            0 if let End::Up(up) = &mut self.channel(line).ends[side] => up.queue.tick(),
+            0 if let Endpoint::Up(up) = &mut self.channel(line).endpoints[side] => up.queue.tick(),
             0..3 => drop(self.write(line, side, limit)),
             _ => drop(self.read(line, side, limit)),
         }
     }
 
-    pub(super) fn channel(&mut self, line: Line) -> &mut Channel {
+    pub(super) fn channel(&mut self, line: ConnectionId) -> &mut Channel {
         self.channels.get_mut(&line).expect("a channel exists until both sides close it")
     }
 
     /// Writes up to `limit` bytes. Returns `false` if there is nothing to write.
-    pub(super) fn write(&mut self, line: Line, side: Side, limit: usize) -> bool {
-        let Some(Channel { ends, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
-        let End::Up(up) = &mut ends[side] else { return false };
-        let Up { queue, batch, given_back, .. } = &mut **up;
+    pub(super) fn write(&mut self, line: ConnectionId, side: Side, limit: usize) -> bool {
+        let Some(Channel { endpoints, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
+        let Endpoint::Up(up) = &mut endpoints[side] else { return false };
+        let Up { queue, batch, released, .. } = &mut **up;
         if batch.is_empty() {
             if queue.is_empty() {
                 return false;
@@ -116,7 +123,7 @@ impl World {
                 pipes[1 - side].extend_from_slice(written);
             }
         }
-        *given_back += batch.advance(limit - left);
+        *released += batch.advance(limit - left);
         if batch.is_empty() {
             queue.reuse(batch);
         }
@@ -124,24 +131,24 @@ impl World {
     }
 
     /// Reads up to `limit` bytes, or the end of the stream. Returns `false` if neither is available.
-    pub(super) fn read(&mut self, line: Line, side: Side, limit: usize) -> bool {
-        let Some(Channel { ends, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
-        let is_eof = *is_cut || matches!(ends[1 - side], End::Closed);
+    pub(super) fn read(&mut self, line: ConnectionId, side: Side, limit: usize) -> bool {
+        let Some(Channel { endpoints, pipes, is_cut, .. }) = self.channels.get_mut(&line) else { return false };
+        let is_eof = *is_cut || matches!(endpoints[1 - side], Endpoint::Closed);
         let pipe = &mut pipes[side];
         let count = pipe.len().min(limit);
-        match &mut ends[side] {
-            End::Closed => return false,
+        match &mut endpoints[side] {
+            Endpoint::Closed => return false,
             _ if count == 0 => {
                 if is_eof {
                     self.close(line, side);
                 }
                 return is_eof;
             }
-            End::Calls(_, buffer) | End::IsCalled(_, buffer, _) => {
+            Endpoint::Dialing(_, buffer) | Endpoint::Accepting(_, buffer, _) => {
                 buffer.extend_from_slice(&pipe.split_to(count));
-                self.shake(line, side);
+                self.drive_handshake(line, side);
             }
-            End::Up(up) => {
+            Endpoint::Up(up) => {
                 let mut space = up.reader.space();
                 let count = count.min(space.remaining_mut());
                 space.put_slice(&pipe[..count]);
@@ -153,40 +160,41 @@ impl World {
     }
 
     /// Handles all frames that a side has buffered.
-    pub(super) fn take_frames(&mut self, line: Line, side: Side) {
-        while let End::Up(up) = &mut self.channel(line).ends[side]
+    pub(super) fn take_frames(&mut self, line: ConnectionId, side: Side) {
+        while let Endpoint::Up(up) = &mut self.channel(line).endpoints[side]
             && let Some(frame) = up.reader.next_frame().expect("frames are valid")
         {
             if let Frame::Message(Message { control, payload }) = frame {
                 self.check_order(line, side, &control, &payload);
-                self.arrive(line, side, control, payload);
+                self.handle_signal(line, side, control, payload);
             }
         }
     }
 
     /// Simulates a network failure. Only part of the data in transit arrives.
-    fn cut(&mut self, line: Line) {
+    fn cut(&mut self, line: ConnectionId) {
         self.trace(|| format!("{line}: breaks"));
         for side in 0..2 {
             self.truncate_pipe(line, side);
         }
         let channel = self.channel(line);
         channel.is_cut = true;
-        let in_handshake = channel.ends.iter().any(|end| matches!(end, End::Calls(..) | End::IsCalled(..)));
+        let in_handshake =
+            channel.endpoints.iter().any(|end| matches!(end, Endpoint::Dialing(..) | Endpoint::Accepting(..)));
         self.count(Event::BrokenHandshake, in_handshake);
     }
 
     /// Drops a random suffix of the bytes in transit to a side.
-    fn truncate_pipe(&mut self, line: Line, side: Side) {
+    fn truncate_pipe(&mut self, line: ConnectionId, side: Side) {
         let length = self.channel(line).pipes[side].len();
         let rest = self.random(length + 1);
         self.channel(line).pipes[side].truncate(rest);
     }
 
     /// Closes one side of a connection, which breaks its links and monitors.
-    pub(super) fn close(&mut self, line: Line, side: Side) {
+    pub(super) fn close(&mut self, line: ConnectionId, side: Side) {
         let Some(channel) = self.channels.get_mut(&line) else { return };
-        if let End::Up(up) = std::mem::replace(&mut channel.ends[side], End::Closed) {
+        if let Endpoint::Up(up) = std::mem::replace(&mut channel.endpoints[side], Endpoint::Closed) {
             self.count(Event::BrokenMessage, !up.reader.is_between_messages());
         }
         self.trace(|| format!("{line}: {side} closes"));
@@ -194,7 +202,7 @@ impl World {
         if self.random(2) == 0 {
             self.truncate_pipe(line, 1 - side);
         }
-        if self.channel(line).ends.iter().all(|end| matches!(end, End::Closed)) {
+        if self.channel(line).endpoints.iter().all(|end| matches!(end, Endpoint::Closed)) {
             self.channels.remove(&line);
         }
         let node = &mut self.nodes[side];

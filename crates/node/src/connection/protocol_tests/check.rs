@@ -4,12 +4,12 @@ use beamline_proto::control::{Control, Target};
 use beamline_term::{Pid, Reference};
 use bytes::Bytes;
 
-use super::channel::{End, Sent, Up};
-use super::{Event, Line, Side, World, reason};
+use super::channel::{Endpoint, Sent, Up};
+use super::{ConnectionId, Event, Side, World, reason};
 
 impl World {
     /// Checks that a signal arrived unchanged, and after all earlier signals between the same pair of processes.
-    pub(super) fn check_order(&mut self, line: Line, side: Side, control: &Control, payload: &Bytes) {
+    pub(super) fn check_order(&mut self, line: ConnectionId, side: Side, control: &Control, payload: &Bytes) {
         self.trace(|| format!("{line}: {side} gets {control:?} with {} bytes", payload.len()));
         let channel = self.channel(line);
         let creation = channel.creations[1 - side];
@@ -30,7 +30,7 @@ impl World {
     pub(super) fn settle(&mut self) {
         let mut is_moving = true;
         while std::mem::take(&mut is_moving) {
-            let lines: Vec<Line> = self.channels.keys().copied().collect();
+            let lines: Vec<ConnectionId> = self.channels.keys().copied().collect();
             for (line, side) in lines.into_iter().flat_map(|line| [(line, 0), (line, 1)]) {
                 is_moving |= self.write(line, side, usize::MAX);
                 is_moving |= self.read(line, side, usize::MAX);
@@ -43,11 +43,11 @@ impl World {
         assert_eq!(self.nodes[0].up, self.nodes[1].up, "both sides have the same connection");
         assert_eq!(self.channels.len(), usize::from(self.nodes[0].up.is_some()), "no other channel is open");
         for channel in self.channels.values() {
-            for end in &channel.ends {
-                let End::Up(up) = end else { panic!("the connection is not up") };
-                let Up { queue, batch, reader, taken, given_back } = &**up;
+            for end in &channel.endpoints {
+                let Endpoint::Up(up) = end else { panic!("the connection is not up") };
+                let Up { queue, batch, reader, taken, released } = &**up;
                 assert!(queue.is_empty() && batch.is_empty(), "all data was written");
-                assert_eq!(taken, given_back, "all queue capacity was released");
+                assert_eq!(taken, released, "all queue capacity was released");
                 assert!(reader.is_between_messages(), "no partial message is buffered");
             }
             assert!(channel.sent.iter().all(Vec::is_empty), "all signals were delivered");
@@ -55,7 +55,7 @@ impl World {
         for side in 0..2 {
             let (mut set, mut known) = (Vec::new(), Vec::new());
             for (pid, process) in &self.nodes[side].processes {
-                let mut links: Vec<&Pid> = process.ties.links().collect();
+                let mut links: Vec<&Pid> = process.links.links().collect();
                 links.sort();
                 assert!(links.iter().copied().eq(&process.linked), "the links of {pid:?} match the model");
                 for peer in links {
@@ -66,13 +66,13 @@ impl World {
                     Target::Pid(watched) => (pid, Some(watched)),
                     Target::Name(_) => (pid, None),
                 }));
-                let ties = process.linked.len() + process.watching.len() + process.ties.watchers().count();
+                let links = process.linked.len() + process.watching.len() + process.links.watchers().count();
                 // The extra entry is the alias.
-                assert_eq!(process.ties.len(), ties + 1, "{pid:?} leaked a link or monitor");
+                assert_eq!(process.links.len(), links + 1, "{pid:?} leaked a link or monitor");
             }
             for (pid, process) in &self.nodes[1 - side].processes {
                 known.extend(
-                    process.ties.watchers().map(|watcher| (&watcher.pid, watcher.name.is_none().then_some(pid))),
+                    process.links.watchers().map(|watcher| (&watcher.pid, watcher.name.is_none().then_some(pid))),
                 );
             }
             set.sort();
@@ -92,19 +92,19 @@ impl World {
     }
 
     /// Removes all links, monitors and aliases, and checks that nothing leaks.
-    pub(super) fn let_go(&mut self) {
+    pub(super) fn tear_down(&mut self) {
         let pids: Vec<Pid> = self.nodes.iter().flat_map(|node| node.processes.keys().cloned()).collect();
         for pid in &pids {
             let Some(process) = self.process(pid) else { continue };
             let alias = process.alias.clone();
-            assert!(process.ties.unalias(&alias));
+            assert!(process.links.unalias(&alias));
             let (linked, watching) = (process.linked.clone(), process.watching.clone());
             linked.iter().for_each(|peer| self.unlink(pid, peer));
             watching.keys().for_each(|reference: &Reference| self.demonitor(pid, reference));
         }
         self.settle();
         for process in self.nodes.iter().flat_map(|node| node.processes.values()) {
-            assert!(process.ties.is_empty(), "leaked {:?}", process.ties);
+            assert!(process.links.is_empty(), "leaked {:?}", process.links);
         }
         (0..2).for_each(|side| self.nodes[side].up.into_iter().for_each(|line| self.close(line, side)));
         assert!(self.channels.is_empty());

@@ -8,18 +8,18 @@
 //!
 //! - Signals between two processes arrive intact, in order and without gaps until the stream breaks
 //!   (`World::check_order`).
-//! - Each link and monitor that is not removed fires once, with the right reason (`World::told_exit`,
-//!   `World::told_down`).
+//! - Each link and monitor that is not removed fires once, with the right reason (`World::deliver_exit`,
+//!   `World::deliver_down`).
 //! - Nothing from an earlier incarnation affects the next one.
 //! - No state is left at the end (`World::check`).
 //!
 //! `PROTOCOL_FIRST_SEED=7 PROTOCOL_SEEDS=1` replays one schedule. `PROTOCOL_TRACE=1` prints its steps.
 
-mod act;
-mod arrive;
+mod actions;
 mod channel;
 mod check;
-mod shake;
+mod handshake;
+mod signals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
@@ -34,7 +34,7 @@ use bytes::Bytes;
 use self::channel::Channel;
 
 /// A connection's id, shared by both sides.
-type Line = u64;
+type ConnectionId = u64;
 
 /// The index of one of the two nodes.
 type Side = usize;
@@ -44,7 +44,7 @@ const NODES: [Atom; 2] = [atom("a@h"), atom("b@h")];
 const NAME: Atom = atom("server");
 
 struct Process {
-    ties: Ties<Line>,
+    links: Ties<ConnectionId>,
     traps: bool,
     alias: Reference,
     /// The processes whose exit signal must arrive, unless either side unlinks.
@@ -63,8 +63,8 @@ struct Node {
     /// The counter for pids and references. It is reset on restart.
     numbers: u32,
     /// The established connection, and the outgoing attempt.
-    up: Option<Line>,
-    dials: Option<Line>,
+    up: Option<ConnectionId>,
+    dials: Option<ConnectionId>,
 }
 
 /// An event that must occur often for the test to be meaningful.
@@ -89,13 +89,13 @@ struct World {
     seed: u64,
     numbers: u64,
     /// The minimum number of processes per node. With one, signals between the same pair race constantly.
-    each: usize,
+    min_processes: usize,
     nodes: [Node; 2],
-    channels: BTreeMap<Line, Channel>,
+    channels: BTreeMap<ConnectionId, Channel>,
     /// Every pid that was ever spawned.
     known: Vec<Pid>,
     /// The exit reasons of processes.
-    ended: BTreeMap<Pid, Bytes>,
+    exit_reasons: BTreeMap<Pid, Bytes>,
     events: Events,
     is_traced: bool,
 }
@@ -125,11 +125,11 @@ impl World {
         World {
             seed: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
             numbers: 0,
-            each: if seed.is_multiple_of(2) { 1 } else { 3 },
+            min_processes: if seed.is_multiple_of(2) { 1 } else { 3 },
             nodes: [node(1), node(1)],
             channels: BTreeMap::new(),
             known: Vec::new(),
-            ended: BTreeMap::new(),
+            exit_reasons: BTreeMap::new(),
             events: Events::default(),
             is_traced: std::env::var_os("PROTOCOL_TRACE").is_some(),
         }
@@ -174,15 +174,15 @@ fn schedule(seed: u64) -> Events {
     for _ in 0..3 {
         for _ in 0..200 {
             match world.random(3) {
-                0 => world.mischief(),
-                _ => world.pass_bytes(),
+                0 => world.random_action(),
+                _ => world.transfer_bytes(),
             }
         }
         world.settle();
         world.check();
         world.connect();
     }
-    world.let_go();
+    world.tear_down();
     world.events
 }
 

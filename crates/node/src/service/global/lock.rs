@@ -71,7 +71,7 @@ impl Lock {
     fn request_release(&self) -> oneshot::Receiver<Completion> {
         let (sender, done) = oneshot::channel();
         let request = Request::DelLock { lock: self.lock.clone(), nodes: self.nodes.clone() };
-        self.node.global.tell(Input::Request(request, sender));
+        self.node.global.notify(Input::Request(request, sender));
         done
     }
 }
@@ -126,13 +126,13 @@ impl Global {
     }
 
     async fn acquire(&self, resource: Term, retries: Option<u32>) -> Result<Option<Lock>, LockError> {
-        let requester = Term::Reference(self.node.numbers.reference().0);
+        let requester = Term::Reference(self.node.ids.reference().0);
         let lock = LockId { resource: resource.clone(), requester };
         let mut nodes = self.node.nodes(NodeSet::Visible);
         nodes.push(self.node.name.clone());
         // Create the guard first, so that the lock is released if this future is dropped.
         let mut held = Lock { node: Arc::clone(&self.node), lock: lock.clone(), nodes: nodes.clone(), is_held: true };
-        match self.ask(Request::SetLock { lock, nodes, retries }).await {
+        match self.request(Request::SetLock { lock, nodes, retries }).await {
             Some(Completion::Locked) => Ok(Some(held)),
             Some(Completion::NotLocked) => {
                 held.is_held = false;

@@ -1,10 +1,10 @@
 //! `global_name_server`: the cluster-wide name registry.
 //!
-//! `beamline_proto::global` implements the protocol without I/O. [`shell`] is the process that feeds it events and
+//! `beamline_proto::global` implements the protocol without I/O. [`server`] is the process that feeds it events and
 //! carries out its effects. Lookups read a lock-free table that the process maintains.
 
 mod lock;
-mod shell;
+mod server;
 #[cfg(test)]
 mod tests;
 
@@ -25,11 +25,11 @@ use crate::connection;
 use crate::error::SendError;
 use crate::functions::FunctionName;
 use crate::inner::Inner;
-use crate::process::{Cell, Mark};
+use crate::process::{Mark, ProcessState};
 use crate::stopped::StopSignal;
 
 pub use lock::{Lock, LockError};
-pub(crate) use shell::start;
+pub(crate) use server::start;
 
 pub(crate) type Inputs = mpsc::UnboundedReceiver<Input>;
 
@@ -45,11 +45,11 @@ pub(crate) enum Input {
     /// hidden node, or has restarted and will connect by itself.
     ConnectedHidden(NodeName),
     /// A request to disconnect cleanly from a running node.
-    Part(NodeName),
+    Disconnect(NodeName),
     /// A process cannot be monitored, because its node is not connected.
-    Unwatched(Pid),
-    Called(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
-    Ran(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
+    MonitorFailed(Pid),
+    CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
+    RpcReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
     Request(Request, oneshot::Sender<Completion>),
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct Shared {
     names: papaya::HashMap<Term, Pid>,
     changed: watch::Sender<()>,
     /// The name server process, once it has started.
-    server: OnceLock<Arc<Cell>>,
+    server: OnceLock<Arc<ProcessState>>,
 }
 
 impl Shared {
@@ -87,24 +87,24 @@ impl Shared {
 
     /// Returns the current position in the name server's mailbox.
     fn mark(&self) -> Mark {
-        self.server.get().map_or(Mark::START, |cell| cell.mark())
+        self.server.get().map_or(Mark::START, |process| process.mark())
     }
 
-    fn tell(&self, input: Input) {
+    fn notify(&self, input: Input) {
         // The receiver is gone once the node has stopped.
         let _ = self.inputs.send(input);
     }
 
     pub(crate) fn node_up(&self, node: &NodeName) {
-        self.tell(Input::NodeUp(node.clone(), self.mark()));
+        self.notify(Input::NodeUp(node.clone(), self.mark()));
     }
 
-    pub(crate) fn part(&self, node: &NodeName) {
-        self.tell(Input::Part(node.clone()));
+    pub(crate) fn disconnect_cleanly(&self, node: &NodeName) {
+        self.notify(Input::Disconnect(node.clone()));
     }
 
     pub(crate) fn node_down(&self, node: &NodeName, on_purpose: bool) {
-        self.tell(Input::NodeDown(node.clone(), on_purpose, self.mark()));
+        self.notify(Input::NodeDown(node.clone(), on_purpose, self.mark()));
     }
 }
 
@@ -225,7 +225,7 @@ impl Global {
         if self.node.drain.has_started() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.ask(Request::Register(name.clone(), pid.clone(), resolve.method())).await {
+        match self.request(Request::Register(name.clone(), pid.clone(), resolve.method())).await {
             Some(Completion::Done) => Ok(()),
             Some(Completion::Taken(pid)) => Err(RegisterError::Taken { name, pid }),
             Some(Completion::Named(name)) => Err(RegisterError::HasName { name }),
@@ -243,7 +243,7 @@ impl Global {
         if self.node.drain.has_started() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.ask(Request::Reregister(name.clone(), pid.clone(), resolve.method())).await {
+        match self.request(Request::Reregister(name.clone(), pid.clone(), resolve.method())).await {
             Some(Completion::Done) => Ok(()),
             None => Err(RegisterError::Stopped { name }),
             Some(_) => Err(RegisterError::Busy { name }),
@@ -252,12 +252,12 @@ impl Global {
 
     /// Removes a name, regardless of which process has it.
     pub async fn unregister(&self, name: impl Into<Term>) {
-        self.ask(Request::Unregister(name.into())).await;
+        self.request(Request::Unregister(name.into())).await;
     }
 
     /// Waits until this node and all connected nodes have the same name table.
     pub async fn sync(&self) {
-        self.ask(Request::Sync).await;
+        self.request(Request::Sync).await;
     }
 
     /// Looks up a name in this node's copy of the table, without locking or network traffic.
@@ -279,7 +279,7 @@ impl Global {
         let name = name.into();
         let Some(pid) = self.whereis(&name) else { return Err(GlobalSendError::NoName { name }) };
         let message = connection::payload(message).map_err(SendError::from)?;
-        self.node.send_from(&self.node.caller_cell, (&pid).into(), message).await?;
+        self.node.send_from(&self.node.caller_process, (&pid).into(), message).await?;
         Ok(pid)
     }
 
@@ -291,9 +291,9 @@ impl Global {
     }
 
     /// Sends a request to the name server. Returns `None` if the node has stopped.
-    async fn ask(&self, request: Request) -> Option<Completion> {
+    async fn request(&self, request: Request) -> Option<Completion> {
         let (sender, receiver) = oneshot::channel();
-        self.node.global.tell(Input::Request(request, sender));
+        self.node.global.notify(Input::Request(request, sender));
         receiver.await.ok()
     }
 }

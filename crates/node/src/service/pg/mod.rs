@@ -1,9 +1,9 @@
 //! `pg`: process groups shared by all nodes that run the same scope.
 //!
-//! `beamline_proto::pg` implements the protocol. [`shell`] is the registered process of one scope, which feeds it
+//! `beamline_proto::pg` implements the protocol. [`server`] is the registered process of one scope, which feeds it
 //! events and carries out its effects. Lookups read a lock-free table that the process maintains.
 
-mod shell;
+mod server;
 mod watch;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -118,7 +118,7 @@ impl Node {
         let changed = tokio::sync::watch::Sender::new(());
         let groups = papaya::HashMap::new();
         let shared = Arc::new(Shared { inputs, groups, changed, stays_while_draining: AtomicBool::new(false) });
-        match shell::start(&node, &name, Arc::clone(&shared), receiver) {
+        match server::start(&node, &name, Arc::clone(&shared), receiver) {
             Ok(()) => Ok(Pg { node: Arc::clone(&node), shared }),
             Err(pid) => Err(PgError::Taken { scope: name, pid }),
         }
@@ -149,7 +149,7 @@ impl Default for PgName {
 
 /// A handle to a scope of process groups, compatible with OTP's `pg`.
 ///
-/// There is no locking or consensus: each node announces which of its own processes are in a group. A join therefore
+/// There is no locking or consensus: each node announces which of its processes are in a group. A join therefore
 /// costs one message per node, and after a partition the groups are consistent again as soon as the nodes reconnect.
 ///
 /// A hidden node can take part too. It discovers scopes when it connects, so a scope that a BEAM node starts later is

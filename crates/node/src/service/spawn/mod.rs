@@ -1,7 +1,7 @@
 //! Incoming spawn requests, which peers use to call functions. `erpc:execute_call/4` returns its result in the exit
 //! reason of the process. Any other exported function runs only for its side effects.
 
-mod end;
+mod exit_reason;
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,13 +15,15 @@ use beamline_term::codec::{Decoder, tag};
 use beamline_term::{Atom, DecodeError, Pid, Reference};
 use bytes::Bytes;
 
-use self::end::End;
-use super::running::Running;
+use self::exit_reason::ExitReason;
+use super::running::CallPermit;
 use crate::connection::Connection;
-use crate::drain::Unanswered;
-use crate::functions::{Answer, Begun, By, Exported, FunctionName, Named, Raise, last_element};
+use crate::drain::InFlightCall;
+use crate::functions::{
+    CallFuture, CallerInfo, ExportedFunction, FunctionName, FunctionNameRef, Raise, RunningCall, last_element,
+};
 use crate::inner::Inner;
-use crate::process::{Birth, Cell, Line, Tie, panic_reason, reason};
+use crate::process::{ConnectionRef, ProcessState, SpawnInfo, StartMode, panic_reason, reason};
 use crate::remote_spawn::Spawned;
 
 /// The function call that a spawn request asks for.
@@ -35,7 +37,7 @@ struct Job {
 /// A dispatched call whose pid has not been announced yet.
 struct Task {
     pid: Pid,
-    call: Begun,
+    call: RunningCall,
     /// The size of the arguments, in bytes.
     size: usize,
     started_at: Instant,
@@ -61,15 +63,15 @@ pub(crate) fn request(
     };
     let Ok(Job { function, arguments, tag }) = parse_job(&request, payload) else { return refuse("badarg") };
     let is_awaited = tag.is_some() || request.options.link || request.options.monitor;
-    if let Some(reason) = Running::refusal(node, is_awaited) {
+    if let Some(reason) = CallPermit::refusal(node, is_awaited) {
         return refuse(reason);
     }
-    let (pid, leader) = (node.numbers.pid(), || Some(request.group_leader.clone()));
-    let caller = By { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
+    let (pid, leader) = (node.ids.pid(), || Some(request.group_leader.clone()));
+    let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let size = arguments.len();
     let mut call = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
-    let (end, finished_at) = try_inline(node, &mut call, size, now, tag.as_deref());
-    let reason = end.map(End::into_reason);
+    let (exit, finished_at) = try_inline(node, &mut call, size, now, tag.as_deref());
+    let reason = exit.map(ExitReason::into_reason);
     run_as_process(node, connection, *request, Task { pid, call, size, started_at: now, tag, reason });
     finished_at
 }
@@ -82,22 +84,22 @@ pub(crate) fn execute(
     execute: &Execute,
     now: Instant,
 ) -> Result<Option<Instant>, ControlError> {
-    let Some((module, function)) = execute.name().filter(|_| Running::refusal(node, true).is_none()) else {
+    let Some((module, function)) = execute.name().filter(|_| CallPermit::refusal(node, true).is_none()) else {
         let (whole, payload) = execute.whole()?;
         return Ok(request(node, connection, whole, payload, now));
     };
-    let (pid, leader) = (node.numbers.pid(), || execute.group_leader());
-    let caller = By { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
+    let (pid, leader) = (node.ids.pid(), || execute.group_leader());
+    let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let arguments = execute.arguments();
     let size = arguments.len();
-    let mut call = node.functions.start(Named { module, function }, arguments, caller, node.name.as_atom());
-    let (end, finished_at) = try_inline(node, &mut call, size, now, Some(execute.tag()));
-    if let Some(end) = &end
-        && connection.try_answer(execute, &pid, end.len(), |out| end.write(out)).is_some()
+    let mut call = node.functions.start(FunctionNameRef { module, function }, arguments, caller, node.name.as_atom());
+    let (exit, finished_at) = try_inline(node, &mut call, size, now, Some(execute.tag()));
+    if let Some(exit) = &exit
+        && connection.try_reply(execute, &pid, exit.len(), |out| exit.write(out)).is_some()
     {
         return Ok(finished_at);
     }
-    let reason = end.map(End::into_reason);
+    let reason = exit.map(ExitReason::into_reason);
     let tag = Some(Bytes::copy_from_slice(execute.tag()));
     let (whole, _) = execute.whole()?;
     run_as_process(node, connection, *whole, Task { pid, call, size, started_at: now, tag, reason });
@@ -117,57 +119,57 @@ fn run_as_process(node: &Arc<Inner>, connection: &Arc<Connection>, request: Spaw
     {
         return;
     }
-    let running = Running::start(node, size);
+    let running = CallPermit::start(node, size);
     // Draining does not wait for functions that receive messages, such as observer's, because they run until their
     // caller stops them.
-    let is_call = call.function.as_ref().is_none_or(|function| function.pace().is_some());
-    let in_flight = is_call.then(|| Unanswered::new(node));
-    let birth = Birth { parent: requester.pid.clone(), group_leader, code: call.code() };
-    let cell = node.insert_cell(pid, birth);
-    requester.tie(&cell, connection);
-    let (process, task_node, connection) = (Arc::clone(&cell), Arc::clone(node), Arc::clone(connection));
-    node.run(cell, async move {
+    let is_call = call.function.as_ref().is_none_or(|function| function.inline_score().is_some());
+    let in_flight = is_call.then(|| InFlightCall::new(node));
+    let spawn_info = SpawnInfo { parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
+    let process = node.insert_process(pid, spawn_info);
+    requester.attach_child(&process, connection);
+    let (task_process, task_node, connection) = (Arc::clone(&process), Arc::clone(node), Arc::clone(connection));
+    node.run(process, async move {
         let reason = match reason {
             Some(reason) => reason,
             None => {
-                let outcome = run_measured(call.answer, call.function).await;
+                let outcome = run_measured(call.future, call.function).await;
                 task_node.metrics.served.record(outcome.is_ok(), started_at.elapsed());
-                End::of(outcome, tag.as_deref()).into_reason()
+                ExitReason::new(outcome, tag.as_deref()).into_reason()
             }
         };
         drop(running);
         // The result travels in the exit signal, which cannot wait, so reserve its capacity first.
-        let room = connection.room_for_answer(reason.len()).await;
-        let _promise = room.map(|room| connection.promise(room));
-        process.conclude(reason);
-        task_node.process_ended(&process, "normal");
+        let reservation = connection.reserve_for_reply(reason.len()).await;
+        let _bulk = reservation.map(|reservation| connection.set_aside(reservation));
+        task_process.set_exit_reason(reason);
+        task_node.process_exited(&task_process, "normal");
         drop(in_flight);
     });
 }
 
 /// Spawns a local function as the child of a local process.
-pub(crate) fn here(
+pub(crate) fn local(
     node: &Arc<Inner>,
-    parent: &Arc<Cell>,
+    parent: &Arc<ProcessState>,
     function: FunctionName,
     arguments: Bytes,
-    tie: Tie,
+    mode: StartMode,
 ) -> Result<Spawned, Atom> {
-    if !Running::is_allowed(node) {
+    if !CallPermit::is_allowed(node) {
         return Err(Atom::from_static("system_limit"));
     }
-    let (running, started_at) = (Running::start(node, arguments.len()), Instant::now());
-    let (pid, leader) = (node.numbers.pid(), parent.group_leader());
-    let caller = By { node: node.name.as_atom(), group_leader: &|| Some(leader.clone()), process: Some(&pid) };
+    let (running, started_at) = (CallPermit::start(node, arguments.len()), Instant::now());
+    let (pid, leader) = (node.ids.pid(), parent.group_leader());
+    let caller = CallerInfo { node: node.name.as_atom(), group_leader: &|| Some(leader.clone()), process: Some(&pid) };
     let call = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
-    let cell = node.insert_cell(pid.clone(), Birth::of(parent, call.code()));
-    let monitor = node.tie(parent, &pid, tie);
-    let (process, task_node) = (Arc::clone(&cell), Arc::clone(node));
-    node.run(cell, async move {
-        let outcome = call.answer.await;
+    let process = node.insert_process(pid.clone(), SpawnInfo::child_of(parent, call.entry_point()));
+    let monitor = node.attach_child(parent, &pid, mode);
+    let (task_process, task_node) = (Arc::clone(&process), Arc::clone(node));
+    node.run(process, async move {
+        let outcome = call.future.await;
         task_node.metrics.served.record(outcome.is_ok(), started_at.elapsed());
         drop(running);
-        process.conclude(End::of(outcome, None).into_reason());
+        task_process.set_exit_reason(ExitReason::new(outcome, None).into_reason());
     });
     Ok(Spawned { pid, monitor })
 }
@@ -182,36 +184,36 @@ struct Requester {
 
 impl Requester {
     /// Sets up the requested link and monitor.
-    fn tie(self, cell: &Arc<Cell>, connection: &Arc<Connection>) {
+    fn attach_child(self, process: &Arc<ProcessState>, connection: &Arc<Connection>) {
         if !self.linked && !self.monitored {
             return;
         }
-        let line = Line(Arc::clone(connection));
-        let attached = cell.with(|state| {
-            if !state.join(&line, cell.number) {
+        let line = ConnectionRef(Arc::clone(connection));
+        let attached = process.with(|state| {
+            if !state.attach(&line, process.number) {
                 return false;
             }
             if self.linked {
-                state.ties.linked(&self.pid, Some(line.clone()));
+                state.links.linked(&self.pid, Some(line.clone()));
             }
             if self.monitored {
                 let watcher = Watcher { pid: self.pid.clone(), name: None, line: Some(line) };
-                state.ties.watched(self.reference, watcher);
+                state.links.watched(self.reference, watcher);
             }
             true
         });
         // The connection has closed. A linked process gets an exit signal before it runs, and a monitored one
         // continues.
         if self.linked && attached == Some(false) {
-            cell.exit_signal(&self.pid, reason("noconnection"));
+            process.exit_signal(&self.pid, reason("noconnection"));
         }
     }
 
     /// Sends the exit signals of a process that finished before it was registered. Returns `false` if there is no queue
     /// capacity.
     fn try_send_exit(&self, connection: &Connection, process: &Pid, reason: &Bytes) -> bool {
-        let Some(room) = connection.try_room(reason.len()) else { return false };
-        let _promise = connection.promise(room);
+        let Some(reservation) = connection.try_reserve(reason.len()) else { return false };
+        let _bulk = connection.set_aside(reservation);
         if self.linked {
             let _ = connection.send_bytes(&Control::Exit { from: process.clone(), to: self.pid.clone() }, reason);
         }
@@ -232,43 +234,44 @@ const MAX_INLINE_ARGUMENTS: usize = 16 << 10;
 /// No waker is registered, so a function that is still pending must be polled again in a task.
 fn try_inline<'a>(
     node: &Inner,
-    Begun { answer, function }: &mut Begun,
+    RunningCall { future, function }: &mut RunningCall,
     size: usize,
     started_at: Instant,
     tag: Option<&'a [u8]>,
-) -> (Option<End<'a>>, Option<Instant>) {
+) -> (Option<ExitReason<'a>>, Option<Instant>) {
     if size > MAX_INLINE_ARGUMENTS {
         return (None, None);
     }
-    let pace = function.as_deref().and_then(Exported::pace).filter(|pace| pace.is_quick());
-    let Some(pace) = pace else { return (None, None) };
+    let inline_score =
+        function.as_deref().and_then(ExportedFunction::inline_score).filter(|inline_score| inline_score.is_quick());
+    let Some(inline_score) = inline_score else { return (None, None) };
     let mut context = Context::from_waker(Waker::noop());
-    let polled = catch_unwind(AssertUnwindSafe(|| answer.as_mut().poll(&mut context)));
+    let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut context)));
     let now = Instant::now();
     let elapsed = now - started_at;
-    pace.learn(elapsed, !matches!(polled, Ok(Poll::Pending)));
-    let end = match polled {
+    inline_score.record(elapsed, !matches!(polled, Ok(Poll::Pending)));
+    let exit = match polled {
         Ok(Poll::Ready(outcome)) => {
             node.metrics.served.record(outcome.is_ok(), elapsed);
-            Some(End::of(outcome, tag))
+            Some(ExitReason::new(outcome, tag))
         }
         Ok(Poll::Pending) => None,
         // Use the same reason as for a panic in a task.
-        Err(panic) => Some(End::Reason(panic_reason(panic.as_ref()))),
+        Err(panic) => Some(ExitReason::Reason(panic_reason(panic.as_ref()))),
     };
-    (end, Some(now))
+    (exit, Some(now))
 }
 
 /// Runs a function and records the duration of its first poll.
-async fn run_measured(mut answer: Answer, function: Option<Arc<Exported>>) -> Result<Vec<u8>, Raise> {
+async fn run_measured(mut future: CallFuture, function: Option<Arc<ExportedFunction>>) -> Result<Vec<u8>, Raise> {
     let started_at = Instant::now();
     let mut is_first = true;
     poll_fn(|context| {
-        let polled = answer.as_mut().poll(context);
+        let polled = future.as_mut().poll(context);
         if std::mem::take(&mut is_first)
-            && let Some(pace) = function.as_deref().and_then(Exported::pace)
+            && let Some(inline_score) = function.as_deref().and_then(ExportedFunction::inline_score)
         {
-            pace.learn(started_at.elapsed(), polled.is_ready());
+            inline_score.record(started_at.elapsed(), polled.is_ready());
         }
         polled
     })
@@ -317,11 +320,12 @@ mod tests {
         let node = node.start().await.expect("the node starts");
         let (node, name) = (node.inner(), node.name().as_atom());
         let runs_inline = |size| {
-            let caller = By { node: name, group_leader: &|| None, process: None };
-            let named = Named { module: "m", function: "f" };
+            let caller = CallerInfo { node: name, group_leader: &|| None, process: None };
+            let named = FunctionNameRef { module: "m", function: "f" };
             let mut call = node.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, name);
-            let pace = call.function.as_deref().and_then(Exported::pace).expect("the function is exported");
-            (0..100).for_each(|_| pace.learn(Duration::ZERO, true));
+            let inline_score =
+                call.function.as_deref().and_then(ExportedFunction::inline_score).expect("the function is exported");
+            (0..100).for_each(|_| inline_score.record(Duration::ZERO, true));
             try_inline(node, &mut call, size, Instant::now(), None).0.is_some()
         };
         assert!(runs_inline(1) && runs_inline(MAX_INLINE_ARGUMENTS));

@@ -8,18 +8,18 @@ use crate::functions::{Kind, Raise};
 use crate::process::reason;
 
 /// The exit reason of a process that ran a function.
-pub(super) enum End<'a> {
+pub(super) enum ExitReason<'a> {
     /// `{Tag, return, Value}`, from the encoded tag and value.
     Return(&'a [u8], Vec<u8>),
     Reason(Bytes),
 }
 
-impl End<'_> {
+impl ExitReason<'_> {
     /// Builds the exit reason for a result. `tag` is the encoded `erpc` reference, if the caller expects a reply.
-    pub(super) fn of(outcome: Result<Vec<u8>, Raise>, tag: Option<&[u8]>) -> End<'_> {
+    pub(super) fn new(outcome: Result<Vec<u8>, Raise>, tag: Option<&[u8]>) -> ExitReason<'_> {
         let raise = match (outcome, tag) {
-            (Ok(value), Some(tag)) => return End::Return(tag, value),
-            (Ok(_), None) => return End::Reason(reason("normal")),
+            (Ok(value), Some(tag)) => return ExitReason::Return(tag, value),
+            (Ok(_), None) => return ExitReason::Reason(reason("normal")),
             (Err(raise), _) => raise,
         };
         let mut out = Vec::new();
@@ -31,28 +31,28 @@ impl End<'_> {
             }
             None => encode::term(&mut out, &raise.exit_reason()),
         }
-        End::Reason(out.into())
+        ExitReason::Reason(out.into())
     }
 
     /// Returns the encoded size.
     pub(super) fn len(&self) -> usize {
         match self {
-            End::Return(tag, value) => erpc::length_of_return(tag, value),
-            End::Reason(reason) => reason.len(),
+            ExitReason::Return(tag, value) => erpc::length_of_return(tag, value),
+            ExitReason::Reason(reason) => reason.len(),
         }
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         match self {
-            End::Return(tag, value) => erpc::write_return(out, tag, value),
-            End::Reason(reason) => out.extend_from_slice(reason),
+            ExitReason::Return(tag, value) => erpc::write_return(out, tag, value),
+            ExitReason::Reason(reason) => out.extend_from_slice(reason),
         }
     }
 
     pub(super) fn into_reason(self) -> Bytes {
         match self {
-            End::Reason(reason) => reason,
-            End::Return(..) => {
+            ExitReason::Reason(reason) => reason,
+            ExitReason::Return(..) => {
                 let mut out = Vec::with_capacity(self.len());
                 self.write(&mut out);
                 out.into()
@@ -73,9 +73,9 @@ mod tests {
         encode::term(&mut tag, &Term::atom("ref"));
         let mut value = Vec::new();
         encode::atom_str(&mut value, "world");
-        let reason = End::of(Ok(value), Some(&tag)).into_reason();
+        let reason = ExitReason::new(Ok(value), Some(&tag)).into_reason();
         assert_eq!(Decoder::new(&reason).term().unwrap().to_string(), "{:ref, :return, :world}");
-        let reason = End::of(Err(Raise::error(atom("oops"))), Some(&tag)).into_reason();
+        let reason = ExitReason::new(Err(Raise::error(atom("oops"))), Some(&tag)).into_reason();
         assert_eq!(Decoder::new(&reason).term().unwrap().to_string(), "{:ref, :error, :oops, []}");
     }
 }

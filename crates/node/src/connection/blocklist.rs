@@ -10,13 +10,13 @@ use beamline_proto::NodeName;
 const MAX_PEERS: usize = 1 << 16;
 
 #[derive(Default)]
-pub(super) struct Barred {
+pub(super) struct ReconnectBlocklist {
     /// The sequence number of each peer's last disconnect.
     lost: HashMap<NodeName, u64>,
     losses: u64,
 }
 
-impl Barred {
+impl ReconnectBlocklist {
     pub(super) fn add(&mut self, peer: &NodeName) {
         self.losses += 1;
         self.lost.insert(peer.clone(), self.losses);
@@ -27,7 +27,7 @@ impl Barred {
         }
     }
 
-    pub(super) fn lift(&mut self, peer: &NodeName) {
+    pub(super) fn remove(&mut self, peer: &NodeName) {
         self.lost.remove(peer);
     }
 
@@ -43,11 +43,11 @@ mod tests {
     #[test]
     fn evicts_oldest_entries() {
         let name = |number: usize| format!("n{number}@h").parse().unwrap();
-        let mut barred = Barred::default();
-        (0..=MAX_PEERS).for_each(|number| barred.add(&name(number)));
-        assert!(!barred.contains(&name(0)) && barred.contains(&name(MAX_PEERS)));
-        assert_eq!(barred.lost.len(), MAX_PEERS / 2);
-        barred.lift(&name(MAX_PEERS));
-        assert!(!barred.contains(&name(MAX_PEERS)));
+        let mut blocklist = ReconnectBlocklist::default();
+        (0..=MAX_PEERS).for_each(|number| blocklist.add(&name(number)));
+        assert!(!blocklist.contains(&name(0)) && blocklist.contains(&name(MAX_PEERS)));
+        assert_eq!(blocklist.lost.len(), MAX_PEERS / 2);
+        blocklist.remove(&name(MAX_PEERS));
+        assert!(!blocklist.contains(&name(MAX_PEERS)));
     }
 }

@@ -12,46 +12,46 @@ use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 
-use super::code::Code;
-use super::mailbox::{Mailbox, Mark, Traffic};
+use super::entry_point::EntryPoint;
+use super::linked::ConnectionRef;
+use super::mailbox::{Mailbox, Mark, MessageCounts};
 use super::message::{is_atom, reason};
-use super::parked::Parked;
-use super::roll::Line;
-use super::{Message, NameTaken};
+use super::pending::PendingSignals;
+use super::{LocalRegisterError, Message};
 use crate::destination::Destination;
 use crate::functions::FunctionName;
 
 /// The state of a local process, shared between its task and everything that sends it signals.
 #[derive(Debug)]
-pub(crate) struct Cell {
+pub(crate) struct ProcessState {
     pub(crate) pid: Pid,
     /// The key in the process table.
     pub(crate) number: u64,
     pub(super) mailbox: Mailbox,
     /// Whether the process has pending outgoing signals. Senders check this before they take the lock.
-    pub(super) has_parked: AtomicBool,
+    pub(super) has_pending: AtomicBool,
     /// The process that spawned this one.
     pub(crate) parent: Pid,
-    pub(crate) code: Code,
+    pub(crate) entry_point: EntryPoint,
     /// The size of the task's future.
     task_bytes: AtomicUsize,
     /// Notified when the process has exited.
     exited: Notify,
-    state: Mutex<State>,
+    state: Mutex<LockedState>,
 }
 
 /// The initial attributes of a process.
 #[derive(Debug)]
-pub(crate) struct Birth {
+pub(crate) struct SpawnInfo {
     pub(crate) parent: Pid,
     pub(crate) group_leader: Pid,
-    pub(crate) code: Code,
+    pub(crate) entry_point: EntryPoint,
 }
 
-impl Birth {
+impl SpawnInfo {
     /// Returns the attributes for a child of a local process.
-    pub(crate) fn of(parent: &Cell, code: Code) -> Birth {
-        Birth { parent: parent.pid.clone(), group_leader: parent.group_leader(), code }
+    pub(crate) fn child_of(parent: &ProcessState, entry_point: EntryPoint) -> SpawnInfo {
+        SpawnInfo { parent: parent.pid.clone(), group_leader: parent.group_leader(), entry_point }
     }
 }
 
@@ -91,9 +91,9 @@ pub struct ProcessInfo {
 /// The mutable state of a process, other than its mailbox. Signals caused by a change to links or monitors are queued
 /// under this lock, so that they are sent in the order of the changes.
 #[derive(Debug)]
-pub(crate) struct State {
-    pub(crate) ties: Ties<Line>,
-    pub(super) parked: Parked,
+pub(crate) struct LockedState {
+    pub(crate) links: Ties<ConnectionRef>,
+    pub(super) pending: PendingSignals,
     group_leader: Pid,
     trap_exit: bool,
     /// Set once the process is exiting.
@@ -105,19 +105,19 @@ pub(crate) struct State {
 }
 
 /// The data needed to clean up after a process has exited.
-pub(super) struct Finished {
+pub(super) struct ExitedProcess {
     pub(super) reason: Bytes,
-    pub(super) farewell: Farewell<Line>,
+    pub(super) signals: Farewell<ConnectionRef>,
     pub(super) name: Option<Atom>,
     pub(super) exit_sender: Option<oneshot::Sender<Bytes>>,
 }
 
-impl Cell {
-    pub(crate) fn new(pid: Pid, number: u64, birth: Birth, mailbox_bytes: usize) -> Cell {
-        let Birth { parent, group_leader, code } = birth;
-        let state = State {
-            ties: Ties::default(),
-            parked: Parked::default(),
+impl ProcessState {
+    pub(crate) fn new(pid: Pid, number: u64, spawn_info: SpawnInfo, mailbox_bytes: usize) -> ProcessState {
+        let SpawnInfo { parent, group_leader, entry_point } = spawn_info;
+        let state = LockedState {
+            links: Ties::default(),
+            pending: PendingSignals::default(),
             group_leader,
             trap_exit: false,
             exit_reason: None,
@@ -125,21 +125,31 @@ impl Cell {
             task: None,
             exit_sender: None,
         };
-        let (mailbox, has_parked) = (Mailbox::new(mailbox_bytes), AtomicBool::new(false));
+        let (mailbox, has_pending) = (Mailbox::new(mailbox_bytes), AtomicBool::new(false));
         let (task_bytes, state) = (AtomicUsize::new(0), Mutex::new(state));
-        Cell { pid, number, mailbox, has_parked, parent, code, task_bytes, exited: Notify::new(), state }
+        ProcessState {
+            pid,
+            number,
+            mailbox,
+            has_pending,
+            parent,
+            entry_point,
+            task_bytes,
+            exited: Notify::new(),
+            state,
+        }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LockedState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs `work` on the state, even if the process has exited. Aborts the task if `work` sets an exit reason.
-    fn update<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+    fn update<T>(&self, work: impl FnOnce(&mut LockedState) -> T) -> T {
         let mut state = self.lock();
-        let was_exiting = state.is_ended();
+        let was_exiting = state.is_exiting();
         let result = work(&mut state);
-        if state.is_ended() && !was_exiting {
+        if state.is_exiting() && !was_exiting {
             let task = state.task.clone();
             drop(state);
             self.mailbox.close();
@@ -151,54 +161,58 @@ impl Cell {
     }
 
     /// Runs `work` on the state. Returns `None` without running it if the process is exiting or has exited.
-    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> Option<T> {
-        self.update(|state| (!state.is_ended()).then(|| work(state)))
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut LockedState) -> T) -> Option<T> {
+        self.update(|state| (!state.is_exiting()).then(|| work(state)))
     }
 
     /// Runs `work` on the pending signals, which are sent even after the process has exited.
-    pub(super) fn with_parked<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn with_pending<T>(&self, work: impl FnOnce(&mut LockedState) -> T) -> T {
         self.update(|state| {
             let result = work(state);
-            self.has_parked.store(!state.parked.is_empty(), Ordering::Release);
+            self.has_pending.store(!state.pending.is_empty(), Ordering::Release);
             result
         })
     }
 
     /// Runs `work` on two local processes. The lower number is locked first, to avoid deadlocks. `work` must not set an
     /// exit reason on either.
-    pub(crate) fn with_both<T>(own: &Cell, other: &Cell, work: impl FnOnce(&mut State, &mut State) -> T) -> T {
+    pub(crate) fn with_both<T>(
+        first: &ProcessState,
+        second: &ProcessState,
+        work: impl FnOnce(&mut LockedState, &mut LockedState) -> T,
+    ) -> T {
         let (mut a, mut b);
-        if own.number < other.number {
-            a = own.lock();
-            b = other.lock();
+        if first.number < second.number {
+            a = first.lock();
+            b = second.lock();
         } else {
-            b = other.lock();
-            a = own.lock();
+            b = second.lock();
+            a = first.lock();
         }
         work(&mut a, &mut b)
     }
 
     /// Puts a message in the mailbox without waiting.
-    pub(crate) fn message(&self, message: Message) {
+    pub(crate) fn deliver(&self, message: Message) {
         if self.mailbox.push(message).is_err() {
-            self.end(reason("message_queue_limit"));
+            self.terminate(reason("message_queue_limit"));
         }
     }
 
     /// Delivers a message caused by a state change while the lock is held, so that it cannot arrive after an unlink or
     /// demonitor.
-    pub(super) fn hear(&self, state: &mut State, message: Message) {
+    pub(super) fn deliver_locked(&self, state: &mut LockedState, message: Message) {
         if self.mailbox.push(message).is_err() {
             state.exit_reason.get_or_insert_with(|| reason("message_queue_limit"));
         }
     }
 
-    /// Applies an exit signal while the lock is held, like [`Cell::hear`].
-    pub(super) fn hear_exit(&self, state: &mut State, from: &Pid, why: &Bytes) {
+    /// Applies an exit signal while the lock is held, like [`ProcessState::deliver_locked`].
+    pub(super) fn deliver_exit_locked(&self, state: &mut LockedState, from: &Pid, exit_reason: &Bytes) {
         if state.trap_exit {
-            self.hear(state, Message::exit_of(from, why));
-        } else if !is_atom(why, "normal") {
-            state.exit_reason.get_or_insert_with(|| why.clone());
+            self.deliver_locked(state, Message::exit(from, exit_reason));
+        } else if !is_atom(exit_reason, "normal") {
+            state.exit_reason.get_or_insert_with(|| exit_reason.clone());
         }
     }
 
@@ -208,31 +222,31 @@ impl Cell {
     }
 
     /// Handles a signal from `exit/2`.
-    pub(crate) fn exit(&self, from: &Pid, why: Bytes) {
-        if is_atom(&why, "kill") {
-            return self.end(reason("killed"));
+    pub(crate) fn exit(&self, from: &Pid, exit_reason: Bytes) {
+        if is_atom(&exit_reason, "kill") {
+            return self.terminate(reason("killed"));
         }
         // The reason `normal` only terminates a process that sent the signal to itself.
-        let is_self_exit = *from == self.pid && is_atom(&why, "normal");
+        let is_self_exit = *from == self.pid && is_atom(&exit_reason, "normal");
         if is_self_exit && !self.lock().trap_exit {
-            return self.end(why);
+            return self.terminate(exit_reason);
         }
-        self.exit_signal(from, why);
+        self.exit_signal(from, exit_reason);
     }
 
     /// Handles an exit signal from a linked process, if the link still exists. `line` is the connection that it arrived
     /// on.
-    pub(crate) fn linked_exit(&self, from: &Pid, line: Option<&Line>, why: &Bytes) {
+    pub(crate) fn linked_exit(&self, from: &Pid, line: Option<&ConnectionRef>, exit_reason: &Bytes) {
         self.with(|state| {
-            if state.ties.exited(from, line) {
-                self.hear_exit(state, from, why);
+            if state.links.exited(from, line) {
+                self.deliver_exit_locked(state, from, exit_reason);
             }
         });
     }
 
     /// Handles an exit signal that does not change any link.
-    pub(crate) fn exit_signal(&self, from: &Pid, why: Bytes) {
-        self.with(|state| self.hear_exit(state, from, &why));
+    pub(crate) fn exit_signal(&self, from: &Pid, exit_reason: Bytes) {
+        self.with(|state| self.deliver_exit_locked(state, from, &exit_reason));
     }
 
     pub(crate) fn trap_exit(&self, trap: bool) -> bool {
@@ -248,18 +262,18 @@ impl Cell {
     }
 
     /// Terminates the process by aborting its task. Only the first reason is kept.
-    pub(crate) fn end(&self, reason: Bytes) {
+    pub(crate) fn terminate(&self, reason: Bytes) {
         self.with(|state| state.exit_reason = Some(reason));
     }
 
     /// Sets the exit reason of a process whose code has finished, unless it already has one.
-    pub(crate) fn conclude(&self, reason: Bytes) {
+    pub(crate) fn set_exit_reason(&self, reason: Bytes) {
         self.lock().exit_reason.get_or_insert(reason);
     }
 
     pub(crate) fn info(&self) -> Option<ProcessInfo> {
         let mailbox_bytes = self.mailbox.bytes();
-        let traffic = self.mailbox.traffic();
+        let message_counts = self.mailbox.message_counts();
         let watched = |target: &Target, node: &Atom| match (target, NodeName::from_atom(node)) {
             (Target::Pid(pid), _) => Destination::Pid(pid.clone()),
             (Target::Name(name), Ok(node)) => Destination::Remote(name.clone(), node),
@@ -267,15 +281,15 @@ impl Cell {
         };
         self.with(|state| ProcessInfo {
             name: state.name.clone(),
-            links: state.ties.links().cloned().collect(),
-            ties: state.ties.len(),
-            monitors: state.ties.watches().map(|watch| watched(&watch.target, &watch.node)).collect(),
-            monitored_by: state.ties.watchers().map(|watcher| watcher.pid.clone()).collect(),
-            message_queue_len: traffic.waiting(),
+            links: state.links.links().cloned().collect(),
+            ties: state.links.len(),
+            monitors: state.links.watches().map(|watch| watched(&watch.target, &watch.node)).collect(),
+            monitored_by: state.links.watchers().map(|watcher| watcher.pid.clone()).collect(),
+            message_queue_len: message_counts.waiting(),
             mailbox_bytes,
-            handled: traffic.handled,
+            handled: message_counts.handled,
             memory: self.memory(),
-            initial_call: self.code.initial_call(),
+            initial_call: self.entry_point.initial_call(),
             parent: self.parent.clone(),
             trap_exit: state.trap_exit,
             group_leader: state.group_leader.clone(),
@@ -284,12 +298,12 @@ impl Cell {
 
     /// Returns the memory that the node tracks for this process, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        size_of::<Cell>() + self.task_bytes.load(Ordering::Relaxed) + self.mailbox.bytes()
+        size_of::<ProcessState>() + self.task_bytes.load(Ordering::Relaxed) + self.mailbox.bytes()
     }
 
     /// Returns the numbers of delivered and handled messages.
-    pub(crate) fn traffic(&self) -> Traffic {
-        self.mailbox.traffic()
+    pub(crate) fn message_counts(&self) -> MessageCounts {
+        self.mailbox.message_counts()
     }
 
     /// Returns whether the process has handled all its messages and is waiting for more. A process that has never
@@ -320,13 +334,13 @@ impl Cell {
         }
     }
 
-    pub(super) fn set_name(&self, name: &Atom) -> Result<(), NameTaken> {
+    pub(super) fn set_name(&self, name: &Atom) -> Result<(), LocalRegisterError> {
         let mut state = self.lock();
         if state.exit_reason.is_some() {
-            return Err(NameTaken::NoProcess { pid: self.pid.clone() });
+            return Err(LocalRegisterError::NoProcess { pid: self.pid.clone() });
         }
         if let Some(name) = &state.name {
-            return Err(NameTaken::HasName { name: name.clone(), pid: self.pid.clone() });
+            return Err(LocalRegisterError::HasName { name: name.clone(), pid: self.pid.clone() });
         }
         state.name = Some(name.clone());
         Ok(())
@@ -337,17 +351,17 @@ impl Cell {
     }
 
     /// Marks the process as exited, and returns the data needed to notify others.
-    pub(super) fn finish(&self, fallback: &'static str) -> Finished {
-        let (reason, ties, name, exit_sender) = {
+    pub(super) fn finish(&self, fallback: &'static str) -> ExitedProcess {
+        let (reason, links, name, exit_sender) = {
             let mut state = self.lock();
             let reason = state.exit_reason.get_or_insert_with(|| reason(fallback)).clone();
             state.task = None;
-            let ties = std::mem::take(&mut state.ties);
-            (reason, ties, state.name.take(), state.exit_sender.take())
+            let links = std::mem::take(&mut state.links);
+            (reason, links, state.name.take(), state.exit_sender.take())
         };
         self.mailbox.close();
         self.exited.notify_waiters();
-        Finished { reason, farewell: ties.end(), name, exit_sender }
+        ExitedProcess { reason, signals: links.end(), name, exit_sender }
     }
 
     /// Waits until the process has exited.
@@ -362,25 +376,25 @@ impl Cell {
 
     /// Returns a receiver that gets the exit reason after all links and monitors have been notified. Call this at most
     /// once, before the process runs.
-    pub(crate) fn when_ended(&self) -> oneshot::Receiver<Bytes> {
+    pub(crate) fn subscribe_exit(&self) -> oneshot::Receiver<Bytes> {
         let (sender, receiver) = oneshot::channel();
         self.lock().exit_sender = Some(sender);
         receiver
     }
 }
 
-impl State {
+impl LockedState {
     /// Registers the process with a connection before it adds a link or monitor. Returns `false` if the connection is
     /// closed.
-    pub(crate) fn join(&mut self, line: &Line, number: u64) -> bool {
-        if !self.ties.enroll(line) || line.roll().join(number) {
+    pub(crate) fn attach(&mut self, line: &ConnectionRef, number: u64) -> bool {
+        if !self.links.enroll(line) || line.linked_processes().join(number) {
             return true;
         }
-        self.ties.lost(line);
+        self.links.lost(line);
         false
     }
 
-    pub(super) fn is_ended(&self) -> bool {
+    pub(super) fn is_exiting(&self) -> bool {
         self.exit_reason.is_some()
     }
 
@@ -391,6 +405,6 @@ impl State {
 
     /// Returns whether the reference is an active alias of this process.
     pub(crate) fn is_alias(&self, reference: &Reference) -> bool {
-        self.ties.is_alias(reference)
+        self.links.is_alias(reference)
     }
 }

@@ -1,7 +1,7 @@
 //! Spawning processes and cleaning up after they exit.
 
 use std::any::Any;
-use std::cell;
+use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
@@ -16,11 +16,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::Process;
-use super::cell::{Birth, Cell, Finished};
-use super::code::Code;
+use super::entry_point::EntryPoint;
+use super::linked::ConnectionRef;
 use super::message::reason;
-use super::post::Late;
-use super::roll::Line;
+use super::remote::DeferredExits;
+use super::state::{ExitedProcess, ProcessState, SpawnInfo};
 use crate::call::Outcome;
 use crate::destination::Destination;
 use crate::inner::Inner;
@@ -28,20 +28,20 @@ use crate::inner::Inner;
 /// A guard that unregisters a process and notifies its links and monitors, however its task finishes.
 struct ExitGuard {
     node: Arc<Inner>,
-    cell: Arc<Cell>,
+    process: Arc<ProcessState>,
     /// Whether the code ran to completion. If not, and there is no exit reason, the runtime was shut down.
     done: bool,
 }
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
-        self.node.process_ended(&self.cell, if self.done { "normal" } else { "killed" });
+        self.node.process_exited(&self.process, if self.done { "normal" } else { "killed" });
     }
 }
 
 thread_local! {
     /// The address of the state of the process that this thread is polling, or 0 outside a process.
-    static RUNNING: cell::Cell<usize> = const { cell::Cell::new(0) };
+    static RUNNING: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Polls a process's code with [`RUNNING`] set to `address`.
@@ -59,7 +59,7 @@ async fn as_process<T>(address: usize, code: impl Future<Output = T>) -> T {
 /// A guard that terminates a starting process if the caller stops waiting, so that its name is free for a retry.
 struct PendingStart<'a> {
     node: &'a Arc<Inner>,
-    parent: &'a Arc<Cell>,
+    parent: &'a Arc<ProcessState>,
     pid: Option<&'a Pid>,
     /// The exit reason to use in that case.
     reason: &'static str,
@@ -78,79 +78,80 @@ impl Drop for PendingStart<'_> {
 
 /// Whether a parent links to or monitors the process that it spawns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tie {
+pub(crate) enum StartMode {
     None,
     Link,
     Monitor,
     Both,
 }
 
-impl Tie {
+impl StartMode {
     pub(crate) fn links(self) -> bool {
-        matches!(self, Tie::Link | Tie::Both)
+        matches!(self, StartMode::Link | StartMode::Both)
     }
 
     pub(crate) fn monitors(self) -> bool {
-        matches!(self, Tie::Monitor | Tie::Both)
+        matches!(self, StartMode::Monitor | StartMode::Both)
     }
 }
 
 impl Inner {
     /// Creates a process that has no task yet.
-    pub(crate) fn new_cell(&self, birth: Birth) -> Arc<Cell> {
-        self.insert_cell(self.numbers.pid(), birth)
+    pub(crate) fn new_process(&self, spawn_info: SpawnInfo) -> Arc<ProcessState> {
+        self.insert_process(self.ids.pid(), spawn_info)
     }
 
     /// Creates the process for a built-in service, optionally with a fixed pid. Its mailbox can hold the largest
     /// message that a connection accepts.
-    pub(crate) fn service_cell(&self, function: &'static str, pid: Option<Pid>) -> Arc<Cell> {
-        let pid = pid.unwrap_or_else(|| self.numbers.pid());
-        let cell = self.insert_cell(pid, Birth::of(&self.caller_cell, Code::service(function)));
+    pub(crate) fn new_service(&self, function: &'static str, pid: Option<Pid>) -> Arc<ProcessState> {
+        let pid = pid.unwrap_or_else(|| self.ids.pid());
+        let process =
+            self.insert_process(pid, SpawnInfo::child_of(&self.caller_process, EntryPoint::service(function)));
         let limits = &self.settings.limits;
-        cell.mailbox.set_limit(limits.max_message.saturating_add(limits.mailbox_bytes));
-        cell
+        process.mailbox.set_limit(limits.max_message.saturating_add(limits.mailbox_bytes));
+        process
     }
 
-    pub(crate) fn insert_cell(&self, pid: Pid, birth: Birth) -> Arc<Cell> {
-        let number = self.numbers.number_of_pid(&pid).unwrap_or(u64::MAX);
-        let cell = Arc::new(Cell::new(pid, number, birth, self.settings.limits.mailbox_bytes));
-        self.processes.insert(number, Arc::clone(&cell));
-        cell
+    pub(crate) fn insert_process(&self, pid: Pid, spawn_info: SpawnInfo) -> Arc<ProcessState> {
+        let number = self.ids.number_of_pid(&pid).unwrap_or(u64::MAX);
+        let process = Arc::new(ProcessState::new(pid, number, spawn_info, self.settings.limits.mailbox_bytes));
+        self.processes.insert(number, Arc::clone(&process));
+        process
     }
 
     /// Spawns a child of `parent`.
     pub(crate) fn spawn_process<F, Fut>(
         self: &Arc<Self>,
-        parent: &Arc<Cell>,
-        tie: Tie,
-        code: Code,
+        parent: &Arc<ProcessState>,
+        mode: StartMode,
+        entry_point: EntryPoint,
         run: F,
     ) -> (Pid, Option<Reference>)
     where
         F: FnOnce(Process) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        let cell = self.new_cell(Birth::of(parent, code));
-        let mut guard = ExitGuard { node: Arc::clone(self), cell: Arc::clone(&cell), done: false };
-        let monitor = self.tie(parent, &cell.pid, tie);
-        let mut process = Process::of(self, &cell);
-        process.parent = tie.links().then(|| parent.pid.clone());
+        let process = self.new_process(SpawnInfo::child_of(parent, entry_point));
+        let mut guard = ExitGuard { node: Arc::clone(self), process: Arc::clone(&process), done: false };
+        let monitor = self.attach_child(parent, &process.pid, mode);
+        let mut me = Process::new(self, &process);
+        me.parent = mode.links().then(|| parent.pid.clone());
         // A panic before the first await crashes the new process, not its parent.
-        match catch_unwind(AssertUnwindSafe(|| run(process))) {
+        match catch_unwind(AssertUnwindSafe(|| run(me))) {
             Ok(future) => self.drive(guard, future),
             Err(panic) => {
                 guard.done = true;
-                cell.end(panic_reason(panic.as_ref()));
+                process.terminate(panic_reason(panic.as_ref()));
             }
         }
-        (cell.pid.clone(), monitor)
+        (process.pid.clone(), monitor)
     }
 
     /// Waits for a new process to report that it has started. Returns `None` if it exits first. If this future is
     /// dropped, the process is terminated with `reason`.
-    pub(crate) async fn begun<T>(
+    pub(crate) async fn wait_for_start<T>(
         self: &Arc<Self>,
-        parent: &Arc<Cell>,
+        parent: &Arc<ProcessState>,
         pid: &Pid,
         result: oneshot::Receiver<T>,
         reason: &'static str,
@@ -163,84 +164,95 @@ impl Inner {
 
     /// Returns the pid if `to` is the server that is currently running, which would deadlock by waiting for itself.
     /// Plain processes are excluded, because they can receive while they wait.
-    pub(crate) fn itself(&self, to: &Destination) -> Option<Pid> {
+    pub(crate) fn calling_self(&self, to: &Destination) -> Option<Pid> {
         let running = RUNNING.get();
-        let cell = match to {
+        let process = match to {
             _ if running == 0 => None,
-            Destination::Pid(pid) => self.cell(pid),
+            Destination::Pid(pid) => self.process(pid),
             Destination::Name(name) => self.processes.named(name),
             Destination::Remote(name, node) if *node == self.name => self.processes.named(name),
             _ => None,
         };
-        let is_itself = |cell: &Arc<Cell>| Arc::as_ptr(cell).addr() == running && matches!(cell.code, Code::Server(_));
-        cell.filter(is_itself).map(|cell| cell.pid.clone())
+        let is_itself = |process: &Arc<ProcessState>| {
+            Arc::as_ptr(process).addr() == running && matches!(process.entry_point, EntryPoint::Server(_))
+        };
+        process.filter(is_itself).map(|process| process.pid.clone())
     }
 
     /// Links to or monitors a new process, and returns the monitor reference if there is one.
-    pub(crate) fn tie(self: &Arc<Self>, own: &Arc<Cell>, pid: &Pid, tie: Tie) -> Option<Reference> {
-        if tie.links() {
-            self.link(own, pid);
+    pub(crate) fn attach_child(
+        self: &Arc<Self>,
+        parent: &Arc<ProcessState>,
+        pid: &Pid,
+        mode: StartMode,
+    ) -> Option<Reference> {
+        if mode.links() {
+            self.link(parent, pid);
         }
-        tie.monitors().then(|| self.monitor(own, pid.into(), None, None))
+        mode.monitors().then(|| self.monitor(parent, pid.into(), None, None))
     }
 
     /// Spawns the task of a process.
-    pub(crate) fn run(self: &Arc<Self>, cell: Arc<Cell>, future: impl Future<Output = ()> + Send + 'static) -> Pid {
-        let pid = cell.pid.clone();
-        self.drive(ExitGuard { node: Arc::clone(self), cell, done: false }, future);
+    pub(crate) fn run(
+        self: &Arc<Self>,
+        process: Arc<ProcessState>,
+        future: impl Future<Output = ()> + Send + 'static,
+    ) -> Pid {
+        let pid = process.pid.clone();
+        self.drive(ExitGuard { node: Arc::clone(self), process, done: false }, future);
         pid
     }
 
     fn drive(self: &Arc<Self>, guard: ExitGuard, future: impl Future<Output = ()> + Send + 'static) {
-        let cell = Arc::clone(&guard.cell);
+        let process = Arc::clone(&guard.process);
         let bytes = size_of_val(&future);
         let task = self.runtime().spawn(async move {
             let mut guard = guard;
-            let (address, future) = (Arc::as_ptr(&guard.cell).addr(), pin!(future));
-            match as_process(address, caught(future)).await {
+            let (address, future) = (Arc::as_ptr(&guard.process).addr(), pin!(future));
+            match as_process(address, catch_panic(future)).await {
                 Ok(()) => guard.done = true,
-                Err(reason) => guard.cell.end(reason),
+                Err(reason) => guard.process.terminate(reason),
             }
         });
-        cell.set_task(task.abort_handle(), bytes);
+        process.set_task(task.abort_handle(), bytes);
         if self.is_stopping() {
-            cell.end(reason("killed"));
+            process.terminate(reason("killed"));
         }
     }
 
     /// Unregisters a process and notifies its links and monitors. A second call has no effect.
-    pub(crate) fn process_ended(self: &Arc<Self>, cell: &Arc<Cell>, fallback: &'static str) {
-        self.processes.remove(cell.number);
-        let Finished { reason, farewell, name, exit_sender } = cell.finish(fallback);
+    pub(crate) fn process_exited(self: &Arc<Self>, process: &Arc<ProcessState>, fallback: &'static str) {
+        self.processes.remove(process.number);
+        let ExitedProcess { reason, signals, name, exit_sender } = process.finish(fallback);
         if let Some(name) = name {
-            self.processes.unregister_from(&name, cell);
+            self.processes.unregister_from(&name, process);
         }
-        let (pid, mut deferred) = (&cell.pid, Late::new());
-        for alias in farewell.aliases {
+        let (pid, mut deferred) = (&process.pid, DeferredExits::new());
+        for alias in signals.aliases {
             self.forget_alias(&alias);
         }
-        for (peer, line) in farewell.links {
+        for (peer, line) in signals.links {
             match line {
                 Some(line) => {
                     let control = Control::Exit { from: pid.clone(), to: peer };
-                    self.post_end(cell, &mut deferred, line, control, &reason);
+                    self.send_or_defer_exit(process, &mut deferred, line, control, &reason);
                 }
                 None => {
-                    if let Some(peer) = self.cell(&peer) {
+                    if let Some(peer) = self.process(&peer) {
                         peer.linked_exit(pid, None, &reason);
                     }
                 }
             }
         }
-        for (reference, watcher) in farewell.watchers {
-            self.notify_monitor(cell, &mut deferred, reference, watcher, &reason);
+        for (reference, watcher) in signals.watchers {
+            self.notify_monitor(process, &mut deferred, reference, watcher, &reason);
         }
-        self.post_late(cell, deferred, &reason);
-        for (reference, watch) in farewell.watches {
+        self.send_deferred_exits(process, deferred, &reason);
+        for (reference, watch) in signals.watches {
             self.unwatch(pid, watch, reference);
         }
-        for line in farewell.lines {
-            line.roll().leave(cell.number);
+        for line in signals.lines {
+            line.linked_processes().leave(process.number);
         }
         if let Some(exit_sender) = exit_sender {
             // The receiver is gone if the node has stopped.
@@ -250,37 +262,43 @@ impl Inner {
 
     fn notify_monitor(
         &self,
-        cell: &Cell,
-        deferred: &mut Late,
+        process: &ProcessState,
+        deferred: &mut DeferredExits,
         reference: Reference,
-        watcher: Watcher<Line>,
+        watcher: Watcher<ConnectionRef>,
         reason: &Bytes,
     ) {
         match watcher.line {
             Some(line) => {
-                let from = watcher.name.map_or_else(|| Target::Pid(cell.pid.clone()), Target::Name);
-                self.post_end(cell, deferred, line, Control::MonitorExit { from, to: watcher.pid, reference }, reason);
+                let from = watcher.name.map_or_else(|| Target::Pid(process.pid.clone()), Target::Name);
+                self.send_or_defer_exit(
+                    process,
+                    deferred,
+                    line,
+                    Control::MonitorExit { from, to: watcher.pid, reference },
+                    reason,
+                );
             }
             None => {
-                if !self.waiting.settle(&self.numbers, &reference, Outcome::Down(reason.clone()))
-                    && let Some(cell) = self.cell(&watcher.pid)
+                if !self.pending_calls.complete(&self.ids, &reference, Outcome::Down(reason.clone()))
+                    && let Some(process) = self.process(&watcher.pid)
                 {
-                    self.down_here(&cell, &reference, None, reason);
+                    self.fire_monitor(&process, &reference, None, reason);
                 }
             }
         }
     }
 
     /// Kills all processes when the node stops.
-    pub(crate) fn end_processes(&self) {
-        for cell in self.processes.all() {
-            cell.end(reason("killed"));
+    pub(crate) fn kill_all_processes(&self) {
+        for process in self.processes.all() {
+            process.terminate(reason("killed"));
         }
     }
 }
 
 /// Runs a future, and converts a panic into an exit reason.
-pub(crate) async fn caught<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, Bytes> {
+pub(crate) async fn catch_panic<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, Bytes> {
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
         Ok(poll) => poll.map(Ok),
         Err(panic) => Poll::Ready(Err(panic_reason(panic.as_ref()))),
@@ -288,9 +306,9 @@ pub(crate) async fn caught<T>(mut future: Pin<&mut impl Future<Output = T>>) -> 
     .await
 }
 
-/// Like [`caught`], but returns the reason as a term.
-pub(crate) async fn caught_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
-    caught(future).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
+/// Like [`catch_panic`], but returns the reason as a term.
+pub(crate) async fn catch_panic_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
+    catch_panic(future).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
 }
 
 /// Logs a panic and encodes it as `{panic, Message}`.

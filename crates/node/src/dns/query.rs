@@ -37,7 +37,7 @@ const CACHE_SIZE: u64 = 1024;
 
 /// The kind of lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Question {
+pub(super) enum QueryKind {
     /// All addresses of one family or both.
     Addresses(Option<Family>),
     /// Addresses to connect to. This family is enough if the other query is slow or fails.
@@ -46,7 +46,7 @@ pub(super) enum Question {
     Targets,
 }
 
-impl Question {
+impl QueryKind {
     fn is_discovery(self) -> bool {
         !matches!(self, Self::Reachable(_))
     }
@@ -55,7 +55,7 @@ impl Question {
     ///
     /// REFUSED always continues, because some servers refuse short names. Host lookups also continue after other
     /// errors, like the C library. Discovery does not, because it would treat a wrong match as the whole cluster.
-    pub(super) fn goes_on_after(self, reason: &DnsReason) -> bool {
+    pub(super) fn continues_after(self, reason: &DnsReason) -> bool {
         matches!(reason, DnsReason::Response { code } if code == "refused" || !self.is_discovery())
     }
 
@@ -71,14 +71,14 @@ impl Question {
 
 /// The records that a query returned, and their expiry time.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct RecordSet {
     records: Vec<RData>,
     expires: Instant,
     /// The family whose query failed while the other succeeded.
     failed_family: Option<Family>,
 }
 
-impl Found {
+impl RecordSet {
     pub(super) fn addresses(self) -> Answer<IpAddr> {
         let records = self.records.iter().filter_map(RData::ip_addr).collect();
         Answer { records, expires: self.expires, failed_family: self.failed_family }
@@ -92,17 +92,17 @@ impl Found {
         Answer::new(self.records.iter().filter_map(target).collect(), self.expires)
     }
 
-    fn merge(mut self, other: Found) -> Found {
+    fn merge(mut self, other: RecordSet) -> RecordSet {
         self.records.extend(other.records);
-        Found { expires: self.expires.min(other.expires), ..self }
+        RecordSet { expires: self.expires.min(other.expires), ..self }
     }
 }
 
-type Result<T = Found> = std::result::Result<T, DnsReason>;
+type Result<T = RecordSet> = std::result::Result<T, DnsReason>;
 
 /// The effective configuration, from the options and `resolv.conf`.
 #[derive(Debug)]
-pub(super) struct Setup {
+pub(super) struct DnsConfig {
     /// The contents of the file, kept to detect changes.
     pub(super) text: String,
     pub(super) search: Vec<Name>,
@@ -112,8 +112,8 @@ pub(super) struct Setup {
     found: Mutex<Option<(String, Name)>>,
 }
 
-impl Setup {
-    pub(super) fn new(options: &DnsOptions, text: String) -> Result<Setup> {
+impl DnsConfig {
+    pub(super) fn new(options: &DnsOptions, text: String) -> Result<DnsConfig> {
         let invalid = |text: String| DnsReason::Config { text };
         // The default server is the local machine, see resolv.conf(5).
         let has_no_server = !text.lines().any(|line| line.trim_start().starts_with("nameserver"));
@@ -136,19 +136,19 @@ impl Setup {
         let ndots = options.ndots.unwrap_or(settings.ndots);
         settings.use_hosts_file = ResolveHosts::Never;
         settings.cache_size = if options.cache { CACHE_SIZE } else { 0 };
-        settings.positive_max_ttl = Some(if options.cache { Dns::LONGEST } else { Duration::ZERO });
+        settings.positive_max_ttl = Some(if options.cache { Dns::MAX_TTL } else { Duration::ZERO });
         // Nodes that start together first get a negative answer. Caching it would keep them from finding each other.
         settings.negative_max_ttl = Some(Duration::ZERO);
         let servers = NameServers::new(&servers, &settings, options.deadline)
             .map_err(|error| invalid(ErrorChain(&error).to_string()))?;
-        Ok(Setup { text, search, ndots, servers, found: Mutex::default() })
+        Ok(DnsConfig { text, search, ndots, servers, found: Mutex::default() })
     }
 
     /// Returns the names to query, and whether the last of them has matched before.
-    pub(super) fn candidates(&self, name: &str, question: Question) -> Result<(Vec<Name>, bool)> {
+    pub(super) fn candidates(&self, name: &str, kind: QueryKind) -> Result<(Vec<Name>, bool)> {
         let mut all = names::candidates(name, &self.search, self.ndots)?;
         if let Some((found, candidate)) = &*self.found.lock().unwrap_or_else(PoisonError::into_inner)
-            && question.is_discovery()
+            && kind.is_discovery()
             && found == name
             && let Some(index) = all.iter().position(|one| one == candidate)
         {
@@ -160,24 +160,24 @@ impl Setup {
     }
 
     /// Remembers the candidate that matched. Discovery polls one name, and a later candidate must not replace this one.
-    pub(super) fn found(&self, name: &str, question: Question, candidate: Name) {
+    pub(super) fn remember_match(&self, name: &str, kind: QueryKind, candidate: Name) {
         // A name that ends with a dot has only one candidate.
-        if question.is_discovery() && !name.ends_with('.') {
+        if kind.is_discovery() && !name.ends_with('.') {
             *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some((name.to_owned(), candidate));
         }
     }
 
     /// Queries one name. `deadline` applies to the whole lookup.
-    pub(super) async fn ask(&self, name: &Name, question: Question, state: &LookupState, deadline: Instant) -> Result {
+    pub(super) async fn query(&self, name: &Name, kind: QueryKind, state: &LookupState, deadline: Instant) -> Result {
         let addresses = |family| {
             let record_type = if family == Family::V4 { RecordType::A } else { RecordType::AAAA };
             self.records(name, record_type, state)
         };
-        match question {
-            Question::Addresses(Some(family)) => addresses(family).await,
-            Question::Addresses(None) => both_families(addresses, Family::V4, SECOND_FAMILY_TIMEOUT, deadline).await,
-            Question::Reachable(family) => both_families(addresses, family, RESOLUTION_DELAY, deadline).await,
-            Question::Targets => self.services(name, state).await,
+        match kind {
+            QueryKind::Addresses(Some(family)) => addresses(family).await,
+            QueryKind::Addresses(None) => both_families(addresses, Family::V4, SECOND_FAMILY_TIMEOUT, deadline).await,
+            QueryKind::Reachable(family) => both_families(addresses, family, RESOLUTION_DELAY, deadline).await,
+            QueryKind::Targets => self.services(name, state).await,
         }
     }
 
@@ -188,7 +188,7 @@ impl Setup {
             let not_found = match self.records(&name, RecordType::SRV, state).await {
                 Ok(found) => {
                     let expires = expires.map_or(found.expires, |expires| expires.min(found.expires));
-                    return Ok(Found { expires, ..found });
+                    return Ok(RecordSet { expires, ..found });
                 }
                 Err(reason) if reason.is_negative() => reason,
                 Err(reason) => return Err(reason),
@@ -210,20 +210,24 @@ impl Setup {
         let records = found.answers().iter().filter(|record| record.record_type() == record_type);
         let records: Vec<RData> = records.map(|record| record.data.clone()).collect();
         let expires = found.valid_until();
-        if records.is_empty() { Err(DnsReason::NoRecords) } else { Ok(Found { records, expires, failed_family: None }) }
+        if records.is_empty() {
+            Err(DnsReason::NoRecords)
+        } else {
+            Ok(RecordSet { records, expires, failed_family: None })
+        }
     }
 }
 
 /// Queries both families concurrently, and puts the preferred addresses first. If only one query succeeds, its
 /// addresses are the result. Once the preferred family is answered, the other gets `other_limit` more time.
 async fn both_families<F: Future<Output = Result>>(
-    ask: impl Fn(Family) -> F,
+    query: impl Fn(Family) -> F,
     preferred: Family,
     other_limit: Duration,
     deadline: Instant,
 ) -> Result {
     let other = if preferred == Family::V4 { Family::V6 } else { Family::V4 };
-    let (mut first, mut second) = (pin!(ask(preferred)), pin!(ask(other)));
+    let (mut first, mut second) = (pin!(query(preferred)), pin!(query(other)));
     let (first, second) = tokio::select! {
         biased;
         result = &mut first => {
@@ -234,8 +238,10 @@ async fn both_families<F: Future<Output = Result>>(
     };
     match (first, second) {
         (Ok(one), Ok(other)) => Ok(one.merge(other)),
-        (Ok(found), Err(reason)) => Ok(Found { failed_family: (!reason.is_negative()).then_some(other), ..found }),
-        (Err(reason), Ok(found)) => Ok(Found { failed_family: (!reason.is_negative()).then_some(preferred), ..found }),
+        (Ok(found), Err(reason)) => Ok(RecordSet { failed_family: (!reason.is_negative()).then_some(other), ..found }),
+        (Err(reason), Ok(found)) => {
+            Ok(RecordSet { failed_family: (!reason.is_negative()).then_some(preferred), ..found })
+        }
         // NXDOMAIN applies to all record types.
         (Err(DnsReason::NxDomain), Err(_)) | (Err(_), Err(DnsReason::NxDomain)) => Err(DnsReason::NxDomain),
         (Err(one), Err(other)) => Err(one.max(other)),

@@ -14,7 +14,7 @@ pub(crate) struct Mfa {
 
 /// The code that a process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Code {
+pub(crate) enum EntryPoint {
     /// The type name of a Rust closure or function.
     Closure(&'static str),
     /// The type name of a `GenServer`.
@@ -22,41 +22,41 @@ pub(crate) enum Code {
     Function(Mfa),
 }
 
-impl Code {
+impl EntryPoint {
     /// Returns the entry point for a closure.
-    pub(crate) fn of<F>() -> Code {
-        Code::Closure(std::any::type_name::<F>())
+    pub(crate) fn of<F>() -> EntryPoint {
+        EntryPoint::Closure(std::any::type_name::<F>())
     }
 
     /// Returns the entry point for a server.
-    pub(crate) fn server<S>() -> Code {
-        Code::Server(std::any::type_name::<S>())
+    pub(crate) fn server<S>() -> EntryPoint {
+        EntryPoint::Server(std::any::type_name::<S>())
     }
 
     /// Returns the entry point for a built-in service.
-    pub(crate) const fn service(function: &'static str) -> Code {
-        Code::Function(Mfa { module: "beamline", function, arity: 0 })
+    pub(crate) const fn service(function: &'static str) -> EntryPoint {
+        EntryPoint::Function(Mfa { module: "beamline", function, arity: 0 })
     }
 
     /// Returns whether this is a built-in service.
     pub(crate) fn is_service(self) -> bool {
-        matches!(self, Code::Function(Mfa { module: "beamline", .. }))
+        matches!(self, EntryPoint::Function(Mfa { module: "beamline", .. }))
     }
 
     /// Returns whether this is a `GenServer` or a supervisor, which a system message can shut down.
     pub(crate) fn is_server(self) -> bool {
-        matches!(self, Code::Server(_) | Code::Function(Mfa { module: "supervisor", .. }))
+        matches!(self, EntryPoint::Server(_) | EntryPoint::Function(Mfa { module: "supervisor", .. }))
     }
 
     /// Returns the name and arity: the enclosing function for a closure, and the type's `init` for a server.
     pub(crate) fn initial_call(self) -> (FunctionName, usize) {
         let (module, function, arity) = match self {
-            Code::Closure(path) => {
+            EntryPoint::Closure(path) => {
                 let (module, function) = enclosing_function(path);
                 (module, function, 1)
             }
-            Code::Server(path) => (strip_generics(path), "init", 1),
-            Code::Function(Mfa { module, function, arity }) => (module, function, arity),
+            EntryPoint::Server(path) => (strip_generics(path), "init", 1),
+            EntryPoint::Function(Mfa { module, function, arity }) => (module, function, arity),
         };
         (FunctionName { module: atom_of(module), function: atom_of(function) }, arity)
     }
@@ -84,35 +84,35 @@ fn atom_of(text: &str) -> Atom {
 mod tests {
     use super::*;
 
-    fn display(code: Code) -> String {
+    fn display(code: EntryPoint) -> String {
         let (FunctionName { module, function }, arity) = code.initial_call();
         format!("{module}:{function}/{arity}")
     }
 
-    fn of_value<F>(_: F) -> Code {
-        Code::of::<F>()
+    fn of_value<F>(_: F) -> EntryPoint {
+        EntryPoint::of::<F>()
     }
 
     #[test]
     fn closure_reports_enclosing_function() {
-        let expected = "beamline_node::process::code::tests:closure_reports_enclosing_function/1";
+        let expected = "beamline_node::process::entry_point::tests:closure_reports_enclosing_function/1";
         assert_eq!(display(of_value(|| ())), expected);
         assert_eq!(display(of_value(|| async {})), expected);
-        assert_eq!(display(of_value(display)), "beamline_node::process::code::tests:display/1");
-        assert_eq!(display(of_value(of_value::<u8>)), "beamline_node::process::code::tests:of_value/1");
+        assert_eq!(display(of_value(display)), "beamline_node::process::entry_point::tests:display/1");
+        assert_eq!(display(of_value(of_value::<u8>)), "beamline_node::process::entry_point::tests:of_value/1");
     }
 
     #[test]
     fn server_reports_its_type() {
-        assert_eq!(display(Code::server::<Vec<u8>>()), "alloc::vec::Vec:init/1");
-        assert_eq!(display(Code::service("rex")), "beamline:rex/0");
+        assert_eq!(display(EntryPoint::server::<Vec<u8>>()), "alloc::vec::Vec:init/1");
+        assert_eq!(display(EntryPoint::service("rex")), "beamline:rex/0");
     }
 
     #[test]
     fn truncates_path_to_atom_length() {
         let path: &'static str = Box::leak("é".repeat(300).into_boxed_str());
-        let (name, _) = Code::Server(path).initial_call();
+        let (name, _) = EntryPoint::Server(path).initial_call();
         assert_eq!(name.module.as_str().chars().count(), 255);
-        assert_eq!(display(Code::Closure("<impl T>::f")), "<impl T>:f/1");
+        assert_eq!(display(EntryPoint::Closure("<impl T>::f")), "<impl T>:f/1");
     }
 }

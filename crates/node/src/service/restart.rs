@@ -14,7 +14,7 @@ use tracing::error;
 
 use crate::error_chain::ErrorChain;
 use crate::inner::Inner;
-use crate::process::{Cell, Process, reason_term};
+use crate::process::{Process, ProcessState, reason_term};
 use crate::resolver::BoxFuture;
 use crate::stopped::StopReason;
 
@@ -29,9 +29,9 @@ pub(super) struct Service {
 
 impl Service {
     /// Starts the service, and restarts it whenever it exits.
-    pub(super) fn keep(self, node: &Arc<Inner>) {
+    pub(super) fn supervise(self, node: &Arc<Inner>) {
         let mut exited = self.spawn(node);
-        let (this, mut backoff) = (Arc::clone(node), Rest::default());
+        let (this, mut backoff) = (Arc::clone(node), RestartBackoff::default());
         node.spawn(async move {
             while let Ok(reason) = exited.await {
                 error!("restarting service {}, which exited: {}", self.name, reason_term(&reason));
@@ -43,14 +43,14 @@ impl Service {
 
     /// Spawns the service, and returns a receiver for its exit reason.
     fn spawn(&self, node: &Arc<Inner>) -> oneshot::Receiver<Bytes> {
-        let cell = node.service_cell(self.name, self.pid.clone());
-        if let Err(error) = node.processes.register(&Atom::from_static(self.name), &cell) {
+        let process = node.new_service(self.name, self.pid.clone());
+        if let Err(error) = node.processes.register(&Atom::from_static(self.name), &process) {
             error!(error = %ErrorChain(&error), "cannot register a service");
         }
-        let process = Process::of(node, &cell);
-        process.trap_exit(true);
-        let exited = cell.when_ended();
-        node.run(cell, (self.run)(process));
+        let me = Process::new(node, &process);
+        me.trap_exit(true);
+        let exited = process.subscribe_exit();
+        node.run(process, (self.run)(me));
         exited
     }
 }
@@ -58,9 +58,9 @@ impl Service {
 /// The delay before a service is restarted. The first restart is immediate. The delay grows for a service that keeps
 /// crashing or being killed, so that it neither overloads nor stops the node.
 #[derive(Debug, Default)]
-pub(super) struct Rest(Option<(Instant, Duration)>);
+pub(super) struct RestartBackoff(Option<(Instant, Duration)>);
 
-impl Rest {
+impl RestartBackoff {
     /// Records an exit and returns the delay before the restart.
     pub(super) fn next_delay(&mut self, now: Instant) -> Duration {
         let delay = match self.0 {
@@ -79,8 +79,8 @@ const MIN_DELAY: Duration = Duration::from_millis(10);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
 /// Stops the node when this process exits. Call it before the process runs.
-pub(super) fn stop_with(node: &Arc<Inner>, cell: &Cell, service: &'static str) {
-    let (exited, this) = (cell.when_ended(), Arc::clone(node));
+pub(super) fn stop_node_on_exit(node: &Arc<Inner>, process: &ProcessState, service: &'static str) {
+    let (exited, this) = (process.subscribe_exit(), Arc::clone(node));
     node.spawn(async move {
         if let Ok(reason) = exited.await {
             error!("stopping the node because its service {service} exited: {}", reason_term(&reason));

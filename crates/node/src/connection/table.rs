@@ -11,7 +11,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::timeout;
 
 use super::Connection;
-use super::barred::Barred;
+use super::blocklist::ReconnectBlocklist;
 use super::incarnations::Incarnations;
 use crate::auto_connect::AutoConnect;
 use crate::cause::{Cause, Step};
@@ -23,12 +23,12 @@ const MAX_CONCURRENT_DIALS: usize = 16;
 const INCOMING_PRECEDENCE: Duration = Duration::from_secs(1);
 
 /// A permit to dial one peer.
-pub(super) type Turn<'a> = SemaphorePermit<'a>;
+pub(super) type DialPermit<'a> = SemaphorePermit<'a>;
 
 /// The result of a connection attempt, or `None` while it is in progress.
-pub(crate) type Verdict = Option<Result<(), Cause>>;
+pub(crate) type DialResult = Option<Result<(), Cause>>;
 
-pub(crate) struct Slots {
+pub(crate) struct ConnectionTable {
     auto_connect: AutoConnect,
     attempts: Mutex<Attempts>,
     dial_permits: Semaphore,
@@ -44,12 +44,12 @@ struct Attempts {
     /// The number of accepted incoming handshakes for each peer.
     incoming: HashMap<NodeName, usize>,
     /// The peers that are only reconnected on request.
-    barred: Barred,
+    blocklist: ReconnectBlocklist,
     incarnations: Incarnations,
 }
 
 struct Dial {
-    verdict: watch::Receiver<Verdict>,
+    outcome: watch::Receiver<DialResult>,
     /// Whether the peer may have seen this attempt. Until then it cannot conflict with an incoming one.
     has_sent_name: bool,
     /// Notified when a connection to the peer is established.
@@ -60,40 +60,40 @@ struct Dial {
 
 /// The reason for connecting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum ConnectIntent {
     /// An explicit request to connect.
-    Asked,
+    Explicit,
     /// A call, message or link needs the connection.
-    Needed,
+    Automatic,
     /// Discovery or `global` is restoring a lost connection. A restarted peer is only accepted if it has this creation.
-    Restored(Option<Creation>),
+    Reconnect(Option<Creation>),
 }
 
-impl Wish {
+impl ConnectIntent {
     /// Returns whether to accept a peer that has restarted with this creation.
     pub(super) fn accepts_restarted(self, creation: Creation) -> bool {
         match self {
-            Wish::Asked | Wish::Needed => true,
-            Wish::Restored(accepted) => accepted == Some(creation),
+            ConnectIntent::Explicit | ConnectIntent::Automatic => true,
+            ConnectIntent::Reconnect(accepted) => accepted == Some(creation),
         }
     }
 }
 
-/// The result of [`Slots::begin`].
-pub(crate) enum Begin {
+/// The result of [`ConnectionTable::begin_dial`].
+pub(crate) enum DialDecision {
     /// The peer is already connected.
     Up,
     /// Another task is dialing. Wait for its result.
-    Wait(watch::Receiver<Verdict>),
+    Wait(watch::Receiver<DialResult>),
     /// The auto-connect policy forbids this attempt.
     Refused(Cause),
     /// The caller must dial and send the result, unless the peer connects first.
-    Dial { sender: watch::Sender<Verdict>, verdict: watch::Receiver<Verdict>, arrived: Arc<Notify> },
+    Dial { sender: watch::Sender<DialResult>, outcome: watch::Receiver<DialResult>, arrived: Arc<Notify> },
 }
 
-impl Slots {
-    pub(crate) fn new(auto_connect: AutoConnect) -> Slots {
-        Slots {
+impl ConnectionTable {
+    pub(crate) fn new(auto_connect: AutoConnect) -> ConnectionTable {
+        ConnectionTable {
             auto_connect,
             attempts: Mutex::default(),
             dial_permits: Semaphore::new(MAX_CONCURRENT_DIALS),
@@ -108,16 +108,16 @@ impl Slots {
 
     /// Waits for a peer's incoming handshakes to finish, and returns whether it is connected. Returns immediately if no
     /// handshake is in progress.
-    pub(crate) async fn call_arrives(&self, name: &NodeName) -> bool {
-        self.wait_connected_unless(name, |slots| !slots.attempts().incoming.contains_key(name)).await
+    pub(crate) async fn wait_for_incoming(&self, name: &NodeName) -> bool {
+        self.wait_connected_unless(name, |table| !table.attempts().incoming.contains_key(name)).await
     }
 
     /// Waits until a node is connected.
-    pub(crate) async fn is_up(&self, name: &NodeName) {
+    pub(crate) async fn wait_connected(&self, name: &NodeName) {
         self.wait_connected_unless(name, |_| false).await;
     }
 
-    async fn wait_connected_unless(&self, name: &NodeName, is_finished: impl Fn(&Slots) -> bool) -> bool {
+    async fn wait_connected_unless(&self, name: &NodeName, is_finished: impl Fn(&ConnectionTable) -> bool) -> bool {
         loop {
             let mut change = std::pin::pin!(self.changed.notified());
             // Register before checking, so that no notification is missed.
@@ -132,7 +132,7 @@ impl Slots {
     }
 
     /// Records that an accepted incoming handshake has finished, successfully or not.
-    pub(crate) fn call_ended(&self, name: &NodeName) {
+    pub(crate) fn end_incoming(&self, name: &NodeName) {
         let mut attempts = self.attempts();
         if let Some(count) = attempts.incoming.get_mut(name) {
             *count -= 1;
@@ -153,31 +153,31 @@ impl Slots {
         self.up.pin().values().cloned().collect()
     }
 
-    pub(crate) fn begin(&self, name: &NodeName, wish: Wish) -> Begin {
-        let Attempts { dials, barred, .. } = &mut *self.attempts();
+    pub(crate) fn begin_dial(&self, name: &NodeName, intent: ConnectIntent) -> DialDecision {
+        let Attempts { dials, blocklist, .. } = &mut *self.attempts();
         if self.get(name.as_atom()).is_some() {
-            return Begin::Up;
+            return DialDecision::Up;
         }
         if let Some(dial) = dials.get(name) {
-            return Begin::Wait(dial.verdict.clone());
+            return DialDecision::Wait(dial.outcome.clone());
         }
-        match (wish, self.auto_connect) {
+        match (intent, self.auto_connect) {
             // Unblock even if the attempt fails: `net_kernel` does not block a connection that was never established.
-            (Wish::Asked | Wish::Restored(_), _) => barred.lift(name),
-            (Wish::Needed, AutoConnect::Never) => return Begin::Refused(Cause::NotConnected),
-            (Wish::Needed, _) if barred.contains(name) => return Begin::Refused(Cause::Barred),
-            (Wish::Needed, _) => {}
+            (ConnectIntent::Explicit | ConnectIntent::Reconnect(_), _) => blocklist.remove(name),
+            (ConnectIntent::Automatic, AutoConnect::Never) => return DialDecision::Refused(Cause::NotConnected),
+            (ConnectIntent::Automatic, _) if blocklist.contains(name) => return DialDecision::Refused(Cause::Barred),
+            (ConnectIntent::Automatic, _) => {}
         }
-        let (sender, verdict) = watch::channel(None);
+        let (sender, outcome) = watch::channel(None);
         let arrived = Arc::new(Notify::new());
         let dial = Dial {
-            verdict: verdict.clone(),
+            outcome: outcome.clone(),
             has_sent_name: false,
             arrived: Arc::clone(&arrived),
             step: Step::Resolving,
         };
         dials.insert(name.clone(), dial);
-        Begin::Dial { sender, verdict, arrived }
+        DialDecision::Dial { sender, outcome, arrived }
     }
 
     /// Returns whether a peer with this creation has restarted since it was last connected.
@@ -191,7 +191,7 @@ impl Slots {
     }
 
     /// Records the current step of an attempt, so that a call that times out can report it.
-    pub(super) fn proceed(&self, name: &NodeName, step: Step) {
+    pub(super) fn set_step(&self, name: &NodeName, step: Step) {
         if let Some(dial) = self.attempts().dials.get_mut(name) {
             dial.step = step;
         }
@@ -203,16 +203,16 @@ impl Slots {
     }
 
     /// Waits for a permit to dial.
-    pub(super) async fn dial_permit(&self) -> Option<Turn<'_>> {
+    pub(super) async fn dial_permit(&self) -> Option<DialPermit<'_>> {
         self.dial_permits.acquire().await.ok()
     }
 
     /// Waits briefly for an incoming handshake from the peer, which is further along than ours, and returns whether it
     /// produced a connection. Must be called before we send our name.
-    pub(super) async fn has_precedence(&self, name: &NodeName) -> bool {
+    pub(super) async fn yield_to_incoming(&self, name: &NodeName) -> bool {
         let wait = async {
             while !self.try_start_handshake(name, false) {
-                if self.call_arrives(name).await {
+                if self.wait_for_incoming(name).await {
                     return true;
                 }
             }
@@ -233,7 +233,7 @@ impl Slots {
     }
 
     /// Records that an attempt that the peer may have seen has failed.
-    pub(super) fn hung_up(&self, name: &NodeName) {
+    pub(super) fn handshake_failed(&self, name: &NodeName) {
         if let Some(dial) = self.attempts().dials.get_mut(name) {
             dial.has_sent_name = false;
         }
@@ -241,28 +241,29 @@ impl Slots {
     }
 
     /// Waits until an outgoing attempt that the peer may have seen succeeds or fails.
-    pub(super) async fn own_call_ends(&self, name: &NodeName) {
-        let is_finished = |slots: &Slots| slots.attempts().dials.get(name).is_none_or(|dial| !dial.has_sent_name);
+    pub(super) async fn wait_for_outgoing(&self, name: &NodeName) {
+        let is_finished =
+            |table: &ConnectionTable| table.attempts().dials.get(name).is_none_or(|dial| !dial.has_sent_name);
         self.wait_connected_unless(name, is_finished).await;
     }
 
-    pub(crate) fn end(&self, name: &NodeName) {
+    pub(crate) fn end_dial(&self, name: &NodeName) {
         self.attempts().dials.remove(name);
         self.changed.notify_waiters();
     }
 
     /// Returns the handshake status for an incoming attempt. Of two simultaneous attempts, the one from the greater
-    /// name wins. If the attempt is accepted, the caller must call [`Slots::call_ended`] afterwards.
-    pub(crate) fn answer(&self, own: &NodeName, peer: &NodeName) -> Status {
+    /// name wins. If the attempt is accepted, the caller must call [`ConnectionTable::end_incoming`] afterwards.
+    pub(crate) fn accept_incoming(&self, local: &NodeName, peer: &NodeName) -> Status {
         let mut attempts = self.attempts();
-        if own == peer {
+        if local == peer {
             return Status::Nok;
         }
         if self.get(peer.as_atom()).is_some() {
             return Status::Alive;
         }
         let status = match attempts.dials.get(peer) {
-            Some(dial) if dial.has_sent_name && own > peer => return Status::Nok,
+            Some(dial) if dial.has_sent_name && local > peer => return Status::Nok,
             // Our attempt continues until the client has authenticated. If the client really is the peer, ours gets no
             // further.
             Some(dial) if dial.has_sent_name => Status::OkSimultaneous,
@@ -293,7 +294,7 @@ impl Slots {
         }
         up.insert(name.clone(), Arc::clone(connection));
         notify(earlier.as_ref());
-        attempts.barred.lift(&connection.peer.name);
+        attempts.blocklist.remove(&connection.peer.name);
         attempts.incarnations.connected(&connection.peer.name, connection.peer.creation);
         // A peer with a lesser name that has seen our attempt abandons its own, so ours must continue in that case.
         if let Some(dial) = attempts.dials.get(&connection.peer.name).filter(|dial| replace || !dial.has_sent_name) {
@@ -311,7 +312,7 @@ impl Slots {
         let name = connection.peer.name.as_atom();
         let is_current = up.get(name).is_some_and(|current| Arc::ptr_eq(current, connection));
         if is_current && self.auto_connect == AutoConnect::Once {
-            attempts.barred.add(&connection.peer.name);
+            attempts.blocklist.add(&connection.peer.name);
         }
         if is_current {
             up.remove(name);
@@ -331,7 +332,7 @@ mod tests {
     use std::net::SocketAddr;
     use tokio::time::Instant;
 
-    use super::super::Ends;
+    use super::super::SocketAddresses;
     use super::*;
     use crate::config::Limits;
     use crate::metrics::NodeMetrics;
@@ -345,97 +346,101 @@ mod tests {
         let metrics = NodeMetrics::new(&name("a@h")).connection(&peer);
         let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let port = Port::at(&Origin::new(atom("a@h"), Creation::new(1)), 1);
-        let ends = Ends { port, local: anywhere, remote: anywhere };
-        Arc::new(Connection::new(peer, ends, &Limits::default(), metrics))
+        let addresses = SocketAddresses { port, local: anywhere, remote: anywhere };
+        Arc::new(Connection::new(peer, addresses, &Limits::default(), metrics))
     }
 
     /// Starts waiting for an incoming handshake, runs `action`, and returns the result of the wait.
-    async fn wait_during(slots: &Slots, action: impl FnOnce(&Slots)) -> bool {
+    async fn wait_during(table: &ConnectionTable, action: impl FnOnce(&ConnectionTable)) -> bool {
         let peer = name("b@h");
-        let mut change = std::pin::pin!(slots.call_arrives(&peer));
+        let mut change = std::pin::pin!(table.wait_for_incoming(&peer));
         assert!(timeout(Duration::ZERO, &mut change).await.is_err());
-        action(slots);
+        action(table);
         timeout(Duration::from_secs(5), change).await.unwrap()
     }
 
     #[tokio::test]
     async fn reports_result_of_incoming_handshake_to_waiters() {
-        let slots = Slots::new(AutoConnect::default());
-        let (own, peer) = (name("a@h"), name("b@h"));
-        assert!(!slots.call_arrives(&peer).await, "no handshake is in progress");
-        assert_eq!(slots.answer(&own, &peer), Status::Ok);
-        assert!(!wait_during(&slots, |slots| slots.call_ended(&peer)).await);
-        assert_eq!(slots.answer(&own, &peer), Status::Ok);
-        assert!(wait_during(&slots, |slots| drop(slots.install(&connection(), false, |_| ()))).await);
-        assert!(slots.call_arrives(&peer).await, "already connected");
+        let table = ConnectionTable::new(AutoConnect::default());
+        let (local, peer) = (name("a@h"), name("b@h"));
+        assert!(!table.wait_for_incoming(&peer).await, "no handshake is in progress");
+        assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
+        assert!(!wait_during(&table, |table| table.end_incoming(&peer)).await);
+        assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
+        assert!(wait_during(&table, |table| drop(table.install(&connection(), false, |_| ()))).await);
+        assert!(table.wait_for_incoming(&peer).await, "already connected");
     }
 
     #[tokio::test]
     async fn greater_name_wins_simultaneous_attempts() {
-        let slots = Slots::new(AutoConnect::default());
-        let (own, less, greater) = (name("m@h"), name("a@h"), name("z@h"));
-        assert!([&less, &greater].into_iter().all(|peer| matches!(slots.begin(peer, Wish::Asked), Begin::Dial { .. })));
-        assert!(matches!(slots.begin(&less, Wish::Needed), Begin::Wait(_)));
-        assert_eq!(slots.answer(&own, &less), Status::Ok, "the peer has not seen our attempt");
-        slots.call_ended(&less);
-        assert!(!slots.has_precedence(&less).await && !slots.has_precedence(&greater).await);
-        assert_eq!(slots.answer(&own, &less), Status::Nok);
-        assert_eq!(slots.answer(&own, &greater), Status::OkSimultaneous);
-        assert_eq!(slots.answer(&own, &own), Status::Nok);
-        slots.install(&connection(), false, |_| ()).unwrap();
-        assert_eq!(slots.answer(&own, &name("b@h")), Status::Alive);
-        assert!(slots.install(&connection(), false, |_| ()).is_err());
-        assert!(slots.install(&connection(), true, |_| ()).unwrap().is_some());
+        let table = ConnectionTable::new(AutoConnect::default());
+        let (local, less, greater) = (name("m@h"), name("a@h"), name("z@h"));
+        assert!(
+            [&less, &greater]
+                .into_iter()
+                .all(|peer| matches!(table.begin_dial(peer, ConnectIntent::Explicit), DialDecision::Dial { .. }))
+        );
+        assert!(matches!(table.begin_dial(&less, ConnectIntent::Automatic), DialDecision::Wait(_)));
+        assert_eq!(table.accept_incoming(&local, &less), Status::Ok, "the peer has not seen our attempt");
+        table.end_incoming(&less);
+        assert!(!table.yield_to_incoming(&less).await && !table.yield_to_incoming(&greater).await);
+        assert_eq!(table.accept_incoming(&local, &less), Status::Nok);
+        assert_eq!(table.accept_incoming(&local, &greater), Status::OkSimultaneous);
+        assert_eq!(table.accept_incoming(&local, &local), Status::Nok);
+        table.install(&connection(), false, |_| ()).unwrap();
+        assert_eq!(table.accept_incoming(&local, &name("b@h")), Status::Alive);
+        assert!(table.install(&connection(), false, |_| ()).is_err());
+        assert!(table.install(&connection(), true, |_| ()).unwrap().is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn incoming_handshake_has_precedence_until_timeout() {
-        let slots = Slots::new(AutoConnect::default());
-        let (own, peer) = (name("a@h"), name("b@h"));
-        assert!(matches!(slots.begin(&peer, Wish::Asked), Begin::Dial { .. }));
-        assert_eq!(slots.answer(&own, &peer), Status::Ok);
+        let table = ConnectionTable::new(AutoConnect::default());
+        let (local, peer) = (name("a@h"), name("b@h"));
+        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit), DialDecision::Dial { .. }));
+        assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
         let started = Instant::now();
-        assert!(!slots.has_precedence(&peer).await, "the client stalled");
+        assert!(!table.yield_to_incoming(&peer).await, "the client stalled");
         assert_eq!(started.elapsed().as_secs(), INCOMING_PRECEDENCE.as_secs());
-        assert_eq!(slots.answer(&own, &peer), Status::OkSimultaneous, "our handshake has started");
-        slots.install(&connection(), false, |_| ()).unwrap();
-        assert!(slots.has_precedence(&peer).await, "the peer is connected");
+        assert_eq!(table.accept_incoming(&local, &peer), Status::OkSimultaneous, "our handshake has started");
+        table.install(&connection(), false, |_| ()).unwrap();
+        assert!(table.yield_to_incoming(&peer).await, "the peer is connected");
     }
 
     #[test]
     fn table_is_updated_before_notification() {
-        let (slots, connection) = (Slots::new(AutoConnect::default()), connection());
-        let is_up = || slots.get(&atom("b@h")).is_some();
-        slots
+        let (table, connection) = (ConnectionTable::new(AutoConnect::default()), connection());
+        let is_up = || table.get(&atom("b@h")).is_some();
+        table
             .install(&connection, false, |_| assert!(is_up(), "the connection must be usable from the callback"))
             .unwrap();
-        assert!(slots.remove(&connection, || assert!(!is_up())));
+        assert!(table.remove(&connection, || assert!(!is_up())));
     }
 
     #[test]
     fn lost_peer_is_only_redialed_on_request() {
-        let slots = Slots::new(AutoConnect::Once);
+        let table = ConnectionTable::new(AutoConnect::Once);
         let (peer, connection) = (name("b@h"), connection());
-        let needed = || slots.begin(&peer, Wish::Needed);
-        assert!(matches!(needed(), Begin::Dial { .. }));
-        slots.end(&peer);
-        assert!(matches!(needed(), Begin::Dial { .. }), "a peer that was never connected is not blocked");
-        slots.install(&connection, false, |_| ()).unwrap();
-        slots.end(&peer);
-        assert!(matches!(needed(), Begin::Up));
-        assert!(slots.remove(&connection, || ()));
-        assert!(matches!(needed(), Begin::Refused(Cause::Barred)));
-        assert!(matches!(slots.begin(&peer, Wish::Asked), Begin::Dial { .. }));
-        assert!(matches!(needed(), Begin::Wait(_)), "joins the explicit attempt");
-        slots.end(&peer);
-        assert!(matches!(needed(), Begin::Dial { .. }), "a failed explicit attempt also unblocks the peer");
-        slots.end(&peer);
-        slots.install(&connection, false, |_| ()).unwrap();
-        assert!(slots.remove(&connection, || ()));
-        assert!(matches!(needed(), Begin::Refused(Cause::Barred)));
-        assert_eq!(slots.answer(&name("a@h"), &peer), Status::Ok, "incoming connections are allowed");
-        assert!(matches!(needed(), Begin::Refused(Cause::Barred)), "blocked until the handshake finishes");
-        slots.install(&connection, false, |_| ()).unwrap();
-        assert!(matches!(needed(), Begin::Up));
+        let needed = || table.begin_dial(&peer, ConnectIntent::Automatic);
+        assert!(matches!(needed(), DialDecision::Dial { .. }));
+        table.end_dial(&peer);
+        assert!(matches!(needed(), DialDecision::Dial { .. }), "a peer that was never connected is not blocked");
+        table.install(&connection, false, |_| ()).unwrap();
+        table.end_dial(&peer);
+        assert!(matches!(needed(), DialDecision::Up));
+        assert!(table.remove(&connection, || ()));
+        assert!(matches!(needed(), DialDecision::Refused(Cause::Barred)));
+        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit), DialDecision::Dial { .. }));
+        assert!(matches!(needed(), DialDecision::Wait(_)), "joins the explicit attempt");
+        table.end_dial(&peer);
+        assert!(matches!(needed(), DialDecision::Dial { .. }), "a failed explicit attempt also unblocks the peer");
+        table.end_dial(&peer);
+        table.install(&connection, false, |_| ()).unwrap();
+        assert!(table.remove(&connection, || ()));
+        assert!(matches!(needed(), DialDecision::Refused(Cause::Barred)));
+        assert_eq!(table.accept_incoming(&name("a@h"), &peer), Status::Ok, "incoming connections are allowed");
+        assert!(matches!(needed(), DialDecision::Refused(Cause::Barred)), "blocked until the handshake finishes");
+        table.install(&connection, false, |_| ()).unwrap();
+        assert!(matches!(needed(), DialDecision::Up));
     }
 }

@@ -8,8 +8,8 @@ use beamline_proto::{Cookie, NodeName};
 use bytes::BytesMut;
 
 use super::super::queue::{Batch, Cost, Queue};
-use super::channel::{Channel, End, Up};
-use super::{Event, Line, NODES, Side, World};
+use super::channel::{Channel, Endpoint, Up};
+use super::{ConnectionId, Event, NODES, Side, World};
 
 const LIMIT: usize = 16 << 20;
 
@@ -28,25 +28,25 @@ impl World {
     }
 
     /// Dials the other node, unless a connection exists or is being set up.
-    pub(super) fn dial(&mut self, side: Side, is_welcome: bool) {
-        let accepting = |channel: &Channel| matches!(&channel.ends[side], End::IsCalled(_, _, Some(_)));
+    pub(super) fn dial(&mut self, side: Side, has_cookie: bool) {
+        let accepting = |channel: &Channel| matches!(&channel.endpoints[side], Endpoint::Accepting(_, _, Some(_)));
         let Self { nodes, channels, .. } = self;
         if nodes[side].up.is_some() || nodes[side].dials.is_some() || channels.values().any(accepting) {
             return;
         }
         let line = self.number();
-        let known = if is_welcome { cookie() } else { "another".into() };
+        let known = if has_cookie { cookie() } else { "another".into() };
         let challenges = [self.random(1 << 32) as u32, self.random(1 << 32) as u32];
         let (initiator, hello) = Initiator::new(&self.local(side), name(1 - side), known, challenges[0]);
         let acceptor = Acceptor::new(self.local(1 - side), challenges[1]);
-        let dialing = End::Calls(initiator, BytesMut::new());
-        let accepting = End::IsCalled(acceptor, BytesMut::new(), None);
+        let dialing = Endpoint::Dialing(initiator, BytesMut::new());
+        let accepting = Endpoint::Accepting(acceptor, BytesMut::new(), None);
         let mut channel = Channel {
-            ends: if side == 0 { [dialing, accepting] } else { [accepting, dialing] },
+            endpoints: if side == 0 { [dialing, accepting] } else { [accepting, dialing] },
             pipes: [BytesMut::new(), BytesMut::new()],
             is_cut: false,
             creations: [self.nodes[0].creation, self.nodes[1].creation],
-            is_welcome,
+            has_cookie,
             sent: [Vec::new(), Vec::new()],
         };
         write_packet(&mut channel.pipes[1 - side], &hello);
@@ -56,22 +56,22 @@ impl World {
     }
 
     /// Handles the packets that a side has received, until its handshake finishes.
-    pub(super) fn shake(&mut self, line: Line, side: Side) {
-        while let Some(Channel { ends, .. }) = self.channels.get_mut(&line)
-            && let End::Calls(_, buffer) | End::IsCalled(_, buffer, _) = &mut ends[side]
+    pub(super) fn drive_handshake(&mut self, line: ConnectionId, side: Side) {
+        while let Some(Channel { endpoints, .. }) = self.channels.get_mut(&line)
+            && let Endpoint::Dialing(_, buffer) | Endpoint::Accepting(_, buffer, _) = &mut endpoints[side]
             && let Some(packet) = Framing::Short.next(buffer).expect("packets are short")
         {
-            match ends[side] {
-                End::Calls(..) => self.handle_as_initiator(line, side, &packet),
+            match endpoints[side] {
+                Endpoint::Dialing(..) => self.handle_as_initiator(line, side, &packet),
                 _ => self.handle_as_acceptor(line, side, &packet),
             }
         }
     }
 
-    fn handle_as_initiator(&mut self, line: Line, side: Side, packet: &[u8]) {
+    fn handle_as_initiator(&mut self, line: ConnectionId, side: Side, packet: &[u8]) {
         let is_stale = self.nodes[side].up.is_none();
-        let Channel { ends, pipes, is_welcome, .. } = self.channel(line);
-        let End::Calls(initiator, buffer) = &mut ends[side] else { return };
+        let Channel { endpoints, pipes, has_cookie, .. } = self.channel(line);
+        let Endpoint::Dialing(initiator, buffer) = &mut endpoints[side] else { return };
         let pipe = &mut pipes[1 - side];
         match initiator.packet(packet) {
             Ok(Progress::Wait) => {}
@@ -83,7 +83,7 @@ impl World {
                 }
             }
             Ok(Progress::Done(peer, None)) => {
-                assert!(*is_welcome, "connected with the wrong cookie");
+                assert!(*has_cookie, "connected with the wrong cookie");
                 let rest = std::mem::take(buffer);
                 self.establish(line, side, &peer, rest, false);
             }
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    fn handle_as_acceptor(&mut self, line: Line, side: Side, packet: &[u8]) {
+    fn handle_as_acceptor(&mut self, line: ConnectionId, side: Side, packet: &[u8]) {
         let answer = match &self.nodes[side] {
             node if node.up.is_some() => Status::Alive,
             node if node.dials.is_none() => Status::Ok,
@@ -100,8 +100,8 @@ impl World {
             _ if side == 1 => Status::Nok,
             _ => Status::OkSimultaneous,
         };
-        let Channel { ends, pipes, is_welcome, .. } = self.channel(line);
-        let End::IsCalled(acceptor, buffer, status) = &mut ends[side] else { return };
+        let Channel { endpoints, pipes, has_cookie, .. } = self.channel(line);
+        let Endpoint::Accepting(acceptor, buffer, status) = &mut endpoints[side] else { return };
         let pipe = &mut pipes[1 - side];
         match acceptor.packet(packet) {
             Ok(Progress::Hello(hello)) => {
@@ -111,21 +111,21 @@ impl World {
                 match answer {
                     Status::Nok => self.close(line, side),
                     Status::OkSimultaneous => {
-                        let own = self.nodes[side].dials.expect("an outgoing attempt exists");
-                        self.close(own, side);
+                        let local = self.nodes[side].dials.expect("an outgoing attempt exists");
+                        self.close(local, side);
                     }
                     _ => {}
                 }
             }
             Ok(Progress::Send(challenge)) => write_packet(pipe, &challenge),
             Ok(Progress::Done(peer, Some(ack))) => {
-                assert!(*is_welcome, "connected with the wrong cookie");
+                assert!(*has_cookie, "connected with the wrong cookie");
                 write_packet(pipe, &ack);
                 let (rest, replaces) = (std::mem::take(buffer), *status == Some(Status::Alive));
                 self.establish(line, side, &peer, rest, replaces);
             }
             Err(HandshakeError::Cookie) => {
-                assert!(!*is_welcome, "the right cookie was rejected");
+                assert!(!*has_cookie, "the right cookie was rejected");
                 self.count(Event::Refused, true);
                 self.close(line, side);
             }
@@ -135,7 +135,7 @@ impl World {
     }
 
     /// Establishes the connection on one side. `rest` holds the bytes received after the handshake.
-    fn establish(&mut self, line: Line, side: Side, peer: &Peer, rest: BytesMut, replaces: bool) {
+    fn establish(&mut self, line: ConnectionId, side: Side, peer: &Peer, rest: BytesMut, replaces: bool) {
         if let Some(earlier) = self.nodes[side].up {
             if !replaces {
                 self.trace(|| format!("{line}: {side} is already connected through {earlier}"));
@@ -147,12 +147,12 @@ impl World {
         self.trace(|| format!("{line}: {side} is connected"));
         let channel = self.channel(line);
         assert_eq!((&peer.name, peer.creation), (&name(1 - side), channel.creations[1 - side]));
-        channel.ends[side] = End::Up(Box::new(Up {
+        channel.endpoints[side] = Endpoint::Up(Box::new(Up {
             queue: Queue::new(peer.flags),
             batch: Batch::default(),
             reader: Reader::new(peer.flags, LIMIT, rest),
             taken: Cost::default(),
-            given_back: Cost::default(),
+            released: Cost::default(),
         }));
         let node = &mut self.nodes[side];
         node.dials.take_if(|dialed| *dialed == line);
@@ -161,7 +161,7 @@ impl World {
     }
 
     /// Picks the distribution flags for a new incarnation.
-    pub(super) fn any_flags(&mut self) -> Flags {
+    pub(super) fn random_flags(&mut self) -> Flags {
         match self.random(8) {
             0 => Flags::OFFERED.without(Flags::FRAGMENTS),
             1 => Flags::OFFERED.without(Flags::EXIT_PAYLOAD),

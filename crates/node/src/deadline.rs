@@ -1,7 +1,7 @@
 //! Call timeouts.
 //!
 //! Almost all calls finish long before their timeout, so a call with a long timeout does not register a timer. Once it
-//! is only waiting for the reply, a periodic sweep of the [pending calls](crate::waiting) expires it.
+//! is only waiting for the reply, a periodic sweep of the [pending calls](crate::pending_calls) expires it.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -15,18 +15,18 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::cause::Step;
 use crate::error::CallError;
 use crate::inner::Inner;
-use crate::metrics::Since;
+use crate::metrics::ElapsedSince;
 
 /// The shortest timeout that is left to the sweep, which can fire slightly late.
-pub(crate) const LONG: Duration = Duration::from_secs(1);
+pub(crate) const MIN_SWEPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the deadline for the sweep, or `None` if the timeout is too short for it or overflows.
-pub(crate) fn deadline(started: Instant, after: Duration) -> Option<Instant> {
-    if after < LONG { None } else { started.checked_add(after) }
+pub(crate) fn sweep_deadline(started: Instant, after: Duration) -> Option<Instant> {
+    if after < MIN_SWEPT_TIMEOUT { None } else { started.checked_add(after) }
 }
 
 /// The deadline of one call, counted from the creation of this value.
-pub(crate) struct Patience {
+pub(crate) struct CallDeadline {
     started: Instant,
     after: Duration,
     /// Whether the sweep enforces the deadline.
@@ -34,9 +34,9 @@ pub(crate) struct Patience {
     is_sent: AtomicBool,
 }
 
-impl Patience {
-    pub(crate) fn new(after: Duration) -> Patience {
-        Patience {
+impl CallDeadline {
+    pub(crate) fn new(after: Duration) -> CallDeadline {
+        CallDeadline {
             started: Instant::now(),
             after,
             handed_over: AtomicBool::new(false),
@@ -44,26 +44,26 @@ impl Patience {
         }
     }
 
-    /// Returns the deadline for the sweep. See [`deadline`].
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        deadline(self.started, self.after)
+    /// Returns the deadline for the sweep. See [`sweep_deadline`].
+    pub(crate) fn sweep_deadline(&self) -> Option<Instant> {
+        sweep_deadline(self.started, self.after)
     }
 
     /// Records that the request has been sent, or may have been.
-    pub(crate) fn sent(&self) {
+    pub(crate) fn mark_sent(&self) {
         self.is_sent.store(true, Ordering::Relaxed);
     }
 
     /// Returns the error to report when the deadline passes.
-    pub(crate) fn over(&self, node: &Inner, peer: &NodeName) -> CallError {
+    pub(crate) fn timeout_error(&self, node: &Inner, peer: &NodeName) -> CallError {
         let (name, after) = (peer.clone(), self.after);
         if self.is_sent.load(Ordering::Relaxed) {
             return CallError::Timeout { node: name, after };
         }
-        let step = match node.slots.get(peer.as_atom()) {
+        let step = match node.connections.get(peer.as_atom()) {
             Some(_) => Step::Queue,
             // If we are not dialing the peer, it is connecting to us.
-            None => node.slots.step(peer).unwrap_or(Step::Handshake),
+            None => node.connections.step(peer).unwrap_or(Step::Handshake),
         };
         CallError::NotSent { node: name, after, step }
     }
@@ -71,18 +71,18 @@ impl Patience {
     /// Records that the request has been sent and is registered for the sweep. From here on, the call only waits for
     /// its reply.
     pub(crate) fn hand_over(&self) {
-        self.sent();
-        self.handed_over.store(self.deadline().is_some(), Ordering::Relaxed);
+        self.mark_sent();
+        self.handed_over.store(self.sweep_deadline().is_some(), Ordering::Relaxed);
     }
 
     /// Returns a lazy measurement of the call's duration.
-    pub(crate) fn since(&self) -> Since {
-        Since(self.started)
+    pub(crate) fn since(&self) -> ElapsedSince {
+        ElapsedSince(self.started)
     }
 
     /// Runs a future, and returns `None` if the deadline passes. A timer is only created if the future waits before the
     /// call is handed over to the sweep.
-    pub(crate) async fn bound<T>(&self, mut work: impl Future<Output = T> + Unpin) -> Option<T> {
+    pub(crate) async fn enforce<T>(&self, mut work: impl Future<Output = T> + Unpin) -> Option<T> {
         let mut timer: Option<Pin<Box<Sleep>>> = None;
         poll_fn(|context| {
             if let Poll::Ready(done) = Pin::new(&mut work).poll(context) {
@@ -109,19 +109,19 @@ mod tests {
     async fn times_out_unless_handed_over_to_sweep() {
         let started = Instant::now();
         for after in [Duration::from_millis(30), Duration::from_secs(5)] {
-            assert_eq!(Patience::new(after).bound(pending::<()>()).await, None);
+            assert_eq!(CallDeadline::new(after).enforce(pending::<()>()).await, None);
         }
         let spent = started.elapsed();
         assert!(spent >= Duration::from_millis(5030) && spent < Duration::from_millis(5050), "{spent:?}");
-        let patience = Patience::new(Duration::from_secs(5));
-        let swept = patience.bound(Box::pin(async {
-            patience.hand_over();
+        let deadline = CallDeadline::new(Duration::from_secs(5));
+        let swept = deadline.enforce(Box::pin(async {
+            deadline.hand_over();
             tokio::time::sleep(Duration::from_secs(60)).await;
         }));
         assert_eq!(swept.await, Some(()));
-        let short = Patience::new(Duration::from_millis(30));
+        let short = CallDeadline::new(Duration::from_millis(30));
         short.hand_over();
-        assert_eq!(short.bound(pending::<()>()).await, None, "the sweep does not handle short timeouts");
-        assert_eq!(Patience::new(Duration::MAX).deadline(), None);
+        assert_eq!(short.enforce(pending::<()>()).await, None, "the sweep does not handle short timeouts");
+        assert_eq!(CallDeadline::new(Duration::MAX).sweep_deadline(), None);
     }
 }

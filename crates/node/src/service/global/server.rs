@@ -13,11 +13,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
-use super::super::keep::stop_with;
+use super::super::restart::stop_node_on_exit;
 use super::{Input, Inputs, Request};
 use crate::call::{Call, ServerCall};
 use crate::cause::{Cause, ConnectError};
-use crate::connection::slots::Wish;
+use crate::connection::table::ConnectIntent;
 use crate::error::CallError;
 use crate::events::DownReason;
 use crate::functions::FunctionName;
@@ -36,18 +36,18 @@ const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 ///
 /// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
 /// at the next one that it finds, because the whole cluster disconnects from a member that is reported as unreachable.
-async fn connect_member(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Result<(), ConnectError> {
+async fn connect_member(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
     let address = node.hints.get(peer);
-    let dialed = node.connect(peer, wish).await;
+    let dialed = node.connect(peer, intent).await;
     let is_final =
         matches!(dialed.as_ref().map_err(ConnectError::cause), Ok(()) | Err(Cause::Restarted { .. } | Cause::Stopped));
     if is_final || !node.hints.may_have(peer) {
         return dialed;
     }
     let deadline = Instant::now() + NEW_ADDRESS_TIMEOUT;
-    while Instant::now() < deadline && node.slots.get(peer.as_atom()).is_none() {
+    while Instant::now() < deadline && node.connections.get(peer.as_atom()).is_none() {
         if node.hints.get(peer) != address {
-            return node.connect(peer, wish).await;
+            return node.connect(peer, intent).await;
         }
         sleep(Duration::from_millis(50)).await;
     }
@@ -56,21 +56,21 @@ async fn connect_member(node: &Arc<Inner>, peer: &NodeName, wish: Wish) -> Resul
 
 /// Starts the name server.
 pub(crate) fn start(node: &Arc<Inner>, inputs: Inputs) {
-    let cell = node.service_cell("global", None);
-    if node.processes.register(&NAME, &cell).is_err() {
+    let process = node.new_service("global", None);
+    if node.processes.register(&NAME, &process).is_err() {
         return tracing::error!("cannot start global: the name global_name_server is taken");
     }
-    let _ = node.global.server.set(Arc::clone(&cell));
-    let process = Process::of(node, &cell);
+    let _ = node.global.server.set(Arc::clone(&process));
+    let me = Process::new(node, &process);
     // Names are exchanged when nodes connect, so a restarted name server could not recover them.
-    stop_with(node, &cell, "global_name_server");
-    let server = NameServer::new(node, process);
-    node.run(cell, server.run(inputs));
+    stop_node_on_exit(node, &process, "global_name_server");
+    let server = NameServer::new(node, me);
+    node.run(process, server.run(inputs));
 }
 
 struct NameServer {
     node: Arc<Inner>,
-    process: Process,
+    me: Process,
     core: global::Global,
     started: Instant,
     monitors: HashMap<Pid, Reference>,
@@ -79,13 +79,13 @@ struct NameServer {
 }
 
 impl NameServer {
-    fn new(node: &Arc<Inner>, process: Process) -> NameServer {
-        let locker = node.service_cell("global_locker", None);
-        stop_with(node, &locker, "global_locker");
+    fn new(node: &Arc<Inner>, me: Process) -> NameServer {
+        let locker = node.new_service("global_locker", None);
+        stop_node_on_exit(node, &locker, "global_locker");
         node.run(Arc::clone(&locker), std::future::pending());
         let config = Config {
             node: node.name.clone(),
-            name_server: process.pid().clone(),
+            name_server: me.pid().clone(),
             locker: locker.pid.clone(),
             connect_all: node.settings.connect_all,
             prevent_overlapping_partitions: node.settings.prevent_overlapping_partitions,
@@ -93,7 +93,7 @@ impl NameServer {
         };
         NameServer {
             node: Arc::clone(node),
-            process,
+            me,
             core: global::Global::new(config),
             started: Instant::now(),
             monitors: HashMap::new(),
@@ -112,7 +112,7 @@ impl NameServer {
                     Some(input) => self.input(input),
                     None => return,
                 },
-                message = self.process.receive() => match message {
+                message = self.me.receive() => match message {
                     Some(message) => self.message(&message),
                     None => return,
                 },
@@ -135,12 +135,12 @@ impl NameServer {
                 self.messages_before(mark);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
-            Input::Unwatched(pid) => self.core.process_down(&pid, now),
+            Input::MonitorFailed(pid) => self.core.process_down(&pid, now),
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
-            Input::Part(node) => self.core.part(&node, now),
-            Input::Called(id, outcome) => self.core.reply(id, outcome, now),
-            Input::Ran(id, outcome) => self.core.rpc_reply(id, outcome, now),
+            Input::Disconnect(node) => self.core.part(&node, now),
+            Input::CallReplied(id, outcome) => self.core.reply(id, outcome, now),
+            Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
             Input::Request(request, sender) => {
                 let id = RequestId(self.next_request);
                 self.next_request += 1;
@@ -152,14 +152,14 @@ impl NameServer {
 
     /// Handles the messages that arrived before a connection event.
     fn messages_before(&mut self, mark: Mark) {
-        while let Some(message) = self.process.receive_before(mark) {
+        while let Some(message) = self.me.receive_before(mark) {
             self.message(&message);
             self.apply_effects();
         }
     }
 
     fn request(&mut self, id: RequestId, request: Request, now: Duration) {
-        let locker = self.process.pid().clone();
+        let locker = self.me.pid().clone();
         if let Request::Register(name, ..) = &request {
             self.release_if_exited(name, now);
         }
@@ -175,10 +175,10 @@ impl NameServer {
 
     /// Releases a name whose local owner has exited, without waiting for its DOWN message.
     fn release_if_exited(&mut self, name: &Term, now: Duration) {
-        let Some(pid) = self.node.global.whereis(name).filter(|pid| self.node.is_own(pid.node())) else { return };
-        if self.node.cell(&pid).is_none_or(|cell| !cell.is_alive()) {
+        let Some(pid) = self.node.global.whereis(name).filter(|pid| self.node.is_local(pid.node())) else { return };
+        if self.node.process(&pid).is_none_or(|process| !process.is_alive()) {
             if let Some(reference) = self.monitors.remove(&pid) {
-                self.process.demonitor(&reference);
+                self.me.demonitor(&reference);
             }
             self.core.process_down(&pid, now);
         }
@@ -227,8 +227,8 @@ impl NameServer {
     fn effect(&mut self, effect: Effect) {
         match effect {
             Effect::Send { node, message } => {
-                if let Some(connection) = self.node.slots.get(node.as_atom()) {
-                    let control = Control::RegSend { from: self.process.pid().clone(), to: NAME };
+                if let Some(connection) = self.node.connections.get(node.as_atom()) {
+                    let control = Control::RegSend { from: self.me.pid().clone(), to: NAME };
                     // Never fragment this, so that our locker's next message cannot overtake it.
                     let _ = connection.send(&control, |out| encode::term(out, &message));
                 }
@@ -236,7 +236,7 @@ impl NameServer {
             Effect::SendPid { pid, message } => self.send(&pid, &message),
             Effect::Reply { to, reply } => {
                 if let Some([Term::Pid(pid), tag]) = to.as_tuple() {
-                    self.node.reply_at_once(&self.process.cell, pid, tag, reply);
+                    self.node.reply_from_service(&self.me.state, pid, tag, reply);
                 }
             }
             Effect::Call { id, node, from, request } => self.call(id, &node, from, &request),
@@ -247,22 +247,22 @@ impl NameServer {
                 let node = Arc::clone(&self.node);
                 // A member only reports nodes that it is connected to, so a restarted node has joined the cluster. But
                 // a report right after we lost the node may be about its previous incarnation.
-                let may_be_stale = node.slots.lost_within(&peer, STALE_REPORT_WINDOW);
-                let wish = if may_be_stale { Wish::Restored(None) } else { Wish::Asked };
+                let may_be_stale = node.connections.lost_within(&peer, STALE_REPORT_WINDOW);
+                let intent = if may_be_stale { ConnectIntent::Reconnect(None) } else { ConnectIntent::Explicit };
                 self.node.spawn(async move {
                     // Ignore the auto-connect policy: an incomplete mesh would be split to prevent overlapping
                     // partitions.
-                    let dialed = connect_member(&node, &peer, wish).await;
+                    let dialed = connect_member(&node, &peer, intent).await;
                     // The peer may have connected even if our attempt failed, or disconnected even if it succeeded.
-                    match node.slots.get(peer.as_atom()) {
-                        None => node.global.tell(match dialed.as_ref().map_err(ConnectError::cause) {
+                    match node.connections.get(peer.as_atom()) {
+                        None => node.global.notify(match dialed.as_ref().map_err(ConnectError::cause) {
                             // The peer learns about us from the same member, and connects once its application is
                             // running.
                             Err(Cause::Restarted { .. }) => Input::ConnectedHidden(peer),
                             Err(cause) => Input::ConnectFailed(peer, format!("{cause} ({})", cause.code())),
                             Ok(()) => Input::ConnectFailed(peer, "the connection closed immediately".to_owned()),
                         }),
-                        Some(connection) if connection.is_hidden() => node.global.tell(Input::ConnectedHidden(peer)),
+                        Some(connection) if connection.is_hidden() => node.global.notify(Input::ConnectedHidden(peer)),
                         Some(_) => {}
                     }
                 });
@@ -271,21 +271,23 @@ impl NameServer {
                 self.node.disconnect(&node, &DownReason::Disconnect);
             }
             // Do not reconnect for a monitor, because the disconnect may have been intentional.
-            Effect::Monitor(pid) if !self.node.is_near(pid.node()) => self.node.global.tell(Input::Unwatched(pid)),
+            Effect::Monitor(pid) if !self.node.is_local_or_connected(pid.node()) => {
+                self.node.global.notify(Input::MonitorFailed(pid))
+            }
             Effect::Monitor(pid) => {
-                let reference = self.process.monitor(&pid);
+                let reference = self.me.monitor(&pid);
                 if let Some(earlier) = self.monitors.insert(pid, reference) {
-                    self.process.demonitor(&earlier);
+                    self.me.demonitor(&earlier);
                 }
             }
             Effect::Demonitor(pid) => {
                 if let Some(reference) = self.monitors.remove(&pid) {
-                    self.process.demonitor(&reference);
+                    self.me.demonitor(&reference);
                 }
             }
             Effect::Kill(pid) => self.node.kill(&pid),
             Effect::Notify { pid, message } => {
-                self.node.send_now(&self.process.cell, &pid.into(), encoded(&message), false);
+                self.node.send_now(&self.me.state, &pid.into(), encoded(&message), false);
             }
             Effect::Warn(text) => warn!("{text}"),
             _ => {}
@@ -293,10 +295,10 @@ impl NameServer {
     }
 
     fn send(&self, to: &Pid, message: &Term) {
-        if let Some(cell) = self.node.cell(to) {
-            cell.message(Message::of(message));
-        } else if let Some(connection) = self.node.slots.get(to.node()) {
-            let control = Control::Send { from: Some(self.process.pid().clone()), to: to.clone() };
+        if let Some(process) = self.node.process(to) {
+            process.deliver(Message::from_term(message));
+        } else if let Some(connection) = self.node.connections.get(to.node()) {
+            let control = Control::Send { from: Some(self.me.pid().clone()), to: to.clone() };
             let _ = connection.send(&control, |out| encode::term(out, message));
         }
     }
@@ -304,8 +306,8 @@ impl NameServer {
     /// Sends the request synchronously, because the locking protocol depends on the order.
     fn call(&self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
         let node = Arc::clone(&self.node);
-        let Some(connection) = node.slots.get(peer.as_atom()) else {
-            return node.global.tell(Input::Called(id, Err(CallFailure::NodeDown)));
+        let Some(connection) = node.connections.get(peer.as_atom()) else {
+            return node.global.notify(Input::CallReplied(id, Err(CallFailure::NodeDown)));
         };
         let mut body = Vec::new();
         encode::term(&mut body, request);
@@ -316,23 +318,23 @@ impl NameServer {
                         .term()
                         .map_err(|source| CallError::Answer { node: node.name.clone(), source: source.into() })
                 });
-                node.global.tell(Input::Called(id, reply.map_err(|error| failure(&error))));
+                node.global.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error))));
             })),
-            Err(error) => node.global.tell(Input::Called(id, Err(failure(&error)))),
+            Err(error) => node.global.notify(Input::CallReplied(id, Err(failure(&error)))),
         }
     }
 
     fn rpc(&self, id: CallId, peer: &NodeName, (module, function): (&Term, &Term), arguments: &[Term]) {
         let node = Arc::clone(&self.node);
         let (Term::Atom(module), Term::Atom(function)) = (module, function) else { return };
-        if !node.is_near(peer.as_atom()) {
-            return node.global.tell(Input::Ran(id, Err(CallFailure::NodeDown)));
+        if !node.is_local_or_connected(peer.as_atom()) {
+            return node.global.notify(Input::RpcReplied(id, Err(CallFailure::NodeDown)));
         }
         let name = FunctionName { module: module.clone(), function: function.clone() };
         let call = Call::<Term>::function(&node, peer, name, &Term::list(arguments.iter().cloned()));
         self.node.spawn(async move {
             let outcome = call.await.map_err(|error| failure(&error));
-            node.global.tell(Input::Ran(id, outcome));
+            node.global.notify(Input::RpcReplied(id, outcome));
         });
     }
 }

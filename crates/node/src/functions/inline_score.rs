@@ -21,16 +21,16 @@ const MIN_SCORE: i32 = -1000;
 
 /// The score that decides whether a function runs inline.
 #[derive(Debug, Default)]
-pub(crate) struct Pace(AtomicI32);
+pub(crate) struct InlineScore(AtomicI32);
 
-impl Pace {
+impl InlineScore {
     /// Returns whether the function is expected to finish immediately.
     pub(crate) fn is_quick(&self) -> bool {
         self.0.load(Ordering::Relaxed) >= INLINE_SCORE
     }
 
     /// Records how long a call's first poll took, and whether it completed.
-    pub(crate) fn learn(&self, elapsed: Duration, completed: bool) {
+    pub(crate) fn record(&self, elapsed: Duration, completed: bool) {
         let score = self.0.load(Ordering::Relaxed);
         let times = elapsed.as_nanos() / QUICK.as_nanos();
         let cost = i32::try_from(times).unwrap_or(i32::MAX).saturating_add(if completed { 0 } else { PENDING_PENALTY });
@@ -46,11 +46,11 @@ mod tests {
     use super::*;
 
     fn is_quick_after(calls: &[(i32, Duration, bool)]) -> bool {
-        let pace = Pace::default();
+        let inline_score = InlineScore::default();
         for (count, elapsed, completed) in calls {
-            (0..*count).for_each(|_| pace.learn(*elapsed, *completed));
+            (0..*count).for_each(|_| inline_score.record(*elapsed, *completed));
         }
-        pace.is_quick()
+        inline_score.is_quick()
     }
 
     #[test]

@@ -13,11 +13,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::call::Outcome;
 use crate::connection::Connection;
+use crate::deadline::MIN_SWEPT_TIMEOUT;
+use crate::ids::{BLOCK_SIZE, BuildNumberHasher, IdAllocator};
 use crate::inner::Inner;
-use crate::patience::LONG;
-use crate::reference::{ByNumber, Numbers, RUN};
 
-type Entries = HashMap<u64, Entry, ByNumber>;
+type Entries = HashMap<u64, Entry, BuildNumberHasher>;
 
 /// A shard of the table. It is aligned to a cache line, because concurrent threads use neighbouring shards.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl Shard {
 }
 
 #[derive(Default)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingCalls {
     /// Each block of reference numbers maps to one shard, so threads rarely contend and consecutive replies share a
     /// lock.
     shards: [Shard; SHARDS],
@@ -52,7 +52,7 @@ struct Entry {
     connection: Option<u64>,
     until: Option<Instant>,
     /// Whether the caller accepts [`Outcome::Returned`] in place of the whole exit reason.
-    is_brief: bool,
+    accepts_inline: bool,
     state: State,
 }
 
@@ -64,7 +64,7 @@ enum State {
 
 impl Entry {
     /// Stores the outcome and returns the waker. Returns `None` if there is an outcome already.
-    fn end(&mut self, outcome: Outcome) -> Option<Option<Waker>> {
+    fn complete(&mut self, outcome: Outcome) -> Option<Option<Waker>> {
         let State::Open(waker) = &mut self.state else { return None };
         let waker = waker.take();
         self.state = State::Done(outcome);
@@ -77,20 +77,25 @@ impl Entry {
 }
 
 /// A future for the outcome of a call. Dropping it removes the call from the table.
-pub(crate) struct Place<W: Deref<Target = Waiting> = Arc<Waiting>> {
-    waiting: W,
+pub(crate) struct PendingCall<W: Deref<Target = PendingCalls> = Arc<PendingCalls>> {
+    pending_calls: W,
     number: u64,
     /// Whether the entry has been removed or handed to another future.
     is_released: bool,
 }
 
-impl<W: Deref<Target = Waiting>> Place<W> {
-    /// Registers a call whose reply comes over `connection`, or from this node. If `until` is at least [`LONG`] away,
-    /// the call [times out](Outcome::Late) within [`SWEEP_RESOLUTION`] of it.
-    pub(crate) fn new(waiting: W, node: &Inner, connection: Option<&Connection>, until: Option<Instant>) -> Place<W> {
+impl<W: Deref<Target = PendingCalls>> PendingCall<W> {
+    /// Registers a call whose reply comes over `connection`, or from this node. If `until` is at least
+    /// [`MIN_SWEPT_TIMEOUT`] away, the call [times out](Outcome::TimedOut) within [`SWEEP_RESOLUTION`] of it.
+    pub(crate) fn new(
+        pending_calls: W,
+        node: &Inner,
+        connection: Option<&Connection>,
+        until: Option<Instant>,
+    ) -> PendingCall<W> {
         let connection = connection.map(Connection::number);
-        let number = node.register_call(Entry { connection, until, is_brief: false, state: State::Open(None) });
-        Place { waiting, number, is_released: false }
+        let number = node.register_call(Entry { connection, until, accepts_inline: false, state: State::Open(None) });
+        PendingCall { pending_calls, number, is_released: false }
     }
 
     /// Returns the number of the reference that the reply must carry.
@@ -99,104 +104,104 @@ impl<W: Deref<Target = Waiting>> Place<W> {
     }
 
     /// Gives up ownership of the entry without removing it.
-    pub(crate) fn leave(mut self) -> u64 {
+    pub(crate) fn into_number(mut self) -> u64 {
         self.is_released = true;
         self.number
     }
 }
 
-impl<'a> Place<&'a Waiting> {
-    /// Like [`Place::new`], for a function call that accepts [`Outcome::Returned`]. It must be called from the task of
-    /// `waker`, and counts as the first poll.
-    pub(crate) fn of_call(
+impl<'a> PendingCall<&'a PendingCalls> {
+    /// Like [`PendingCall::new`], for a function call that accepts [`Outcome::Returned`]. It must be called from the
+    /// task of `waker`, and counts as the first poll.
+    pub(crate) fn for_function(
         node: &'a Inner,
         connection: &Connection,
         until: Instant,
         waker: Waker,
-    ) -> Place<&'a Waiting> {
+    ) -> PendingCall<&'a PendingCalls> {
         let connection = Some(connection.number());
         let state = State::Open(Some(waker));
-        let number = node.register_call(Entry { connection, until: Some(until), is_brief: true, state });
-        Place { waiting: &node.waiting, number, is_released: false }
+        let number = node.register_call(Entry { connection, until: Some(until), accepts_inline: true, state });
+        PendingCall { pending_calls: &node.pending_calls, number, is_released: false }
     }
 }
 
 /// An owned reference to the table, through its node.
-pub(crate) struct OfNode(pub(crate) Arc<Inner>);
+pub(crate) struct NodeCalls(pub(crate) Arc<Inner>);
 
-impl Deref for OfNode {
-    type Target = Waiting;
+impl Deref for NodeCalls {
+    type Target = PendingCalls;
 
-    fn deref(&self) -> &Waiting {
-        &self.0.waiting
+    fn deref(&self) -> &PendingCalls {
+        &self.0.pending_calls
     }
 }
 
-impl Place<OfNode> {
-    /// Takes over an entry from [`Place::leave`]. Its waker is already registered, so it does not have to be polled
-    /// right away.
-    pub(crate) fn kept(node: OfNode, number: u64) -> Place<OfNode> {
-        Place { waiting: node, number, is_released: false }
+impl PendingCall<NodeCalls> {
+    /// Takes over an entry from [`PendingCall::into_number`]. Its waker is already registered, so it does not have to
+    /// be polled right away.
+    pub(crate) fn resume(node: NodeCalls, number: u64) -> PendingCall<NodeCalls> {
+        PendingCall { pending_calls: node, number, is_released: false }
     }
 
     pub(crate) fn node(&self) -> &Inner {
-        &self.waiting.0
+        &self.pending_calls.0
     }
 }
 
 impl Inner {
     /// Inserts an entry and returns its number. Starts the sweeper if necessary.
     fn register_call(&self, entry: Entry) -> u64 {
-        let (number, has_deadline) = (self.numbers.reference_number(), entry.until.is_some());
-        let waiting = &self.waiting;
-        waiting.lock(number).insert(number, entry);
+        let (number, has_deadline) = (self.ids.reference_number(), entry.until.is_some());
+        let pending_calls = &self.pending_calls;
+        pending_calls.lock(number).insert(number, entry);
         if has_deadline
-            && !waiting.has_sweeper.load(Ordering::SeqCst)
-            && !waiting.has_sweeper.swap(true, Ordering::SeqCst)
+            && !pending_calls.has_sweeper.load(Ordering::SeqCst)
+            && !pending_calls.has_sweeper.swap(true, Ordering::SeqCst)
         {
-            let waiting = Arc::clone(waiting);
-            self.spawn(async move { waiting.sweep().await });
+            let pending_calls = Arc::clone(pending_calls);
+            self.spawn(async move { pending_calls.sweep().await });
         }
         number
     }
 }
 
-impl<W: Deref<Target = Waiting> + Unpin> Future for Place<W> {
+impl<W: Deref<Target = PendingCalls> + Unpin> Future for PendingCall<W> {
     type Output = Outcome;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Outcome> {
-        let place = &mut *self;
-        let mut entries = place.waiting.lock(place.number);
-        if let Some(Entry { state: State::Open(waker), .. }) = entries.get_mut(&place.number) {
+        let pending = &mut *self;
+        let mut entries = pending.pending_calls.lock(pending.number);
+        if let Some(Entry { state: State::Open(waker), .. }) = entries.get_mut(&pending.number) {
             if waker.as_ref().is_none_or(|waker| !waker.will_wake(context.waker())) {
                 *waker = Some(context.waker().clone());
             }
             return Poll::Pending;
         }
-        place.is_released = true;
-        match entries.remove(&place.number) {
+        pending.is_released = true;
+        match entries.remove(&pending.number) {
             Some(Entry { state: State::Done(outcome), .. }) => Poll::Ready(outcome),
-            _ => Poll::Ready(Outcome::Lost),
+            _ => Poll::Ready(Outcome::Disconnected),
         }
     }
 }
 
-impl<W: Deref<Target = Waiting>> Drop for Place<W> {
+impl<W: Deref<Target = PendingCalls>> Drop for PendingCall<W> {
     fn drop(&mut self) {
         if !self.is_released {
-            self.waiting.lock(self.number).remove(&self.number);
+            self.pending_calls.lock(self.number).remove(&self.number);
         }
     }
 }
 
 fn shard_of(number: u64) -> usize {
-    (number / RUN) as usize % SHARDS
+    (number / BLOCK_SIZE) as usize % SHARDS
 }
 
 /// A helper that completes several calls in a row. It keeps the last shard locked, because the next call is likely in
 /// the same one.
 pub(crate) struct Completer<'a> {
-    waiting: &'a Waiting,
+    pending_calls: &'a PendingCalls,
     shard: Option<(usize, MutexGuard<'a, Entries>)>,
 }
 
@@ -205,16 +210,16 @@ impl Completer<'_> {
     /// is pending, for example because it was cancelled.
     ///
     /// `outcome` is only evaluated for a pending call. Its argument is whether [`Outcome::Returned`] is allowed.
-    pub(crate) fn end(&mut self, number: u64, outcome: impl FnOnce(bool) -> Outcome) -> Option<Option<Waker>> {
+    pub(crate) fn complete(&mut self, number: u64, outcome: impl FnOnce(bool) -> Outcome) -> Option<Option<Waker>> {
         let shard = shard_of(number);
         if self.shard.as_ref().is_some_and(|(held, _)| *held != shard) {
             // Never hold two shard locks.
             self.shard = None;
         }
-        let (_, entries) = self.shard.get_or_insert_with(|| (shard, self.waiting.shards[shard].lock()));
+        let (_, entries) = self.shard.get_or_insert_with(|| (shard, self.pending_calls.shards[shard].lock()));
         let entry = entries.get_mut(&number).filter(|entry| entry.is_open())?;
-        let outcome = outcome(entry.is_brief);
-        entry.end(outcome)
+        let outcome = outcome(entry.accepts_inline);
+        entry.complete(outcome)
     }
 
     /// Unlocks the current shard.
@@ -223,19 +228,19 @@ impl Completer<'_> {
     }
 }
 
-impl Waiting {
+impl PendingCalls {
     fn lock(&self, number: u64) -> MutexGuard<'_, Entries> {
         self.shards[shard_of(number)].lock()
     }
 
     /// Returns a helper for completing several calls in a row.
     pub(crate) fn completer(&self) -> Completer<'_> {
-        Completer { waiting: self, shard: None }
+        Completer { pending_calls: self, shard: None }
     }
 
     /// Completes and wakes the call that is waiting for a reference. Returns `false` if no such call is pending.
-    pub(crate) fn settle(&self, numbers: &Numbers, reference: &Reference, outcome: Outcome) -> bool {
-        match numbers.number_of(reference).and_then(|number| self.completer().end(number, |_| outcome)) {
+    pub(crate) fn complete(&self, ids: &IdAllocator, reference: &Reference, outcome: Outcome) -> bool {
+        match ids.number_of(reference).and_then(|number| self.completer().complete(number, |_| outcome)) {
             Some(waker) => {
                 waker.into_iter().for_each(Waker::wake);
                 true
@@ -246,18 +251,21 @@ impl Waiting {
 
     /// Expires overdue calls, for as long as any call has a deadline.
     async fn sweep(&self) {
-        let (mut idle, mut pause) = (0, LONG);
+        let (mut idle, mut pause) = (0, MIN_SWEPT_TIMEOUT);
         while idle < MAX_IDLE_SWEEPS {
             sleep(pause).await;
             let now = Instant::now();
-            let next = self.complete_matching(&Outcome::Late, |entry| entry.until.is_some_and(|until| until <= now));
-            // A call that is added during the pause has at least `LONG` left.
-            pause = next.map_or(LONG, |next| next.saturating_duration_since(now).clamp(SWEEP_RESOLUTION, LONG));
+            let next =
+                self.complete_matching(&Outcome::TimedOut, |entry| entry.until.is_some_and(|until| until <= now));
+            // A call that is added during the pause has at least `MIN_SWEPT_TIMEOUT` left.
+            pause = next.map_or(MIN_SWEPT_TIMEOUT, |next| {
+                next.saturating_duration_since(now).clamp(SWEEP_RESOLUTION, MIN_SWEPT_TIMEOUT)
+            });
             idle = if next.is_some() { 0 } else { idle + 1 };
             if idle == MAX_IDLE_SWEEPS {
                 self.has_sweeper.store(false, Ordering::SeqCst);
                 // A call that was added before this store relies on this task.
-                let has_new_deadline = self.complete_matching(&Outcome::Late, |_| false).is_some();
+                let has_new_deadline = self.complete_matching(&Outcome::TimedOut, |_| false).is_some();
                 if has_new_deadline && !self.has_sweeper.swap(true, Ordering::SeqCst) {
                     idle = 0;
                 }
@@ -271,7 +279,7 @@ impl Waiting {
         for shard in &self.shards {
             let mut shard = shard.lock();
             let matching = shard.values_mut().filter(|entry| matches(entry));
-            let wakers: Vec<Waker> = matching.filter_map(|entry| entry.end(outcome.clone())).flatten().collect();
+            let wakers: Vec<Waker> = matching.filter_map(|entry| entry.complete(outcome.clone())).flatten().collect();
             let open = shard.values().filter(|entry| entry.is_open());
             first = open.filter_map(|entry| entry.until).chain(first).min();
             drop(shard);
@@ -281,7 +289,7 @@ impl Waiting {
     }
 
     /// Fails all calls that are waiting for a reply over this connection.
-    pub(crate) fn lost(&self, connection: &Connection) {
-        self.complete_matching(&Outcome::Lost, |entry| entry.connection == Some(connection.number()));
+    pub(crate) fn fail_for(&self, connection: &Connection) {
+        self.complete_matching(&Outcome::Disconnected, |entry| entry.connection == Some(connection.number()));
     }
 }

@@ -4,20 +4,20 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::connection::Connection;
-use crate::reference::ByNumber;
+use crate::ids::BuildNumberHasher;
 
 /// The numbers of the processes that have links or monitors over one connection.
 #[derive(Debug)]
-pub(crate) struct Roll(Mutex<Option<HashSet<u64, ByNumber>>>);
+pub(crate) struct LinkedProcesses(Mutex<Option<HashSet<u64, BuildNumberHasher>>>);
 
-impl Default for Roll {
-    fn default() -> Roll {
-        Roll(Mutex::new(Some(HashSet::default())))
+impl Default for LinkedProcesses {
+    fn default() -> LinkedProcesses {
+        LinkedProcesses(Mutex::new(Some(HashSet::default())))
     }
 }
 
-impl Roll {
-    fn lock(&self) -> MutexGuard<'_, Option<HashSet<u64, ByNumber>>> {
+impl LinkedProcesses {
+    fn lock(&self) -> MutexGuard<'_, Option<HashSet<u64, BuildNumberHasher>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -39,7 +39,7 @@ impl Roll {
     }
 
     /// Marks the connection as closed and returns the processes to notify. Later calls return an empty set.
-    pub(crate) fn close(&self) -> HashSet<u64, ByNumber> {
+    pub(crate) fn close(&self) -> HashSet<u64, BuildNumberHasher> {
         self.lock().take().unwrap_or_default()
     }
 
@@ -50,16 +50,16 @@ impl Roll {
 
 /// The connection that a link or monitor belongs to. It is compared by identity, not by peer name.
 #[derive(Clone, Debug)]
-pub(crate) struct Line(pub(crate) Arc<Connection>);
+pub(crate) struct ConnectionRef(pub(crate) Arc<Connection>);
 
-impl PartialEq for Line {
-    fn eq(&self, other: &Line) -> bool {
+impl PartialEq for ConnectionRef {
+    fn eq(&self, other: &ConnectionRef) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl Line {
-    pub(super) fn roll(&self) -> &Roll {
-        &self.0.roll
+impl ConnectionRef {
+    pub(super) fn linked_processes(&self) -> &LinkedProcesses {
+        &self.0.linked_processes
     }
 }

@@ -11,16 +11,16 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 use tracing::error;
 
-use super::super::keep::Rest;
+use super::super::restart::RestartBackoff;
 use super::{Input, Shared};
 use crate::inner::Inner;
 use crate::node::NodeSet;
-use crate::process::{Message, NameTaken, Process, encoded, reason_term};
+use crate::process::{LocalRegisterError, Message, Process, encoded, reason_term};
 
 struct ScopeServer {
     node: Arc<Inner>,
     name: Atom,
-    process: Process,
+    me: Process,
     core: Scope,
     shared: Arc<Shared>,
     monitors: HashMap<Pid, Reference>,
@@ -39,7 +39,7 @@ pub(super) fn start(
 ) -> Result<(), Pid> {
     let inputs = Arc::new(Mutex::new(inputs));
     let mut exited = spawn(node, name, &shared, &inputs)?;
-    let (this, name, mut backoff) = (Arc::clone(node), name.clone(), Rest::default());
+    let (this, name, mut backoff) = (Arc::clone(node), name.clone(), RestartBackoff::default());
     node.spawn(async move {
         while let Ok(reason) = exited.await {
             error!(scope = %name, "restarting pg scope, which exited: {}", reason_term(&reason));
@@ -61,26 +61,26 @@ fn spawn(
     shared: &Arc<Shared>,
     inputs: &Inputs,
 ) -> Result<oneshot::Receiver<Bytes>, Pid> {
-    let cell = node.service_cell("pg", None);
-    if let Err(error) = node.processes.register(name, &cell) {
-        node.processes.remove(cell.number);
-        let NameTaken::Taken { pid, .. } = error else { return Err(cell.pid.clone()) };
+    let process = node.new_service("pg", None);
+    if let Err(error) = node.processes.register(name, &process) {
+        node.processes.remove(process.number);
+        let LocalRegisterError::Taken { pid, .. } = error else { return Err(process.pid.clone()) };
         return Err(pid);
     }
     // From here on, the scope is notified of new connections. Existing ones are handled below.
     node.scopes.running.pin().insert(name.clone(), Arc::clone(shared));
-    let process = Process::of(node, &cell);
-    process.trap_exit(true);
-    let core = Scope::new(cell.pid.clone());
+    let me = Process::new(node, &process);
+    me.trap_exit(true);
+    let core = Scope::new(process.pid.clone());
     let (this, name, shared) = (Arc::clone(node), name.clone(), Arc::clone(shared));
-    let mut server = ScopeServer { node: this, name, process, core, shared, monitors: HashMap::new() };
+    let mut server = ScopeServer { node: this, name, me, core, shared, monitors: HashMap::new() };
     server.restore();
     let set = if node.settings.hidden { NodeSet::Connected } else { NodeSet::Visible };
     for peer in node.nodes(set) {
         server.core.node_up(&peer);
     }
-    let (exited, inputs) = (cell.when_ended(), Arc::clone(inputs));
-    node.run(cell, async move { server.run(&mut *inputs.lock().await).await });
+    let (exited, inputs) = (process.subscribe_exit(), Arc::clone(inputs));
+    node.run(process, async move { server.run(&mut *inputs.lock().await).await });
     Ok(exited)
 }
 
@@ -106,7 +106,7 @@ impl ScopeServer {
                     Some(input) => self.input(input),
                     None => return,
                 },
-                message = self.process.receive() => match message {
+                message = self.me.receive() => match message {
                     Some(message) => self.message(&message),
                     None => return,
                 },
@@ -149,23 +149,23 @@ impl ScopeServer {
         while let Some(effect) = self.core.next_effect() {
             match effect {
                 Effect::SendName { node, message } => {
-                    let control = Control::RegSend { from: self.process.pid().clone(), to: self.name.clone() };
+                    let control = Control::RegSend { from: self.me.pid().clone(), to: self.name.clone() };
                     self.send(node.as_atom(), &control, &message);
                 }
                 Effect::Send { pid, message } => {
                     let node = pid.node().clone();
-                    let control = Control::Send { from: Some(self.process.pid().clone()), to: pid };
+                    let control = Control::Send { from: Some(self.me.pid().clone()), to: pid };
                     self.send(&node, &control, &message);
                 }
                 // Do not connect to a node just because a peer mentioned one of its pids.
-                Effect::Monitor(pid) if !self.node.is_near(pid.node()) => self.core.process_down(&pid),
+                Effect::Monitor(pid) if !self.node.is_local_or_connected(pid.node()) => self.core.process_down(&pid),
                 Effect::Monitor(pid) => {
-                    let reference = self.process.monitor(&pid);
+                    let reference = self.me.monitor(&pid);
                     self.monitors.insert(pid, reference);
                 }
                 Effect::Demonitor(pid) => {
                     if let Some(reference) = self.monitors.remove(&pid) {
-                        self.process.demonitor(&reference);
+                        self.me.demonitor(&reference);
                     }
                 }
                 Effect::Changed(group) => {
@@ -185,7 +185,7 @@ impl ScopeServer {
     }
 
     fn send(&self, node: &Atom, control: &Control, message: &Term) {
-        if let Some(connection) = self.node.slots.get(node) {
+        if let Some(connection) = self.node.connections.get(node) {
             // The message can be large, because it may list all groups.
             let _ = connection.send_bytes(control, &encoded(message));
         }

@@ -14,8 +14,8 @@ use std::task::{Context, Poll, Waker};
 use beamline_proto::flags::Flags;
 use tokio::io::AsyncWrite;
 
+use super::budget::SendBudget;
 use super::queue::{Batch, Cost, Queue};
-use super::room::Room;
 
 /// The maximum number of slices per vectored write.
 const MAX_SLICES: usize = 64;
@@ -28,7 +28,7 @@ pub(super) struct Sink {
     pub(super) socket: Socket,
     pub(super) batch: Batch,
     /// Whether the transport may still be buffering written data.
-    pub(super) keeps: bool,
+    pub(super) needs_flush: bool,
 }
 
 impl Sink {
@@ -37,7 +37,7 @@ impl Sink {
     /// # Errors
     /// Fails if the connection is broken.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Cost>> {
-        let written = match self.batch.lone() {
+        let written = match self.batch.single_chunk() {
             Some(bytes) => self.socket.as_mut().poll_write(context, bytes),
             None => {
                 let mut slices = [IoSlice::new(&[]); MAX_SLICES];
@@ -65,14 +65,14 @@ impl Sink {
         // Buffering transports need a flush. On TCP it does nothing.
         if self.batch.is_empty() {
             let flushed = self.socket.as_mut().poll_flush(&mut context)?;
-            self.keeps = flushed.is_pending();
+            self.needs_flush = flushed.is_pending();
         }
         Ok(cost)
     }
 }
 
 /// The sending state of a connection, guarded by its lock.
-pub(super) struct Outlet {
+pub(super) struct SendState {
     pub(super) queue: Queue,
     /// The socket, or `None` while a task is writing.
     sink: Option<Box<Sink>>,
@@ -87,16 +87,16 @@ pub(super) struct Outlet {
     /// Whether anything other than a tick was written since the last tick check.
     wrote: bool,
     /// Small and large messages have separate budgets.
-    small_budget: Room,
-    large_budget: Room,
+    small_budget: SendBudget,
+    large_budget: SendBudget,
     /// Capacity set aside for signals that are about to be queued.
-    pub(super) promised: Cost,
+    pub(super) set_aside: Cost,
     /// The part of the reserve that is in use.
     pub(super) reserved: Cost,
 }
 
 /// The action to take after queuing a signal.
-pub(super) enum Next {
+pub(super) enum WriteAction {
     Nothing,
     /// Wake the writer task.
     Wake,
@@ -104,12 +104,12 @@ pub(super) enum Next {
     Write(Box<Sink>),
 }
 
-impl Outlet {
+impl SendState {
     /// Creates the state. Small and large messages each get `budget` bytes.
-    pub(super) fn new(flags: Flags, budget: usize) -> Outlet {
-        Outlet {
-            small_budget: Room::new(budget),
-            large_budget: Room::new(budget),
+    pub(super) fn new(flags: Flags, budget: usize) -> SendState {
+        SendState {
+            small_budget: SendBudget::new(budget),
+            large_budget: SendBudget::new(budget),
             queue: Queue::new(flags),
             sink: None,
             woken: false,
@@ -117,28 +117,28 @@ impl Outlet {
             corked: 0,
             closed: false,
             wrote: false,
-            promised: Cost::default(),
+            set_aside: Cost::default(),
             reserved: Cost::default(),
         }
     }
 
     /// Installs the socket when the connection starts.
     pub(super) fn open(&mut self, socket: Socket) {
-        self.sink = Some(Box::new(Sink { socket, batch: Batch::default(), keeps: false }));
+        self.sink = Some(Box::new(Sink { socket, batch: Batch::default(), needs_flush: false }));
     }
 
     /// Decides which task writes the queued data.
-    pub(super) fn next(&mut self) -> Next {
+    pub(super) fn next(&mut self) -> WriteAction {
         if self.corked > 0 || self.woken || self.sink.is_none() || self.queue.is_empty() {
-            return Next::Nothing;
+            return WriteAction::Nothing;
         }
         // Batching only helps until a chunk is full.
-        if self.is_gathering() {
+        if self.should_batch() {
             self.woken = true;
-            return Next::Wake;
+            return WriteAction::Wake;
         }
         self.busy = true;
-        self.take().map_or(Next::Nothing, Next::Write)
+        self.take().map_or(WriteAction::Nothing, WriteAction::Write)
     }
 
     /// Takes the socket with the next batch. Returns `None` if another task is writing or there is nothing to write.
@@ -146,16 +146,16 @@ impl Outlet {
         self.woken = false;
         let mut sink = self.sink.take()?;
         self.queue.take(&mut sink.batch);
-        if sink.batch.is_empty() && !sink.keeps {
+        if sink.batch.is_empty() && !sink.needs_flush {
             self.sink = Some(sink);
             return None;
         }
-        self.wrote |= sink.batch.flow.says_something();
+        self.wrote |= sink.batch.counts.has_signals();
         Some(sink)
     }
 
-    /// Like [`Outlet::take`], for the writer task. It also decides from the queue length whether to keep batching.
-    pub(super) fn take_gathered(&mut self) -> Option<Box<Sink>> {
+    /// Like [`SendState::take`], for the writer task. It also decides from the queue length whether to keep batching.
+    pub(super) fn take_for_writer(&mut self) -> Option<Box<Sink>> {
         self.busy = self.queue.messages() > FRAMES_PER_CALL;
         self.take()
     }
@@ -164,36 +164,36 @@ impl Outlet {
     pub(super) fn refill(&mut self, sink: &mut Sink) -> bool {
         self.queue.reuse(&mut sink.batch);
         self.queue.take(&mut sink.batch);
-        self.wrote |= sink.batch.flow.says_something();
+        self.wrote |= sink.batch.counts.has_signals();
         !sink.batch.is_empty()
     }
 
     /// Puts the socket back. Returns whether the writer task must be woken.
-    pub(super) fn bring_back(&mut self, mut sink: Box<Sink>) -> bool {
+    pub(super) fn return_sink(&mut self, mut sink: Box<Sink>) -> bool {
         if self.closed {
             // The writer task could not close the socket while we held it, so drop it here.
             return false;
         }
         self.queue.reuse(&mut sink.batch);
-        let is_blocked = !sink.batch.is_empty() || sink.keeps;
+        let is_blocked = !sink.batch.is_empty() || sink.needs_flush;
         self.sink = Some(sink);
         let wake = !self.woken && (is_blocked || self.corked == 0 && !self.queue.is_empty());
         self.woken |= wake;
         wake
     }
 
-    /// Holds back writes until the matching call of [`Outlet::uncork`].
+    /// Holds back writes until the matching call of [`SendState::uncork`].
     pub(super) fn cork(&mut self) {
         self.corked += 1;
     }
 
-    pub(super) fn uncork(&mut self) -> Next {
+    pub(super) fn uncork(&mut self) -> WriteAction {
         self.corked -= 1;
         self.next()
     }
 
-    /// Like [`Outlet::uncork`], after the reader has handled `frames` frames.
-    pub(super) fn uncork_batch(&mut self, frames: usize) -> Next {
+    /// Like [`SendState::uncork`], after the reader has handled `frames` frames.
+    pub(super) fn uncork_batch(&mut self, frames: usize) -> WriteAction {
         // Write everything that the batch produced right away.
         self.busy = false;
         let next = self.uncork();
@@ -203,28 +203,28 @@ impl Outlet {
     }
 
     /// Returns whether it is worth waiting for more signals before the next write.
-    fn is_gathering(&self) -> bool {
-        self.busy && !self.queue.has_piece()
+    fn should_batch(&self) -> bool {
+        self.busy && !self.queue.has_full_chunk()
     }
 
     /// Returns the number of queued messages, if it is worth waiting for more.
-    pub(super) fn gathered(&self) -> Option<usize> {
-        self.is_gathering().then(|| self.queue.messages())
+    pub(super) fn batching_count(&self) -> Option<usize> {
+        self.should_batch().then(|| self.queue.messages())
     }
 
-    pub(super) fn budget(&mut self, is_large: bool) -> &mut Room {
+    pub(super) fn budget(&mut self, is_large: bool) -> &mut SendBudget {
         if is_large { &mut self.large_budget } else { &mut self.small_budget }
     }
 
     /// Reserves capacity for a message, if enough is free and no other sender is waiting.
-    pub(super) fn take_room(&mut self, size: usize, is_large: bool) -> Option<Cost> {
+    pub(super) fn take_budget(&mut self, size: usize, is_large: bool) -> Option<Cost> {
         self.budget(is_large).take(size).then(|| Cost::of(size, is_large))
     }
 
     /// Releases the queue capacity of written data.
-    pub(super) fn give_back(&mut self, cost: Cost) {
-        self.small_budget.give_back(cost.small);
-        self.large_budget.give_back(cost.large);
+    pub(super) fn release(&mut self, cost: Cost) {
+        self.small_budget.release(cost.small);
+        self.large_budget.release(cost.large);
         self.reserved.reserve -= cost.reserve;
         self.reserved.large_reserve -= cost.large_reserve;
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct SendBudget {
     size: usize,
     /// The free bytes, while no sender is waiting.
     free: usize,
@@ -17,9 +17,9 @@ pub(super) struct Room {
     semaphore: Arc<Semaphore>,
 }
 
-impl Room {
-    pub(super) fn new(size: usize) -> Room {
-        Room { size, free: size, waiting: 0, semaphore: Arc::new(Semaphore::new(0)) }
+impl SendBudget {
+    pub(super) fn new(size: usize) -> SendBudget {
+        SendBudget { size, free: size, waiting: 0, semaphore: Arc::new(Semaphore::new(0)) }
     }
 
     /// Takes `amount` bytes. Returns `false` if too few are free or other senders are waiting.
@@ -31,7 +31,7 @@ impl Room {
         is_free
     }
 
-    pub(super) fn give_back(&mut self, amount: usize) {
+    pub(super) fn release(&mut self, amount: usize) {
         if self.waiting == 0 {
             self.free += amount;
         } else if amount > 0 {
@@ -40,8 +40,8 @@ impl Room {
     }
 
     /// Registers a waiting sender and returns the semaphore to wait on. The sender keeps its bytes by forgetting the
-    /// permit, and must call [`Room::remove_waiter`] afterwards.
-    pub(super) fn queue_up(&mut self) -> Arc<Semaphore> {
+    /// permit, and must call [`SendBudget::remove_waiter`] afterwards.
+    pub(super) fn add_waiter(&mut self) -> Arc<Semaphore> {
         self.waiting += 1;
         self.semaphore.add_permits(std::mem::take(&mut self.free));
         Arc::clone(&self.semaphore)
@@ -78,30 +78,30 @@ mod tests {
 
     #[tokio::test]
     async fn serves_waiters_in_order_without_losing_capacity() {
-        let mut budget = Room::new(100);
+        let mut budget = SendBudget::new(100);
         assert!(budget.take(70) && !budget.take(40) && budget.taken() == 70);
-        let all = tokio::spawn(wait(budget.queue_up(), 100));
+        let all = tokio::spawn(wait(budget.add_waiter(), 100));
         tokio::task::yield_now().await;
-        let few = tokio::spawn(wait(budget.queue_up(), 10));
+        let few = tokio::spawn(wait(budget.add_waiter(), 10));
         tokio::task::yield_now().await;
         assert!(!budget.take(1), "waiting senders go first");
-        budget.give_back(30);
+        budget.release(30);
         tokio::task::yield_now().await;
         assert!(!all.is_finished() && !few.is_finished(), "the second waits for the first");
-        budget.give_back(40);
+        budget.release(40);
         assert_eq!(all.await.unwrap(), 100);
         budget.remove_waiter();
         assert!(!budget.take(0), "one sender is still waiting");
-        budget.give_back(100);
+        budget.release(100);
         assert_eq!(few.await.unwrap(), 10);
         budget.remove_waiter();
         assert_eq!(budget.taken(), 10);
         assert!(budget.take(90) && !budget.take(1));
-        budget.give_back(100);
+        budget.release(100);
         assert_eq!(budget.taken(), 0);
         // A cancelled sender does not consume capacity.
         assert!(budget.take(60));
-        let cancelled = tokio::spawn(wait(budget.queue_up(), 50));
+        let cancelled = tokio::spawn(wait(budget.add_waiter(), 50));
         tokio::task::yield_now().await;
         cancelled.abort();
         assert!(cancelled.await.is_err());

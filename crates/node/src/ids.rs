@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use beamline_term::{Origin, Pid, Port, Reference};
 
 /// The allocator for a node's pids, ports and references.
-pub(crate) struct Numbers {
+pub(crate) struct IdAllocator {
     origin: Origin,
     process: AtomicU64,
     /// The start of the next block of reference numbers.
@@ -19,13 +19,13 @@ pub(crate) struct Numbers {
     salt: u32,
 }
 
-impl Numbers {
-    pub(crate) fn new(origin: Origin) -> Numbers {
+impl IdAllocator {
+    pub(crate) fn new(origin: Origin) -> IdAllocator {
         static NODES: AtomicU64 = AtomicU64::new(1);
         let id = NODES.fetch_add(1, Ordering::Relaxed);
         let one = || AtomicU64::new(1);
-        let reference = AtomicU64::new(RUN);
-        Numbers { origin, process: one(), reference, id, unlink: one(), port: one(), salt: rand::random() }
+        let reference = AtomicU64::new(BLOCK_SIZE);
+        IdAllocator { origin, process: one(), reference, id, unlink: one(), port: one(), salt: rand::random() }
     }
 
     pub(crate) fn origin(&self) -> &Origin {
@@ -52,7 +52,7 @@ impl Numbers {
         (self.reference_of(number), number)
     }
 
-    /// Returns a new reference number. Each thread allocates from a private block of [`RUN`] numbers, to avoid
+    /// Returns a new reference number. Each thread allocates from a private block of [`BLOCK_SIZE`] numbers, to avoid
     /// contention.
     pub(crate) fn reference_number(&self) -> u64 {
         thread_local! {
@@ -61,8 +61,8 @@ impl Numbers {
         }
         NEXT.with(|next| {
             let (id, mut number) = next.get();
-            if id != self.id || number.is_multiple_of(RUN) {
-                number = self.reference.fetch_add(RUN, Ordering::Relaxed);
+            if id != self.id || number.is_multiple_of(BLOCK_SIZE) {
+                number = self.reference.fetch_add(BLOCK_SIZE, Ordering::Relaxed);
             }
             next.set((self.id, number + 1));
             number
@@ -89,7 +89,7 @@ impl Numbers {
         if *reference.origin() == self.origin { self.number_in(words) } else { None }
     }
 
-    /// Like [`Numbers::number_of`], for the words of a reference that is known to have our origin.
+    /// Like [`IdAllocator::number_of`], for the words of a reference that is known to have our origin.
     pub(crate) fn number_in(&self, [low, high, salt]: [u32; 3]) -> Option<u64> {
         (salt == self.salt).then(|| u64::from(low) | u64::from(high) << 18)
     }
@@ -101,7 +101,7 @@ impl Numbers {
 }
 
 /// The number of references that a thread allocates at a time.
-pub(crate) const RUN: u64 = 64;
+pub(crate) const BLOCK_SIZE: u64 = 64;
 
 /// A fast hasher for numbers that this node allocates. Peers cannot choose them, so it needs no protection against
 /// collision attacks.
@@ -109,7 +109,7 @@ pub(crate) const RUN: u64 = 64;
 pub(crate) struct NumberHasher(u64);
 
 /// The builder for [`NumberHasher`].
-pub(crate) type ByNumber = BuildHasherDefault<NumberHasher>;
+pub(crate) type BuildNumberHasher = BuildHasherDefault<NumberHasher>;
 
 impl Hasher for NumberHasher {
     fn write(&mut self, bytes: &[u8]) {
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn consecutive_numbers_spread_over_high_and_low_bits() {
-        let hashes: Vec<u64> = (0..4096).map(|number: u64| ByNumber::default().hash_one(number)).collect();
+        let hashes: Vec<u64> = (0..4096).map(|number: u64| BuildNumberHasher::default().hash_one(number)).collect();
         let low: HashSet<u64> = hashes.iter().map(|hash| hash & 0xfff).collect();
         let high: HashSet<u64> = hashes.iter().map(|hash| hash >> 57).collect();
         assert!(low.len() > 2400 && high.len() == 128, "{} of 4096, {} of 128", low.len(), high.len());

@@ -14,14 +14,14 @@ use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
-use crate::connection::{Connection, Held};
+use crate::connection::{Connection, OwnedWaitingReply};
 
 /// The size charged for a signal, in addition to its payload.
 const OVERHEAD: usize = 96;
 
 /// A signal that a process sends to another node.
 #[derive(Debug)]
-pub(crate) enum Parcel {
+pub(crate) enum OutgoingSignal {
     Link(Pid),
     Monitor {
         reference: Reference,
@@ -45,44 +45,48 @@ pub(crate) enum Parcel {
         payload: Bytes,
     },
     /// A marker that wakes a sender once all earlier signals have been sent or dropped.
-    Turn(oneshot::Sender<()>),
+    Barrier(oneshot::Sender<()>),
 }
 
-impl Parcel {
+impl OutgoingSignal {
     /// Returns the control message and payload, if this signal is a message.
     pub(super) fn message(&self, from: &Pid) -> Option<(Control, &Bytes)> {
         let from = from.clone();
         Some(match self {
-            Parcel::Message { to: Target::Pid(to), payload } => {
+            OutgoingSignal::Message { to: Target::Pid(to), payload } => {
                 (Control::Send { from: Some(from), to: to.clone() }, payload)
             }
-            Parcel::Message { to: Target::Name(to), payload } => (Control::RegSend { from, to: to.clone() }, payload),
-            Parcel::AliasMessage { to, payload } => (Control::AliasSend { from, to: to.clone() }, payload),
+            OutgoingSignal::Message { to: Target::Name(to), payload } => {
+                (Control::RegSend { from, to: to.clone() }, payload)
+            }
+            OutgoingSignal::AliasMessage { to, payload } => (Control::AliasSend { from, to: to.clone() }, payload),
             _ => return None,
         })
     }
 
     /// Returns the payload size to reserve capacity for: that of a message, or of the exit reason that follows a link
     /// from an exited process. Other signals need no reservation.
-    pub(super) fn needs_room(&self, exit_reason: Option<&Bytes>) -> Option<usize> {
+    pub(super) fn capacity_needed(&self, exit_reason: Option<&Bytes>) -> Option<usize> {
         match self {
-            Parcel::Message { payload, .. } | Parcel::AliasMessage { payload, .. } => Some(payload.len()),
-            Parcel::Link(_) => exit_reason.map(Bytes::len),
+            OutgoingSignal::Message { payload, .. } | OutgoingSignal::AliasMessage { payload, .. } => {
+                Some(payload.len())
+            }
+            OutgoingSignal::Link(_) => exit_reason.map(Bytes::len),
             _ => None,
         }
     }
 
     fn size(&self) -> usize {
         let payload = match self {
-            Parcel::Exit { reason, .. } => reason.len(),
-            _ => self.needs_room(None).unwrap_or(0),
+            OutgoingSignal::Exit { reason, .. } => reason.len(),
+            _ => self.capacity_needed(None).unwrap_or(0),
         };
         payload + OVERHEAD
     }
 
     /// Returns whether a sender is waiting for this entry, in which case the limit must not reject it.
     fn is_barrier(&self) -> bool {
-        matches!(self, Parcel::Turn(_))
+        matches!(self, OutgoingSignal::Barrier(_))
     }
 }
 
@@ -90,7 +94,7 @@ impl Parcel {
 #[derive(Debug, Default)]
 struct Queue {
     /// A cancelled signal leaves an empty slot. The first slot is never empty.
-    signals: VecDeque<(Option<Parcel>, Option<Held>)>,
+    signals: VecDeque<(Option<OutgoingSignal>, Option<OwnedWaitingReply>)>,
     /// The sequence number of the first slot.
     first: u64,
     /// The number of empty slots.
@@ -113,55 +117,55 @@ struct SignalIndex {
 }
 
 impl SignalIndex {
-    fn insert(&mut self, parcel: &Parcel, number: u64) {
-        match parcel {
-            Parcel::Link(pid) => drop(self.links.insert(pid.clone(), number)),
-            Parcel::Monitor { reference, .. } => drop(self.monitors.insert(reference.clone(), number)),
+    fn insert(&mut self, signal: &OutgoingSignal, number: u64) {
+        match signal {
+            OutgoingSignal::Link(pid) => drop(self.links.insert(pid.clone(), number)),
+            OutgoingSignal::Monitor { reference, .. } => drop(self.monitors.insert(reference.clone(), number)),
             _ => {}
         }
     }
 
-    fn remove(&mut self, parcel: &Parcel) {
-        match parcel {
-            Parcel::Link(pid) => drop(self.links.remove(pid)),
-            Parcel::Monitor { reference, .. } => drop(self.monitors.remove(reference)),
+    fn remove(&mut self, signal: &OutgoingSignal) {
+        match signal {
+            OutgoingSignal::Link(pid) => drop(self.links.remove(pid)),
+            OutgoingSignal::Monitor { reference, .. } => drop(self.monitors.remove(reference)),
             _ => {}
         }
     }
 }
 
 impl Queue {
-    fn push(&mut self, parcel: Parcel, limit: usize) -> Result<(), Parcel> {
-        let size = parcel.size();
-        if let Parcel::Link(pid) = &parcel
+    fn push(&mut self, signal: OutgoingSignal, limit: usize) -> Result<(), OutgoingSignal> {
+        let size = signal.size();
+        if let OutgoingSignal::Link(pid) = &signal
             && self.index.links.contains_key(pid)
         {
             return Ok(());
         }
-        if self.connection.is_none() && !parcel.is_barrier() {
+        if self.connection.is_none() && !signal.is_barrier() {
             self.is_full |= self.bytes > 0 && self.bytes + size > limit;
             if self.is_full {
-                return Err(parcel);
+                return Err(signal);
             }
         }
-        let guard = self.connection.as_ref().map(|connection| Held::new(Arc::clone(connection), size));
+        let guard = self.connection.as_ref().map(|connection| OwnedWaitingReply::new(Arc::clone(connection), size));
         self.bytes += size;
-        self.index.insert(&parcel, self.first + self.signals.len() as u64);
-        self.signals.push_back((Some(parcel), guard));
+        self.index.insert(&signal, self.first + self.signals.len() as u64);
+        self.signals.push_back((Some(signal), guard));
         Ok(())
     }
 
-    fn next(&mut self) -> Option<Parcel> {
-        let parcel = self.signals.pop_front()?.0?;
+    fn next(&mut self) -> Option<OutgoingSignal> {
+        let signal = self.signals.pop_front()?.0?;
         self.first += 1;
-        self.index.remove(&parcel);
-        self.bytes -= parcel.size();
+        self.index.remove(&signal);
+        self.bytes -= signal.size();
         self.trim();
-        Some(parcel)
+        Some(signal)
     }
 
     fn trim(&mut self) {
-        while self.signals.pop_front_if(|(parcel, _)| parcel.is_none()).is_some() {
+        while self.signals.pop_front_if(|(signal, _)| signal.is_none()).is_some() {
             self.first += 1;
             self.cancelled -= 1;
         }
@@ -171,40 +175,40 @@ impl Queue {
     /// empty.
     fn cancel(&mut self, number: u64) {
         let Some((slot, guard)) = self.signals.get_mut((number - self.first) as usize) else { return };
-        let Some(parcel) = slot.take() else { return };
+        let Some(signal) = slot.take() else { return };
         *guard = None;
-        self.bytes -= parcel.size();
+        self.bytes -= signal.size();
         self.cancelled += 1;
         self.trim();
         if 2 * self.cancelled > self.signals.len() {
-            self.signals.retain(|(parcel, _)| parcel.is_some());
+            self.signals.retain(|(signal, _)| signal.is_some());
             self.cancelled = 0;
-            let left = self.signals.iter().filter_map(|(parcel, _)| parcel.as_ref());
-            left.zip(self.first..).for_each(|(parcel, number)| self.index.insert(parcel, number));
+            let left = self.signals.iter().filter_map(|(signal, _)| signal.as_ref());
+            left.zip(self.first..).for_each(|(signal, number)| self.index.insert(signal, number));
         }
     }
 }
 
 /// The pending signals of a process, by destination node.
 #[derive(Debug, Default)]
-pub(crate) struct Parked(HashMap<Atom, Queue>);
+pub(crate) struct PendingSignals(HashMap<Atom, Queue>);
 
-impl Parked {
+impl PendingSignals {
     /// Returns whether any signals to this node are pending.
     pub(super) fn is_waiting(&self, node: &Atom) -> bool {
         self.0.contains_key(node)
     }
 
     /// Appends a signal to a node's queue. Returns the signal if the queue is full or does not exist.
-    pub(super) fn push(&mut self, node: &Atom, parcel: Parcel, limit: usize) -> Result<(), Parcel> {
+    pub(super) fn push(&mut self, node: &Atom, signal: OutgoingSignal, limit: usize) -> Result<(), OutgoingSignal> {
         match self.0.get_mut(node) {
-            Some(queue) => queue.push(parcel, limit),
-            None => Err(parcel),
+            Some(queue) => queue.push(signal, limit),
+            None => Err(signal),
         }
     }
 
     /// Creates the queue for a node, to wait for capacity on `connection` or for a connection to be established.
-    pub(super) fn open(&mut self, node: &Atom, connection: Option<Arc<Connection>>, first: Parcel) {
+    pub(super) fn open(&mut self, node: &Atom, connection: Option<Arc<Connection>>, first: OutgoingSignal) {
         let mut queue = Queue { connection, ..Queue::default() };
         // The first signal always fits.
         let _ = queue.push(first, usize::MAX);
@@ -220,23 +224,23 @@ impl Parked {
     }
 
     /// Returns the next signal without removing it.
-    pub(super) fn first(&self, node: &Atom) -> Option<&Parcel> {
+    pub(super) fn first(&self, node: &Atom) -> Option<&OutgoingSignal> {
         self.0.get(node)?.signals.front()?.0.as_ref()
     }
 
     /// Removes and returns the next signal.
-    pub(super) fn next(&mut self, node: &Atom) -> Option<Parcel> {
+    pub(super) fn next(&mut self, node: &Atom) -> Option<OutgoingSignal> {
         let queue = self.0.get_mut(node)?;
-        let parcel = queue.next()?;
+        let signal = queue.next()?;
         queue.progress.notify_one();
-        Some(parcel)
+        Some(signal)
     }
 
     /// Removes a node's queue and returns its remaining signals.
-    pub(super) fn take(&mut self, node: &Atom) -> Vec<Parcel> {
+    pub(super) fn take(&mut self, node: &Atom) -> Vec<OutgoingSignal> {
         let Some(queue) = self.0.remove(node) else { return Vec::new() };
         queue.progress.notify_one();
-        queue.signals.into_iter().filter_map(|(parcel, _)| parcel).collect()
+        queue.signals.into_iter().filter_map(|(signal, _)| signal).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -244,9 +248,9 @@ impl Parked {
     }
 
     /// Returns the progress notifier of a queue with more than `limit` bytes waiting for capacity, if there is one.
-    pub(super) fn crowded(&self, limit: usize) -> Option<Arc<Notify>> {
-        let crowded = self.0.values().find(|queue| queue.connection.is_some() && queue.bytes > limit);
-        crowded.map(|queue| Arc::clone(&queue.progress))
+    pub(super) fn congested(&self, limit: usize) -> Option<Arc<Notify>> {
+        let congested = self.0.values().find(|queue| queue.connection.is_some() && queue.bytes > limit);
+        congested.map(|queue| Arc::clone(&queue.progress))
     }
 
     /// Cancels a link that has not been sent.
@@ -273,45 +277,45 @@ mod tests {
     use super::*;
     use beamline_term::{Creation, Origin, atom};
 
-    fn link(id: u32) -> (Pid, Parcel) {
+    fn link(id: u32) -> (Pid, OutgoingSignal) {
         let pid = Pid::new(atom("b@h"), id, 0, Creation::new(7));
-        (pid.clone(), Parcel::Link(pid))
+        (pid.clone(), OutgoingSignal::Link(pid))
     }
 
     #[test]
     fn cancelling_links_keeps_order_and_leaks_nothing() {
-        let (node, mut parked) = (atom("b@h"), Parked::default());
-        parked.open(&node, None, link(0).1);
+        let (node, mut pending) = (atom("b@h"), PendingSignals::default());
+        pending.open(&node, None, link(0).1);
         for id in 1..6 {
-            parked.push(&node, link(id).1, usize::MAX).unwrap();
+            pending.push(&node, link(id).1, usize::MAX).unwrap();
         }
         for id in [2, 0, 5, 3] {
-            parked.unlink(&link(id).0);
+            pending.unlink(&link(id).0);
         }
         // A cancelled link can be added again, at the back of the queue.
-        parked.push(&node, link(2).1, usize::MAX).unwrap();
-        parked.push(&node, link(4).1, usize::MAX).unwrap();
-        let left = std::iter::from_fn(|| parked.next(&node));
-        let left: Vec<_> = left.map(|parcel| matches!(parcel, Parcel::Link(pid) if pid == link(1).0)).collect();
+        pending.push(&node, link(2).1, usize::MAX).unwrap();
+        pending.push(&node, link(4).1, usize::MAX).unwrap();
+        let left = std::iter::from_fn(|| pending.next(&node));
+        let left: Vec<_> = left.map(|signal| matches!(signal, OutgoingSignal::Link(pid) if pid == link(1).0)).collect();
         assert_eq!(left, [true, false, false]);
-        let queue = &parked.0[&node];
+        let queue = &pending.0[&node];
         assert_eq!((queue.bytes, queue.index.links.len(), queue.signals.len()), (0, 0, 0));
     }
 
     #[test]
     fn cancelled_monitors_free_space_behind_a_pending_one() {
-        let (node, mut parked) = (atom("b@h"), Parked::default());
+        let (node, mut pending) = (atom("b@h"), PendingSignals::default());
         let reference = |id| Reference::at(&Origin::new(atom("a@h"), Creation::new(7)), &[id]).unwrap();
-        let monitor = |id| Parcel::Monitor { reference: reference(id), target: Target::Name(atom("rex")), tag: None };
-        parked.open(&node, None, monitor(0));
+        let monitor =
+            |id| OutgoingSignal::Monitor { reference: reference(id), target: Target::Name(atom("rex")), tag: None };
+        pending.open(&node, None, monitor(0));
         for id in 1..10_000 {
-            parked.push(&node, monitor(id), 4 * OVERHEAD).unwrap();
-            parked.demonitor(&reference(id.saturating_sub(1).max(1)));
-            assert!(parked.0[&node].signals.len() <= 6);
+            pending.push(&node, monitor(id), 4 * OVERHEAD).unwrap();
+            pending.demonitor(&reference(id.saturating_sub(1).max(1)));
+            assert!(pending.0[&node].signals.len() <= 6);
         }
-        let left: Vec<_> = parked.take(&node);
-        let is =
-            |parcel: &Parcel, id| matches!(parcel, Parcel::Monitor { reference: one, .. } if *one == reference(id));
+        let left: Vec<_> = pending.take(&node);
+        let is = |signal: &OutgoingSignal, id| matches!(signal, OutgoingSignal::Monitor { reference: one, .. } if *one == reference(id));
         assert!(left.len() == 2 && is(&left[0], 0) && is(&left[1], 9999), "{left:?}");
     }
 }

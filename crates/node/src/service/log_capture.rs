@@ -9,21 +9,21 @@ use tracing::subscriber::{Interest, Subscriber, with_default};
 use tracing::{Event, Metadata};
 
 /// A subscriber that records each event's level and message.
-pub(super) struct Listening {
+pub(super) struct LogCapture {
     target: &'static str,
     events: Arc<Mutex<Vec<String>>>,
 }
 
-impl Listening {
+impl LogCapture {
     /// Runs a closure and returns the events that it logged to `target`.
-    pub(super) fn to(target: &'static str, run: impl FnOnce()) -> Vec<String> {
+    pub(super) fn run(target: &'static str, run: impl FnOnce()) -> Vec<String> {
         let events = Arc::new(Mutex::default());
-        with_default(Listening { target, events: Arc::clone(&events) }, run);
+        with_default(LogCapture { target, events: Arc::clone(&events) }, run);
         std::mem::take(&mut *events.lock().unwrap())
     }
 }
 
-impl Subscriber for Listening {
+impl Subscriber for LogCapture {
     // Tests run in parallel with different targets, so the interest must not be cached.
     fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
         Interest::sometimes()
@@ -58,9 +58,9 @@ impl Subscriber for Listening {
 }
 
 /// A value that panics if it is formatted.
-pub(super) struct Unwanted;
+pub(super) struct PanicOnFormat;
 
-impl Display for Unwanted {
+impl Display for PanicOnFormat {
     fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
         panic!("formatted although the target is disabled")
     }
