@@ -1,4 +1,4 @@
-//! Whatever the terms: their order is one, and agrees with equality and with the hash.
+//! Checks that term ordering is antisymmetric and consistent with equality and hashing.
 #![no_main]
 
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,5 +1,5 @@
-//! Whatever the bytes of a message: no panic; a signal that was read is written and read again as the same one; a call that
-//! is read by its fixed shape says what the whole signal says, and is answered to whom it is from.
+//! Decodes arbitrary bytes as a control message. Checks that decoded signals round-trip, that the call fast path agrees
+//! with the full decoder, and that replies go to the caller.
 #![no_main]
 
 use beamline_proto::control::{Control, Execute, Message, Target};
@@ -24,27 +24,27 @@ fn read(flags: Flags, head: &[u8], body: &[u8]) -> Option<Message> {
     }
 }
 
-/// All that can be asked of a call, against the message that it is; `None` where that is not as it should be.
+/// Compares every accessor of `call` with the fully decoded message, which is `None` if it is malformed.
 fn compare(call: &Execute, message: Option<&Message>) {
     let (name, arguments, tag, leader) = (call.name(), call.arguments(), call.tag(), call.group_leader());
     assert!(!arguments.is_empty() && !tag.is_empty());
     let whole = call.whole();
     let Some(Message { control, payload }) = message else { return assert!(whole.is_err()) };
-    let (request, rest) = whole.expect("the message is as it should be");
+    let (request, rest) = whole.expect("the message is valid");
     assert_eq!((&Control::SpawnRequest(request.clone()), &rest), (control, payload));
     assert_eq!(leader.as_ref(), Some(&request.group_leader));
     assert!(call.is_of(request.from.node()) && !call.is_of(&atom("nobody@nowhere")));
     assert!(request.options.monitor && !request.options.link);
-    // The payload says the same, where it is all well-formed.
+    // If the payload is well-formed, it must match too.
     let mut decoder = Decoder::new(payload);
-    let Ok(asked) = decoder.term() else { return };
-    // What has more than it should be ends in something else than an empty list.
-    let Some(asked) = asked.as_list().filter(|asked| asked.iter().len() == 4 && decoder.rest().is_empty()) else {
+    let Ok(elements) = decoder.term() else { return };
+    // Skip payloads that are not exactly one proper list of four elements.
+    let Some(elements) = elements.as_list().filter(|elements| elements.iter().len() == 4 && decoder.rest().is_empty()) else {
         return;
     };
-    let asked: Vec<_> = asked.iter().collect();
-    let [reference, module, function, values] = &asked[..] else { panic!("four elements") };
-    let name = name.expect("both are texts");
+    let elements: Vec<_> = elements.iter().collect();
+    let [reference, module, function, values] = &elements[..] else { panic!("expected four elements") };
+    let name = name.expect("both names are valid UTF-8");
     assert!(module.is_atom(name.0) && function.is_atom(name.1));
     assert_eq!(Decoder::new(&arguments).term().as_ref(), Ok(&**values));
     assert_eq!(Decoder::new(&tag.to_vec().into()).term().as_ref(), Ok(&**reference));
@@ -52,11 +52,11 @@ fn compare(call: &Execute, message: Option<&Message>) {
     let process = Pid::new(atom("a@h"), 1, 2, Creation::new(7));
     let mut out = Vec::new();
     frame::write_answer(&mut out, Flags::OFFERED, call, &process, |out| encode::atom_str(out, "why"))
-        .expect("it is small");
+        .expect("the reply fits in a frame");
     let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..]));
     let mut next = || match reader.next_frame() {
         Ok(Some(Frame::Message(message))) => message.control,
-        other => panic!("no message, but {other:?}"),
+        other => panic!("expected a message, got {other:?}"),
     };
     let (to, reference) = (request.from.clone(), request.reference.clone());
     assert_eq!(next(), Control::SpawnReply { reference, to, flags: 2, result: Ok(process.clone()) });
@@ -78,9 +78,9 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let Some(message) = message else { return };
     let mut out = Vec::new();
     frame::write(&mut out, Flags::OFFERED, &message.control, |out| out.extend_from_slice(&message.payload))
-        .expect("it is as small as what was read");
-    // What is written has no sender that was not told, and no other payload than it was given.
-    let again = read(Flags::OFFERED, &[], &out[4..]).expect("what was written can be read");
+        .expect("a decoded message fits in a frame");
+    // Encoding must not add a sender or change the payload.
+    let again = read(Flags::OFFERED, &[], &out[4..]).expect("an encoded message decodes");
     assert_eq!(again.payload, if message.control.has_payload() { message.payload } else { Default::default() });
     assert!(matches!(message.control, Control::SpawnRequest(_)) || again.control == message.control);
 });

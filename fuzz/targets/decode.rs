@@ -1,4 +1,4 @@
-//! Whatever the bytes: no panic, and what was read is read again from each way in which it can be written.
+//! Decodes arbitrary bytes as a term, and checks that the term round-trips through every encoder.
 #![no_main]
 
 use beamline_term::{Limits, Term, codec::Decoder, codec::Rope};
@@ -19,7 +19,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         let mut rope = Rope::new();
         rope.term(&term);
         assert_eq!(rope.into_pieces().concat(), again[1..]);
-        // With less memory and depth it is the same term or none.
+        // Tighter limits can reject the term, but must not change it.
         let limits = Limits::default().with_memory_bytes(40 * data.len()).with_depth(40).with_input_bytes(200);
         if let Ok(other) = Decoder::with_limits(&bytes, limits).term() {
             assert_eq!(other, term);

@@ -1,11 +1,11 @@
-//! Whatever the term: it can be printed in both languages, and lines of any width say what the one line says.
+//! Prints arbitrary terms in Elixir and Erlang syntax, and checks that wrapping only changes whitespace.
 #![no_main]
 
 use beamline_term::inspect::{Binaries, Elixir};
 use beamline_term::{Inspect, Term, print::Erlang};
 use bytes::Bytes;
 
-/// Breaks are spaces or nothing on a line that goes on; within quotes no line ends.
+/// Strips whitespace. Wrapping only adds line breaks or replaces spaces, and never breaks a quoted string.
 fn without_spaces(text: &str) -> impl Iterator<Item = char> {
     text.chars().filter(|character| !matches!(character, ' ' | '\n'))
 }

@@ -1,4 +1,4 @@
-//! Whatever the expression: it ends, within its limits, with a value that can be shown or an exception.
+//! Checks that any expression finishes within its limits, with a printable value or an exception.
 #![no_main]
 
 use beamline_elixir::{Event, Limits, Session};
@@ -8,7 +8,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let text = String::from_utf8_lossy(data);
     let limits = Limits { steps: 200_000, memory_bytes: 32 << 20, ..Limits::default() };
     let mut session = Session::new().with_limits(limits);
-    // What an expression binds, the next may use.
+    // Later expressions can use the variables that earlier ones bind.
     for line in text.split("\n\n") {
         let Ok(mut evaluation) = session.start(line) else {
             continue;

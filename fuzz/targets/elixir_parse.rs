@@ -1,5 +1,5 @@
-//! Whatever the text: it is read, coloured, completed and written again without a panic. That it then reads the same is a
-//! property of the crate's own tests.
+//! Parses, highlights, completes and formats arbitrary text without panicking. The crate's property tests check that
+//! formatted code parses to the same expression.
 #![no_main]
 
 use beamline_elixir::complete::{Known, cursor};

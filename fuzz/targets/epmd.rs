@@ -1,11 +1,11 @@
-//! epmd, both sides: requests in pieces of any size through the daemon's memory, and any bytes as answers to a client.
+//! Fuzzes both sides of epmd: the server with requests in chunks of any size, and the client with arbitrary responses.
 #![no_main]
 
 use beamline_proto::epmd::{Alive, Registry, RequestParser, Then, response};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [setup, data @ ..] = data else { return };
-    // What a client reads, of which the daemon's own answers are the good part.
+    // The client side. Valid port responses must round-trip.
     for end in [data.len(), data.len() / 2] {
         if let Ok(Some(info)) = response::decode_port(&data[..end]).map(Option::flatten) {
             let bytes = response::encode_port(Some(&info));
@@ -16,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             assert!(nodes.len() <= data.len());
         }
     }
-    // What a daemon reads: connections one after another, some of which end.
+    // The server side: a sequence of connections, some of which close.
     let mut registry = Registry::new(4369, setup & 1 == 1);
     let mut connection = 0;
     let mut live = Vec::new();

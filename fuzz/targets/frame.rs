@@ -1,6 +1,7 @@
-//! A stream of any bytes, in pieces of any size: no panic, the same frames whatever the pieces, and the same frames where
-//! calls and answers are read by their fixed shapes, as a node reads them, as where all is decoded. The first byte of the
-//! input chooses the flags and what becomes of answers, the second the size of the pieces.
+//! Reads frames from arbitrary bytes. Checks that the chunk size does not affect the result, and that the fast paths
+//! for calls and replies agree with the full decoder.
+//!
+//! The first input byte selects the flags and how replies are handled. The second selects the chunk size.
 #![no_main]
 
 use beamline_proto::control::{Control, Message};
@@ -12,36 +13,36 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 const LIMIT: usize = 1 << 20;
 
-/// What a reader gave.
+/// An item returned by the reader.
 #[derive(Debug, PartialEq)]
 enum Read {
     Frame(Frame),
-    /// An answer that was taken as such.
+    /// A reply that was consumed through the fast path.
     Answer {
         words: [u32; 3],
-        /// Of an end, unless it was passed over.
+        /// The exit reason, unless the reply was skipped.
         reason: Option<Bytes>,
         is_end: bool,
     },
 }
 
-/// What is done with answers, each in turn.
+/// A way to handle a reply. A plan cycles through a list of these.
 #[derive(Clone, Copy)]
-enum Answers {
-    Taken,
-    Left,
-    Passed,
+enum ReplyAction {
+    Take,
+    Leave,
+    Skip,
 }
 
-fn own() -> Origin {
+fn origin() -> Origin {
     Origin::new(atom("a@h"), Creation::new(7))
 }
 
 fn reference(words: [u32; 3]) -> Reference {
-    Reference::at(&own(), &words).unwrap()
+    Reference::at(&origin(), &words).unwrap()
 }
 
-fn answers(reader: &mut Reader, plan: &[Answers], reads: &mut Vec<Read>) {
+fn read_replies(reader: &mut Reader, plan: &[ReplyAction], reads: &mut Vec<Read>) {
     loop {
         let plan = plan[reads.len() % plan.len()];
         let Some(answer) = reader.next_answer() else { return };
@@ -53,27 +54,27 @@ fn answers(reader: &mut Reader, plan: &[Answers], reads: &mut Vec<Read>) {
             assert!(found == expected && !reason.is_empty());
         }
         let reason = match plan {
-            Answers::Taken => Some(answer.into_reason()),
-            Answers::Passed => {
+            ReplyAction::Take => Some(answer.into_reason()),
+            ReplyAction::Skip => {
                 answer.pass();
                 None
             }
-            Answers::Left => return,
+            ReplyAction::Leave => return,
         };
         reads.push(Read::Answer { words, reason, is_end });
     }
 }
 
-fn read(mut reader: Reader, mut stream: &[u8], piece: usize, plan: &[Answers]) -> (Vec<Read>, Option<FrameError>) {
+fn read(mut reader: Reader, mut stream: &[u8], piece: usize, plan: &[ReplyAction]) -> (Vec<Read>, Option<FrameError>) {
     let mut reads = Vec::new();
     while !stream.is_empty() {
         let mut space = reader.space();
-        assert!(space.has_remaining_mut(), "there is always room for more");
+        assert!(space.has_remaining_mut(), "the reader must always offer space");
         let count = stream.len().min(space.remaining_mut()).min(piece);
         space.put_slice(&stream[..count]);
         stream = &stream[count..];
         loop {
-            answers(&mut reader, plan, &mut reads);
+            read_replies(&mut reader, plan, &mut reads);
             match reader.next_frame() {
                 Ok(Some(frame)) => reads.push(Read::Frame(frame)),
                 Ok(None) => break,
@@ -84,11 +85,11 @@ fn read(mut reader: Reader, mut stream: &[u8], piece: usize, plan: &[Answers]) -
     (reads, None)
 }
 
-/// Whether what was read by its shape is what was decoded.
+/// Returns true if the fast path's result matches the fully decoded frame.
 fn is_same(read: Read, frame: Frame) -> bool {
     let (words, reason, is_end) = match read {
         Read::Frame(Frame::Execute(execute)) => {
-            let (request, payload) = execute.whole().expect("it was decoded");
+            let (request, payload) = execute.whole().expect("the full decoder accepted this frame");
             let message = Message { control: Control::SpawnRequest(request), payload };
             return frame == Frame::Message(message);
         }
@@ -97,10 +98,10 @@ fn is_same(read: Read, frame: Frame) -> bool {
     };
     let Frame::Message(Message { control, payload }) = frame else { return false };
     match control {
-        Control::MonitorExit { reference: of, .. } => {
-            is_end && of == reference(words) && reason.is_none_or(|reason| reason == payload)
+        Control::MonitorExit { reference: found, .. } => {
+            is_end && found == reference(words) && reason.is_none_or(|reason| reason == payload)
         }
-        Control::SpawnReply { reference: of, result: Ok(_), .. } => !is_end && of == reference(words),
+        Control::SpawnReply { reference: found, result: Ok(_), .. } => !is_end && found == reference(words),
         _ => false,
     }
 }
@@ -108,11 +109,11 @@ fn is_same(read: Read, frame: Frame) -> bool {
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [choice, piece, stream @ ..] = data else { return };
     let flags = if choice & 1 == 0 { Flags::OFFERED } else { Flags::OFFERED.without(Flags::FRAGMENTS) };
-    let plan: &[Answers] = match choice >> 1 & 3 {
-        0 => &[Answers::Taken],
-        1 => &[Answers::Left],
-        2 => &[Answers::Passed],
-        _ => &[Answers::Taken, Answers::Left, Answers::Passed],
+    let plan: &[ReplyAction] = match choice >> 1 & 3 {
+        0 => &[ReplyAction::Take],
+        1 => &[ReplyAction::Leave],
+        2 => &[ReplyAction::Skip],
+        _ => &[ReplyAction::Take, ReplyAction::Leave, ReplyAction::Skip],
     };
     let piece = usize::from(*piece) * usize::from(*piece) + 1;
     let plain = || Reader::new(flags, LIMIT, BytesMut::new());
@@ -121,14 +122,14 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     assert_eq!(whole.0, pieces.0);
     assert_eq!(whole.1.is_some(), pieces.1.is_some());
 
-    let by_shape = read(plain().of_node(&own()), stream, usize::MAX, plan);
-    let in_pieces = read(plain().of_node(&own()), stream, piece, plan);
-    assert_eq!(by_shape.0, in_pieces.0);
-    assert_eq!(by_shape.1.is_some(), in_pieces.1.is_some());
-    // What is not as it should be may go through where nobody looks at all of it; never the other way round.
-    assert!(by_shape.0.len() >= whole.0.len());
-    for (read, decoded) in by_shape.0.into_iter().zip(whole.0) {
-        let Read::Frame(frame) = decoded else { panic!("an answer without a node") };
+    let fast = read(plain().of_node(&origin()), stream, usize::MAX, plan);
+    let in_pieces = read(plain().of_node(&origin()), stream, piece, plan);
+    assert_eq!(fast.0, in_pieces.0);
+    assert_eq!(fast.1.is_some(), in_pieces.1.is_some());
+    // The fast paths can accept a malformed frame that they only partly read, but must never reject a valid one.
+    assert!(fast.0.len() >= whole.0.len());
+    for (read, decoded) in fast.0.into_iter().zip(whole.0) {
+        let Read::Frame(frame) = decoded else { panic!("got a reply although the fast paths are disabled") };
         assert!(is_same(read, frame));
     }
 });

@@ -1,5 +1,5 @@
-//! Both sides of a handshake with a network between them that passes on, spoils, drops and invents packets: no panic, and
-//! no connection for who does not know the cookie, or under a name that was not said.
+//! Runs a handshake over a network that forwards, corrupts, drops and injects packets. Checks that it never succeeds
+//! with the wrong cookie or the wrong node name.
 #![no_main]
 
 use beamline_proto::flags::Flags;
@@ -28,9 +28,10 @@ fn status(choice: u8) -> Status {
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [setup, data @ ..] = data else { return };
-    let (is_nameless, knows) = (setup & 1 == 1, setup & 2 == 2);
-    let cookie = if knows { "c" } else { "other" };
-    // Of the whole input: a fuzzer that sees what its bytes are compared with must not find the digest of a fixed challenge.
+    let (is_nameless, knows_cookie) = (setup & 1 == 1, setup & 2 == 2);
+    let cookie = if knows_cookie { "c" } else { "other" };
+    // Derive the challenge from the whole input. With a fixed challenge, comparison tracing would let the fuzzer find
+    // the digest.
     let challenge = data.iter().fold(2_166_136_261_u32, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619));
     let (mut initiator, first) = if is_nameless {
         Initiator::nameless("h", name("b@h"), cookie.into(), challenge ^ 1)
@@ -39,7 +40,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     };
     let mut acceptor = Acceptor::new(local("b@h"), challenge);
     let (mut to_acceptor, mut to_initiator) = (vec![first], Vec::new());
-    let mut spoiled = false;
+    let mut corrupted = false;
     let mut steps = data.chunks(24);
     while let Some([step, rest @ ..]) = steps.next() {
         let queue = if step & 1 == 0 { &mut to_acceptor } else { &mut to_initiator };
@@ -49,14 +50,14 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
                 let mut packet = queue.remove(0);
                 for pair in rest.chunks_exact(2) {
                     if let Some(byte) = packet.get_mut(usize::from(pair[0])) {
-                        spoiled |= pair[1] != 0;
+                        corrupted |= pair[1] != 0;
                         *byte ^= pair[1];
                     }
                 }
                 packet
             }
             _ => {
-                spoiled = true;
+                corrupted = true;
                 rest.to_vec()
             }
         };
@@ -72,7 +73,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
                 }
                 Ok(Progress::Send(packet) | Progress::Refused(packet, _)) => to_initiator.push(packet),
                 Ok(Progress::Done(peer, last)) => {
-                    assert!(knows, "the acceptor took a caller with another cookie");
+                    assert!(knows_cookie, "the acceptor accepted a different cookie");
                     assert!(!peer.flags.contains(Flags::NAME_ME));
                     to_initiator.extend(last);
                 }
@@ -84,9 +85,9 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
                 Ok(Progress::Alive) => to_acceptor.push(initiator.answer_alive(step >> 3 & 1 == 1)),
                 Ok(Progress::Named(given, _)) => assert!(is_nameless && given.host() == "h"),
                 Ok(Progress::Done(peer, _)) => {
-                    assert!(knows, "the initiator took a peer with another cookie");
+                    assert!(knows_cookie, "the initiator accepted a different cookie");
                     assert_eq!(peer.name, name("b@h"));
-                    assert!(spoiled || peer.creation == Creation::new(7));
+                    assert!(corrupted || peer.creation == Creation::new(7));
                 }
                 Ok(_) | Err(_) => {}
             }

@@ -1,4 +1,4 @@
-//! Whatever the file: it is written again byte for byte, and after an edit it still says what it said but for that.
+//! Checks that any notebook file round-trips byte for byte, and that an edit preserves the rest of its structure.
 #![no_main]
 
 use beamline_livemd::{Direction, Notebook};
@@ -8,7 +8,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let mut notebook = Notebook::read(&text);
     assert_eq!(notebook.write(), text);
 
-    // The file itself as the text of one of its cells, and the order changed.
+    // Use the whole file as the source of the first cell, and move that cell.
     let ids: Vec<_> = notebook.cells().map(|cell| cell.id()).collect();
     let Some(first) = ids.first() else { return };
     if let Some(cell) = notebook.cell_mut(*first) {

@@ -1,5 +1,4 @@
-//! Whatever the bytes: reading them into types ends in a value that comes back from its own bytes, or in an error that can
-//! be printed.
+//! Deserialises arbitrary bytes into various types. The result must be a value that round-trips or a printable error.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -37,7 +36,7 @@ enum Tree {
 
 #[derive(Deserialize, Debug)]
 #[serde(untagged)]
-#[allow(dead_code, reason = "only the reading is looked at")]
+#[allow(dead_code, reason = "the fields are only deserialised, never read")]
 enum Loose {
     Number(i64),
     Pair(Box<Loose>, Atom),
@@ -45,11 +44,11 @@ enum Loose {
     Term(Term),
 }
 
-fn meet<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &Bytes) {
+fn check_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &Bytes) {
     match from_bytes::<T>(bytes) {
         Ok(value) => {
-            let written = Bytes::from(to_bytes(&value).expect("what was read can be written"));
-            assert_eq!(from_bytes::<T>(&written).expect("what was written can be read"), value);
+            let written = Bytes::from(to_bytes(&value).expect("a deserialised value serialises"));
+            assert_eq!(from_bytes::<T>(&written).expect("a serialised value deserialises"), value);
         }
         Err(error) => drop(error.to_string()),
     }
@@ -57,16 +56,16 @@ fn meet<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &Bytes) {
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let bytes: Bytes = [131].iter().chain(data).copied().collect();
-    meet::<(Atom, Term)>(&bytes);
-    meet::<Vec<(String, Option<i64>)>>(&bytes);
-    meet::<BTreeMap<String, Vec<f64>>>(&bytes);
-    meet::<(Pid, Reference, bool, char, ())>(&bytes);
-    meet::<Vec<u8>>(&bytes);
-    meet::<(Binary, u128, i128)>(&bytes);
-    meet::<Fields>(&bytes);
-    meet::<Tree>(&bytes);
-    meet::<Map>(&bytes);
-    meet::<(DateTime, Range)>(&bytes);
-    meet::<MapSet<Atom>>(&bytes);
+    check_round_trip::<(Atom, Term)>(&bytes);
+    check_round_trip::<Vec<(String, Option<i64>)>>(&bytes);
+    check_round_trip::<BTreeMap<String, Vec<f64>>>(&bytes);
+    check_round_trip::<(Pid, Reference, bool, char, ())>(&bytes);
+    check_round_trip::<Vec<u8>>(&bytes);
+    check_round_trip::<(Binary, u128, i128)>(&bytes);
+    check_round_trip::<Fields>(&bytes);
+    check_round_trip::<Tree>(&bytes);
+    check_round_trip::<Map>(&bytes);
+    check_round_trip::<(DateTime, Range)>(&bytes);
+    check_round_trip::<MapSet<Atom>>(&bytes);
     drop(from_bytes::<Loose>(&bytes));
 });

@@ -1,6 +1,6 @@
-//! Distribution flags: what a node can do. Two nodes use what both can.
+//! Distribution flags, which describe a node's capabilities. A connection uses the flags that both nodes support.
 //!
-//! The values are those of `dist.h`; the manual differs from them in one place ([`Flags::MANDATORY_25_DIGEST`]).
+//! The values come from `dist.h`. The manual gives a different value for [`Flags::MANDATORY_25_DIGEST`].
 
 use std::fmt;
 use std::ops::{BitAnd, BitOr};
@@ -20,7 +20,7 @@ macro_rules! flags {
 }
 
 flags! {
-    /// The node is visible: it counts among `nodes()`.
+    /// The node is visible, so it is listed in `nodes()`.
     PUBLISHED = 0x1;
     /// References of more than one word.
     EXTENDED_REFERENCES = 0x4;
@@ -30,9 +30,9 @@ flags! {
     FUN_TAGS = 0x10;
     /// Monitors on names.
     DIST_MONITOR_NAME = 0x20;
-    /// Funs of the newer kind.
+    /// The newer encoding of funs.
     NEW_FUN_TAGS = 0x80;
-    /// Pids and ports of the longer kind.
+    /// Extended pids and ports.
     EXTENDED_PIDS_PORTS = 0x100;
     /// External funs.
     EXPORT_PTR_TAG = 0x200;
@@ -40,7 +40,7 @@ flags! {
     BIT_BINARIES = 0x400;
     /// Floats as eight bytes.
     NEW_FLOATS = 0x800;
-    /// The io protocol speaks Unicode.
+    /// Unicode in the I/O protocol.
     UNICODE_IO = 0x1000;
     /// Distribution headers with an atom cache.
     DIST_HDR_ATOM_CACHE = 0x2000;
@@ -50,25 +50,25 @@ flags! {
     UTF8_ATOMS = 0x10000;
     /// Maps.
     MAP_TAG = 0x20000;
-    /// Creations of 32 bits.
+    /// 32-bit creations.
     BIG_CREATION = 0x40000;
-    /// Sends tell their sender.
+    /// Messages include the sender's pid.
     SEND_SENDER = 0x80000;
-    /// Trace labels of any term.
+    /// Any term can be a sequential trace label.
     BIG_SEQTRACE_LABELS = 0x100000;
-    /// Exit reasons stand outside the control message.
+    /// Exit reasons follow the control message as a payload.
     EXIT_PAYLOAD = 0x400000;
-    /// Large messages come in parts.
+    /// Large messages can be fragmented.
     FRAGMENTS = 0x800000;
-    /// The handshake of OTP 23.
+    /// The handshake introduced in OTP 23.
     HANDSHAKE_23 = 0x1000000;
     /// Unlinking with an acknowledgement.
     UNLINK_ID = 0x2000000;
-    /// Stands for everything that OTP 25 demands.
+    /// Shorthand for all the flags that OTP 25 requires.
     MANDATORY_25_DIGEST = 0x4000000;
     /// Spawn requests.
     SPAWN = 1 << 32;
-    /// A request: give me a name.
+    /// The node requests a dynamic name.
     NAME_ME = 1 << 33;
     /// Larger pids, ports and references.
     V4_NC = 1 << 34;
@@ -84,48 +84,48 @@ impl Flags {
     /// No flags.
     pub const NONE: Flags = Flags(0);
 
-    /// What OTP 25 demands, each by itself.
+    /// The individual flags that OTP 25 requires.
     pub const MANDATORY_25: Flags = Flags(0x0107_0F94);
 
-    /// What OTP 26 and later demand, and so do we.
+    /// The flags that Beamline requires, like OTP 26 and later.
     pub const MANDATORY: Flags = Flags(0x4_0307_0F94);
 
-    /// What a hidden Beamline node offers: everything that it speaks. The atom cache is left out, so that headers stay
-    /// empty and the order of frames means nothing.
+    /// The flags that a hidden Beamline node offers: everything it supports. The atom cache is left out, so headers are
+    /// always empty and frames can be decoded in any order.
     pub const OFFERED: Flags = Flags(0x2D_07DF_5FBC);
 
-    /// The set with these bits.
+    /// Creates a set from its raw bits.
     pub const fn from_bits(bits: u64) -> Flags {
         Flags(bits)
     }
 
-    /// The bits.
+    /// Returns the raw bits.
     pub const fn bits(self) -> u64 {
         self.0
     }
 
-    /// Whether all of `other` is in here.
+    /// Returns true if every flag in `other` is set.
     pub const fn contains(self, other: Flags) -> bool {
         self.0 & other.0 == other.0
     }
 
-    /// These without those of `other`.
+    /// Returns this set without the flags in `other`.
     pub const fn without(self, other: Flags) -> Flags {
         Flags(self.0 & !other.0)
     }
 
-    /// What of the mandatory flags is missing, where the digest flag stands for those of OTP 25.
+    /// Returns the mandatory flags that are not set. The digest flag counts as all of [`Flags::MANDATORY_25`].
     pub fn missing(self) -> Flags {
         let stated = if self.contains(Flags::MANDATORY_25_DIGEST) { self | Flags::MANDATORY_25 } else { self };
         Flags::MANDATORY.without(stated)
     }
 
-    /// Whether there are none.
+    /// Returns true if no flags are set.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// The names of the flags, as OTP writes them without the prefix.
+    /// Returns the OTP names of the flags that are set, without the `DFLAG_` prefix.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         NAMES.iter().filter(move |(value, _)| self.0 & value != 0).map(|(_, name)| *name)
     }
@@ -147,8 +147,8 @@ impl BitOr for Flags {
 
 impl fmt::Display for Flags {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, name) in self.names().enumerate() {
-            write!(f, "{}{name}", if place == 0 { "" } else { ", " })?;
+        for (index, name) in self.names().enumerate() {
+            write!(f, "{}{name}", if index == 0 { "" } else { ", " })?;
         }
         Ok(())
     }
@@ -165,14 +165,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_that_real_nodes_send_are_enough_for_us() {
+    fn real_nodes_offer_all_mandatory_flags() {
         for word in [0x0D_07DF_7FBD, 0x0D_07DF_7FBC, 0x6D_07DF_7FBD, 0x4_0600_0000] {
             assert_eq!(Flags::from_bits(word).missing(), Flags::NONE, "{word:#x}");
         }
     }
 
     #[test]
-    fn what_is_missing_has_a_name() {
+    fn missing_flags_are_displayed_by_name() {
         let word = Flags::OFFERED.without(Flags::V4_NC);
         assert_eq!(word.missing().to_string(), "V4_NC");
     }

@@ -1,8 +1,8 @@
-//! The datagrams of libcluster's Gossip strategy, plain here, and encrypted by a [`Secret`].
+//! The datagrams of libcluster's Gossip strategy, either plain or encrypted with a [`Secret`].
 //!
-//! A heartbeat is `heartbeat::` and then, in the external term format, a map whose key `node` has the sender's name. It
-//! is sent as OTP 26 and later do; whatever form of the format an Erlang node may send is read. Of a datagram that is
-//! none, nothing is kept, and of most not more than the first bytes are looked at.
+//! A heartbeat is `heartbeat::` followed by a map in the external term format, with the sender's name under the key
+//! `node`. Heartbeats are encoded as in OTP 26 and later, and any encoding that an Erlang node can send is accepted.
+//! Other datagrams are discarded, usually after checking only the first few bytes.
 
 mod secret;
 
@@ -15,13 +15,13 @@ use bytes::Bytes;
 use crate::NodeName;
 pub use secret::{Refused, Secret};
 
-/// What every heartbeat starts with.
+/// The prefix of every heartbeat.
 const PREFIX: &[u8] = b"heartbeat::";
 
-/// The longest datagram that is looked at. The name of a node takes up to 1 KiB, and a sender may add keys.
+/// The maximum size of a heartbeat, in bytes. A node name takes up to 1 KiB, and senders can add other keys.
 pub const MAX_PACKET: usize = 4096;
 
-/// A name and its few companions; nothing that nests deep or inflates far is a heartbeat.
+/// Returns tight decoding limits, because a heartbeat only holds a name and perhaps a few small values.
 fn limits() -> Limits {
     let mut limits = Limits::default();
     limits.depth = 16;
@@ -30,7 +30,7 @@ fn limits() -> Limits {
     limits
 }
 
-/// The heartbeat of this node.
+/// Encodes a plain heartbeat for `node`.
 pub fn encode(node: &NodeName) -> Vec<u8> {
     let mut packet = PREFIX.to_vec();
     encode::version(&mut packet);
@@ -40,15 +40,16 @@ pub fn encode(node: &NodeName) -> Vec<u8> {
     packet
 }
 
-/// Whose heartbeat this is, as a node without a secret hears it.
+/// Decodes a plain heartbeat and returns its sender, or the reason for rejecting the packet.
 ///
 /// # Errors
-/// It is none. What has the shape of an encrypted heartbeat is told apart, though junk may have that shape as well.
+/// Fails if the packet is not a plain heartbeat. A packet that looks encrypted is reported as such, although junk can
+/// look the same.
 pub fn hear(packet: &[u8]) -> Result<NodeName, Refused> {
     decode(packet).ok_or(if secret::has_shape(packet) { Refused::Encrypted } else { Refused::Junk })
 }
 
-/// Whose heartbeat this is; `None` if it is none.
+/// Decodes a plain heartbeat and returns its sender, or `None` for any other packet.
 pub fn decode(packet: &[u8]) -> Option<NodeName> {
     let term = packet.strip_prefix(PREFIX)?;
     if packet.len() > MAX_PACKET {
@@ -57,7 +58,7 @@ pub fn decode(packet: &[u8]) -> Option<NodeName> {
     let term = Bytes::copy_from_slice(term);
     let mut decoder = Decoder::with_limits(&term, limits());
     decoder.version().ok()?;
-    // Bytes after the term are let pass, as Erlang does.
+    // Like Erlang, ignore any bytes after the term.
     let Term::Map(map) = decoder.term().ok()? else { return None };
     NodeName::from_atom(map.get_atom("node")?.as_atom()?).ok()
 }

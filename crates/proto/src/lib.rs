@@ -1,18 +1,19 @@
 //! The Erlang distribution protocol as pure state machines.
 //!
-//! Bytes and a time go in; events, bytes and deadlines come out. Nothing here opens a socket, reads a clock or knows an
-//! async runtime, so every rule of the protocol can be tested by calling it.
+//! Each state machine takes bytes and the current time, and returns events, bytes and deadlines. This crate does not
+//! open sockets, read the clock or depend on an async runtime, so every protocol rule can be tested with plain function
+//! calls.
 //!
-//! | module | what | OTP documentation |
+//! | module | contents | OTP documentation |
 //! | --- | --- | --- |
 //! | [`name`] | node names and cookies | "Distributed Erlang" |
-//! | [`epmd`] | who listens where | "Distribution Protocol", EPMD protocol |
-//! | [`flags`] | what two nodes agree to speak | "Distribution Protocol", distribution flags |
-//! | [`handshake`] | who is there, and do they know the cookie | "Distribution Protocol", handshake |
+//! | [`epmd`] | port registration and lookup | "Distribution Protocol", EPMD protocol |
+//! | [`flags`] | the capabilities that two nodes negotiate | "Distribution Protocol", distribution flags |
+//! | [`handshake`] | name exchange and cookie authentication | "Distribution Protocol", handshake |
 //! | [`frame`] | frames, ticks, headers and fragments | "Distribution Protocol", protocol between connected nodes |
 //! | [`gossip`] | the heartbeats of libcluster's Gossip | none; libcluster's `Cluster.Strategy.Gossip` |
-//! | [`global`] | names of the whole cluster, and locks over its nodes | module `global` |
-//! | [`pg`] | groups of processes over all nodes | module `pg` |
+//! | [`global`] | cluster-wide names and locks | module `global` |
+//! | [`pg`] | distributed process groups | module `pg` |
 //! | [`control`] | signals between processes | "Distribution Protocol", control messages |
 //! | [`ties`] | links, monitors and aliases of a process | "Distribution Protocol", protocol for links; "Processes", signals |
 

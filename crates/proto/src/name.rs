@@ -1,4 +1,4 @@
-//! Node names and cookies, checked once where they enter and then passed as types.
+//! Node names and cookies. They are validated once on input and then passed around as dedicated types.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,50 +7,52 @@ use beamline_term::{Atom, Term};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The name of a node: `app_a@127.0.0.1`. With serde it is an atom, and a text in other formats; it is checked where it is read.
+/// The name of a node, such as `app_a@127.0.0.1`.
+///
+/// With serde, it is an atom in Erlang terms and a string in other formats. Deserialising validates the name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "Atom")]
 pub struct NodeName(Atom);
 
-/// Why a text is not a node's name.
+/// The error for an invalid node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// There must be exactly one `@`.
-    #[error("{name:?} is not a node name: it has no single '@' between name and host; write it as name@host")]
+    /// The name does not contain exactly one `@`.
+    #[error("{name:?} is not a node name: it must contain exactly one '@'; write it as name@host")]
     At {
-        /// The text.
+        /// The invalid name.
         name: String,
     },
     /// The part before or after the `@` is empty.
     #[error("{name:?} is not a node name: the part {missing} the '@' is empty; write it as name@host")]
     Empty {
-        /// The text.
+        /// The invalid name.
         name: String,
-        /// `before` or `after`.
+        /// Which part is empty: `before` or `after`.
         missing: &'static str,
     },
-    /// A character that a name cannot have: a blank, a control character, or one that is not in Latin-1.
-    #[error("{name:?} is not a node name: it contains {character:?}, and no node's name may")]
+    /// The name contains whitespace, a control character or a character outside Latin-1.
+    #[error("{name:?} is not a node name: the character {character:?} is not allowed")]
     Character {
-        /// The text.
+        /// The invalid name.
         name: String,
-        /// The first such character.
+        /// The first invalid character.
         character: char,
     },
-    /// A name is an atom.
-    #[error("a node name has at most 255 characters, this one has {characters}")]
+    /// The name exceeds the 255-character limit for atoms.
+    #[error("a node name can have at most 255 characters, but this one has {characters}")]
     Long {
-        /// How many it has.
+        /// The number of characters in the name.
         characters: usize,
     },
 }
 
 impl NodeName {
-    /// The name of the atom, if it is one.
+    /// Converts an atom to a node name.
     ///
     /// # Errors
-    /// It has not the form of a node's name.
+    /// Fails if the atom is not a valid node name.
     pub fn from_atom(atom: &Atom) -> Result<NodeName, NameError> {
         let text = atom.as_str();
         let mut parts = text.split('@');
@@ -62,40 +64,40 @@ impl NodeName {
                 return Err(NameError::Empty { name: text.to_owned(), missing });
             }
         }
-        // Names are told in Latin-1 when nodes connect, and Erlang refuses others as well.
-        let is_wrong = |character: &char| character.is_control() || character.is_whitespace() || *character > 'ÿ';
-        match text.chars().find(is_wrong) {
+        // The handshake sends names in Latin-1, and Erlang rejects other characters too.
+        let is_invalid = |character: &char| character.is_control() || character.is_whitespace() || *character > 'ÿ';
+        match text.chars().find(is_invalid) {
             Some(character) => Err(NameError::Character { name: text.to_owned(), character }),
             None => Ok(NodeName(atom.clone())),
         }
     }
 
-    /// The whole name.
+    /// Returns the full name.
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
 
-    /// The part before the `@`, under which epmd knows the node.
+    /// Returns the part before the `@`, which the node registers with epmd.
     pub fn alive(&self) -> &str {
         self.as_str().split_once('@').map_or("", |(alive, _)| alive)
     }
 
-    /// The part after the `@`.
+    /// Returns the part after the `@`.
     pub fn host(&self) -> &str {
         self.as_str().split_once('@').map_or("", |(_, host)| host)
     }
 
-    /// The name as the atom that it is in messages.
+    /// Returns the name as an atom, the form that it has in messages.
     pub fn to_atom(&self) -> Atom {
         self.0.clone()
     }
 
-    /// The same, borrowed.
+    /// Borrows the name as an atom.
     pub fn as_atom(&self) -> &Atom {
         &self.0
     }
 
-    /// Whether the host has a dot, which Erlang calls a long name.
+    /// Returns true if this is what Erlang calls a long name: the host contains a dot, or a colon for IPv6.
     pub fn is_long(&self) -> bool {
         self.host().contains(['.', ':'])
     }
@@ -133,7 +135,7 @@ impl fmt::Display for NodeName {
 }
 
 impl fmt::Debug for NodeName {
-    /// As Elixir prints it: `:"app_a@127.0.0.1"`.
+    /// Formats the name like Elixir: `:"app_a@127.0.0.1"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.0, f)
     }
@@ -157,45 +159,47 @@ impl From<&NodeName> for Term {
     }
 }
 
-/// The secret that two nodes must share. It can be used, but not read or printed.
+/// The secret that two nodes must share to connect. Its value cannot be read back or printed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Cookie(Box<[u8]>);
 
 impl Cookie {
-    /// The bytes, for the digest alone.
+    /// Returns the secret bytes. Only the handshake digest should use them.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// How many bytes it has.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether it is empty.
+    /// Returns true if the cookie is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The first six hex digits of its SHA-256: enough to see whether two machines have the same, too few to guess it by.
+    /// Returns the first six hex digits of the cookie's SHA-256. That is enough to compare cookies across machines, but
+    /// too little to recover one.
     pub fn fingerprint(&self) -> String {
         Sha256::digest(&self.0)[..3].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// What it is without blanks and ends of lines around it, which get there by mistake; `None` if there are none.
+    /// Returns the cookie without surrounding whitespace, which is usually there by mistake. Returns `None` if there is
+    /// nothing to trim or nothing would remain.
     pub fn trimmed(&self) -> Option<Cookie> {
         let trimmed = self.0.trim_ascii();
         (trimmed.len() < self.0.len() && !trimmed.is_empty()).then(|| Cookie(trimmed.into()))
     }
 
-    /// What it is with an end of line behind it, as whoever reads a file as it stands takes it.
+    /// Returns the cookie with a trailing newline, as a program that reads a cookie file verbatim would see it.
     pub fn with_newline(&self) -> Cookie {
         Cookie([&self.0, &b"\n"[..]].concat().into())
     }
 }
 
 impl From<&str> for Cookie {
-    /// An Erlang cookie is an atom and is compared as latin1 where that is possible, otherwise as UTF-8.
+    /// Creates a cookie. An Erlang cookie is an atom, compared as Latin-1 if possible and as UTF-8 otherwise.
     fn from(text: &str) -> Cookie {
         let latin1: Option<Vec<u8>> = text.chars().map(|character| u8::try_from(u32::from(character)).ok()).collect();
         Cookie(latin1.unwrap_or_else(|| text.as_bytes().to_vec()).into())
@@ -228,17 +232,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_two_parts() {
+    fn splits_into_name_and_host() {
         let name: NodeName = "app_a@127.0.0.1".parse().unwrap();
         assert_eq!((name.alive(), name.host(), name.is_long()), ("app_a", "127.0.0.1", true));
         assert_eq!(format!("{name} {name:?}"), "app_a@127.0.0.1 :\"app_a@127.0.0.1\"");
     }
 
     #[test]
-    fn what_is_no_name_says_why() {
+    fn errors_explain_why_a_name_is_invalid() {
         for (text, word) in [
-            ("app", "single"),
-            ("a@b@c", "single"),
+            ("app", "exactly one"),
+            ("a@b@c", "exactly one"),
             ("@h", "before"),
             ("a@", "after"),
             ("a b@c", "' '"),
@@ -254,24 +258,24 @@ mod tests {
     }
 
     #[test]
-    fn names_are_atoms_among_terms() {
+    fn serialises_as_an_atom() {
         let nodes = term!([:"a@h", :"b@h"]);
         let names: Vec<NodeName> = from_term(&nodes).unwrap();
         assert_eq!(names, ["a@h", "b@h"].map(|name| name.parse().unwrap()));
         assert_eq!(to_term(&names).unwrap(), nodes);
         assert_eq!(Term::from(names[0].clone()), term!(:"a@h"));
         let error = from_term::<Vec<NodeName>>(&term!([:"a@h", :app])).unwrap_err().to_string();
-        assert!(error.starts_with("[1]: \"app\" is not a node name: it has no single '@'"), "{error}");
+        assert!(error.starts_with("[1]: \"app\" is not a node name: it must contain exactly one '@'"), "{error}");
     }
 
     #[test]
-    fn a_cookie_does_not_print() {
+    fn cookie_debug_output_is_redacted() {
         assert_eq!(format!("{:?}", Cookie::from("secret")), "Cookie(..)");
         assert_eq!(Cookie::from("secret").fingerprint(), "2bb80d");
     }
 
     #[test]
-    fn a_cookie_with_something_around_it() {
+    fn trims_and_appends_cookie_whitespace() {
         let cookie = Cookie::from("secret");
         assert_eq!(cookie.trimmed(), None);
         assert_eq!(cookie.with_newline(), Cookie::from("secret\n"));

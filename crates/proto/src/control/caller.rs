@@ -1,5 +1,6 @@
-//! What a node writes to call functions of others: the other side of [`Execute`](super::Execute). Its calls differ in the words
-//! of their reference and in what they call; all else is encoded once.
+//! Encodes outgoing function calls, the counterpart of [`Execute`](super::Execute).
+//!
+//! Calls differ only in the ID words of their reference and in their payload, so everything else is encoded once.
 
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
@@ -7,36 +8,37 @@ use beamline_term::{Atom, Pid, Reference};
 use super::{Control, Place, Signal, Spawn, SpawnOptions};
 use crate::flags::Flags;
 
-/// In whose name functions are called.
+/// A pre-encoded template for the function calls of one process.
 #[derive(Debug)]
 pub struct Caller {
-    /// The request, and where the words of the reference stand in it.
+    /// The encoded request. `words` is the offset of the reference's ID words in it.
     request: Vec<u8>,
     words: usize,
-    /// The reference as an element of the arguments, up to its words.
+    /// The start of the argument list, up to the ID words of the reference that is its first element.
     tag: Vec<u8>,
     from: Pid,
     leader: Pid,
 }
 
 impl Caller {
-    /// Calls are made by the process `from`, under references of its node, and write to `leader`.
+    /// Creates a template for calls from the process `from`, with `leader` as their group leader. The calls use
+    /// references of the node that `from` is on.
     pub fn new(from: Pid, leader: Pid) -> Caller {
         let mut caller = Caller { request: Vec::new(), words: 0, tag: Vec::new(), from, leader };
         let reference = caller.reference([0; 3]);
         let mut encoded = Vec::new();
         encode::reference(&mut encoded, &reference);
-        encoded.truncate(encoded.len() - WORDS);
+        encoded.truncate(encoded.len() - WORDS_LEN);
         let mut request = Vec::new();
         caller.spawn(&reference).encode(&mut request, Flags::NONE);
-        caller.words = HEAD + encoded.len();
+        caller.words = REFERENCE_OFFSET + encoded.len();
         caller.request = request;
         encode::list_header(&mut caller.tag, 4);
         caller.tag.append(&mut encoded);
         caller
     }
 
-    /// A call under the reference of these words.
+    /// Returns a request whose reference has the given ID words.
     pub fn call(&self, words: [u32; 3]) -> Calling<'_> {
         Calling { caller: self, words }
     }
@@ -63,7 +65,7 @@ impl Caller {
     }
 }
 
-/// A request to call a function. What is called is its payload.
+/// An outgoing request to call a function. Its payload holds the function and the arguments.
 #[derive(Clone, Copy, Debug)]
 pub struct Calling<'a> {
     caller: &'a Caller,
@@ -71,14 +73,14 @@ pub struct Calling<'a> {
 }
 
 impl Calling<'_> {
-    fn words(&self) -> [u8; WORDS] {
-        // As one number: written word by word, they could not be read at once for as long as they are on their way to memory.
+    fn words(&self) -> [u8; WORDS_LEN] {
+        // Build a single integer. After three separate stores, a wide load would stall until they reach memory.
         let [one, two, three] = self.words.map(u128::from);
         let bytes = (one << 96 | two << 64 | three << 32).to_be_bytes();
-        *bytes.first_chunk().unwrap_or(&[0; WORDS])
+        *bytes.first_chunk().unwrap_or(&[0; WORDS_LEN])
     }
 
-    /// Appends the payload: the function, with an encoded list of arguments.
+    /// Appends the payload. `arguments` must be an encoded list.
     pub fn write(&self, out: &mut Vec<u8>, module: &Atom, function: &Atom, arguments: &[u8]) {
         out.extend_from_slice(&self.caller.tag);
         out.extend_from_slice(&self.words());
@@ -93,7 +95,7 @@ impl Signal for Calling<'_> {
     fn encode(&self, out: &mut Vec<u8>, _: Flags) -> Place {
         let words = out.len() + self.caller.words;
         out.extend_from_slice(&self.caller.request);
-        out[words..words + WORDS].copy_from_slice(&self.words());
+        out[words..words + WORDS_LEN].copy_from_slice(&self.words());
         Place::Behind
     }
 
@@ -102,7 +104,7 @@ impl Signal for Calling<'_> {
     }
 }
 
-/// What a request has before its reference.
-const HEAD: usize = 4;
-/// The bytes of three words.
-const WORDS: usize = 12;
+/// The number of bytes before the reference in a request.
+const REFERENCE_OFFSET: usize = 4;
+/// The size of three ID words, in bytes.
+const WORDS_LEN: usize = 12;

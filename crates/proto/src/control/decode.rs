@@ -1,4 +1,4 @@
-//! Reading control messages: by their fixed shape, without building terms.
+//! Decodes control messages by their fixed layout, without building terms.
 
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{DecodeError, Term};
@@ -8,7 +8,7 @@ use super::{Control, ControlError, Message, SpawnOptions, SpawnRequest, Target};
 
 /// The flags of `ALTACT_SIG_SEND`.
 pub(super) mod altact {
-    /// A trace token stands last.
+    /// A trace token follows the receiver.
     pub(crate) const TOKEN: u64 = 2;
     /// The receiver is an alias.
     pub(crate) const ALIAS: u64 = 4;
@@ -19,7 +19,7 @@ pub(super) mod altact {
 }
 
 impl Message {
-    /// Reads what stands in a frame behind its header. `versions` tells whether each term has its version byte.
+    /// Decodes a frame body, after its header. If `versions` is true, each term starts with a version byte.
     pub(crate) fn decode(body: &Bytes, versions: bool) -> Result<Message, ControlError> {
         let mut decoder = Decoder::new(body);
         if versions {
@@ -29,7 +29,7 @@ impl Message {
         if versions && decoder.position() < body.len() {
             decoder.version()?;
         }
-        head.with(decoder.rest())
+        head.with_payload(decoder.rest())
     }
 }
 
@@ -37,21 +37,21 @@ impl Message {
 #[derive(Debug)]
 pub(crate) struct Head {
     control: Control,
-    /// Older forms hold the reason inside.
-    inner: Option<Bytes>,
+    /// The exit reason, in the older forms that carry it inside the control tuple.
+    inline_reason: Option<Bytes>,
     operation: i64,
 }
 
 impl Head {
-    /// Whether it holds the signal's term itself, so that no payload can follow.
+    /// Returns true if the control tuple contains the reason, in which case no payload can follow.
     pub(crate) fn is_complete(&self) -> bool {
-        self.inner.is_some()
+        self.inline_reason.is_some()
     }
 
-    /// With the payload behind it, which must be there if and only if the signal has one.
-    pub(crate) fn with(self, rest: Bytes) -> Result<Message, ControlError> {
-        let Head { control, inner, operation } = self;
-        let payload = match inner {
+    /// Attaches the payload, which must be present if and only if the signal takes one.
+    pub(crate) fn with_payload(self, rest: Bytes) -> Result<Message, ControlError> {
+        let Head { control, inline_reason, operation } = self;
+        let payload = match inline_reason {
             Some(reason) if rest.is_empty() => reason,
             None if control.has_payload() != rest.is_empty() => rest,
             _ => return Err(ControlError::Payload { operation }),
@@ -63,7 +63,7 @@ impl Head {
     pub(crate) fn decode(decoder: &mut Decoder<'_>) -> Result<Head, ControlError> {
         let arity = decoder.tuple_header()?;
         let operation = decoder.integer()?;
-        let mut inner = None;
+        let mut inline_reason = None;
         let control = match (operation, arity) {
             (1, 3) => Control::Link { from: decoder.pid()?, to: decoder.pid()? },
             (2, 3) | (12, 4) => {
@@ -73,13 +73,13 @@ impl Head {
             (22, 3) | (23, 4) => Control::Send { from: Some(decoder.pid()?), to: decoder.pid()? },
             (3, 4) | (13, 5) => {
                 let control = Control::Exit { from: decoder.pid()?, to: decoder.pid()? };
-                inner = Some(reason(decoder, operation == 13)?);
+                inline_reason = Some(reason(decoder, operation == 13)?);
                 control
             }
             (24, 3) | (25, 4) => Control::Exit { from: decoder.pid()?, to: decoder.pid()? },
             (8, 4) | (18, 5) => {
                 let control = Control::Exit2 { from: decoder.pid()?, to: decoder.pid()? };
-                inner = Some(reason(decoder, operation == 18)?);
+                inline_reason = Some(reason(decoder, operation == 18)?);
                 control
             }
             (26, 3) | (27, 4) => Control::Exit2 { from: decoder.pid()?, to: decoder.pid()? },
@@ -97,7 +97,7 @@ impl Head {
                 let (from, to) = (target(decoder)?, decoder.pid()?);
                 let control = Control::MonitorExit { from, to, reference: decoder.reference()? };
                 if operation == 21 {
-                    inner = Some(reason(decoder, false)?);
+                    inline_reason = Some(reason(decoder, false)?);
                 }
                 control
             }
@@ -115,11 +115,11 @@ impl Head {
             (37, 4..) => altact_send(decoder, operation, arity)?,
             _ => return Err(ControlError::Unknown { operation, arity }),
         };
-        // The token of a traced signal stands last.
+        // A traced signal ends with its trace token.
         if matches!(operation, 12 | 16 | 23 | 25 | 27 | 30 | 32 | 34) {
             decoder.skip()?;
         }
-        Ok(Head { control, inner, operation })
+        Ok(Head { control, inline_reason, operation })
     }
 }
 
@@ -130,7 +130,7 @@ fn target(decoder: &mut Decoder<'_>) -> Result<Target, DecodeError> {
     }
 }
 
-/// A reason inside the tuple, behind a trace token if there is one.
+/// Reads an inline exit reason, first skipping the trace token if there is one.
 fn reason(decoder: &mut Decoder<'_>, token: bool) -> Result<Bytes, DecodeError> {
     if token {
         decoder.skip()?;
@@ -140,7 +140,7 @@ fn reason(decoder: &mut Decoder<'_>, token: bool) -> Result<Bytes, DecodeError> 
 
 fn id(decoder: &mut Decoder<'_>, operation: i64) -> Result<u64, ControlError> {
     match decoder.unsigned()? {
-        0 => Err(ControlError::Value { operation, what: "number: it is 0" }),
+        0 => Err(ControlError::Value { operation, what: "unlink ID (0)" }),
         id => Ok(id),
     }
 }
@@ -156,7 +156,7 @@ fn spawn_request(decoder: &mut Decoder<'_>, operation: i64, arity: usize) -> Res
     Ok(Control::SpawnRequest(Box::new(request)))
 }
 
-/// Each option is an atom, or a tuple that begins with one.
+/// Reads spawn options. Each option is an atom, or a tuple that starts with one.
 pub(super) fn options(decoder: &mut Decoder<'_>) -> Result<SpawnOptions, DecodeError> {
     let mut options = SpawnOptions::default();
     if decoder.peek_tag()? != tag::LIST {
@@ -189,7 +189,7 @@ pub(super) fn options(decoder: &mut Decoder<'_>) -> Result<SpawnOptions, DecodeE
 
 fn spawn_reply(decoder: &mut Decoder<'_>, operation: i64) -> Result<Control, ControlError> {
     let (reference, to) = (decoder.reference()?, decoder.pid()?);
-    let flags = u8::try_from(decoder.integer()?).map_err(|_| ControlError::Value { operation, what: "flags" })?;
+    let flags = u8::try_from(decoder.integer()?).map_err(|_| ControlError::Value { operation, what: "flags field" })?;
     let result = match target(decoder)? {
         Target::Pid(pid) => Ok(pid),
         Target::Name(reason) => Err(reason),
@@ -197,22 +197,22 @@ fn spawn_reply(decoder: &mut Decoder<'_>, operation: i64) -> Result<Control, Con
     Ok(Control::SpawnReply { reference, to, flags, result })
 }
 
-/// Bits and elements that are not known are passed over, as OTP asks for.
+/// Reads an `ALTACT_SIG_SEND`. Unknown flag bits and extra elements are ignored, as OTP requires.
 fn altact_send(decoder: &mut Decoder<'_>, operation: i64, arity: usize) -> Result<Control, ControlError> {
-    let wrong = || ControlError::Value { operation, what: "flags" };
+    let invalid = || ControlError::Value { operation, what: "flags field" };
     let flags = match decoder.term()? {
-        Term::Integer(flags) => u64::try_from(flags).map_err(|_| wrong())?,
-        // Only the lowest byte means anything, if the number is positive.
+        Term::Integer(flags) => u64::try_from(flags).map_err(|_| invalid())?,
+        // The number must be positive, and only its lowest byte is significant.
         Term::BigInteger(flags) => match flags.to_signed_bytes_le().as_slice() {
             [low, .., high] if *high < 0x80 => u64::from(*low),
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         },
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
     let from = decoder.pid()?;
     let exit = flags & altact::EXIT != 0;
     let control = match (flags & altact::ALIAS != 0, flags & altact::NAME != 0) {
-        (true, true) => return Err(wrong()),
+        (true, true) => return Err(invalid()),
         (true, false) => {
             let to = decoder.reference()?;
             if exit { Control::AliasExit2 { from, to } } else { Control::AliasSend { from, to } }

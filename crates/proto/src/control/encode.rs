@@ -1,4 +1,4 @@
-//! Writing control messages, in the newest form that both sides know.
+//! Encodes control messages in the newest form that both nodes support.
 
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
@@ -7,19 +7,19 @@ use super::decode::altact;
 use super::{Control, Signal, Spawn, SpawnOptions, Target};
 use crate::flags::Flags;
 
-/// Where the term that belongs to a signal stands.
+/// The position of a signal's payload relative to its control message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// There is none.
+    /// The signal has no payload.
     Nowhere,
-    /// Behind the control message, as a term of its own.
+    /// The payload follows the control message as a separate term.
     Behind,
-    /// In it, as its last element: the older form of exits.
+    /// The payload is the last element of the control message, as in the older forms of exit signals.
     Inside,
 }
 
 impl Control {
-    /// Appends the control tuple, up to the term that belongs to it.
+    /// Appends the control tuple, stopping where the payload starts.
     pub(crate) fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place {
         let exit_payload = flags.contains(Flags::EXIT_PAYLOAD);
         match self {
@@ -56,10 +56,10 @@ impl Control {
                 encode::reference(out, to);
             }
             Control::GroupLeader { from, to } => pair(out, 7, from, to),
-            Control::UnlinkId { id, from, to } => numbered(out, 35, *id, from, to),
-            Control::UnlinkIdAck { id, from, to } => numbered(out, 36, *id, from, to),
-            Control::Monitor { from, to, reference } => watch(out, 19, from, to, reference),
-            Control::Demonitor { from, to, reference } => watch(out, 20, from, to, reference),
+            Control::UnlinkId { id, from, to } => unlink(out, 35, *id, from, to),
+            Control::UnlinkIdAck { id, from, to } => unlink(out, 36, *id, from, to),
+            Control::Monitor { from, to, reference } => monitor_signal(out, 19, from, to, reference),
+            Control::Demonitor { from, to, reference } => monitor_signal(out, 20, from, to, reference),
             Control::MonitorExit { from, to, reference } => {
                 return down(out, flags, |out| target(out, from), to, reference);
             }
@@ -87,7 +87,7 @@ fn pair(out: &mut Vec<u8>, operation: i64, from: &Pid, to: &Pid) {
     encode::pid(out, to);
 }
 
-/// An exit in its newer form, or in the older one that holds the reason.
+/// Appends an exit signal in its newer form, or in the older form that has the reason inline.
 fn exit(out: &mut Vec<u8>, (newer, older): (i64, i64), payload: bool, from: &Pid, to: &Pid) {
     if payload {
         return pair(out, newer, from, to);
@@ -97,14 +97,14 @@ fn exit(out: &mut Vec<u8>, (newer, older): (i64, i64), payload: bool, from: &Pid
     encode::pid(out, to);
 }
 
-fn numbered(out: &mut Vec<u8>, operation: i64, id: u64, from: &Pid, to: &Pid) {
+fn unlink(out: &mut Vec<u8>, operation: i64, id: u64, from: &Pid, to: &Pid) {
     head(out, operation, 4);
     encode::unsigned(out, id);
     encode::pid(out, from);
     encode::pid(out, to);
 }
 
-fn watch(out: &mut Vec<u8>, operation: i64, from: &Pid, to: &Target, reference: &Reference) {
+fn monitor_signal(out: &mut Vec<u8>, operation: i64, from: &Pid, to: &Target, reference: &Reference) {
     head(out, operation, 4);
     encode::pid(out, from);
     target(out, to);
@@ -124,24 +124,24 @@ fn target(out: &mut Vec<u8>, target: &Target) {
     }
 }
 
-/// A part of a signal: a value, or bytes in which it is encoded already.
-pub(super) trait Part {
+/// A field of a signal, either as a value or as bytes that are already encoded.
+pub(super) trait Field {
     fn append_to(&self, out: &mut Vec<u8>);
 }
 
-impl Part for Pid {
+impl Field for Pid {
     fn append_to(&self, out: &mut Vec<u8>) {
         encode::pid(out, self);
     }
 }
 
-impl Part for Reference {
+impl Field for Reference {
     fn append_to(&self, out: &mut Vec<u8>) {
         encode::reference(out, self);
     }
 }
 
-impl Part for [u8] {
+impl Field for [u8] {
     fn append_to(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self);
     }
@@ -151,11 +151,11 @@ pub(super) fn down(
     out: &mut Vec<u8>,
     flags: Flags,
     from: impl FnOnce(&mut Vec<u8>),
-    to: &(impl Part + ?Sized),
-    reference: &(impl Part + ?Sized),
+    to: &(impl Field + ?Sized),
+    reference: &(impl Field + ?Sized),
 ) -> Place {
-    let is_behind = flags.contains(Flags::EXIT_PAYLOAD);
-    if is_behind {
+    let exit_payload = flags.contains(Flags::EXIT_PAYLOAD);
+    if exit_payload {
         head(out, 28, 4);
     } else {
         head(out, 21, 5);
@@ -163,13 +163,13 @@ pub(super) fn down(
     from(out);
     to.append_to(out);
     reference.append_to(out);
-    if is_behind { Place::Behind } else { Place::Inside }
+    if exit_payload { Place::Behind } else { Place::Inside }
 }
 
 pub(super) fn spawn_reply(
     out: &mut Vec<u8>,
-    reference: &(impl Part + ?Sized),
-    to: &(impl Part + ?Sized),
+    reference: &(impl Field + ?Sized),
+    to: &(impl Field + ?Sized),
     flags: u8,
     result: Result<&Pid, &Atom>,
 ) {

@@ -1,6 +1,8 @@
-//! Calls of functions, as `erpc` makes them: requests to spawn `erpc:execute_call/4` under a monitor, whose end carries the
-//! answer. The answer repeats who asked and under which reference. Where the function is done at once nobody else wants to
-//! know those, so they are kept and written as they came, encoded.
+//! The fast path for incoming function calls.
+//!
+//! `erpc` calls a function by spawning `erpc:execute_call/4` with a monitor, and gets the result as the exit reason.
+//! The reply repeats the caller's pid and reference. A function that returns immediately needs neither, so both stay
+//! encoded and are copied into the reply.
 
 use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{Atom, Pid};
@@ -10,20 +12,20 @@ use super::encode::{Place, down, spawn_reply};
 use super::{Control, ControlError, Message, SpawnRequest, decode};
 use crate::flags::Flags;
 
-/// A request to call a function. It is small, as it is moved more often than read.
+/// An incoming request to call a function. It is kept small because it is moved more often than it is read.
 #[derive(Debug, PartialEq)]
 pub struct Execute {
-    places: Places,
-    /// Behind its header.
+    offsets: Offsets,
+    /// The frame body, after its header.
     body: Bytes,
 }
 
-/// Where things begin in the body.
+/// The offsets of the request's fields in the body.
 #[derive(Debug, PartialEq)]
-struct Places {
+struct Offsets {
     from: u32,
     leader: u32,
-    what: u32,
+    entry_point: u32,
     tag: u32,
     module: u32,
     function: u32,
@@ -31,52 +33,53 @@ struct Places {
 }
 
 impl Execute {
-    /// Reads one, in the form in which connections with headers have it. Other signals are given back, also those that are
-    /// not as they should be.
+    /// Parses a frame body, after its distribution header, as a call. Returns the body unchanged if it is another
+    /// signal or is malformed.
     pub(crate) fn read(body: Bytes) -> Result<Execute, Bytes> {
-        match parts(&body) {
-            Some(places) => Ok(Execute { places, body }),
+        match find_offsets(&body) {
+            Some(offsets) => Ok(Execute { offsets, body }),
             None => Err(body),
         }
     }
 
-    /// Whether a process of this node asks.
+    /// Returns true if the calling process is on `node`.
     pub fn is_of(&self, node: &Atom) -> bool {
         let name = self.from().strip_prefix(PID);
         let Some([length, name @ ..]) = name else { return false };
         name.get(..usize::from(*length)) == Some(node.as_str().as_bytes())
     }
 
-    /// The module and the function; `None` if they are no texts.
+    /// Returns the module and function names, or `None` if either is not valid UTF-8.
     pub fn name(&self) -> Option<(&str, &str)> {
-        let Places { module, function, arguments, .. } = self.places;
-        let name = |start, end| std::str::from_utf8(self.between(start, end).get(NAME..)?).ok();
+        let Offsets { module, function, arguments, .. } = self.offsets;
+        let name = |start, end| std::str::from_utf8(self.between(start, end).get(ATOM_HEADER_LEN..)?).ok();
         Some((name(module, function)?, name(function, arguments)?))
     }
 
-    /// What the function is called with: an encoded list.
+    /// Returns the arguments as an encoded list.
     pub fn arguments(&self) -> Bytes {
-        self.body.slice(self.places.arguments as usize..self.body.len() - 1)
+        self.body.slice(self.offsets.arguments as usize..self.body.len() - 1)
     }
 
     fn between(&self, start: u32, end: u32) -> &[u8] {
         self.body.get(start as usize..end as usize).unwrap_or_default()
     }
 
-    /// Where the function writes to; `None` if what stands there is invalid.
+    /// Returns the group leader, which receives the function's output, or `None` if the pid is invalid.
     pub fn group_leader(&self) -> Option<Pid> {
-        Decoder::new(&self.body.slice(self.places.leader as usize..self.places.what as usize)).pid().ok()
+        Decoder::new(&self.body.slice(self.offsets.leader as usize..self.offsets.entry_point as usize)).pid().ok()
     }
 
-    /// What the answer begins with, encoded: by that the caller tells it from other reasons.
+    /// Returns the encoded tag that the result must start with. The caller uses it to distinguish the result from other
+    /// exit reasons.
     pub fn tag(&self) -> &[u8] {
-        self.between(self.places.tag, self.places.module)
+        self.between(self.offsets.tag, self.offsets.module)
     }
 
-    /// All that the request says, and the arguments of `execute_call`.
+    /// Decodes the full spawn request, and returns it with the encoded arguments of `execute_call`.
     ///
     /// # Errors
-    /// It is not as it should be.
+    /// Fails if the request is malformed.
     pub fn whole(&self) -> Result<(Box<SpawnRequest>, Bytes), ControlError> {
         match Message::decode(&self.body, false)? {
             Message { control: Control::SpawnRequest(request), payload } => Ok((request, payload)),
@@ -84,30 +87,30 @@ impl Execute {
         }
     }
 
-    /// Appends that `process` was started for it, and is watched.
-    pub(crate) fn started(&self, out: &mut Vec<u8>, process: &Pid) {
-        spawn_reply(out, self.reference(), self.from(), WATCHED, Ok(process));
+    /// Appends a `SPAWN_REPLY` reporting that `process` was spawned with a monitor.
+    pub(crate) fn encode_spawn_reply(&self, out: &mut Vec<u8>, process: &Pid) {
+        spawn_reply(out, self.reference(), self.from(), MONITOR_SET, Ok(process));
     }
 
-    /// Appends that this process has ended.
-    pub(crate) fn ended(&self, out: &mut Vec<u8>, flags: Flags, process: &Pid) -> Place {
+    /// Appends the `MONITOR_EXIT` for `process`, stopping where the reason starts.
+    pub(crate) fn encode_exit(&self, out: &mut Vec<u8>, flags: Flags, process: &Pid) -> Place {
         down(out, flags, |out| encode::pid(out, process), self.from(), self.reference())
     }
 
     fn reference(&self) -> &[u8] {
-        self.between(HEAD.len() as u32, self.places.from)
+        self.between(SPAWN_REQUEST.len() as u32, self.offsets.from)
     }
 
     fn from(&self) -> &[u8] {
-        self.between(self.places.from, self.places.leader)
+        self.between(self.offsets.from, self.offsets.leader)
     }
 }
 
-fn parts(body: &Bytes) -> Option<Places> {
-    // Larger ones are read as any signal.
+fn find_offsets(body: &Bytes) -> Option<Offsets> {
+    // Offsets are 32 bits wide, so a larger body goes to the general decoder.
     u32::try_from(body.len()).ok()?;
     let mut decoder = Decoder::new(body);
-    if !decoder.pass_bytes(HEAD) {
+    if !decoder.pass_bytes(SPAWN_REQUEST) {
         return None;
     }
     decoder.pass_reference().ok()?;
@@ -118,8 +121,8 @@ fn parts(body: &Bytes) -> Option<Places> {
     decoder.pass_pid().ok()?;
     let leader = decoder.position();
     decoder.pass_pid().ok()?;
-    let what = decoder.position();
-    if !decoder.pass_bytes(WHAT) {
+    let entry_point = decoder.position();
+    if !decoder.pass_bytes(ENTRY_POINT) {
         return None;
     }
     if !decoder.pass_bytes(MONITOR) {
@@ -128,41 +131,40 @@ fn parts(body: &Bytes) -> Option<Places> {
             return None;
         }
     }
-    if !decoder.pass_bytes(FOUR) {
+    if !decoder.pass_bytes(LIST_OF_FOUR) {
         return None;
     }
     let tag = decoder.position();
     decoder.pass_reference().ok()?;
     let module = decoder.position();
-    let function = module + name_length(&body[module..])?;
-    let arguments = function + name_length(body.get(function..)?)?;
-    // They are the last element, behind which is the end of the list.
+    let function = module + atom_length(&body[module..])?;
+    let arguments = function + atom_length(body.get(function..)?)?;
+    // The arguments are the last element, followed only by the list's tail.
     if arguments + 1 >= body.len() || body.last() != Some(&tag::NIL) {
         return None;
     }
-    let [from, leader, what, tag, module, function, arguments] =
-        [from, leader, what, tag, module, function, arguments].map(|place| place as u32);
-    Some(Places { from, leader, what, tag, module, function, arguments })
+    let [from, leader, entry_point, tag, module, function, arguments] =
+        [from, leader, entry_point, tag, module, function, arguments].map(|offset| offset as u32);
+    Some(Offsets { from, leader, entry_point, tag, module, function, arguments })
 }
 
-/// How many bytes an atom takes in the form of our time.
-fn name_length(bytes: &[u8]) -> Option<usize> {
+/// Returns the encoded length of a small UTF-8 atom, or `None` for any other term.
+fn atom_length(bytes: &[u8]) -> Option<usize> {
     let [tag::SMALL_ATOM_UTF8, length, ..] = bytes else { return None };
-    Some(NAME + usize::from(*length))
+    Some(ATOM_HEADER_LEN + usize::from(*length))
 }
 
-/// What such an atom has before its text.
-const NAME: usize = 2;
+/// The number of bytes before the text of a small UTF-8 atom.
+const ATOM_HEADER_LEN: usize = 2;
 
-/// A request to spawn.
-const HEAD: &[u8] = &[tag::SMALL_TUPLE, 6, tag::SMALL_INTEGER, 29];
-/// A pid in the form of our time, up to the length of the node's name.
+/// The start of a spawn request.
+const SPAWN_REQUEST: &[u8] = &[tag::SMALL_TUPLE, 6, tag::SMALL_INTEGER, 29];
+/// The start of a pid in the current encoding, up to the length of the node name.
 const PID: &[u8] = &[tag::NEW_PID, tag::SMALL_ATOM_UTF8];
 /// `{erpc, execute_call, 4}`
-const WHAT: &[u8] = b"\x68\x03\x77\x04erpc\x77\x0cexecute_call\x61\x04";
-/// `[monitor]`, as Beamline writes it; OTP has more options.
+const ENTRY_POINT: &[u8] = b"\x68\x03\x77\x04erpc\x77\x0cexecute_call\x61\x04";
+/// `[monitor]`, the options that Beamline sends. OTP sends more.
 const MONITOR: &[u8] = b"\x6c\x00\x00\x00\x01\x77\x07monitor\x6a";
-/// A list of four elements.
-const FOUR: &[u8] = &[tag::LIST, 0, 0, 0, 4];
-/// Of a process that was started: it has the monitor.
-const WATCHED: u8 = 2;
+const LIST_OF_FOUR: &[u8] = &[tag::LIST, 0, 0, 0, 4];
+/// The `SPAWN_REPLY` flag that confirms the monitor.
+const MONITOR_SET: u8 = 2;

@@ -1,8 +1,8 @@
-//! Control messages: the signals between processes of two nodes.
+//! Control messages, which carry signals between processes on different nodes.
 //!
-//! Follows "Protocol between Connected Nodes" of the OTP documentation. Where a signal has an older and a newer form, both
-//! are read into the same variant; what is sent is the newest that was agreed. Sequential trace tokens are read over, and
-//! so are priorities, which mean something only to receivers that asked for them. Nothing here decodes a payload.
+//! This module follows "Protocol between Connected Nodes" in the OTP documentation. The older and newer forms of a
+//! signal decode to the same variant, and signals are encoded in the newest form that was negotiated. Sequential trace
+//! tokens are skipped. So are priorities, which only affect receivers that opt in. Payloads stay encoded.
 
 mod answer;
 mod caller;
@@ -23,197 +23,197 @@ pub use encode::Place;
 pub use execute::Execute;
 pub use signal::{Down, Signal, Spawn, Started};
 
-/// A process by pid or by registered name.
+/// A process, identified by pid or by registered name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// By pid.
+    /// A pid.
     Pid(Pid),
-    /// By the name that it is registered under on its node.
+    /// A name registered on the process's node.
     Name(Atom),
 }
 
-/// A signal. Those of which [`Control::has_payload`] is true are followed by a term: a message or a reason.
+/// A control message. If [`Control::has_payload`] is true, it is followed by a message or an exit reason.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Control {
     /// Links two processes.
     Link {
-        /** Who links. */
+        /// The process that creates the link.
         from: Pid,
-        /** With whom. */
+        /// The process to link to.
         to: Pid,
     },
     /// A message to a pid.
     Send {
-        /** Who sends, if told. */
+        /// The sender, if the control message includes it.
         from: Option<Pid>,
-        /** To whom. */
+        /// The receiver.
         to: Pid,
     },
     /// A message to a registered name.
     RegSend {
-        /** Who sends. */
+        /// The sender.
         from: Pid,
-        /** The name. */
+        /// The receiver's registered name.
         to: Atom,
     },
     /// A message to an alias.
     AliasSend {
-        /** Who sends. */
+        /// The sender.
         from: Pid,
-        /** The alias. */
+        /// The receiver's alias.
         to: Reference,
     },
-    /// A linked process ended; the payload is the reason.
+    /// A linked process exited. The payload is the reason.
     Exit {
-        /** Who ended. */
+        /// The process that exited.
         from: Pid,
-        /** Who was linked. */
+        /// The process it was linked to.
         to: Pid,
     },
-    /// `exit/2`; the payload is the reason.
+    /// An exit signal sent with `exit/2`. The payload is the reason.
     Exit2 {
-        /** Who asks. */
+        /// The sender.
         from: Pid,
-        /** Who shall end. */
+        /// The receiver.
         to: Pid,
     },
-    /// `exit/2` of a registered name (OTP 28); the payload is the reason.
+    /// An exit signal sent to a registered name with `exit/2` (OTP 28). The payload is the reason.
     RegExit2 {
-        /** Who asks. */
+        /// The sender.
         from: Pid,
-        /** The name of who shall end. */
+        /// The receiver's registered name.
         to: Atom,
     },
-    /// `exit/2` of an alias (OTP 28); the payload is the reason.
+    /// An exit signal sent to an alias with `exit/2` (OTP 28). The payload is the reason.
     AliasExit2 {
-        /** Who asks. */
+        /// The sender.
         from: Pid,
-        /** The alias of who shall end. */
+        /// The receiver's alias.
         to: Reference,
     },
-    /// Takes a link away; to be acknowledged.
+    /// Removes a link. The receiver must acknowledge it.
     UnlinkId {
-        /** Number of the request. */
+        /// The ID of this unlink request.
         id: u64,
-        /** Who unlinks. */
+        /// The process that removes the link.
         from: Pid,
-        /** From whom. */
+        /// The process to unlink from.
         to: Pid,
     },
-    /// Acknowledges that.
+    /// Acknowledges a [`Control::UnlinkId`].
     UnlinkIdAck {
-        /** Number of the request. */
+        /// The ID of the unlink request.
         id: u64,
-        /** Who acknowledges. */
+        /// The process that received the request.
         from: Pid,
-        /** To whom. */
+        /// The process that sent the request.
         to: Pid,
     },
     /// `from` becomes the group leader of `to`.
     GroupLeader {
-        /** The leader. */
+        /// The new group leader.
         from: Pid,
-        /** The led. */
+        /// The process whose group leader changes.
         to: Pid,
     },
-    /// Watches a process.
+    /// Monitors a process.
     Monitor {
-        /** Who watches. */
+        /// The monitoring process.
         from: Pid,
-        /** What. */
+        /// The process to monitor.
         to: Target,
-        /** Under which reference. */
+        /// The monitor reference.
         reference: Reference,
     },
-    /// Stops that.
+    /// Removes a monitor.
     Demonitor {
-        /** Who watched. */
+        /// The monitoring process.
         from: Pid,
-        /** What. */
+        /// The monitored process.
         to: Target,
-        /** Under which reference. */
+        /// The monitor reference.
         reference: Reference,
     },
-    /// A watched process ended; the payload is the reason.
+    /// A monitored process exited. The payload is the reason.
     MonitorExit {
-        /** What was watched. */
+        /// The process that exited.
         from: Target,
-        /** Who watched. */
+        /// The monitoring process.
         to: Pid,
-        /** Its reference. */
+        /// The monitor reference.
         reference: Reference,
     },
-    /// Asks to spawn a process; the payload is the list of arguments.
+    /// A request to spawn a process. The payload is the argument list.
     SpawnRequest(Box<SpawnRequest>),
-    /// Answers that.
+    /// The reply to a [`Control::SpawnRequest`].
     SpawnReply {
-        /// The request.
+        /// The reference of the request.
         reference: Reference,
-        /// Who asked.
+        /// The process that sent the request.
         to: Pid,
-        /// 1: a link was set; 2: a monitor was set.
+        /// A bit set: 1 if a link was created, 2 if a monitor was created.
         flags: u8,
-        /// The process, or why there is none.
+        /// The new process, or the reason it could not be spawned.
         result: Result<Pid, Atom>,
     },
 }
 
-/// What a [`Control::SpawnRequest`] asks for.
+/// The fields of a [`Control::SpawnRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct SpawnRequest {
-    /// Names the request, and the monitor if one is asked for.
+    /// The reference that identifies the request, and the monitor if one is requested.
     pub reference: Reference,
-    /// Who asks.
+    /// The requesting process.
     pub from: Pid,
-    /// Where the new process writes.
+    /// The group leader of the new process.
     pub group_leader: Pid,
-    /// Module.
+    /// The module of the function to run.
     pub module: Atom,
-    /// Function.
+    /// The name of the function to run.
     pub function: Atom,
-    /// How many arguments are said to follow.
+    /// The declared number of arguments.
     pub arity: i64,
-    /// What is asked for beside.
+    /// The link and monitor options.
     pub options: SpawnOptions,
 }
 
-/// How a new process shall be tied to who asked for it, before its first step. Options of other kinds are read over.
+/// The options that link or monitor a new process before it starts running. Other spawn options are ignored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpawnOptions {
-    /// By a link.
+    /// Whether the requesting process is linked to the new process.
     pub link: bool,
-    /// By a monitor.
+    /// Whether the requesting process monitors the new process.
     pub monitor: bool,
 }
 
-/// Why a control message is invalid. The connection must be closed.
+/// The error for an invalid control message. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ControlError {
-    /// It is not the terms that it should be.
-    #[error("an invalid control message: {0}")]
+    /// The message does not consist of the expected terms.
+    #[error("invalid control message")]
     Decode(#[from] DecodeError),
-    /// A signal that is not known, or has the wrong number of elements.
-    #[error("the control message {operation} with {arity} elements is unknown")]
+    /// The operation is unknown, or the tuple has the wrong number of elements.
+    #[error("unknown control message {operation} with {arity} elements")]
     Unknown {
-        /// Its number.
+        /// The operation code.
         operation: i64,
-        /// How many elements its tuple has.
+        /// The number of elements in the tuple.
         arity: usize,
     },
-    /// A value in it that its signal does not allow.
-    #[error("the control message {operation} has an invalid {what}")]
+    /// A field has a value that the operation does not allow.
+    #[error("control message {operation} has an invalid {what}")]
     Value {
-        /// Its number.
+        /// The operation code.
         operation: i64,
-        /// What is invalid.
+        /// A description of the invalid field.
         what: &'static str,
     },
-    /// It must be followed by a term, and is not; or the other way round.
-    #[error("the control message {operation} comes with or without a payload against the protocol")]
+    /// A required payload is missing, or an unexpected one is present.
+    #[error("control message {operation} has a missing or unexpected payload")]
     Payload {
-        /// Its number.
+        /// The operation code.
         operation: i64,
     },
 }
@@ -223,15 +223,15 @@ pub enum ControlError {
 pub struct Message {
     /// The signal.
     pub control: Control,
-    /// The term that follows it, undecoded and without version byte; empty for signals that have none.
+    /// The encoded payload, without a version byte. Empty if the signal has no payload.
     pub payload: Bytes,
 }
 
 impl Message {
-    /// The payload as a term.
+    /// Decodes the payload. Returns `None` if the signal has no payload.
     ///
     /// # Errors
-    /// It is none.
+    /// Fails if the payload is not exactly one valid term.
     pub fn payload_term(&self) -> Result<Option<Term>, DecodeError> {
         if self.payload.is_empty() {
             return Ok(None);
@@ -244,7 +244,7 @@ impl Message {
 }
 
 impl Control {
-    /// Whether a term follows.
+    /// Returns true if this signal carries a payload.
     pub fn has_payload(&self) -> bool {
         matches!(
             self,

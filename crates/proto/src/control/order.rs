@@ -1,21 +1,27 @@
-//! Between whom signals pass: which must keep their order, as those between one pair of processes must, and which can only
-//! come from a process of the node that sends them.
+//! Rules about the senders and receivers of signals.
+//!
+//! Signals from one process to another must stay in order, and some signals can only come from a process on the sending
+//! node.
 
 use beamline_term::Pid;
 
 use super::{Control, Target};
 
 impl Control {
-    /// Whether this signal may arrive before `earlier`, which was sent before it: not if one process sends both to what is,
-    /// or may be, one other. A name or an alias may be anybody's.
+    /// Returns true if this signal is allowed to arrive before `earlier`, which was sent first.
+    ///
+    /// Two signals stay in order if they could have the same sender and the same receiver. A name or an alias could
+    /// refer to any process.
     pub fn may_overtake(&self, earlier: &Control) -> bool {
-        let (Some((from, to)), Some((earlier_from, earlier_to))) = (self.ends(), earlier.ends()) else { return true };
+        let (Some((from, to)), Some((earlier_from, earlier_to))) = (self.endpoints(), earlier.endpoints()) else {
+            return true;
+        };
         let differ = |one: Option<&Pid>, two: Option<&Pid>| one.zip(two).is_some_and(|(one, two)| one != two);
         differ(from, earlier_from) || differ(to, earlier_to)
     }
 
-    /// The process in whose name this is sent, if it must be one of the sending node: of ties, ends and spawns, but not of
-    /// messages, which name whom they like.
+    /// Returns the sender, for signals whose sender must be on the sending node: links, link exits, monitors and spawn
+    /// requests. Messages can name any sender, so they return `None`.
     pub fn own_process(&self) -> Option<&Pid> {
         match self {
             Control::Link { from, .. }
@@ -29,9 +35,9 @@ impl Control {
         }
     }
 
-    /// Sender and receiver, each if it is told as a pid. `None` for a process's beginning, before which it has sent nothing
-    /// and nobody knows it.
-    fn ends(&self) -> Option<(Option<&Pid>, Option<&Pid>)> {
+    /// Returns the sender and the receiver, each if it is given as a pid. Returns `None` for spawn requests and
+    /// replies, because the new process has not sent or received any earlier signal.
+    fn endpoints(&self) -> Option<(Option<&Pid>, Option<&Pid>)> {
         fn pid(target: &Target) -> Option<&Pid> {
             if let Target::Pid(pid) = target { Some(pid) } else { None }
         }
@@ -41,7 +47,7 @@ impl Control {
             | Control::Exit2 { from, to }
             | Control::UnlinkId { from, to, .. }
             | Control::UnlinkIdAck { from, to, .. } => (Some(from), Some(to)),
-            // Its `from` is the leader, which anybody may name.
+            // `from` is the new leader, not the sender, which could be any process.
             Control::GroupLeader { to, .. } => (None, Some(to)),
             Control::Send { from, to } => (from.as_ref(), Some(to)),
             Control::RegSend { from, .. } | Control::RegExit2 { from, .. } => (Some(from), None),
@@ -63,24 +69,24 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_surely_another_pair_may_overtake() {
+    fn overtakes_only_when_sender_or_receiver_differs() {
         let send = |from, to| Control::Send { from: Some(pid(from)), to: pid(to) };
         let named = |from| Control::RegSend { from: pid(from), to: atom("rex") };
         let earlier = send(1, 2);
         assert!(!send(1, 2).may_overtake(&earlier));
         assert!(send(3, 2).may_overtake(&earlier));
         assert!(send(1, 3).may_overtake(&earlier));
-        assert!(!named(1).may_overtake(&earlier), "the name may be that of 2");
+        assert!(!named(1).may_overtake(&earlier), "the name could belong to process 2");
         assert!(named(3).may_overtake(&earlier));
         assert!(!earlier.may_overtake(&named(1)));
         assert!(!Control::Exit { from: pid(1), to: pid(2) }.may_overtake(&earlier));
         assert!(!Control::Send { from: None, to: pid(2) }.may_overtake(&earlier));
         let leader = |to| Control::GroupLeader { from: pid(9), to: pid(to) };
-        assert!(!leader(2).may_overtake(&earlier), "1 may have set it");
+        assert!(!leader(2).may_overtake(&earlier), "process 1 could have sent it");
         assert!(leader(3).may_overtake(&earlier));
         let reference = Reference::at(&Origin::new(atom("a@h"), Creation::new(7)), &[1]).unwrap_or_else(|_| panic!());
         let down = |from| Control::MonitorExit { from, to: pid(2), reference: reference.clone() };
-        assert!(!down(Target::Name(atom("me"))).may_overtake(&earlier), "the name may be that of 1");
+        assert!(!down(Target::Name(atom("me"))).may_overtake(&earlier), "the name could belong to process 1");
         assert!(down(Target::Pid(pid(3))).may_overtake(&earlier));
         let reply = Control::SpawnReply { reference, to: pid(2), flags: 0, result: Ok(pid(1)) };
         assert!(reply.may_overtake(&earlier));

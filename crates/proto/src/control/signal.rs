@@ -1,4 +1,4 @@
-//! Signals that are written without being built: their makers keep the parts, and write many of them.
+//! Signals that borrow their fields, so that frequent senders can encode them without building a [`Control`].
 
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
@@ -7,12 +7,12 @@ use super::encode::{down, options, spawn_reply};
 use super::{Control, Place, SpawnOptions, SpawnRequest, Target};
 use crate::flags::Flags;
 
-/// A signal that can be written.
+/// A signal that can be encoded as a control message.
 pub trait Signal {
-    /// Appends the control tuple, up to the term that belongs to it, in the newest form that these flags allow.
+    /// Appends the control tuple in the newest form that `flags` allow, stopping where the payload starts.
     fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place;
 
-    /// The same signal with parts of its own.
+    /// Returns an owned copy of the signal.
     fn to_control(&self) -> Control;
 }
 
@@ -26,22 +26,22 @@ impl Signal for Control {
     }
 }
 
-/// As [`SpawnRequest`].
+/// A borrowed [`SpawnRequest`].
 #[derive(Clone, Copy, Debug)]
 pub struct Spawn<'a> {
-    /// Names the request, and the monitor if one is asked for.
+    /// The reference that identifies the request, and the monitor if one is requested.
     pub reference: &'a Reference,
-    /// Who asks.
+    /// The requesting process.
     pub from: &'a Pid,
-    /// Where the new process writes.
+    /// The group leader of the new process.
     pub group_leader: &'a Pid,
-    /// Module.
+    /// The module of the function to run.
     pub module: &'a Atom,
-    /// Function.
+    /// The name of the function to run.
     pub function: &'a Atom,
-    /// How many arguments are said to follow.
+    /// The declared number of arguments.
     pub arity: i64,
-    /// What is asked for beside.
+    /// The link and monitor options.
     pub options: SpawnOptions,
 }
 
@@ -80,16 +80,16 @@ impl Signal for Spawn<'_> {
     }
 }
 
-/// As [`Control::SpawnReply`], of success.
+/// A borrowed [`Control::SpawnReply`] that reports success.
 #[derive(Clone, Copy, Debug)]
 pub struct Started<'a> {
-    /// The request.
+    /// The reference of the request.
     pub reference: &'a Reference,
-    /// Who asked.
+    /// The process that sent the request.
     pub to: &'a Pid,
-    /// 1: a link was set; 2: a monitor was set.
+    /// A bit set: 1 if a link was created, 2 if a monitor was created.
     pub flags: u8,
-    /// The process.
+    /// The new process.
     pub pid: &'a Pid,
 }
 
@@ -105,14 +105,14 @@ impl Signal for Started<'_> {
     }
 }
 
-/// As [`Control::MonitorExit`], of a process that was watched by its pid.
+/// A borrowed [`Control::MonitorExit`] for a process that was monitored by pid.
 #[derive(Clone, Copy, Debug)]
 pub struct Down<'a> {
-    /// What was watched.
+    /// The process that exited.
     pub from: &'a Pid,
-    /// Who watched.
+    /// The monitoring process.
     pub to: &'a Pid,
-    /// Its reference.
+    /// The monitor reference.
     pub reference: &'a Reference,
 }
 

@@ -1,11 +1,11 @@
-//! The protocol of epmd, the daemon that tells on which port a node of a host listens.
+//! The protocol of epmd, the daemon that maps the node names on a host to ports.
 //!
-//! Follows "EPMD Protocol" of the Erlang Distribution Protocol manual, and where the manual and the daemon disagree
-//! (texts of DUMP, small creations, limits) the daemon of OTP 25 to 29.
+//! This module follows "EPMD Protocol" in the Erlang Distribution Protocol manual. Where the manual and the daemon
+//! disagree (DUMP output, small creations, limits), it follows the daemon of OTP 25 to 29.
 //!
-//! - [`request`]: what clients ask, both ways, and [`RequestParser`] for the bytes as they arrive;
-//! - [`response`]: what the daemon answers, both ways;
-//! - [`registry`]: the daemon's memory: names, creations, and the answer to every request.
+//! - [`request`] encodes and decodes requests. [`RequestParser`] parses one incrementally.
+//! - [`response`] encodes and decodes responses.
+//! - [`registry`] holds the daemon's names and creations, and replies to requests.
 //!
 //! Nothing here opens a socket or reads a clock.
 
@@ -19,8 +19,8 @@ pub use registry::{ConnectionId, Registry, Reply, Then};
 pub use request::{NodeInfo, NodeType, Request, RequestError, RequestParser};
 pub use response::{Alive, Listed, ResponseError};
 
-/// The port of epmd unless `ERL_EPMD_PORT` says another.
+/// The port that epmd listens on unless `ERL_EPMD_PORT` is set.
 pub const DEFAULT_PORT: u16 = 4369;
 
-/// The highest and the lowest version of the distribution protocol that nodes of OTP 25 to 29 register with.
+/// The highest and lowest distribution protocol versions that OTP 25 to 29 nodes register.
 pub const DISTRIBUTION_VERSIONS: (u16, u16) = (6, 5);

@@ -1,39 +1,39 @@
-//! The name a node has at epmd: the part of the node's name before the `@`.
+//! The name that a node registers with epmd: the part of its node name before the `@`.
 //!
-//! epmd takes any UTF-8 text of 1 to 255 characters without a NUL; so does this. It never checks that the name makes
-//! a valid node name.
+//! Like epmd, this module accepts any UTF-8 string of 1 to 255 characters without a NUL. It does not check that the
+//! string could be part of a valid node name.
 
 use std::{fmt, sync::Arc};
 
 use crate::NodeName;
 
-/// The longest name, in characters.
+/// The maximum length of a name, in characters.
 pub const MAX_CHARACTERS: usize = 255;
 
-/// A name as epmd knows it: `app_a` of `app_a@127.0.0.1`. Cheap to clone.
+/// An epmd name, such as `app_a` for the node `app_a@127.0.0.1`. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Name(Arc<str>);
 
-/// Why a text is not a name.
+/// The error for an invalid epmd name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// No characters at all.
+    /// The name is empty.
     #[error("the name is empty")]
     Empty,
-    /// More than [`MAX_CHARACTERS`] characters.
+    /// The name has more than [`MAX_CHARACTERS`] characters.
     #[error("the name is longer than {MAX_CHARACTERS} characters")]
     TooLong,
-    /// A NUL character.
-    #[error("the name has a NUL character")]
+    /// The name contains a NUL character.
+    #[error("the name contains a NUL character")]
     Nul,
-    /// Bytes that are not UTF-8.
-    #[error("the name is not UTF-8")]
+    /// The name is not valid UTF-8.
+    #[error("the name is not valid UTF-8")]
     NotUtf8,
 }
 
 impl Name {
-    /// Checks `text`.
+    /// Validates `text` and returns it as a name.
     pub fn new(text: &str) -> Result<Self, NameError> {
         if text.is_empty() {
             return Err(NameError::Empty);
@@ -41,23 +41,24 @@ impl Name {
         if text.contains('\0') {
             return Err(NameError::Nul);
         }
-        // Four bytes a character at most, so a long text is not counted to its end.
+        // A character takes at most four bytes, so a very long string is rejected without counting.
         if text.len() > MAX_CHARACTERS * 4 || text.chars().count() > MAX_CHARACTERS {
             return Err(NameError::TooLong);
         }
         Ok(Self(text.into()))
     }
 
-    /// Checks the bytes of a request.
+    /// Validates a name from a request.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, NameError> {
-        // The order of the daemon's checks: an empty name or a NUL closes the connection, the rest is answered.
+        // Check in the same order as epmd. An empty name or a NUL closes the connection, while other errors get a
+        // reply.
         if bytes.contains(&0) {
             return Err(NameError::Nul);
         }
         Self::new(std::str::from_utf8(bytes).map_err(|_| NameError::NotUtf8)?)
     }
 
-    /// The text.
+    /// Returns the name as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -75,7 +76,7 @@ impl fmt::Debug for Name {
     }
 }
 
-/// The part before the `@`. Node names are stricter than epmd, so this cannot fail.
+/// Takes the part before the `@`. Node names have stricter rules than epmd names, so this cannot fail.
 impl From<&NodeName> for Name {
     fn from(node: &NodeName) -> Self {
         Self(node.alive().into())
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_epmd_refuses() {
+    fn rejects_the_same_names_as_epmd() {
         assert_eq!(Name::new(""), Err(NameError::Empty));
         assert_eq!(Name::new("a\0b"), Err(NameError::Nul));
         assert_eq!(Name::from_bytes(b"a\xff"), Err(NameError::NotUtf8));

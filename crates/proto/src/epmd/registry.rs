@@ -1,41 +1,43 @@
-//! The memory of an epmd: which names are registered on which connections, and which creations they had.
+//! The state of an epmd server: the registered names, their connections and their creations.
 //!
-//! A state machine: requests go in, answers come out. "EPMD Protocol", with the creations of the daemon of OTP 25 to 29,
-//! but for one: a name that comes back gets its last creation plus one, a new name starts anywhere. There it starts at the
-//! time in seconds; but a daemon that a node serves ends with that node, and both may be back within the second.
-//! It never holds more than the names that are connected and [`MAX_FORMER`] former ones.
+//! [`Registry`] is a state machine that turns requests into replies, following "EPMD Protocol". It holds the names that
+//! are currently registered, plus at most [`MAX_FORMER`] former names.
+//!
+//! As in OTP 25 to 29, a name that registers again gets its previous creation plus one. A new name gets a random
+//! creation, whereas OTP uses the time in seconds. That would not be unique here: an embedded epmd stops with its node,
+//! and both can restart within a second.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::{Name, NodeInfo, Request, RequestError, response};
 
-/// How many former names are remembered for their creation.
+/// The maximum number of unregistered names whose creations are remembered.
 pub const MAX_FORMER: usize = 1000;
 
-/// The number of a connection, chosen by whoever owns the sockets; unique among the open ones. DUMP shows it as `fd`.
+/// A connection ID, chosen by the caller and unique among open connections. DUMP shows it as `fd`.
 pub type ConnectionId = u64;
 
-/// An answer.
+/// The reply to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reply {
-    /// What to write to the connection that asked.
+    /// The bytes to write to the client.
     pub bytes: Vec<u8>,
-    /// What to do when that is written.
+    /// The action to take after writing them.
     pub then: Then,
 }
 
-/// What follows an answer.
+/// The action that the server takes after writing a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Then {
     /// Close the connection.
     Close,
-    /// Keep it open for as long as the client does: the node is registered by it. Any byte from it ends it.
+    /// Keep the connection open, because it holds the node's registration. Close it if the client sends more data.
     Registered,
-    /// Keep it until the client closes it: the registration was refused.
+    /// Keep the connection open until the client closes it. The registration was refused.
     Linger,
-    /// Close it, and that other one too, whose node was unregistered on demand.
+    /// Close this connection and the given one, whose node was unregistered by a STOP request.
     CloseBoth(ConnectionId),
-    /// End the daemon.
+    /// Stop the server.
     Exit,
 }
 
@@ -46,7 +48,7 @@ struct Entry {
     creation: u32,
 }
 
-/// Entries by name and by age.
+/// Registrations, indexed by name and by age.
 #[derive(Debug, Default)]
 struct Entries {
     by_age: BTreeMap<u64, Entry>,
@@ -74,7 +76,7 @@ impl Entries {
     }
 }
 
-/// The names of one daemon.
+/// The name table of an epmd server.
 #[derive(Debug)]
 pub struct Registry {
     port: u16,
@@ -86,8 +88,10 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// An empty one. `port` is the daemon's own, which NAMES and DUMP tell; `relaxed` lets clients unregister any node
-    /// and end the daemon while nodes are registered (`-relaxed_command_check`).
+    /// Creates an empty registry.
+    ///
+    /// `port` is the server's port, which NAMES and DUMP report. `relaxed` corresponds to `-relaxed_command_check`: it
+    /// lets clients unregister any node, and stop the server while nodes are registered.
     pub fn new(port: u16, relaxed: bool) -> Self {
         Self {
             port,
@@ -99,8 +103,10 @@ impl Registry {
         }
     }
 
-    /// Answers what came on `connection`; `None` means to close it without a word. `random` is a new number each
-    /// time, for the creation of a name that is not remembered.
+    /// Handles a request from `connection`. Returns `None` if the connection must be closed without a reply.
+    ///
+    /// Pass a fresh `random` number on every call. It becomes the creation of a name that the registry does not
+    /// remember.
     pub fn handle(
         &mut self,
         connection: ConnectionId,
@@ -133,7 +139,7 @@ impl Registry {
         }
     }
 
-    /// A connection has ended: the name that it held, if any, is free again.
+    /// Handles a closed connection. Unregisters and returns the name that it held, if any.
     pub fn closed(&mut self, connection: ConnectionId) -> Option<Name> {
         let name = self.connections.remove(&connection)?;
         if let Some(entry) = self.live.remove(&name) {
@@ -146,7 +152,7 @@ impl Registry {
         Some(name)
     }
 
-    /// The registered nodes, the latest first.
+    /// Returns the registered nodes, newest first.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeInfo> {
         self.live.by_age.values().rev().map(|entry| &entry.info)
     }
@@ -159,7 +165,7 @@ impl Registry {
             Some(former) => former.creation.wrapping_add(1),
             None => random,
         };
-        // 0 stands for "any creation" in Erlang, and the next three are those of old nodes.
+        // In Erlang, 0 means "any creation", and 1 to 3 are used by old nodes.
         let creation = if creation < 4 { creation + 4 } else { creation };
         let bytes = response::Alive::Registered { creation }.encode(info.highest);
         self.connections.insert(connection, info.name.clone());
@@ -170,7 +176,7 @@ impl Registry {
 
     fn dump(&self) -> Vec<u8> {
         let mut out = Vec::from(u32::from(self.port).to_be_bytes());
-        // A newline and a NUL end each record, whatever the manual says.
+        // Contrary to the manual, each record ends with a newline and a NUL.
         for Entry { info, connection, .. } in self.live.by_age.values().rev() {
             let line = format!("active name     <{}> at port {}, fd = {connection}\n\0", info.name, info.port);
             out.extend(line.into_bytes());

@@ -1,8 +1,7 @@
-//! Requests to epmd: `u16` length, then a code and its fields.
+//! Requests to epmd. Each consists of a `u16` length, a request code and its fields.
 //!
-//! "EPMD Protocol", sections "Register a Node in EPMD" to "Dump All Data from EPMD". [`Request::decode`] accepts what
-//! the daemon accepts: bytes after the last field of a body are ignored, bytes after the announced length are not
-//! ([`RequestParser`]).
+//! See "EPMD Protocol", sections "Register a Node in EPMD" to "Dump All Data from EPMD". Like epmd, [`Request::decode`]
+//! ignores bytes after the last field of a body, and [`RequestParser`] rejects bytes beyond the declared length.
 
 use super::{DISTRIBUTION_VERSIONS, Name, NameError};
 
@@ -13,20 +12,20 @@ const DUMP: u8 = 100;
 const KILL: u8 = 107;
 const STOP: u8 = 115;
 
-/// The longest extra field of a registration, in bytes.
+/// The maximum size of a registration's extra field, in bytes.
 pub const MAX_EXTRA: usize = 1020;
 
-/// The longest body of a request: an ALIVE2 with the longest name and the longest extra field has 2053 bytes.
+/// The maximum size of a request body, in bytes. The largest valid ALIVE2 body has 2053 bytes.
 pub const MAX_BODY: usize = 2560;
 
-/// Whether a node registers as visible or hidden. epmd only passes it on.
+/// The type that a node registers as. epmd passes it on without interpreting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeType {
     /// `M`, an ordinary node.
     Normal,
     /// `H`, a hidden node.
     Hidden,
-    /// A value that the protocol does not name.
+    /// A value that the protocol does not define.
     Other(u8),
 }
 
@@ -50,27 +49,27 @@ impl From<NodeType> for u8 {
     }
 }
 
-/// What a node registers, and what epmd tells of it.
+/// A node's registration, which epmd returns to clients that look the node up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
     /// The node's name before the `@`.
     pub name: Name,
     /// The port on which the node accepts distribution connections.
     pub port: u16,
-    /// Visible or hidden.
+    /// Whether the node is visible or hidden.
     pub node_type: NodeType,
     /// The protocol: 0 is TCP over IPv4, and nodes on IPv6 send 0 too.
     pub protocol: u8,
-    /// The highest version of the distribution protocol that the node speaks.
+    /// The highest distribution protocol version that the node supports.
     pub highest: u16,
-    /// The lowest one.
+    /// The lowest distribution protocol version that the node supports.
     pub lowest: u16,
-    /// Free for the node's use, at most [`MAX_EXTRA`] bytes. Erlang's nodes leave it empty.
+    /// Arbitrary data, at most [`MAX_EXTRA`] bytes. Erlang nodes leave it empty.
     pub extra: Vec<u8>,
 }
 
 impl NodeInfo {
-    /// What a node of our day registers: its versions are [`DISTRIBUTION_VERSIONS`], nothing extra.
+    /// Creates a registration with the current [`DISTRIBUTION_VERSIONS`] and no extra data.
     pub fn new(name: Name, port: u16, hidden: bool) -> Self {
         let (highest, lowest) = DISTRIBUTION_VERSIONS;
         Self {
@@ -84,7 +83,7 @@ impl NodeInfo {
         }
     }
 
-    /// The fields from the port to the extra bytes, as ALIVE2 and the answer to PORT_PLEASE2 have them.
+    /// Appends the fields that ALIVE2 and the PORT_PLEASE2 response share, from the port to the extra data.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.port.to_be_bytes());
         out.push(self.node_type.into());
@@ -92,14 +91,14 @@ impl NodeInfo {
         out.extend(self.highest.to_be_bytes());
         out.extend(self.lowest.to_be_bytes());
         for field in [self.name.as_str().as_bytes(), &self.extra] {
-            // Names are bounded by their type; an extra field that does not fit is cut rather than sent malformed.
+            // A `Name` always fits. Oversized extra data is truncated so that the message stays valid.
             let field = &field[..field.len().min(MAX_EXTRA)];
             out.extend((field.len() as u16).to_be_bytes());
             out.extend(field);
         }
     }
 
-    /// The size of [`NodeInfo::encode`]'s fields at the head of `bytes`, once enough of them is there to tell.
+    /// Returns the size of the encoded fields at the start of `bytes`, or `None` until both length fields have arrived.
     pub(super) fn encoded_len(bytes: &[u8]) -> Option<usize> {
         let name_end = 10 + usize::from(u16::from_be_bytes(*bytes.get(8..)?.first_chunk()?));
         let extra = usize::from(u16::from_be_bytes(*bytes.get(name_end..)?.first_chunk()?));
@@ -115,7 +114,7 @@ impl NodeInfo {
         let lowest = fields.u16()?;
         let name = fields.sized()?;
         let extra = fields.sized()?;
-        // As the daemon: malformed requests are not answered, unacceptable ones are answered with result 1.
+        // Like epmd, ignore malformed requests and reply to unacceptable ones with result 1.
         if name.is_empty() {
             return Err(RequestError::Name(NameError::Empty));
         }
@@ -133,55 +132,55 @@ impl NodeInfo {
     }
 }
 
-/// A request.
+/// A request to epmd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Request {
     /// ALIVE2_REQ: register this node for as long as the connection lasts.
     Alive2(NodeInfo),
-    /// PORT_PLEASE2_REQ: where is the node of this name?
+    /// PORT_PLEASE2_REQ: look up a node by name.
     PortPlease2(Name),
-    /// NAMES_REQ: which nodes are there?
+    /// NAMES_REQ: list the registered nodes.
     Names,
-    /// DUMP_REQ: everything, for debugging.
+    /// DUMP_REQ: list current and former registrations, for debugging.
     Dump,
-    /// KILL_REQ: end the daemon.
+    /// KILL_REQ: stop the server.
     Kill,
-    /// STOP_REQ: unregister the node of this name.
+    /// STOP_REQ: unregister a node by name.
     Stop(Name),
 }
 
-/// Why a request cannot be served.
+/// The error for an invalid request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The announced length is 0 or above [`MAX_BODY`].
-    #[error("a request of {0} bytes")]
+    /// The declared length is 0 or exceeds [`MAX_BODY`].
+    #[error("invalid request length of {0} bytes")]
     Length(usize),
-    /// More bytes came than were announced.
-    #[error("more bytes than announced")]
+    /// The client sent more bytes than it declared.
+    #[error("the request is longer than its declared length")]
     Excess,
-    /// The body ends within a field.
-    #[error("the request ends early")]
+    /// The body ends in the middle of a field.
+    #[error("the request is truncated")]
     Truncated,
-    /// The code is no request's.
-    #[error("unknown request {0}")]
+    /// The request code is unknown.
+    #[error("unknown request code {0}")]
     Code(u8),
-    /// A name that is not even answered.
+    /// The name is invalid, and the request gets no reply.
     #[error(transparent)]
     Name(NameError),
-    /// A well-formed registration that epmd does not take (a name too long or not UTF-8, an extra field too long).
-    #[error("a registration that cannot be taken")]
+    /// The registration is well-formed, but the name is too long or not UTF-8, or the extra field is too long.
+    #[error("the registration has an invalid name or too much extra data")]
     Unacceptable {
-        /// The registrant's highest version, which chooses the form of the answer.
+        /// The node's highest protocol version, which determines the format of the reply.
         highest: u16,
-        /// What is wrong with the name; `None` if it is the extra field.
+        /// The problem with the name, or `None` if the extra field is too long.
         error: Option<NameError>,
     },
 }
 
 impl Request {
-    /// Reads the body of a request, without its length.
+    /// Decodes a request body, without the length prefix.
     pub fn decode(body: &[u8]) -> Result<Self, RequestError> {
         let (&code, rest) = body.split_first().ok_or(RequestError::Length(0))?;
         let name = || Name::from_bytes(rest).map_err(RequestError::Name);
@@ -196,13 +195,13 @@ impl Request {
         }
     }
 
-    /// Whether other hosts may ask this: only where nodes are. Registering them, and what is for those who look after the
-    /// daemon, is for its own host.
+    /// Returns true if remote hosts are allowed to send this request. They can only look nodes up. Registration and
+    /// administration are limited to the server's host.
     pub fn is_for_all_hosts(&self) -> bool {
         matches!(self, Self::PortPlease2(_) | Self::Names)
     }
 
-    /// The whole request, with its length in front.
+    /// Encodes the request, including the length prefix.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![0, 0];
         match self {
@@ -222,24 +221,24 @@ impl Request {
                 out.extend(name.as_str().as_bytes());
             }
         }
-        // Name and extra field are bounded, so the body is far below 64 KiB.
+        // The name and the extra field are bounded, so the body is far below 64 KiB.
         let length = (out.len() - 2) as u16;
         out[..2].copy_from_slice(&length.to_be_bytes());
         out
     }
 }
 
-/// Gathers one request from the bytes of a connection. A connection carries one request only.
+/// An incremental parser for the single request that a connection carries.
 #[derive(Debug, Default)]
 pub struct RequestParser {
     buffer: Vec<u8>,
 }
 
 impl RequestParser {
-    /// Takes the bytes that came; `None` means that the request is not whole yet.
+    /// Feeds received bytes to the parser. Returns `None` until the request is complete.
     ///
-    /// Never holds more than [`MAX_BODY`] bytes. After an error or a request the parser is done: what comes next on
-    /// the connection is not a request.
+    /// Buffering is bounded by [`MAX_BODY`]. Once the parser returns a request or an error it is finished, and any
+    /// further bytes on the connection are not a request.
     pub fn push(&mut self, bytes: &[u8]) -> Option<Result<Request, RequestError>> {
         let room = (2 + MAX_BODY + 1).saturating_sub(self.buffer.len());
         self.buffer.extend(&bytes[..bytes.len().min(room)]);
@@ -256,7 +255,7 @@ impl RequestParser {
     }
 }
 
-/// Big-endian fields at the head of a slice.
+/// A cursor that reads big-endian fields from a slice.
 pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {

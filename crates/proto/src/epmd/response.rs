@@ -1,6 +1,7 @@
-//! Answers of epmd. They have no length in front; those to NAMES, DUMP and PORT_PLEASE2 end with the connection.
+//! Responses from epmd. They have no length prefix. After a NAMES, DUMP or PORT_PLEASE2 response, the connection
+//! closes.
 //!
-//! The decoders take the bytes that have come so far and answer `Ok(None)` while more are needed.
+//! The decoders take the bytes received so far, and return `Ok(None)` if they need more.
 
 use super::{Name, NodeInfo, request::RequestError};
 
@@ -8,33 +9,33 @@ const ALIVE2_RESP: u8 = 121;
 const ALIVE2_X_RESP: u8 = 118;
 const PORT2_RESP: u8 = 119;
 
-/// The creation in the answer to a registration that was refused.
+/// The creation that epmd sends when it refuses a registration.
 pub const REFUSED_CREATION: u32 = 99;
 
-/// The answer is none that epmd gives: something else listens there.
+/// The error for a response that epmd would not send, which means that another program is listening on the port.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ResponseError {
-    /// The first byte is not that of the answer.
-    #[error("an answer that starts with byte {0}")]
+    /// The first byte is not the expected response code.
+    #[error("unexpected response code {0}")]
     Code(u8),
-    /// The fields make no sense.
-    #[error("an answer whose fields are malformed: {0}")]
+    /// The fields are malformed.
+    #[error("malformed response: {0}")]
     Fields(RequestError),
-    /// Text that is not epmd's; its beginning.
-    #[error("an answer that is no list of names: {0:?}")]
+    /// The response is not a list of names. Holds the start of the response.
+    #[error("expected a list of names, got {0:?}")]
     Text(String),
 }
 
-/// The answer to a registration.
+/// The response to a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Alive {
-    /// Registered, with this creation.
+    /// The node is registered.
     Registered {
-        /// The creation: 32 bits, or 1 to 3 from an epmd before OTP 23.
+        /// The node's creation: a 32-bit value, or 1 to 3 if epmd is older than OTP 23.
         creation: u32,
     },
-    /// Refused, which in practice means that the name is taken.
+    /// The registration was refused, which in practice means that the name is taken.
     Refused {
         /// epmd's result code, 1.
         result: u8,
@@ -42,7 +43,7 @@ pub enum Alive {
 }
 
 impl Alive {
-    /// The answer in the form that a registrant with this highest version understands.
+    /// Encodes the response for a node whose highest protocol version is `highest`.
     pub fn encode(self, highest: u16) -> Vec<u8> {
         let (result, creation) = match self {
             Self::Registered { creation } => (0, creation),
@@ -53,7 +54,7 @@ impl Alive {
             out.extend(creation.to_be_bytes());
             out
         } else {
-            // The old form has 16 bits, of which old nodes take 1 to 3.
+            // The old format has a 16-bit field, but old nodes only accept the values 1 to 3.
             let small = if result == 0 { (creation % 3 + 1) as u16 } else { REFUSED_CREATION as u16 };
             let mut out = vec![ALIVE2_RESP, result];
             out.extend(small.to_be_bytes());
@@ -61,7 +62,7 @@ impl Alive {
         }
     }
 
-    /// Reads either form of the answer.
+    /// Decodes the response in either format.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, ResponseError> {
         let (result, creation) = match bytes {
             [ALIVE2_X_RESP, result, a, b, c, d, ..] => (*result, u32::from_be_bytes([*a, *b, *c, *d])),
@@ -76,7 +77,7 @@ impl Alive {
     }
 }
 
-/// The answer to PORT_PLEASE2.
+/// Encodes the response to PORT_PLEASE2.
 pub fn encode_port(found: Option<&NodeInfo>) -> Vec<u8> {
     match found {
         None => vec![PORT2_RESP, 1],
@@ -88,7 +89,7 @@ pub fn encode_port(found: Option<&NodeInfo>) -> Vec<u8> {
     }
 }
 
-/// Reads the answer to PORT_PLEASE2: the node, or that there is none of that name.
+/// Decodes the response to PORT_PLEASE2. Returns `Ok(Some(None))` if the name is not registered.
 pub fn decode_port(bytes: &[u8]) -> Result<Option<Option<NodeInfo>>, ResponseError> {
     match bytes {
         [] | [PORT2_RESP] => Ok(None),
@@ -103,16 +104,16 @@ pub fn decode_port(bytes: &[u8]) -> Result<Option<Option<NodeInfo>>, ResponseErr
     }
 }
 
-/// A line of the answer to NAMES.
+/// An entry in the response to NAMES.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
-    /// The name.
+    /// The registered name.
     pub name: Name,
     /// The port the node listens on.
     pub port: u16,
 }
 
-/// The answer to NAMES: epmd's own port, then a line a node, the latest first.
+/// Encodes the response to NAMES: epmd's port, then one line per node. Pass the nodes newest first.
 pub fn encode_names<'a>(epmd_port: u16, nodes: impl IntoIterator<Item = &'a NodeInfo>) -> Vec<u8> {
     let mut out = Vec::from(u32::from(epmd_port).to_be_bytes());
     for node in nodes {
@@ -121,13 +122,13 @@ pub fn encode_names<'a>(epmd_port: u16, nodes: impl IntoIterator<Item = &'a Node
     out
 }
 
-/// Reads the whole answer to NAMES: epmd's own port and the nodes. Lines of another form are skipped.
+/// Decodes a complete response to NAMES into epmd's port and the nodes. Unrecognised lines are skipped.
 pub fn decode_names(bytes: &[u8]) -> Result<(u32, Vec<Listed>), ResponseError> {
-    let foreign = || ResponseError::Text(String::from_utf8_lossy(&bytes[..bytes.len().min(40)]).into_owned());
-    let (port, text) = bytes.split_first_chunk().ok_or_else(foreign)?;
+    let not_epmd = || ResponseError::Text(String::from_utf8_lossy(&bytes[..bytes.len().min(40)]).into_owned());
+    let (port, text) = bytes.split_first_chunk().ok_or_else(not_epmd)?;
     let port = u32::from_be_bytes(*port);
     if port > u32::from(u16::MAX) {
-        return Err(foreign());
+        return Err(not_epmd());
     }
     let nodes = text.split(|&byte| byte == b'\n').filter_map(|line| {
         let line = std::str::from_utf8(line).ok()?.strip_prefix("name ")?;
@@ -137,11 +138,11 @@ pub fn decode_names(bytes: &[u8]) -> Result<(u32, Vec<Listed>), ResponseError> {
     Ok((port, nodes.collect()))
 }
 
-/// The answer to KILL when the daemon ends.
+/// The response to KILL when the server stops.
 pub const KILLED: &[u8] = b"OK";
-/// The answer to KILL when nodes are registered and checks are not relaxed.
+/// The response to KILL when nodes are registered and checks are not relaxed.
 pub const KILL_REFUSED: &[u8] = b"NO";
-/// The answer to STOP when the name is unregistered.
+/// The response to a successful STOP.
 pub const STOPPED: &[u8] = b"STOPPED";
-/// The answer to STOP for a name that is not there. (The original adds `STOPPED` to it, which no client wants.)
+/// The response to STOP for an unknown name. OTP's epmd also appends `STOPPED`, which no client needs.
 pub const STOP_UNKNOWN: &[u8] = b"NOEXIST";

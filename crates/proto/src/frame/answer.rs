@@ -1,29 +1,30 @@
-//! An answer that has arrived, and stays where it is until somebody has decided what of it is wanted.
+//! A view of a received reply, which stays in the read buffer until the caller decides how much of it to use.
 
 use bytes::{Buf, Bytes};
 
 use super::reader::Reader;
 
-/// The next frame of a [`Reader`], which answers a request of this node. Dropped, it stays, and
-/// [`Reader::next_frame`] gives it as a message.
+/// A reply to one of this node's requests, borrowed from the next frame of a [`Reader`].
+///
+/// Dropping it leaves the frame in the reader, and [`Reader::next_frame`] then returns it as an ordinary message.
 #[derive(Debug)]
 pub struct Answer<'a> {
     pub(super) reader: &'a mut Reader,
-    /// How long the frame is, its length included.
+    /// The size of the frame, including the length prefix.
     pub(super) frame: usize,
-    /// Where in it the reason stands of an end.
+    /// The offset of the exit reason in the frame, if the reply reports an exit.
     pub(super) reason: Option<usize>,
-    /// The words of the reference.
+    /// The ID words of the request's reference.
     pub words: [u32; 3],
 }
 
 impl Answer<'_> {
-    /// Whether a process has ended; else one has been started.
+    /// Returns true if the reply reports that a process exited, and false if it reports that one was spawned.
     pub fn is_end(&self) -> bool {
         self.reason.is_some()
     }
 
-    /// The reference and the reason of an end, both encoded.
+    /// Returns the encoded reference and reason, if the reply reports an exit.
     pub fn end(&self) -> Option<(&[u8], &[u8])> {
         let frame = self.reader.buffer.get(..self.frame)?;
         let (before, reason) = frame.split_at_checked(self.reason?)?;
@@ -31,12 +32,12 @@ impl Answer<'_> {
         Some((before.get(before.len().checked_sub(length)?..)?, reason))
     }
 
-    /// Takes it, without a look at what else it says.
+    /// Consumes the frame without reading the rest of it.
     pub fn pass(self) {
         self.reader.buffer.advance(self.frame);
     }
 
-    /// Takes it, and gives the reason with which the process ended, undecoded; empty if it was started.
+    /// Consumes the frame and returns the encoded exit reason, which is empty for a spawn reply.
     pub fn into_reason(self) -> Bytes {
         let start = self.reason.unwrap_or(self.frame);
         self.reader.buffer.advance(start);

@@ -1,4 +1,5 @@
-//! Fragments: a large message cut up, so that others pass between its parts; and those of a peer put together again.
+//! Splits large messages into fragments so that other messages can be sent in between, and reassembles a peer's
+//! fragments.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -12,32 +13,35 @@ use super::shelf::Shelf;
 use crate::control::{Control, Head, Message, Place};
 use crate::flags::Flags;
 
-/// How much of a payload goes into each frame when it is cut up. As OTP's.
+/// The number of payload bytes per fragment, the same as in OTP.
 pub const FRAGMENT: usize = 64 << 10;
 
-/// A payload up to this size is not cut up: a second frame for a few bytes would cost more than others gain by it.
+/// The largest payload that is sent unfragmented. A second frame for a few extra bytes would cost more than it saves.
 pub const WHOLE: usize = FRAGMENT + (8 << 10);
 
-/// The header of a first fragment: version, kind, sequence, number, no atoms.
-const FIRST: usize = 19;
-/// That of those that follow.
+/// The header size of a first fragment: version, tag, sequence ID, fragment number and an atom count of zero.
+const FIRST_HEADER_LEN: usize = 19;
+/// The header size of every later fragment.
 pub(super) const CONTINUED: usize = 18;
 
-/// A message on its way out in parts.
+/// An outgoing message that is being sent in fragments.
 #[derive(Debug)]
 pub struct Fragments {
     sequence: u64,
-    /// The number of the next fragment; the last is 1.
+    /// The number of the next fragment. Numbers count down to 1.
     number: u64,
-    /// The control message, until the first fragment has taken it.
+    /// The encoded control message. Empty once the first fragment has been written.
     control: Vec<u8>,
     payload: Payload,
 }
 
 impl Fragments {
-    /// Cuts a message up. `None` if it fits one frame, or if nobody agreed to put it together, or if it is a signal whose
-    /// term stands in the control message, which is never cut. No other message under way may have the same `sequence`, which
-    /// is not 0: OTP closes the connection on that.
+    /// Prepares a message for sending in fragments.
+    ///
+    /// Returns `None` if the message fits in one frame, if fragmentation was not negotiated, or if the payload goes
+    /// inside the control message, which is never split.
+    ///
+    /// `sequence` must be non-zero and unique among the messages in flight. Otherwise OTP closes the connection.
     pub fn new(flags: Flags, sequence: u64, control: &Control, payload: &Payload) -> Option<Fragments> {
         if payload.len() <= WHOLE || !flags.contains(Flags::FRAGMENTS) {
             return None;
@@ -52,25 +56,25 @@ impl Fragments {
         })
     }
 
-    /// How many bytes of the payload are still to go.
+    /// Returns the number of payload bytes that remain to be sent.
     pub fn left(&self) -> usize {
         self.payload.len()
     }
 
-    /// Whether all are out.
+    /// Returns true if every fragment has been written.
     pub fn is_done(&self) -> bool {
         self.payload.is_empty()
     }
 
-    /// Appends the head of the next fragment and gives the part of the payload that must follow it; `None` when all are
-    /// out.
+    /// Appends the header of the next fragment, and returns the payload bytes that must follow it. Returns `None` after
+    /// the last fragment.
     pub fn next(&mut self, out: &mut Vec<u8>) -> Option<Payload> {
         if self.is_done() {
             return None;
         }
         let part = self.payload.split_to(FRAGMENT);
         let is_first = !self.control.is_empty();
-        let head = if is_first { FIRST + self.control.len() } else { CONTINUED };
+        let head = if is_first { FIRST_HEADER_LEN + self.control.len() } else { CONTINUED };
         // A control message is a few kilobytes at most.
         out.extend_from_slice(&((head + part.len()) as u32).to_be_bytes());
         out.extend_from_slice(&[131, if is_first { 69 } else { 70 }]);
@@ -85,27 +89,28 @@ impl Fragments {
     }
 }
 
-/// The messages of a peer of which a part has arrived.
+/// The partly received messages from one peer.
 #[derive(Debug, Default)]
 pub(super) struct Parts {
-    open: HashMap<u64, Open>,
-    /// Bytes held, of all of them together.
+    partial: HashMap<u64, PartialMessage>,
+    /// The total number of payload bytes buffered.
     held: usize,
 }
 
 #[derive(Debug)]
-struct Open {
+struct PartialMessage {
     control: Head,
     /// The number of the fragment that must come next.
     next: u64,
     payload: BytesMut,
 }
 
-/// How many fragmented messages a peer may have under way. OTP has one a process, and it has many processes.
-const OPEN: usize = 16 << 10;
+/// The maximum number of fragmented messages in flight from one peer. OTP can send one per process at a time.
+const MAX_PARTIAL: usize = 16 << 10;
 
-/// So many of them may keep memory in which there is room for the rest: it counts only once it is filled.
-const ROOMY: usize = 8;
+/// The number of partial messages that can keep an oversized buffer. Unused capacity does not count towards the size
+/// limit.
+const MAX_PREALLOCATED: usize = 8;
 
 impl Parts {
     pub(super) fn held(&self) -> usize {
@@ -113,74 +118,76 @@ impl Parts {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.held == 0
+        self.partial.is_empty() && self.held == 0
     }
 
-    /// Takes a first fragment, from behind the atoms of its header. All of the control message must be in it. Gives the
-    /// message if this is all of it.
+    /// Handles a first fragment. `body` starts after the header and must contain the whole control message. Returns the
+    /// message if it has only one fragment.
     pub(super) fn first(&mut self, sequence: u64, number: u64, body: Bytes) -> Result<Option<Message>, FrameError> {
         let mut decoder = Decoder::new(&body);
         let control = Head::decode(&mut decoder)?;
         let rest = decoder.rest();
         match number {
-            0 => return Err(FrameError::Form { what: "a fragment with the number 0" }),
-            1 => return Ok(Some(control.with(rest)?)),
-            // It would keep a reason that nothing counts.
+            0 => return Err(FrameError::Form { what: "fragment number is 0" }),
+            1 => return Ok(Some(control.with_payload(rest)?)),
+            // The inline reason would stay in memory without counting towards the size limit.
             _ if control.is_complete() => {
-                return Err(FrameError::Form { what: "fragments of a signal that needs none" });
+                return Err(FrameError::Form { what: "a signal without a separate payload is fragmented" });
             }
             _ => {}
         }
-        if self.open.contains_key(&sequence) {
-            return Err(FrameError::Form { what: "a fragmented message that begins twice" });
+        if self.partial.contains_key(&sequence) {
+            return Err(FrameError::Form { what: "a fragmented message was started twice" });
         }
-        if self.open.len() >= OPEN {
-            return Err(FrameError::TooMany { limit: OPEN });
+        if self.partial.len() >= MAX_PARTIAL {
+            return Err(FrameError::TooMany { limit: MAX_PARTIAL });
         }
         self.held += rest.len();
         drop(body);
-        // Memory of its own goes on being used; what shares the buffer is copied.
+        // Reuse a dedicated buffer, but copy bytes that share the read buffer.
         let payload = match rest.try_into_mut() {
-            Ok(own) if self.open.len() < ROOMY || own.capacity() <= 2 * own.len() => own,
-            Ok(own) => BytesMut::from(&own[..]),
+            Ok(owned) if self.partial.len() < MAX_PREALLOCATED || owned.capacity() <= 2 * owned.len() => owned,
+            Ok(owned) => BytesMut::from(&owned[..]),
             Err(shared) => BytesMut::from(&shared[..]),
         };
-        self.open.insert(sequence, Open { control, next: number - 1, payload });
+        self.partial.insert(sequence, PartialMessage { control, next: number - 1, payload });
         Ok(None)
     }
 
-    /// The memory of a message under way, of which this must be the next fragment. It may be taken out for a while.
-    pub(super) fn expect(&mut self, sequence: u64, number: u64) -> Result<&mut BytesMut, FrameError> {
-        match self.open.get_mut(&sequence) {
-            Some(open) if open.next == number => Ok(&mut open.payload),
-            Some(_) => Err(FrameError::Form { what: "a fragment out of its order" }),
-            None => Err(FrameError::Form { what: "a fragment of a message that has not begun" }),
+    /// Checks that `number` is the next fragment of the message, and returns the message's buffer. The caller can take
+    /// the buffer out and return it through `finish_fragment`.
+    pub(super) fn buffer_for(&mut self, sequence: u64, number: u64) -> Result<&mut BytesMut, FrameError> {
+        match self.partial.get_mut(&sequence) {
+            Some(partial) if partial.next == number => Ok(&mut partial.payload),
+            Some(_) => Err(FrameError::Form { what: "fragment is out of order" }),
+            None => Err(FrameError::Form { what: "fragment belongs to an unknown message" }),
         }
     }
 
-    /// Counts bytes that were put into such memory.
-    pub(super) fn count(&mut self, bytes: usize) {
+    /// Records bytes that the caller appended to a message's buffer.
+    pub(super) fn add_buffered(&mut self, bytes: usize) {
         self.held += bytes;
     }
 
-    /// A fragment has arrived whole, and the memory that was taken out is given back; gives the message if it was the last.
-    pub(super) fn arrived(
+    /// Marks the current fragment as received, and puts `memory` back if it was taken out. Returns the message after
+    /// its last fragment.
+    pub(super) fn finish_fragment(
         &mut self,
         sequence: u64,
         memory: Option<BytesMut>,
         shelf: &mut Shelf,
     ) -> Result<Option<Message>, FrameError> {
-        let Entry::Occupied(mut open) = self.open.entry(sequence) else { return Ok(None) };
+        let Entry::Occupied(mut partial) = self.partial.entry(sequence) else { return Ok(None) };
         if let Some(memory) = memory {
-            open.get_mut().payload = memory;
+            partial.get_mut().payload = memory;
         }
-        open.get_mut().next -= 1;
-        if open.get().next > 0 {
+        partial.get_mut().next -= 1;
+        if partial.get().next > 0 {
             return Ok(None);
         }
-        let Open { control, payload, .. } = open.remove();
+        let PartialMessage { control, payload, .. } = partial.remove();
         self.held -= payload.len();
-        Ok(Some(control.with(shelf.keep(payload))?))
+        Ok(Some(control.with_payload(shelf.keep(payload))?))
     }
 }
 
@@ -193,9 +200,9 @@ mod tests {
     use beamline_term::{Creation, Pid, Term, atom};
 
     #[test]
-    fn no_fragments_follow_a_signal_that_is_complete() {
+    fn rejects_fragments_after_an_inline_reason() {
         let pid = |id| Pid::new(atom("b@h"), id, 0, Creation::new(3));
-        // An exit signal of the old form, with its reason inside.
+        // An old-style exit signal, with the reason inline.
         let exit = Term::from((3, pid(1), pid(2), "why"));
         let mut body = Vec::new();
         encode::term(&mut body, &exit);
@@ -206,11 +213,11 @@ mod tests {
     }
 
     #[test]
-    fn beginnings_of_many_messages_do_not_keep_much_more_than_they_hold() {
+    fn partial_messages_keep_little_unused_capacity() {
         let pid = |id| Pid::new(atom("b@h"), id, 0, Creation::new(3));
         let mut parts = Parts::default();
         for sequence in 1..=100 {
-            // Memory of an earlier message, which is used again.
+            // Simulate a reused buffer from an earlier message.
             let mut body = BytesMut::with_capacity(1 << 20);
             let mut control = Vec::new();
             Control::Send { from: Some(pid(1)), to: pid(2) }.encode(&mut control, Flags::OFFERED);
@@ -218,7 +225,7 @@ mod tests {
             body.resize(20 << 10, 106);
             assert!(parts.first(sequence, 64, body.freeze()).unwrap().is_none());
         }
-        let kept: usize = parts.open.values().map(|open| open.payload.capacity()).sum();
-        assert!(kept <= 2 * parts.held() + (ROOMY << 20), "{kept} for {}", parts.held());
+        let kept: usize = parts.partial.values().map(|partial| partial.payload.capacity()).sum();
+        assert!(kept <= 2 * parts.held() + (MAX_PREALLOCATED << 20), "{kept} for {}", parts.held());
     }
 }

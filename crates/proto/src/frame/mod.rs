@@ -1,8 +1,9 @@
-//! Frames between connected nodes: four bytes of length, then nothing (a tick), one message, or a fragment of one.
+//! Framing between connected nodes. A frame is a four-byte length followed by a message, a fragment, or nothing (a
+//! tick).
 //!
-//! Follows "Protocol between Connected Nodes" of the OTP documentation. We never offer the atom cache, so every header
-//! that a peer may send us has no atoms. [`Reader`] takes frames off a stream; [`write()`] and [`write_head`] make whole
-//! ones, [`Fragments`] cuts a large message up. Nothing here touches a socket.
+//! This module follows "Protocol between Connected Nodes" in the OTP documentation. Beamline never offers the atom
+//! cache, so valid headers contain no atoms. [`Reader`] parses frames from a byte stream, [`write()`] and
+//! [`write_head`] encode single frames, and [`Fragments`] splits a large message. None of them performs I/O.
 
 mod answer;
 mod fragment;
@@ -20,64 +21,64 @@ pub use payload::Payload;
 pub use reader::Reader;
 pub use write::{write, write_answer, write_head};
 
-/// A tick.
+/// A tick: the empty frame that keeps a connection alive.
 pub const TICK: [u8; 4] = [0; 4];
 
-/// What opens a message on a connection.
+/// The message format of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// The byte 112, then terms with their version bytes.
     PassThrough,
-    /// A distribution header, then terms without.
+    /// A distribution header, then terms without version bytes.
     Header,
 }
 
 impl Form {
-    /// The form that two nodes use who agreed on these flags.
+    /// Returns the format that the negotiated `flags` select.
     pub fn of(flags: Flags) -> Form {
         let headers = flags.contains(Flags::FRAGMENTS) || flags.contains(Flags::DIST_HDR_ATOM_CACHE);
         if headers { Form::Header } else { Form::PassThrough }
     }
 }
 
-/// Why a connection cannot go on.
+/// A framing error. The connection cannot continue after receiving an invalid frame.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
-    /// A message, or the parts of all messages that have not arrived whole, are too large.
-    #[error("a message of {size} bytes is larger than the {limit} that are taken")]
+    /// One message, or all partly received messages together, exceed the size limit.
+    #[error("a message of {size} bytes exceeds the limit of {limit} bytes")]
     TooLarge {
-        /// Its size, as far as it is known.
+        /// The size in bytes, as far as it is known.
         size: usize,
-        /// The limit.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// More fragmented messages at a time than a node sends in earnest.
-    #[error("more than {limit} fragmented messages at a time")]
+    /// The peer has more fragmented messages in flight than a well-behaved node would.
+    #[error("more than {limit} fragmented messages are in flight")]
     TooMany {
         /// The limit.
         limit: usize,
     },
-    /// The frame does not begin as it must.
-    #[error("a frame that does not follow the agreed form: {what}")]
+    /// The frame header is invalid.
+    #[error("invalid frame: {what}")]
     Form {
-        /// What is wrong with it.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// The control message in it is invalid.
+    /// The control message is invalid.
     #[error(transparent)]
     Control(#[from] ControlError),
 }
 
-/// What a frame holds.
+/// A received frame.
 #[derive(Debug, PartialEq)]
 pub enum Frame {
-    /// The peer is alive.
+    /// A tick, which shows that the peer is alive.
     Tick,
-    /// Part of a message; more will come.
+    /// A fragment of a message that is still incomplete.
     Part,
-    /// A whole message.
+    /// A complete message.
     Message(Message),
-    /// A whole message that calls a function, read so far only: see [`Reader::of_node`].
+    /// A complete function call that has only been partly decoded. See [`Reader::of_node`].
     Execute(Execute),
 }

@@ -1,45 +1,46 @@
-//! The term of a message as it goes out: mostly one piece, more if large binaries in it are shared and not copied.
+//! The payload of an outgoing message. It is usually one buffer, or several if large binaries are shared instead of
+//! copied.
 
 use std::collections::VecDeque;
 
 use beamline_term::codec::Rope;
 use bytes::Bytes;
 
-/// A term without version byte, in pieces that go out one after the other.
+/// An encoded term without a version byte, stored as a sequence of buffers.
 #[derive(Clone, Debug, Default)]
 pub struct Payload {
-    /// Empty only if that is all.
+    /// Empty only if the whole payload is empty.
     first: Bytes,
     rest: VecDeque<Bytes>,
 }
 
 impl Payload {
-    /// How many bytes there are.
+    /// Returns the size in bytes.
     pub fn len(&self) -> usize {
         self.pieces().map(Bytes::len).sum()
     }
 
-    /// Whether there are none.
+    /// Returns true if the payload has no bytes.
     pub fn is_empty(&self) -> bool {
         self.first.is_empty()
     }
 
-    /// The pieces in their order. None is empty, but the only one of an empty payload.
+    /// Returns the buffers in order. All are non-empty, except for the single buffer of an empty payload.
     pub fn pieces(&self) -> impl Iterator<Item = &Bytes> {
         std::iter::once(&self.first).chain(&self.rest)
     }
 
-    /// The same as pieces that own themselves.
+    /// Consumes the payload and returns its buffers in order.
     pub fn into_pieces(self) -> impl Iterator<Item = Bytes> {
         std::iter::once(self.first).chain(self.rest)
     }
 
-    /// Appends all of it.
+    /// Appends the whole payload to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         self.pieces().for_each(|piece| out.extend_from_slice(piece));
     }
 
-    /// All of it as one piece, for which several have to be copied.
+    /// Returns the payload as one buffer, copying it if it has several.
     pub fn into_bytes(self) -> Bytes {
         if self.rest.is_empty() {
             return self.first;
@@ -49,7 +50,7 @@ impl Payload {
         whole.into()
     }
 
-    /// Takes so many bytes from the front, or all.
+    /// Removes and returns up to `length` bytes from the front.
     pub(super) fn split_to(&mut self, length: usize) -> Payload {
         let (mut taken, mut left) = (Payload::default(), length);
         while left > 0 && !self.is_empty() {

@@ -1,184 +1,189 @@
-//! Frames off a stream: many in a read, and large ones straight into the memory where they stay.
+//! Parses frames from a byte stream. One read can yield many small frames, and large frames are read directly into
+//! their final buffer.
 
 use beamline_term::Origin;
 use bytes::buf::{BufMut, Limit};
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::answer::Answer;
 use super::fragment::{CONTINUED, FRAGMENT, Parts};
+use super::parse_reply::Answer;
 use super::shelf::Shelf;
 use super::{Form, Frame, FrameError};
 use crate::control::{Execute, Message, Own};
 use crate::flags::Flags;
 
-/// A frame from this size on is read into memory of its own, unless the buffer has room for it.
-const LARGE: usize = 16 << 10;
-/// Memory grows with what has arrived, not with what a peer says will come.
-const STEP: usize = 64 << 10;
-/// The least and the most that the buffer has room for.
-const LEAST: usize = 1 << 10;
-const MOST: usize = 256 << 10;
-/// Buffers from this size on are kept to be used again.
-const KEPT: usize = 32 << 10;
-/// While a fragmented message is under way its next fragment is likely to come: a little is read, which has its head, and
-/// the rest goes where it belongs without a stop in the buffer.
-const PEEK: usize = 8 << 10;
+/// Frames of at least this size get a dedicated buffer, unless they fit in the read buffer.
+const LARGE_FRAME: usize = 16 << 10;
+/// Buffers grow in steps as data arrives, regardless of the length that the peer declares.
+const GROWTH_STEP: usize = 64 << 10;
+/// The bounds of the adaptive read size.
+const MIN_READ: usize = 1 << 10;
+const MAX_READ: usize = 256 << 10;
+/// Read buffers of at least this size are pooled for reuse.
+const MIN_POOLED: usize = 32 << 10;
+/// The read size while a fragmented message is incomplete. The next frame is probably another fragment, so a short read
+/// gets its header, and the rest goes directly into the message's buffer.
+const PEEK_READ: usize = 8 << 10;
 
-/// The header of a message that is whole and has no atoms.
-const PLAIN: &[u8] = &[131, 68, 0];
+/// The header of an unfragmented message with no cached atoms.
+const PLAIN_HEADER: &[u8] = &[131, 68, 0];
 
-/// Takes frames off a stream, and puts fragments together.
+/// An incremental frame parser that also reassembles fragments.
 ///
-/// Bytes are put where [`Reader::space`] says; then [`Reader::next_frame`] gives the frames, until it has no more.
+/// Read bytes into [`Reader::space`], then call [`Reader::next_frame`] until it returns `None`.
 #[derive(Debug)]
 pub struct Reader {
     form: Form,
     limit: usize,
     pub(super) buffer: BytesMut,
-    /// The size of the memory that it is a part of.
-    whole: usize,
-    /// How much is asked for at a time: more when a read fills it, less when little comes.
+    /// The size of the allocation that `buffer` is part of.
+    allocation: usize,
+    /// The adaptive read size. It grows after a full read and shrinks after a short one.
     size: usize,
-    /// Up to where the buffer would be filled by the read that is under way.
-    offered: usize,
+    /// The length that `buffer` would reach if the current read were full.
+    read_end: usize,
     parts: Parts,
-    body: Option<Body>,
+    body: Option<LargeFrame>,
     shelf: Shelf,
-    /// By what answers are known, on connections of a node.
+    /// Identifies replies to the local node, if the fast paths are enabled.
     pub(super) own: Option<Own>,
 }
 
-/// A frame of which a part has arrived, in the memory where it stays.
+/// A partly received frame that is being read directly into its final buffer.
 #[derive(Debug)]
-struct Body {
-    /// Of which message under way it is a fragment, whose memory this then is; else the memory is the frame's own.
+struct LargeFrame {
+    /// The sequence ID, if the frame continues a fragmented message. `memory` is then that message's buffer.
     sequence: Option<u64>,
     memory: BytesMut,
-    /// How many bytes the memory had when they were last counted.
+    /// The length of `memory` when its bytes were last counted.
     counted: usize,
-    /// How many bytes are still to come.
-    left: usize,
+    /// The number of bytes still to be received.
+    remaining: usize,
 }
 
 impl Reader {
-    /// A reader for a connection with these flags that takes messages of up to `limit` bytes, and holds as many in parts.
-    /// `buffer` is what has arrived already.
+    /// Creates a reader for a connection with the negotiated `flags`.
+    ///
+    /// `limit` is the maximum size in bytes of one message, and of all partly received messages together. `buffer`
+    /// holds any bytes that have already been received.
     pub fn new(flags: Flags, limit: usize, buffer: BytesMut) -> Reader {
-        let (form, offered) = (Form::of(flags), usize::MAX);
-        let (parts, shelf, whole) = (Parts::default(), Shelf::default(), buffer.capacity());
-        Reader { form, limit, buffer, whole, size: LEAST, offered, parts, body: None, shelf, own: None }
+        let (form, read_end) = (Form::of(flags), usize::MAX);
+        let (parts, shelf, allocation) = (Parts::default(), Shelf::default(), buffer.capacity());
+        Reader { form, limit, buffer, allocation, size: MIN_READ, read_end, parts, body: None, shelf, own: None }
     }
 
-    /// This reader, for the incarnation of a node that makes its references under this origin: answers to those are found by
-    /// [`Reader::next_answer`], and what calls a function is given as a [`Frame::Execute`], if it came whole and in the newest
-    /// form.
+    /// Enables the fast paths for the node whose references have the given origin.
+    ///
+    /// [`Reader::next_answer`] then finds replies to those references, and function calls are returned as
+    /// [`Frame::Execute`] if they are unfragmented and use the newest encoding.
     #[must_use]
-    pub fn of_node(self, own: &Origin) -> Reader {
-        Reader { own: Some(Own::of(own)), ..self }
+    pub fn of_node(self, origin: &Origin) -> Reader {
+        Reader { own: Some(Own::new(origin)), ..self }
     }
 
-    /// Whether all that has arrived were whole messages, so that nothing is kept of any.
+    /// Returns true if no part of any message is buffered.
     pub fn is_between_messages(&self) -> bool {
         self.buffer.is_empty() && self.body.is_none() && self.parts.is_empty()
     }
 
-    /// Where the next bytes of the stream belong, and how many at most. [`Reader::next_frame`] must follow.
+    /// Returns the buffer to read the next bytes into. Call [`Reader::next_frame`] after each read.
     pub fn space(&mut self) -> Limit<&mut BytesMut> {
         if self.body.is_none() {
             self.make_room();
         }
         let Some(body) = &mut self.body else {
-            let room = self.offered - self.buffer.len();
+            let room = self.read_end - self.buffer.len();
             return (&mut self.buffer).limit(room);
         };
         if body.memory.capacity() == body.memory.len() {
-            body.memory.reserve(body.left.min(body.memory.len().max(STEP)));
+            body.memory.reserve(body.remaining.min(body.memory.len().max(GROWTH_STEP)));
         }
-        (&mut body.memory).limit(body.left)
+        (&mut body.memory).limit(body.remaining)
     }
 
-    /// Sees to it that the buffer has room, and decides how much of it is offered.
+    /// Ensures that the buffer has spare capacity, and chooses the size of the next read.
     fn make_room(&mut self) {
-        let size = if self.parts.held() > 0 { PEEK } else { self.size };
+        let size = if self.parts.held() > 0 { PEEK_READ } else { self.size };
         if self.buffer.is_empty() && self.buffer.capacity() > 8 * size {
-            // What many messages needed is not kept for few.
-            (self.buffer, self.whole) = (BytesMut::new(), 0);
+            // Traffic has dropped, so free the memory that the burst needed.
+            (self.buffer, self.allocation) = (BytesMut::new(), 0);
             self.shelf.clear();
         }
         let room = self.buffer.capacity() - self.buffer.len();
-        if room < size / 2 && !self.holds_frame() && !self.buffer.try_reclaim(size) {
-            self.renew(size);
+        if room < size / 2 && !self.frame_fits() && !self.buffer.try_reclaim(size) {
+            self.replace_buffer(size);
         }
-        self.offered = self.buffer.len() + size.min(self.buffer.capacity() - self.buffer.len());
+        self.read_end = self.buffer.len() + size.min(self.buffer.capacity() - self.buffer.len());
     }
 
     fn is_first_fragment(&self, frame: &[u8]) -> bool {
         self.form == Form::Header && frame.starts_with(&[131, 69])
     }
 
-    /// Whether the frame that has begun fits into the buffer.
-    fn holds_frame(&self) -> bool {
+    /// Returns true if the partly received frame fits in the read buffer.
+    fn frame_fits(&self) -> bool {
         let head = self.buffer.first_chunk::<4>();
         head.is_some_and(|head| self.buffer.capacity() - 4 >= u32::from_be_bytes(*head) as usize)
     }
 
-    /// A buffer with room for `size` more bytes, as what was taken from this one is in use.
-    fn renew(&mut self, size: usize) {
-        let whole = self.buffer.len() + size;
-        let mut fresh = if whole < KEPT { BytesMut::with_capacity(whole) } else { self.shelf.take(whole) };
+    /// Switches to a new buffer with room for `size` more bytes, because earlier frames still share the current one.
+    fn replace_buffer(&mut self, size: usize) {
+        let allocation = self.buffer.len() + size;
+        let mut fresh =
+            if allocation < MIN_POOLED { BytesMut::with_capacity(allocation) } else { self.shelf.take(allocation) };
         fresh.extend_from_slice(&self.buffer);
         let mut old = std::mem::replace(&mut self.buffer, fresh);
         old.clear();
-        if self.whole >= KEPT {
-            self.shelf.put(self.whole, old);
+        if self.allocation >= MIN_POOLED {
+            self.shelf.put(self.allocation, old);
         }
-        self.whole = self.buffer.capacity();
+        self.allocation = self.buffer.capacity();
     }
 
-    /// Asks for more when a read has brought as much as there was room for, and for less when it brought little.
-    fn learn(&mut self) {
-        if self.offered == usize::MAX {
+    /// Doubles the read size after a full read, and halves it after a short one.
+    fn adapt_read_size(&mut self) {
+        if self.read_end == usize::MAX {
             return;
         }
-        let (offered, end) = (std::mem::replace(&mut self.offered, usize::MAX), self.buffer.len());
-        if end == offered {
-            self.size = (self.size * 2).min(MOST);
+        let (read_end, end) = (std::mem::replace(&mut self.read_end, usize::MAX), self.buffer.len());
+        if end == read_end {
+            self.size = (self.size * 2).min(MAX_READ);
         } else if end < self.size / 8 {
-            self.size = (self.size / 2).max(LEAST);
+            self.size = (self.size / 2).max(MIN_READ);
         }
     }
 
-    /// The next frame, if all of it has arrived and it answers a request of this node.
+    /// Returns the next frame if it is complete and is a reply to one of this node's requests.
     pub fn next_answer(&mut self) -> Option<Answer<'_>> {
         if self.body.is_some() {
             return None;
         }
-        self.learn();
+        self.adapt_read_size();
         let (head, after) = self.buffer.split_first_chunk()?;
         let length = u32::from_be_bytes(*head) as usize;
         if self.form != Form::Header || length.saturating_add(self.parts.held()) > self.limit {
             return None;
         }
-        let answer = self.own.as_ref()?.answer(after.get(..length)?.strip_prefix(PLAIN)?)?;
-        let before = head.len() + PLAIN.len();
+        let answer = self.own.as_ref()?.parse_reply(after.get(..length)?.strip_prefix(PLAIN_HEADER)?)?;
+        let before = head.len() + PLAIN_HEADER.len();
         let (frame, reason) = (head.len() + length, answer.reason.map(|start| before + start));
         Some(Answer { reader: self, frame, reason, words: answer.words })
     }
 
-    /// The next frame, when all of it has arrived.
+    /// Returns the next frame, or `None` if more bytes are needed.
     ///
     /// # Errors
-    /// The peer breaks the protocol or a limit; the connection must be closed.
+    /// Fails if the peer violates the protocol or exceeds a limit. The connection must then be closed.
     pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         if self.body.is_some() {
-            return self.large();
+            return self.continue_large_frame();
         }
-        self.learn();
+        self.adapt_read_size();
         let Some(head) = self.buffer.get(..4) else { return Ok(None) };
         let length = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize;
         if length == 0 {
             self.buffer.advance(4);
-            // Nothing has come for a while.
+            // A tick means that the connection is idle, so free the pooled buffers.
             self.shelf.clear();
             return Ok(Some(Frame::Tick));
         }
@@ -187,55 +192,57 @@ impl Reader {
             return Err(FrameError::TooLarge { size, limit: self.limit });
         }
         if self.buffer.len() - 4 < length {
-            return if length < LARGE || self.holds_frame() { Ok(None) } else { self.begin(length) };
+            return if length < LARGE_FRAME || self.frame_fits() { Ok(None) } else { self.begin_large_frame(length) };
         }
         self.buffer.advance(4);
         let body = self.buffer.split_to(length).freeze();
         self.frame(body).map(Some)
     }
 
-    /// Begins with a large frame of which not all has arrived, when enough has to tell where it belongs.
-    fn begin(&mut self, length: usize) -> Result<Option<Frame>, FrameError> {
+    /// Moves a partly received large frame to its final buffer, once enough of its header has arrived to choose one.
+    fn begin_large_frame(&mut self, length: usize) -> Result<Option<Frame>, FrameError> {
         let Some(&head) = self.buffer.get(4..).and_then(<[u8]>::first_chunk::<CONTINUED>) else { return Ok(None) };
         let is_continued = self.form == Form::Header && head[..2] == [131, 70];
         self.buffer.advance(4);
         let body = if is_continued {
             self.buffer.advance(2);
             let (sequence, number) = (self.buffer.get_u64(), self.buffer.get_u64());
-            let mut memory = std::mem::take(self.parts.expect(sequence, number)?);
+            let mut memory = std::mem::take(self.parts.buffer_for(sequence, number)?);
             let counted = memory.len();
             memory.extend_from_slice(&self.buffer);
-            Body { sequence: Some(sequence), memory, counted, left: length - CONTINUED }
+            LargeFrame { sequence: Some(sequence), memory, counted, remaining: length - CONTINUED }
         } else {
-            // The number of a first fragment is that of all.
+            // The number of the first fragment is the total number of fragments.
             let fragments = if self.is_first_fragment(&head) { (&head[10..]).get_u64() } else { 1 };
-            let most = (fragments as usize).saturating_mul(FRAGMENT).max(length);
-            let mut memory = self.shelf.take_growing(length.min(self.buffer.len() + STEP), most);
+            let expected = (fragments as usize).saturating_mul(FRAGMENT).max(length);
+            let mut memory = self.shelf.take_growing(length.min(self.buffer.len() + GROWTH_STEP), expected);
             memory.extend_from_slice(&self.buffer);
-            Body { sequence: None, memory, counted: 0, left: length }
+            LargeFrame { sequence: None, memory, counted: 0, remaining: length }
         };
         self.buffer.clear();
         self.body = Some(body);
-        self.large()
+        self.continue_large_frame()
     }
 
-    /// Counts what has arrived of a large frame, and takes it when that is all.
-    fn large(&mut self) -> Result<Option<Frame>, FrameError> {
+    /// Counts the newly received bytes of a large frame, and returns the frame once it is complete.
+    fn continue_large_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(mut body) = self.body.take() else { return Ok(None) };
         let arrived = body.memory.len() - body.counted;
         body.counted += arrived;
-        body.left -= arrived;
+        body.remaining -= arrived;
         if body.sequence.is_some() {
-            self.parts.count(arrived);
+            self.parts.add_buffered(arrived);
         }
-        if body.left > 0 {
+        if body.remaining > 0 {
             self.body = Some(body);
             return Ok(None);
         }
         match body.sequence {
-            Some(sequence) => Ok(Some(part(self.parts.arrived(sequence, Some(body.memory), &mut self.shelf)?))),
+            Some(sequence) => {
+                Ok(Some(part(self.parts.finish_fragment(sequence, Some(body.memory), &mut self.shelf)?)))
+            }
             None => {
-                // In the memory of a first fragment the others will follow.
+                // Later fragments are appended to the first fragment's buffer, so it is not pooled yet.
                 let frame = if self.is_first_fragment(&body.memory) {
                     body.memory.freeze()
                 } else {
@@ -254,7 +261,7 @@ impl Reader {
             }
             (Form::Header, Some(131), Some(68)) => {
                 body.advance(2);
-                no_atoms(&mut body)?;
+                expect_no_atoms(&mut body)?;
                 if self.own.is_some() {
                     match Execute::read(body) {
                         Ok(request) => return Ok(Frame::Execute(request)),
@@ -266,19 +273,19 @@ impl Reader {
             (Form::Header, Some(131), Some(kind @ (69 | 70))) => {
                 let is_first = *kind == 69;
                 if body.len() < CONTINUED {
-                    return Err(FrameError::Form { what: "a fragment that is cut off" });
+                    return Err(FrameError::Form { what: "truncated fragment" });
                 }
                 body.advance(2);
                 let (sequence, number) = (body.get_u64(), body.get_u64());
                 if is_first {
-                    no_atoms(&mut body)?;
+                    expect_no_atoms(&mut body)?;
                     return Ok(part(self.parts.first(sequence, number, body)?));
                 }
-                self.parts.expect(sequence, number)?.extend_from_slice(&body);
-                self.parts.count(body.len());
-                Ok(part(self.parts.arrived(sequence, None, &mut self.shelf)?))
+                self.parts.buffer_for(sequence, number)?.extend_from_slice(&body);
+                self.parts.add_buffered(body.len());
+                Ok(part(self.parts.finish_fragment(sequence, None, &mut self.shelf)?))
             }
-            _ => Err(FrameError::Form { what: "an unknown header" }),
+            _ => Err(FrameError::Form { what: "unknown header" }),
         }
     }
 }
@@ -287,9 +294,9 @@ fn part(whole: Option<Message>) -> Frame {
     whole.map_or(Frame::Part, Frame::Message)
 }
 
-fn no_atoms(body: &mut Bytes) -> Result<(), FrameError> {
+fn expect_no_atoms(body: &mut Bytes) -> Result<(), FrameError> {
     if body.is_empty() || body.get_u8() != 0 {
-        return Err(FrameError::Form { what: "a header with atoms, which was not agreed" });
+        return Err(FrameError::Form { what: "the header uses the atom cache, which was not negotiated" });
     }
     Ok(())
 }

@@ -1,49 +1,49 @@
-//! Memory of large messages, kept for the next ones: to get fresh memory from the system costs more than to read into it.
+//! Reuses the buffers of large messages, because getting fresh memory from the OS costs more than reading into it.
 
 use bytes::{Bytes, BytesMut};
 
-/// How many pieces are kept, and how many bytes of them together.
-const PIECES: usize = 8;
-const BYTES: usize = 4 << 20;
+/// The limits on the number of pooled buffers and on their total size.
+const MAX_BUFFERS: usize = 8;
+const MAX_BYTES: usize = 4 << 20;
 
-/// What is left of memory whose content was handed out. A piece can be used again when all of its content is dropped.
+/// A pool of buffers whose contents have been handed out. A buffer can be reused once all its contents are dropped.
 #[derive(Debug, Default)]
 pub(super) struct Shelf {
-    /// With the size of all the memory that a piece belongs to. The oldest come first.
-    pieces: Vec<(usize, BytesMut)>,
+    /// Each buffer with the size of its whole allocation, oldest first.
+    buffers: Vec<(usize, BytesMut)>,
     bytes: usize,
 }
 
 impl Shelf {
-    /// Empty memory that has room for `size` bytes at least; new if none is free.
+    /// Returns an empty buffer with room for at least `size` bytes, allocating one if necessary.
     pub(super) fn take(&mut self, size: usize) -> BytesMut {
-        self.free(size, size).unwrap_or_else(|| BytesMut::with_capacity(size))
+        self.reclaim(size, size).unwrap_or_else(|| BytesMut::with_capacity(size))
     }
 
-    /// Memory that has room for `least` bytes, from which on it may have to grow, and if there is some for `most`.
-    pub(super) fn take_growing(&mut self, least: usize, most: usize) -> BytesMut {
-        self.free(most.min(BYTES), least).unwrap_or_else(|| BytesMut::with_capacity(least))
+    /// Returns a buffer with room for at least `min` bytes, preferring a pooled one that has room for `expected`.
+    pub(super) fn take_growing(&mut self, min: usize, expected: usize) -> BytesMut {
+        self.reclaim(expected.min(MAX_BYTES), min).unwrap_or_else(|| BytesMut::with_capacity(min))
     }
 
-    /// A piece that is free, with room for `want` bytes, or else the largest with room for `least`.
-    fn free(&mut self, want: usize, least: usize) -> Option<BytesMut> {
+    /// Takes a free buffer with room for `preferred` bytes, or failing that, the largest one with room for `min`.
+    fn reclaim(&mut self, preferred: usize, min: usize) -> Option<BytesMut> {
         let mut best: Option<(usize, usize)> = None;
-        for (index, (size, piece)) in self.pieces.iter_mut().enumerate() {
-            let is_better = *size >= least && best.is_none_or(|(_, best)| *size > best);
-            if is_better && piece.try_reclaim(want.min(*size)) {
+        for (index, (size, buffer)) in self.buffers.iter_mut().enumerate() {
+            let is_better = *size >= min && best.is_none_or(|(_, best)| *size > best);
+            if is_better && buffer.try_reclaim(preferred.min(*size)) {
                 best = Some((index, *size));
-                if *size >= want {
+                if *size >= preferred {
                     break;
                 }
             }
         }
         let (index, _) = best?;
-        let (size, piece) = self.pieces.remove(index);
+        let (size, buffer) = self.buffers.remove(index);
         self.bytes -= size;
-        Some(piece)
+        Some(buffer)
     }
 
-    /// Takes the content out of memory, and keeps what is left of it.
+    /// Returns the contents of `memory`, and adds its allocation to the pool.
     pub(super) fn keep(&mut self, mut memory: BytesMut) -> Bytes {
         let size = memory.capacity();
         let content = memory.split().freeze();
@@ -51,20 +51,20 @@ impl Shelf {
         content
     }
 
-    /// Keeps the rest of memory of this size whose content has been handed out.
+    /// Pools the remainder of an allocation of `size` bytes whose contents have been handed out.
     pub(super) fn put(&mut self, size: usize, rest: BytesMut) {
-        if size > BYTES {
+        if size > MAX_BYTES {
             return;
         }
-        while self.pieces.len() >= PIECES || self.bytes + size > BYTES {
-            let (size, _) = self.pieces.remove(0);
+        while self.buffers.len() >= MAX_BUFFERS || self.bytes + size > MAX_BYTES {
+            let (size, _) = self.buffers.remove(0);
             self.bytes -= size;
         }
         self.bytes += size;
-        self.pieces.push((size, rest));
+        self.buffers.push((size, rest));
     }
 
-    /// Gives all of it back to the system.
+    /// Frees all pooled buffers.
     pub(super) fn clear(&mut self) {
         *self = Shelf::default();
     }
@@ -81,19 +81,19 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_used_again_when_its_content_is_dropped() {
+    fn reuses_a_buffer_after_its_contents_are_dropped() {
         let mut shelf = Shelf::default();
         let memory = filled(&mut shelf, 100_000);
-        let place = memory.as_ptr();
+        let address = memory.as_ptr();
         let content = shelf.keep(memory);
-        assert_ne!(shelf.take(100_000).as_ptr(), place, "it is in use");
+        assert_ne!(shelf.take(100_000).as_ptr(), address, "the buffer is still in use");
         drop(content);
         let again = shelf.take(100_000);
-        assert!(again.as_ptr() == place && again.is_empty() && again.capacity() >= 100_000);
+        assert!(again.as_ptr() == address && again.is_empty() && again.capacity() >= 100_000);
     }
 
     #[test]
-    fn the_largest_is_taken_for_what_will_grow() {
+    fn prefers_the_largest_buffer_for_a_growing_message() {
         let mut shelf = Shelf::default();
         for size in [100_000, 900_000, 500_000] {
             let memory = BytesMut::with_capacity(size);
@@ -105,18 +105,18 @@ mod tests {
     }
 
     #[test]
-    fn little_is_kept() {
+    fn pool_size_is_bounded() {
         let mut shelf = Shelf::default();
         for _ in 0..100 {
             let memory = filled(&mut shelf, 1 << 20);
             let _content = shelf.keep(memory);
-            assert!(shelf.bytes <= BYTES && shelf.pieces.len() <= PIECES);
+            assert!(shelf.bytes <= MAX_BYTES && shelf.buffers.len() <= MAX_BUFFERS);
         }
-        let memory = filled(&mut shelf, BYTES + 1);
+        let memory = filled(&mut shelf, MAX_BYTES + 1);
         let before = shelf.bytes;
         drop(shelf.keep(memory));
         assert_eq!(shelf.bytes, before);
         shelf.clear();
-        assert_eq!((shelf.bytes, shelf.pieces.len()), (0, 0));
+        assert_eq!((shelf.bytes, shelf.buffers.len()), (0, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! Whole messages, each in one frame.
+//! Encodes unfragmented messages, one per frame.
 
 use beamline_term::Pid;
 
@@ -6,10 +6,10 @@ use super::{Form, FrameError};
 use crate::control::{Control, Execute, Place, Signal};
 use crate::flags::Flags;
 
-/// Appends one message; `payload` writes a term without its version byte, and is called for those signals that have one.
+/// Appends one message. If the signal has a payload, `payload` is called to write it as a term without a version byte.
 ///
 /// # Errors
-/// It is larger than a frame can be; nothing is appended.
+/// Fails without appending anything if the message is too large for a frame.
 pub fn write(
     out: &mut Vec<u8>,
     flags: Flags,
@@ -17,17 +17,18 @@ pub fn write(
     payload: impl FnOnce(&mut Vec<u8>),
 ) -> Result<(), FrameError> {
     let start = out.len();
-    if open(out, flags, |out| signal.encode(out, flags)) != Place::Nowhere {
+    if begin_frame(out, flags, |out| signal.encode(out, flags)) != Place::Nowhere {
         payload(out);
     }
-    close(out, start, 0)
+    finish_frame(out, start, 0)
 }
 
-/// Appends what answers a call whose function is done: two messages, that `process` was started for it, and that it has
-/// ended with the reason that `reason` writes.
+/// Appends the reply to a call whose function has returned.
+///
+/// The reply consists of two messages: `process` was spawned, and it exited with the reason that `reason` writes.
 ///
 /// # Errors
-/// The second is larger than a frame can be; nothing is appended.
+/// Fails without appending anything if the second message is too large for a frame.
 pub fn write_answer(
     out: &mut Vec<u8>,
     flags: Flags,
@@ -36,28 +37,28 @@ pub fn write_answer(
     reason: impl FnOnce(&mut Vec<u8>),
 ) -> Result<(), FrameError> {
     let start = out.len();
-    open(out, flags, |out| {
-        request.started(out, process);
+    begin_frame(out, flags, |out| {
+        request.encode_spawn_reply(out, process);
         Place::Nowhere
     });
-    close(out, start, 0)?;
+    finish_frame(out, start, 0)?;
     let second = out.len();
-    open(out, flags, |out| request.ended(out, flags, process));
+    begin_frame(out, flags, |out| request.encode_exit(out, flags, process));
     reason(out);
-    close(out, second, 0).inspect_err(|_| out.truncate(start))
+    finish_frame(out, second, 0).inspect_err(|_| out.truncate(start))
 }
 
-/// Appends one message up to its payload, of which `length` bytes must follow on the wire as they are.
+/// Appends a message up to its payload. The caller must send exactly `length` payload bytes after it.
 ///
 /// # Errors
-/// It is larger than a frame can be; nothing is appended.
+/// Fails without appending anything if the message is too large for a frame.
 pub fn write_head(out: &mut Vec<u8>, flags: Flags, control: &Control, length: usize) -> Result<(), FrameError> {
     let start = out.len();
-    open(out, flags, |out| control.encode(out, flags));
-    close(out, start, length)
+    begin_frame(out, flags, |out| control.encode(out, flags));
+    finish_frame(out, start, length)
 }
 
-fn open(out: &mut Vec<u8>, flags: Flags, signal: impl FnOnce(&mut Vec<u8>) -> Place) -> Place {
+fn begin_frame(out: &mut Vec<u8>, flags: Flags, signal: impl FnOnce(&mut Vec<u8>) -> Place) -> Place {
     out.extend_from_slice(&[0; 4]);
     let form = Form::of(flags);
     match form {
@@ -71,9 +72,9 @@ fn open(out: &mut Vec<u8>, flags: Flags, signal: impl FnOnce(&mut Vec<u8>) -> Pl
     place
 }
 
-/// Writes the length of the frame that begins at `start`, which `more` bytes will follow.
-fn close(out: &mut Vec<u8>, start: usize, more: usize) -> Result<(), FrameError> {
-    let size = out.len() - start - 4 + more;
+/// Fills in the length of the frame at `start`, counting `trailing` bytes that are sent separately.
+fn finish_frame(out: &mut Vec<u8>, start: usize, trailing: usize) -> Result<(), FrameError> {
+    let size = out.len() - start - 4 + trailing;
     match u32::try_from(size) {
         Ok(length) => {
             out[start..start + 4].copy_from_slice(&length.to_be_bytes());

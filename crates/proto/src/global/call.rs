@@ -1,7 +1,7 @@
-//! One request to many nodes, and the sum of their answers: what OTP does with `gen_server:multi_call`.
+//! Sends a request to many nodes and combines their replies, like `gen_server:multi_call`.
 //!
-//! A node that is gone counts as if it had not been asked. A lock that some nodes refuse is given back on those that
-//! granted it, before its owner hears of the refusal. Requests to this node are answered at once.
+//! Nodes that are down are ignored. If any node refuses a lock, the lock is released on the nodes that granted it
+//! before the owner is notified. Requests to the local node are handled immediately.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,13 +12,13 @@ use super::message::{self, Entry};
 use super::{Authority, Global};
 use crate::NodeName;
 
-/// Whose step it is.
+/// The component that waits for the result of a multi-call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     Locker,
     Registrar,
     Claim(RequestId),
-    /// Nobody waits.
+    /// The result is ignored.
     Nobody,
 }
 
@@ -31,10 +31,10 @@ pub(super) enum Ask {
 }
 
 #[derive(Debug)]
-struct Step {
+struct MultiCall {
     owner: Owner,
-    /// Who calls, and for which lock.
-    setting: Option<(Pid, LockId)>,
+    /// The calling process and the lock, if this call acquires one.
+    acquiring: Option<(Pid, LockId)>,
     waiting: usize,
     granted: Vec<NodeName>,
     refused: bool,
@@ -42,8 +42,8 @@ struct Step {
 
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    steps: BTreeMap<u64, Step>,
-    open: BTreeMap<CallId, (u64, NodeName)>,
+    multi_calls: BTreeMap<u64, MultiCall>,
+    pending: BTreeMap<CallId, (u64, NodeName)>,
     done: VecDeque<(Owner, bool)>,
 }
 
@@ -65,46 +65,46 @@ impl Ask {
 }
 
 impl Global {
-    /// The outcome of an [`Effect::Call`].
+    /// Handles the outcome of an [`Effect::Call`].
     pub fn reply(&mut self, id: CallId, outcome: Result<Term, CallFailure>, now: std::time::Duration) {
         self.now = now;
-        self.called(id, outcome.ok());
+        self.finish_call(id, outcome.ok());
         self.settle();
     }
 
-    /// Asks all of the nodes for one thing.
+    /// Sends the same command to all of `nodes`.
     pub(super) fn ask_all(&mut self, owner: Owner, from: &Pid, nodes: &[NodeName], ask: &Ask) {
         let asks = nodes.iter().map(|node| (node.clone(), ask.clone())).collect();
         self.ask(owner, from, asks);
     }
 
-    /// Asks; the owner hears when all have answered, and whether none refused.
+    /// Sends each command to its node. Once all have replied, the owner learns whether any of them refused.
     pub(super) fn ask(&mut self, owner: Owner, from: &Pid, asks: Vec<(NodeName, Ask)>) {
         let id = self.fresh_id();
-        let setting = asks.iter().find_map(|(_, ask)| match ask {
+        let acquiring = asks.iter().find_map(|(_, ask)| match ask {
             Ask::Set(lock) => Some((from.clone(), lock.clone())),
             _ => None,
         });
-        // One more than there are, so that the step does not end while it is being set up.
-        let step = Step { owner, setting, waiting: asks.len() + 1, granted: Vec::new(), refused: false };
-        self.calls.steps.insert(id, step);
+        // Count one extra reply so that the call cannot finish during setup.
+        let multi_call = MultiCall { owner, acquiring, waiting: asks.len() + 1, granted: Vec::new(), refused: false };
+        self.calls.multi_calls.insert(id, multi_call);
         for (node, ask) in asks {
             if node == self.config.node {
-                let granted = self.ask_here(from, ask);
-                self.count(id, &node, Some(granted));
+                let granted = self.call_local(from, ask);
+                self.record_reply(id, &node, Some(granted));
                 continue;
             }
             let call = CallId(self.fresh_id());
-            self.calls.open.insert(call, (id, node.clone()));
+            self.calls.pending.insert(call, (id, node.clone()));
             let effect = Effect::Call { id: call, node: node.clone(), from: from.clone(), request: ask.term() };
             if !self.deliver(&node, effect) {
-                self.called(call, None);
+                self.finish_call(call, None);
             }
         }
-        self.counted(id);
+        self.count_down(id);
     }
 
-    fn ask_here(&mut self, from: &Pid, ask: Ask) -> bool {
+    fn call_local(&mut self, from: &Pid, ask: Ask) -> bool {
         match ask {
             Ask::Set(lock) => return self.set_local(&lock, from),
             Ask::Release(lock) => self.release_local(&lock, from, false),
@@ -114,43 +114,43 @@ impl Global {
         true
     }
 
-    fn called(&mut self, call: CallId, reply: Option<Term>) {
-        let Some((id, node)) = self.calls.open.remove(&call) else { return };
-        self.count(id, &node, reply.map(|reply| !reply.is_atom("false")));
+    fn finish_call(&mut self, call: CallId, reply: Option<Term>) {
+        let Some((id, node)) = self.calls.pending.remove(&call) else { return };
+        self.record_reply(id, &node, reply.map(|reply| !reply.is_atom("false")));
     }
 
-    fn count(&mut self, id: u64, node: &NodeName, granted: Option<bool>) {
-        if let Some(step) = self.calls.steps.get_mut(&id) {
+    fn record_reply(&mut self, id: u64, node: &NodeName, granted: Option<bool>) {
+        if let Some(multi_call) = self.calls.multi_calls.get_mut(&id) {
             match granted {
-                Some(true) => step.granted.push(node.clone()),
-                Some(false) => step.refused = true,
+                Some(true) => multi_call.granted.push(node.clone()),
+                Some(false) => multi_call.refused = true,
                 None => {}
             }
         }
-        self.counted(id);
+        self.count_down(id);
     }
 
-    fn counted(&mut self, id: u64) {
-        let Some(step) = self.calls.steps.get_mut(&id) else { return };
-        step.waiting -= 1;
-        if step.waiting > 0 {
+    fn count_down(&mut self, id: u64) {
+        let Some(multi_call) = self.calls.multi_calls.get_mut(&id) else { return };
+        multi_call.waiting -= 1;
+        if multi_call.waiting > 0 {
             return;
         }
-        let Some(step) = self.calls.steps.remove(&id) else { return };
-        if let (true, Some((from, lock))) = (step.refused, &step.setting) {
-            // Calls on one connection keep their order, so a later try does not meet this one's remains.
-            self.ask_all(Owner::Nobody, from, &step.granted, &Ask::Release(lock.clone()));
+        let Some(multi_call) = self.calls.multi_calls.remove(&id) else { return };
+        if let (true, Some((from, lock))) = (multi_call.refused, &multi_call.acquiring) {
+            // Calls on a connection stay in order, so this release arrives before any retry.
+            self.ask_all(Owner::Nobody, from, &multi_call.granted, &Ask::Release(lock.clone()));
         }
-        if step.owner != Owner::Nobody {
-            self.calls.done.push_back((step.owner, !step.refused));
+        if multi_call.owner != Owner::Nobody {
+            self.calls.done.push_back((multi_call.owner, !multi_call.refused));
         }
     }
 
-    /// The calls to a node that is gone come to nothing.
+    /// Fails the pending calls to a node that is down.
     pub(super) fn fail_calls(&mut self, node: &NodeName) {
-        let lost = self.calls.open.iter().filter(|(_, (_, asked))| asked == node).map(|(call, _)| *call);
+        let lost = self.calls.pending.iter().filter(|(_, (_, target))| target == node).map(|(call, _)| *call);
         for call in lost.collect::<Vec<_>>() {
-            self.called(call, None);
+            self.finish_call(call, None);
         }
     }
 

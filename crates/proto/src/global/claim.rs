@@ -1,6 +1,6 @@
-//! Locks of the local application: `set_lock` with retries, and `del_lock`.
+//! Lock requests from the local application: `set_lock` with retries, and `del_lock`.
 //!
-//! A transaction (`trans`) is the one, the work, and the other.
+//! A transaction (`trans`) is a `set_lock`, followed by the work and a `del_lock`.
 
 use std::time::Duration;
 
@@ -11,22 +11,22 @@ use super::effect::{Completion, LockId, RequestId};
 use super::{Global, MAX_WAITING};
 use crate::NodeName;
 
-/// A lock being asked for, or given back.
+/// A pending request to acquire or release a lock.
 #[derive(Debug)]
 pub(super) struct Claim {
     pid: Pid,
     lock: LockId,
     nodes: Vec<NodeName>,
-    purpose: Purpose,
+    action: Action,
 }
 
 #[derive(Debug)]
-enum Purpose {
+enum Action {
     Set {
         retries: Option<u32>,
         tries: u32,
-        again_at: Option<Duration>,
-        /// It was given back while it was being asked for.
+        retry_at: Option<Duration>,
+        /// Whether `del_lock` was called during the current attempt.
         is_void: bool,
     },
     Release,
@@ -34,15 +34,15 @@ enum Purpose {
 
 impl Claim {
     pub(super) fn deadline(&self) -> Option<Duration> {
-        match self.purpose {
-            Purpose::Set { again_at, .. } => again_at,
-            Purpose::Release => None,
+        match self.action {
+            Action::Set { retry_at, .. } => retry_at,
+            Action::Release => None,
         }
     }
 }
 
 impl Global {
-    /// Sets a lock on nodes, for a process of this node; tries again `retries` times, for ever if `None`.
+    /// Acquires a lock on `nodes` for a local process. Retries up to `retries` times, or forever if it is `None`.
     ///
     /// Completes with `Locked`, `NotLocked` or `Busy`. `global:set_lock/1` locks this node and [`Global::visible`].
     pub fn set_lock(
@@ -54,20 +54,20 @@ impl Global {
         retries: Option<u32>,
         now: Duration,
     ) {
-        let purpose = Purpose::Set { retries, tries: 1, again_at: None, is_void: false };
-        self.claim(request, Claim { pid, lock, nodes, purpose }, now);
+        let action = Action::Set { retries, tries: 1, retry_at: None, is_void: false };
+        self.claim(request, Claim { pid, lock, nodes, action }, now);
     }
 
-    /// Gives a lock back on nodes, or no longer waits for it. Completes with `Done`.
+    /// Releases a lock on `nodes`, or stops waiting for it. Completes with `Done`.
     pub fn del_lock(&mut self, request: RequestId, pid: Pid, lock: LockId, nodes: Vec<NodeName>, now: Duration) {
         self.withdraw(&pid, &lock);
-        self.claim(request, Claim { pid, lock, nodes, purpose: Purpose::Release }, now);
+        self.claim(request, Claim { pid, lock, nodes, action: Action::Release }, now);
     }
 
     fn claim(&mut self, request: RequestId, claim: Claim, now: Duration) {
         self.now = now;
-        // A lock that cannot be given back would be held for ever.
-        if self.claims.len() >= MAX_WAITING && !matches!(claim.purpose, Purpose::Release) {
+        // Never reject a release, or the lock would be held forever.
+        if self.claims.len() >= MAX_WAITING && !matches!(claim.action, Action::Release) {
             return self.complete(request, Completion::Busy);
         }
         self.claims.insert(request, claim);
@@ -75,16 +75,16 @@ impl Global {
         self.settle();
     }
 
-    /// Ends the tries for a lock. Of one that runs the outcome no longer counts: what it sets, the release that follows on the
-    /// same connections takes away.
+    /// Cancels all attempts to acquire a lock. The outcome of an attempt in progress is ignored, because the release
+    /// that follows on the same connections undoes it.
     fn withdraw(&mut self, pid: &Pid, lock: &LockId) {
-        let is_meant = |claim: &Claim| claim.pid == *pid && claim.lock == *lock;
+        let is_match = |claim: &Claim| claim.pid == *pid && claim.lock == *lock;
         let mut waiting = Vec::new();
-        for (request, claim) in self.claims.iter_mut().filter(|(_, claim)| is_meant(claim)) {
-            match &mut claim.purpose {
-                Purpose::Set { again_at: Some(_), .. } => waiting.push(*request),
-                Purpose::Set { is_void, .. } => *is_void = true,
-                Purpose::Release => {}
+        for (request, claim) in self.claims.iter_mut().filter(|(_, claim)| is_match(claim)) {
+            match &mut claim.action {
+                Action::Set { retry_at: Some(_), .. } => waiting.push(*request),
+                Action::Set { is_void, .. } => *is_void = true,
+                Action::Release => {}
             }
         }
         for request in waiting {
@@ -96,18 +96,18 @@ impl Global {
     fn try_claim(&mut self, request: RequestId) {
         let Some(claim) = self.claims.get_mut(&request) else { return };
         let (pid, nodes, lock) = (claim.pid.clone(), claim.nodes.clone(), claim.lock.clone());
-        let ask = match &mut claim.purpose {
-            Purpose::Set { again_at, .. } => {
-                *again_at = None;
+        let ask = match &mut claim.action {
+            Action::Set { retry_at, .. } => {
+                *retry_at = None;
                 Ask::Set(lock.clone())
             }
-            Purpose::Release => Ask::Release(lock.clone()),
+            Action::Release => Ask::Release(lock.clone()),
         };
-        let hopeless = matches!(ask, Ask::Set(_))
+        let is_held_locally = matches!(ask, Ask::Set(_))
             && nodes.len() > 1
             && nodes.contains(&self.config.node)
             && !self.locks.can_set(&lock);
-        match hopeless {
+        match is_held_locally {
             true => self.claim_step(request, false),
             false => self.ask_all(Owner::Claim(request), &pid, &nodes, &ask),
         }
@@ -115,20 +115,20 @@ impl Global {
 
     pub(super) fn claim_step(&mut self, request: RequestId, agreed: bool) {
         let Some(claim) = self.claims.get_mut(&request) else { return };
-        let completion = match &mut claim.purpose {
-            Purpose::Release => Completion::Done,
-            Purpose::Set { is_void: true, .. } | Purpose::Set { retries: Some(0), .. } if !agreed => {
+        let completion = match &mut claim.action {
+            Action::Release => Completion::Done,
+            Action::Set { is_void: true, .. } | Action::Set { retries: Some(0), .. } if !agreed => {
                 Completion::NotLocked
             }
-            Purpose::Set { is_void, .. } if agreed => {
+            Action::Set { is_void, .. } if agreed => {
                 if *is_void {
                     Completion::NotLocked
                 } else {
                     Completion::Locked
                 }
             }
-            Purpose::Set { retries, tries, again_at, .. } => {
-                *again_at = Some(self.now + self.random.backoff(*tries));
+            Action::Set { retries, tries, retry_at, .. } => {
+                *retry_at = Some(self.now + self.random.backoff(*tries));
                 *tries = tries.saturating_add(1);
                 *retries = retries.map(|left| left - 1);
                 return;

@@ -1,161 +1,165 @@
-//! What `global`'s core asks of its shell, and the small types that name requests and answers.
+//! The effects that the `global` state machine asks its driver to perform, and the types for requests and their
+//! results.
 //!
-//! Effects are to be carried out in their order: the protocol leans on it (a peer hears of new nodes before the lock on
-//! it is released). This module holds data only.
+//! Effects must be performed in order. For example, a peer must learn about new nodes before its lock is released.
 
 use beamline_term::{Pid, Term};
 
 use crate::NodeName;
 
-/// A call that the core made of a peer.
+/// The ID of a call from the state machine to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// A request of the local application; the shell chooses it, unique among those not yet completed.
+/// The ID of a request from the local application. The driver chooses it, and it must be unique among pending requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A lock: what is locked, and in whose name. Processes that use the same requester share it.
+/// The ID of a lock: a resource and a requester. Processes that use the same requester share the lock.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LockId {
-    /// The resource; `global` itself locks the atom `global`.
+    /// The resource to lock. `global` itself locks the atom `global`.
     pub resource: Term,
-    /// Who asks, commonly a pid.
+    /// The requester, usually a pid.
     pub requester: Term,
 }
 
-/// Who wins when two nodes that meet have a process each under one name.
+/// The method that resolves a conflict when two nodes connect and have different processes under the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub enum Method {
-    /// Keep the process on the smaller node, kill the other.
+    /// Keep the process whose node name sorts first, and kill the other.
     #[default]
     RandomExit,
-    /// Keep the process on the smaller node, tell the other `{global_name_conflict, Name}`.
+    /// Keep the process whose node name sorts first, and send `{global_name_conflict, Name}` to the other.
     RandomNotify,
-    /// Keep neither, tell both `{global_name_conflict, Name, OtherPid}`.
+    /// Unregister both processes, and send `{global_name_conflict, Name, OtherPid}` to each.
     NotifyAll,
-    /// Any external fun of arity 3, that the owner's node runs.
+    /// An external fun of arity 3, which runs on the node of the name's owner.
     Custom(Term),
 }
 
-/// Why a call, an rpc or a dial brought no answer.
+/// The reason that a call, an RPC or a connection attempt got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallFailure {
     /// The peer has no such process.
-    #[error("the peer runs no process of that name")]
+    #[error("no process with that name is running on the peer")]
     NoProcess,
     /// The connection was lost.
     #[error("the connection was lost")]
     NodeDown,
-    /// The peer was too slow.
-    #[error("the peer did not answer in time")]
+    /// The peer did not reply in time.
+    #[error("the peer did not reply in time")]
     Timeout,
 }
 
-/// How a local request ended.
+/// The result of a local request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Completion {
-    /// Registered, unregistered, unlocked or in sync.
+    /// The registration, unregistration, unlock or sync succeeded.
     Done,
-    /// The lock is set on all of the nodes.
+    /// The lock was acquired on all nodes.
     Locked,
-    /// The lock is held by another, and no try is left.
+    /// Another requester holds the lock, and no retries are left.
     NotLocked,
-    /// The name belongs to this process.
+    /// The name is already registered to the given process.
     Taken(Pid),
-    /// The process has this name already; `global` gives a process one name.
+    /// The process already has the given name. `global` allows one name per process.
     Named(Term),
-    /// Too many requests wait.
+    /// Too many requests are pending.
     Busy,
 }
 
-/// One thing for the shell to do.
+/// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Effect {
-    /// Send to `global_name_server` on a connected node; drop it if the connection has gone.
+    /// Send a message to `global_name_server` on a connected node. Drop it if the connection has closed.
     Send {
-        /// The node.
+        /// The destination node.
         node: NodeName,
-        /// The whole message, casts already wrapped.
+        /// The complete message. Casts are already wrapped.
         message: Term,
     },
-    /// Send to a process.
+    /// Send a message to a process.
     SendPid {
         /// The process.
         pid: Pid,
         /// The message.
         message: Term,
     },
-    /// Answer a gen_server call.
+    /// Reply to a `gen_server` call.
     Reply {
-        /// `{Pid, Tag}`, as it came.
+        /// The `{Pid, Tag}` from the call, unchanged.
         to: Term,
-        /// The answer.
+        /// The reply.
         reply: Term,
     },
-    /// Call `global_name_server` on a node (monitor, `'$gen_call'`, demonitor) and give the outcome to
-    /// [`Global::reply`](super::Global::reply). It waits until the peer answers, has no such process, or is gone: a
-    /// lock may be granted after a time-out, and then nobody releases it.
+    /// Call `global_name_server` on a node (monitor, `'$gen_call'`, demonitor) and pass the outcome to
+    /// [`Global::reply`](super::Global::reply).
+    ///
+    /// Wait until the peer replies, reports that the process does not exist, or disconnects. Do not use a timeout: a
+    /// lock granted after the timeout would never be released.
     Call {
-        /// To be given back.
+        /// The ID to pass back with the outcome.
         id: CallId,
-        /// Whom to call; connected when the effect was made.
+        /// The node to call. It was connected when the effect was created.
         node: NodeName,
-        /// Who calls: the peer takes this process for the holder of the lock.
+        /// The calling process, which the peer treats as the holder of the lock.
         from: Pid,
         /// The request.
         request: Term,
     },
-    /// Run a function on a node, this one included; the outcome goes to [`Global::rpc_reply`](super::Global::rpc_reply).
+    /// Run a function on a node, possibly this one, and pass the outcome to
+    /// [`Global::rpc_reply`](super::Global::rpc_reply).
     Rpc {
-        /// To be given back.
+        /// The ID to pass back with the outcome.
         id: CallId,
-        /// Where.
+        /// The node to run the function on.
         node: NodeName,
         /// The module.
         module: Term,
         /// The function.
         function: Term,
-        /// Its arguments.
+        /// The arguments.
         arguments: Vec<Term>,
     },
-    /// Dial a node as a visible one. Success is a `node_up`; if it is connected as a hidden one, that is a
-    /// [`Global::connected_hidden`](super::Global::connected_hidden), and anything else a
+    /// Open a visible connection to a node. Report success with `node_up`, a hidden connection with
+    /// [`Global::connected_hidden`](super::Global::connected_hidden), and anything else with
     /// [`Global::connect_failed`](super::Global::connect_failed).
     Connect(NodeName),
-    /// Close the connection to a node; its `node_down` follows.
+    /// Close the connection to a node, then report it with `node_down`.
     Disconnect(NodeName),
-    /// Watch a process; its end, or its being dead already, goes to
-    /// [`Global::process_down`](super::Global::process_down).
+    /// Monitor a process. Call [`Global::process_down`](super::Global::process_down) when it exits, or if it has
+    /// already exited.
     Monitor(Pid),
-    /// Watch it no more.
+    /// Stop monitoring a process.
     Demonitor(Pid),
-    /// Kill a process that lost its name, connecting first if need be: its node may be known to the peer alone as yet.
+    /// Kill a process that lost a name conflict. Connect to its node first if necessary, because so far only the peer
+    /// might be connected to it.
     Kill(Pid),
-    /// Tell a process of the conflict over its name, in the same way.
+    /// Notify a process of a name conflict, connecting to its node first if necessary.
     Notify {
         /// The process.
         pid: Pid,
         /// The message.
         message: Term,
     },
-    /// A name is new, or belongs to another process (`Some`), or is gone (`None`).
+    /// A name was registered, moved to another process, or unregistered.
     Name {
         /// The name.
         name: Term,
-        /// Its process.
+        /// The new owner, or `None` if the name was unregistered.
         pid: Option<Pid>,
     },
-    /// A local request has ended.
+    /// A local request has completed.
     Complete {
         /// The request.
         request: RequestId,
-        /// How.
+        /// The result.
         completion: Completion,
     },
-    /// Something that an operator should read.
+    /// Log a warning for the operator.
     Warn(String),
 }

@@ -1,6 +1,6 @@
-//! The table of locks: a lock is free, or held by processes that name the same requester.
+//! The lock table. A lock is either free or held by processes that share a requester.
 //!
-//! Data only. Locks bind nobody but those who ask; `global`'s own is the resource `global`.
+//! Locks are advisory. `global` itself uses the lock on the resource `global`.
 
 use std::collections::HashMap;
 
@@ -21,19 +21,18 @@ pub(super) struct Locks {
     by_node: HashMap<Atom, usize>,
 }
 
-/// What [`Locks::set`] did.
+/// The result of [`Locks::set`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Setting {
-    /// The process holds it now.
+    /// The process acquired the lock.
     Set,
-    /// It held it before.
-    Again,
-    /// Another has it.
+    AlreadyHeld,
+    /// Another requester holds the lock.
     Refused,
 }
 
 impl Locks {
-    /// Whether this requester could have it now.
+    /// Returns true if the requester could acquire the lock now.
     pub(super) fn can_set(&self, lock: &LockId) -> bool {
         self.table.get(&lock.resource).is_none_or(|held| held.requester == lock.requester)
     }
@@ -45,7 +44,7 @@ impl Locks {
         let fresh = || Lock { requester: lock.requester.clone(), holders: Vec::new() };
         let held = self.table.entry(lock.resource.clone()).or_insert_with(fresh);
         if held.holders.contains(pid) {
-            return Setting::Again;
+            return Setting::AlreadyHeld;
         }
         held.holders.push(pid.clone());
         self.by_pid.entry(pid.clone()).or_default().push(lock.resource.clone());
@@ -53,7 +52,7 @@ impl Locks {
         Setting::Set
     }
 
-    /// True if the process held it.
+    /// Releases a lock. Returns true if the process held it.
     pub(super) fn release(&mut self, lock: &LockId, pid: &Pid) -> bool {
         let Some(held) = self.table.get_mut(&lock.resource) else { return false };
         if held.requester != lock.requester || !held.holders.contains(pid) {
@@ -78,7 +77,7 @@ impl Locks {
         true
     }
 
-    /// The locks of a process.
+    /// Returns the locks that a process holds.
     pub(super) fn of(&self, pid: &Pid) -> Vec<LockId> {
         let lock = |resource: &Term| {
             let held = self.table.get(resource)?;
@@ -103,12 +102,12 @@ impl Locks {
         self.by_pid.keys().filter(move |pid| pid.node() == node)
     }
 
-    /// How many locks processes of a node hold.
+    /// Returns the number of locks held by processes on `node`.
     pub(super) fn count_at(&self, node: &Atom) -> usize {
         self.by_node.get(node).copied().unwrap_or(0)
     }
 
-    /// Resources with their requesters and holders.
+    /// Returns each locked resource with its requester and holders.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Term, &Term, &[Pid])> {
         self.table.iter().map(|(resource, lock)| (resource, &lock.requester, lock.holders.as_slice()))
     }

@@ -1,13 +1,15 @@
-//! The locker: one session at a time, it sets the lock `global` on both partitions.
+//! The locker, which acquires the `global` lock on both partitions for one session at a time.
 //!
-//! Follows "The locker is a satellite process" in OTP's `global`. Both sides lock in the name of the sorted pair of their
-//! lockers, so nodes common to both are locked by both. Whoever starts locks its greatest node first ("the boss", where
-//! rivals find out early), then itself and the other node, then the rest, and offers `lock_set`; the other locks its own
-//! partition and answers. Only a side that has its partition ever waits, and then it holds the other node too, which
-//! therefore cannot be waiting for a third: no deadlock.
+//! This module follows "The locker is a satellite process" in OTP's `global`. Both sides use the sorted pair of their
+//! lockers as the requester, so both can lock a node that is in both partitions.
 //!
-//! OTP waits 0.2 s before a session, 1 to 3 s if it knows others. We begin within milliseconds, and wait longer, up to
-//! OTP's times, only after failures; a BEAM answers an offer at once.
+//! The initiator first locks the node in its partition whose name sorts last (OTP calls it "the boss"), so that
+//! competing lockers fail early. It then locks itself and the peer, then the remaining nodes, and sends `lock_set` as
+//! an offer. The peer locks its partition and replies. This cannot deadlock: a side only waits once it holds its
+//! partition and the peer, so the peer cannot be waiting for a third node.
+//!
+//! OTP waits 0.2 s before a session, or 1 to 3 s if it knows other nodes. We start within milliseconds, and only back
+//! off towards OTP's delays after failures. A BEAM node replies to an offer immediately.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,7 +26,7 @@ use crate::NodeName;
 #[derive(Debug, Default)]
 pub(super) struct Locker {
     state: State,
-    /// Peers that have locked their side and wait for ours.
+    /// Peers that have locked their partition and are waiting for us to lock ours.
     invitations: VecDeque<(NodeName, Tag)>,
     next_try: Option<Duration>,
     failures: u32,
@@ -35,26 +37,26 @@ enum State {
     #[default]
     Idle,
     Locking(Attempt, Stage),
-    /// Our side is locked and the peer has been told.
-    Offered(Hold),
-    /// Both sides are.
-    Held(Hold),
-    /// All but the boss are being released.
+    /// Our partition is locked and the peer has been notified.
+    Offered(SessionLock),
+    /// Both partitions are locked.
+    Held(SessionLock),
+    /// The lock is being released on all nodes except the boss.
     Releasing(LockId, NodeName),
 }
 
 #[derive(Debug)]
 struct Attempt {
-    hold: Hold,
-    /// Ours was the idea; otherwise the peer waits for an answer.
+    hold: SessionLock,
+    /// Whether we initiated the attempt. If not, the peer is waiting for our reply.
     offering: bool,
-    /// The session ended meanwhile.
+    /// Whether the session ended during the attempt.
     is_void: bool,
 }
 
-/// What is locked, and for which session.
+/// A session's lock, and the nodes on which it is held.
 #[derive(Debug)]
-struct Hold {
+struct SessionLock {
     node: NodeName,
     tag: Tag,
     lock: LockId,
@@ -64,18 +66,18 @@ struct Hold {
 #[derive(Debug)]
 enum Stage {
     Boss(NodeName),
-    /// Us, and the other node.
+    /// This node and the peer.
     Pair(Vec<NodeName>),
     Rest(Vec<NodeName>),
 }
 
-impl Hold {
+impl SessionLock {
     fn is_for(&self, node: &NodeName, tag: &Tag) -> bool {
         self.node == *node && self.tag == *tag
     }
 }
 
-/// The lock of `global` in somebody's name.
+/// Returns the ID of the `global` lock for `requester`.
 pub(super) fn global_lock(requester: Term) -> LockId {
     LockId { resource: Term::Atom(GLOBAL), requester }
 }
@@ -85,7 +87,7 @@ impl Global {
         self.locker.next_try.filter(|_| matches!(self.locker.state, State::Idle))
     }
 
-    /// There may be a session to lock for.
+    /// Schedules an attempt if any session needs the lock.
     pub(super) fn wake_locker(&mut self) {
         if self.locker.next_try.is_none() && !self.candidates().is_empty() {
             self.locker.next_try = Some(self.now + self.delay());
@@ -106,15 +108,15 @@ impl Global {
         self.random.within(Duration::from_millis((first << self.locker.failures.min(12)).min(longest)))
     }
 
-    /// Sessions to lock for; those on this host first, as OTP has it.
+    /// Returns the sessions that need the lock. As in OTP, peers on the same host take priority.
     fn candidates(&self) -> Vec<(NodeName, Tag)> {
         let ready = |(node, session): &(&NodeName, &Session)| {
             session.peer.is_some() && session.lock.is_none() && !self.known.contains_key(*node)
         };
         let ready: Vec<_> = self.sessions.iter().filter(ready).collect();
-        let is_near = |node: &NodeName| node.host() == self.config.node.host();
-        let any_near = ready.iter().any(|(node, _)| is_near(node));
-        let chosen = ready.into_iter().filter(|(node, _)| is_near(node) == any_near);
+        let is_same_host = |node: &NodeName| node.host() == self.config.node.host();
+        let any_same_host = ready.iter().any(|(node, _)| is_same_host(node));
+        let chosen = ready.into_iter().filter(|(node, _)| is_same_host(node) == any_same_host);
         chosen.map(|(node, session)| (node.clone(), session.tag.clone())).collect()
     }
 
@@ -134,7 +136,7 @@ impl Global {
         self.try_locking(node, tag, true);
     }
 
-    /// Takes up the next invitation; false if there is nothing to take up, or no time.
+    /// Starts locking for the next invitation. Returns false if the queue is empty or the locker is busy.
     pub(super) fn next_invitation(&mut self) -> bool {
         if !matches!(self.locker.state, State::Idle) {
             return false;
@@ -151,16 +153,16 @@ impl Global {
         pair.sort();
         let lock = global_lock(Term::list(pair.map(Term::Pid)));
         let boss = self.boss();
-        let hold = Hold { node, tag, lock, nodes: Vec::new() };
+        let hold = SessionLock { node, tag, lock, nodes: Vec::new() };
         let attempt = Attempt { hold, offering, is_void: false };
-        // To lock ourselves first could stop a node that has the boss already.
+        // Locking this node first could block another node that has already locked the boss.
         if boss != self.config.node && !self.locks.can_set(&attempt.hold.lock) {
-            return self.give_up(attempt);
+            return self.abort_attempt(attempt);
         }
         self.lock_stage(attempt, Stage::Boss(boss));
     }
 
-    /// The greatest node of our partition.
+    /// Returns the node in our partition whose name sorts last.
     pub(super) fn boss(&self) -> NodeName {
         self.known.keys().next_back().filter(|last| **last > self.config.node).unwrap_or(&self.config.node).clone()
     }
@@ -178,7 +180,7 @@ impl Global {
 
     pub(super) fn locker_step(&mut self, agreed: bool) {
         match std::mem::take(&mut self.locker.state) {
-            State::Locking(attempt, _) if !agreed => self.give_up(attempt),
+            State::Locking(attempt, _) if !agreed => self.abort_attempt(attempt),
             State::Locking(attempt, stage) => self.locked(attempt, stage),
             State::Releasing(lock, boss) => {
                 let from = self.config.locker.clone();
@@ -214,12 +216,12 @@ impl Global {
 
     fn partition_locked(&mut self, attempt: Attempt) {
         if attempt.is_void {
-            return self.give_up(attempt);
+            return self.abort_attempt(attempt);
         }
         self.locker.failures = 0;
-        let Hold { node, tag, .. } = &attempt.hold;
-        self.tell_lock_set(node, true);
-        let invited = self.locker.invitations.iter().position(|(from, of)| from == node && of == tag);
+        let SessionLock { node, tag, .. } = &attempt.hold;
+        self.send_lock_set(node, true);
+        let invited = self.locker.invitations.iter().position(|(from, their_tag)| from == node && their_tag == tag);
         let both = invited.is_some() || !attempt.offering;
         if let Some(position) = invited {
             self.locker.invitations.remove(position);
@@ -230,23 +232,23 @@ impl Global {
         }
     }
 
-    fn hold(&mut self, hold: Hold) {
+    fn hold(&mut self, hold: SessionLock) {
         let (node, lock) = (hold.node.clone(), hold.lock.clone());
         self.locker.state = State::Held(hold);
         self.both_locked(&node, lock);
     }
 
-    fn give_up(&mut self, attempt: Attempt) {
+    fn abort_attempt(&mut self, attempt: Attempt) {
         if !attempt.offering && !attempt.is_void {
-            self.tell_lock_set(&attempt.hold.node, false);
+            self.send_lock_set(&attempt.hold.node, false);
         }
         self.locker.failures += 1;
         self.release_hold(attempt.hold);
     }
 
-    /// The boss goes last: whoever has it next should not find other nodes locked.
-    fn release_hold(&mut self, hold: Hold) {
-        let Hold { lock, mut nodes, .. } = hold;
+    /// Releases the lock. The boss is released last, so that the next locker finds the other nodes unlocked.
+    fn release_hold(&mut self, hold: SessionLock) {
+        let SessionLock { lock, mut nodes, .. } = hold;
         if nodes.is_empty() {
             self.locker.state = State::Idle;
             return self.wake_locker();
@@ -258,7 +260,7 @@ impl Global {
         self.ask_all(Owner::Locker, &from, &nodes, &Ask::Release(lock));
     }
 
-    fn tell_lock_set(&mut self, node: &NodeName, set: bool) {
+    fn send_lock_set(&mut self, node: &NodeName, set: bool) {
         let Some(Peer { version, tag, .. }) = self.sessions.get(node).and_then(|session| session.peer.clone()) else {
             return;
         };
@@ -268,7 +270,7 @@ impl Global {
         self.send(node, message);
     }
 
-    /// The peer's locker has its partition, or could not get it.
+    /// Handles `lock_set`, which reports whether the peer managed to lock its partition.
     pub(super) fn lock_set(&mut self, node: &NodeName, locker: &Pid, set: bool, tag: Option<&Tag>) {
         let Some(session) = self.sessions.get(node) else {
             if set && tag.is_none() {
@@ -300,25 +302,25 @@ impl Global {
         }
     }
 
-    /// A session has ended: its lock is given back, and a peer that waits for ours need not.
+    /// Releases the lock of a session that has ended, and sends a refusal if the peer is waiting for us.
     pub(super) fn cancel_locking(&mut self, node: &NodeName, session: &Session) {
-        let mut waits = self.locker.invitations.contains(&(node.clone(), session.tag.clone()));
+        let mut is_peer_waiting = self.locker.invitations.contains(&(node.clone(), session.tag.clone()));
         self.locker.invitations.retain(|(from, _)| from != node);
         match std::mem::take(&mut self.locker.state) {
             State::Offered(hold) | State::Held(hold) if hold.is_for(node, &session.tag) => self.release_hold(hold),
             State::Locking(mut attempt, stage) if attempt.hold.is_for(node, &session.tag) => {
-                waits |= !attempt.offering;
+                is_peer_waiting |= !attempt.offering;
                 attempt.is_void = true;
                 self.locker.state = State::Locking(attempt, stage);
             }
             other => self.locker.state = other,
         }
-        if let (true, Some(peer)) = (waits && self.up.contains(node), &session.peer) {
+        if let (true, Some(peer)) = (is_peer_waiting && self.up.contains(node), &session.peer) {
             self.refuse_invitation(&peer.locker);
         }
     }
 
-    /// There is no session any more whose tag could be sent.
+    /// Sends a refusal without a tag, because the session no longer exists.
     fn refuse_invitation(&mut self, locker: &Pid) {
         let known = self.known.keys().map(Term::from).collect();
         let message = message::untagged_lock_set(&self.config.locker, false, known);

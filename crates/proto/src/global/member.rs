@@ -1,7 +1,8 @@
-//! Who belongs to the partition: nodes that come and go, are dialed, are in sync, or have to leave.
+//! Partition membership: connecting to nodes, syncing with them and removing them.
 //!
-//! Follows `sync_others`, `start_sync` and "Prevent Overlapping Partitions Algorithm" of OTP's `global`. Beyond OTP, a
-//! member that behaves as if it did not know us (it restarted before we had dialed it) is met anew after [`DOUBT`].
+//! This module follows `sync_others`, `start_sync` and "Prevent Overlapping Partitions Algorithm" in OTP's `global`. It
+//! adds one rule. If a member does not seem to know us, because it restarted before we connected to it, a new session
+//! starts after [`DOUBT`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,58 +10,59 @@ use std::time::Duration;
 use beamline_term::{Atom, Term};
 
 use super::effect::{Completion, Effect, RequestId};
-use super::lost::News;
+use super::loss_history::News;
 use super::message::{self, LostConnection, Member, PARTITION_VERSION};
 use super::session::Peer;
 use super::{Global, MAX_NODES, MAX_WAITING};
 use crate::NodeName;
 
-/// How long two nodes may disagree on whether they know each other; news from third parties takes less.
+/// How long two nodes can disagree about whether they know each other. Updates from other members arrive sooner than
+/// this.
 const DOUBT: Duration = Duration::from_secs(3);
 
-/// What waits until a node is reached.
+/// A connection attempt, with the effects that are waiting for it.
 #[derive(Debug, Default)]
 pub(super) struct Dial {
     waiting: Vec<Effect>,
 }
 
-/// A node that we know does not seem to know us, or the other way round.
+/// A disagreement about membership: we know a node that does not seem to know us, or vice versa.
 #[derive(Debug)]
 pub(super) struct Doubt {
     until: Duration,
-    /// Its `init_connect`, which a member has no reason to send.
+    /// The node's `init_connect`, which a member would not normally send.
     peer: Option<Peer>,
 }
 
-/// Somebody waits to be in sync with these.
+/// A `sync` request that is waiting for some nodes.
 #[derive(Debug)]
 pub(super) struct Sync {
     waiting: BTreeSet<NodeName>,
-    who: Waiter,
+    waiter: Waiter,
 }
 
 #[derive(Debug)]
 pub(super) enum Waiter {
     Request(RequestId),
-    /// `From` of a call.
+    /// The `From` of a call.
     Caller(Term),
 }
 
-/// How a node left.
+/// The reason that a node left the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Departure {
-    /// We lost it: the others are told.
+    /// The connection was lost, which is reported to the other members.
     Lost,
-    /// It was asked to go: nobody is told when its connection ends.
+    /// The node was asked to disconnect, which is not reported.
     Removed,
 }
 
 impl Global {
-    /// A visible node is connected; nothing that it sent has been handed in yet.
+    /// Handles a new connection to a visible node. Call this before passing in any message from that node.
     pub fn node_up(&mut self, node: &NodeName, now: Duration) {
         self.now = now;
         if self.up.contains(node) {
-            self.gone(node);
+            self.handle_node_down(node);
         }
         self.up.insert(node.clone());
         self.removing.remove(node);
@@ -73,22 +75,24 @@ impl Global {
         self.settle();
     }
 
-    /// The connection to a node has ended. `_on_purpose` makes no difference, as in OTP: the others hear of a node that
-    /// we disconnected as of one that we lost, and leave it too. [`Global::prepare_shutdown`] is what keeps us quiet.
+    /// Handles a closed connection.
+    ///
+    /// As in OTP, `_on_purpose` makes no difference: a deliberate disconnect is reported like a lost connection, and
+    /// the other members disconnect from the node too. Use [`Global::prepare_shutdown`] to suppress the report.
     pub fn node_down(&mut self, node: &NodeName, _on_purpose: bool, now: Duration) {
         self.now = now;
         if self.up.contains(node) {
-            self.gone(node);
+            self.handle_node_down(node);
         }
         self.settle();
     }
 
-    /// A node could not be reached.
+    /// Handles a failed connection attempt.
     pub fn connect_failed(&mut self, node: &NodeName, now: Duration) {
-        self.connect_failed_because(node, "the reason is not known", now);
+        self.connect_failed_because(node, "unknown reason", now);
     }
 
-    /// A node could not be reached; the log says why.
+    /// Handles a failed connection attempt, and includes `reason` in the warning.
     pub fn connect_failed_because(&mut self, node: &NodeName, reason: &str, now: Duration) {
         self.now = now;
         if !self.up.contains(node) {
@@ -97,16 +101,19 @@ impl Global {
                 let text =
                     format!("global: {own} failed to connect to {node}, which other nodes are connected to: {reason}");
                 self.effects.push_back(Effect::Warn(text));
-                self.gone(node);
+                self.handle_node_down(node);
             }
-            // Names may have come for a node that was given up while it was dialed: their watch has waited for this.
+            // Names may have arrived for a node that was removed during the attempt. Their processes were never
+            // monitored, so clean them up here.
             self.bury_node(node);
         }
         self.settle();
     }
 
-    /// A node that was to be reached is connected, but as a hidden one: it is no member for us. Nobody has lost it, so that nobody
-    /// has to leave it; the others may share names with it, which we keep for as long as their processes live.
+    /// Handles a connection attempt that resulted in a hidden connection.
+    ///
+    /// We do not treat the node as a member, but we do not report it as lost either, so other members stay connected to
+    /// it. Names that they share with it stay in our table until their processes exit.
     pub fn connected_hidden(&mut self, node: &NodeName, now: Duration) {
         self.now = now;
         if !self.up.contains(node) {
@@ -116,20 +123,20 @@ impl Global {
         self.settle();
     }
 
-    /// This node is about to stop: connections that end from now on are nobody's loss.
+    /// Prepares for this node to stop. Connections that close from now on are not reported as lost.
     pub fn prepare_shutdown(&mut self) {
         self.config.connect_all = false;
         self.config.prevent_overlapping_partitions = false;
     }
 
-    fn gone(&mut self, node: &NodeName) {
+    fn handle_node_down(&mut self, node: &NodeName) {
         self.up.remove(node);
         self.bury_node(node);
         self.forget(node, Departure::Lost);
         self.removing.remove(node);
         self.now_synced(node);
         self.fail_calls(node);
-        // A method that was to be run there cannot be; its session goes on without.
+        // Conflict resolution cannot run on that node any more. Its session continues without the result.
         self.fail_rpcs(node);
     }
 
@@ -145,7 +152,7 @@ impl Global {
                 if self.up.contains(node) {
                     self.removing.insert(node.clone());
                 } else {
-                    // Those that waited for the dial.
+                    // Fail the calls that were waiting for the connection.
                     self.fail_calls(node);
                 }
             }
@@ -154,14 +161,14 @@ impl Global {
         }
     }
 
-    /// Sends to a connected node; to others, nothing.
+    /// Sends a message if the node is connected, and drops it otherwise.
     pub(super) fn send(&mut self, node: &NodeName, message: Term) {
         if self.up.contains(node) {
             self.effects.push_back(Effect::Send { node: node.clone(), message });
         }
     }
 
-    /// Sends or calls now, or as soon as the node that is being dialed is there. False if it is neither.
+    /// Emits `effect` now if the node is connected, or queues it if we are connecting. Returns false if it was dropped.
     pub(super) fn deliver(&mut self, node: &NodeName, effect: Effect) -> bool {
         if self.up.contains(node) {
             self.effects.push_back(effect);
@@ -178,7 +185,7 @@ impl Global {
         !self.dialing.is_empty() && NodeName::from_atom(node).is_ok_and(|node| self.dialing.contains_key(&node))
     }
 
-    /// Tells a node of the other partition that we have its names, dialing it if need be.
+    /// Sends `in_sync` to a node in the other partition to confirm that we have its names, connecting if necessary.
     pub(super) fn greet(&mut self, node: &NodeName) {
         let greeting = Effect::Send { node: node.clone(), message: message::in_sync(&self.config.node, true) };
         if !self.up.contains(node) && !self.dialing.contains_key(node) {
@@ -191,7 +198,7 @@ impl Global {
         self.deliver(node, greeting);
     }
 
-    /// Adds to our partition, and says which of them are new.
+    /// Adds nodes to our partition, and returns the ones that are new.
     pub(super) fn add_known(&mut self, nodes: Vec<Member>) -> Vec<NodeName> {
         let mut added = Vec::new();
         for (node, version) in nodes {
@@ -202,7 +209,7 @@ impl Global {
                 added.push(node);
                 version
             });
-            // Version 0 came from a node that did not know it.
+            // Version 0 means that the sender did not know the version.
             *known = (*known).max(version);
         }
         added
@@ -217,9 +224,9 @@ impl Global {
         self.known.contains_key(node) || self.sessions.get(node).is_some_and(|session| session.peer.is_some())
     }
 
-    // Being in sync.
+    // Syncing.
 
-    /// Ends when the table is the same here and on all connected nodes.
+    /// Starts a request that completes once all connected nodes have the same name table as this node.
     pub fn sync(&mut self, request: RequestId, now: Duration) {
         self.now = now;
         let nodes = self.up.iter().cloned().collect();
@@ -227,19 +234,19 @@ impl Global {
         self.settle();
     }
 
-    pub(super) fn start_sync(&mut self, nodes: Vec<NodeName>, who: Waiter) {
+    pub(super) fn start_sync(&mut self, nodes: Vec<NodeName>, waiter: Waiter) {
         let is_awaited = |node: &NodeName| self.up.contains(node) && !self.synced.contains(node);
         let waiting: BTreeSet<NodeName> = nodes.into_iter().filter(is_awaited).collect();
         if waiting.is_empty() || !self.config.connect_all {
-            self.synced(who, Completion::Done);
+            self.finish_sync(waiter, Completion::Done);
         } else if self.syncs.len() >= MAX_WAITING {
-            self.synced(who, Completion::Busy);
+            self.finish_sync(waiter, Completion::Busy);
         } else {
-            self.syncs.push(Sync { waiting, who });
+            self.syncs.push(Sync { waiting, waiter });
         }
     }
 
-    /// Nobody has to wait for this node any more.
+    /// Stops pending `sync` requests from waiting for `node`.
     pub(super) fn now_synced(&mut self, node: &NodeName) {
         for sync in &mut self.syncs {
             sync.waiting.remove(node);
@@ -248,20 +255,20 @@ impl Global {
         self.syncs = waiting;
         let done: Vec<Sync> = done;
         for sync in done {
-            self.synced(sync.who, Completion::Done);
+            self.finish_sync(sync.waiter, Completion::Done);
         }
     }
 
-    fn synced(&mut self, who: Waiter, completion: Completion) {
-        match who {
+    fn finish_sync(&mut self, waiter: Waiter, completion: Completion) {
+        match waiter {
             Waiter::Request(request) => self.complete(request, completion),
             Waiter::Caller(to) => self.effects.push_back(Effect::Reply { to, reply: Term::atom("ok") }),
         }
     }
 
-    // Members in doubt.
+    // Membership mismatches.
 
-    /// A member sent `init_connect` (`Some`), or a stranger greeted us as a member.
+    /// Records that a member sent `init_connect` (`peer` is `Some`), or that a non-member sent `in_sync`.
     pub(super) fn doubt(&mut self, node: &NodeName, peer: Option<Peer>) {
         if self.up.contains(node) && !self.removing.contains(node) && self.config.connect_all {
             self.doubts.insert(node.clone(), Doubt { until: self.now + DOUBT, peer });
@@ -315,7 +322,8 @@ impl Global {
         self.multicast(&lost, other);
     }
 
-    /// Differs between restarts of this node: the creation, and a part of the seed above it; positive and below 2^59.
+    /// Returns a number that changes when this node restarts: the creation, with part of the seed in the upper bits. It
+    /// is positive and below 2^59.
     fn incarnation(&self) -> i64 {
         let creation = u64::from(self.config.name_server.creation().get());
         (((self.config.seed & 0x3FF_FFFF) << 32) | creation) as i64
@@ -324,14 +332,15 @@ impl Global {
     fn multicast(&mut self, lost: &LostConnection, except: &NodeName) {
         let pending = self.sessions.iter().filter_map(|(node, session)| Some((node, session.peer.as_ref()?.version)));
         let known = self.known.iter().map(|(node, version)| (node, *version));
-        let heard = |(node, version): &(&NodeName, u32)| *node != except && *version >= PARTITION_VERSION;
-        let nodes: BTreeSet<NodeName> = known.chain(pending).filter(heard).map(|(node, _)| node.clone()).collect();
+        let is_recipient = |(node, version): &(&NodeName, u32)| *node != except && *version >= PARTITION_VERSION;
+        let nodes: BTreeSet<NodeName> =
+            known.chain(pending).filter(is_recipient).map(|(node, _)| node.clone()).collect();
         for node in nodes {
             self.send(&node, message::lost_connection(lost));
         }
     }
 
-    /// Some node lost another: we pass it on once, and leave the lost one too.
+    /// Handles a `lost_connection` report: forwards it once, and disconnects from the lost node too.
     pub(super) fn lost_connection(&mut self, lost: LostConnection) {
         if !self.prevents_overlap() {
             return;
@@ -339,20 +348,22 @@ impl Global {
         match self.lost.hear(&lost, self.now) {
             News::Old => return,
             News::Fresh => self.multicast(&lost, &lost.node),
-            // Its copies would go round for ever. Whoever lost it has told all that it knows.
+            // Forwarding could loop forever. The reporting node has already notified every member that it knows.
             News::Unclear => {}
         }
-        // If it is we who were lost, the others leave us; it remains to leave the one that says so.
+        // If we are the lost node, the others disconnect from us, so we only need to leave the reporting node.
         let leaving = if lost.other == self.config.node { lost.node } else { lost.other };
         if !self.is_potentially_known(&leaving) {
             return;
         }
-        let what = self.leave(&leaving);
-        self.warn_of_overlap(what, &leaving);
+        let action = self.leave(&leaving);
+        self.warn_of_overlap(action, &leaving);
     }
 
-    /// Parts with a node that lives on, without a loss that either side would report: nobody else has to leave us or it. Where
-    /// that cannot be agreed on, or has not helped, it is disconnected.
+    /// Disconnects from a running node without either side reporting a lost connection, so other members stay connected
+    /// to both.
+    ///
+    /// If the node does not support this, or has already been asked, the connection is simply closed.
     pub fn part(&mut self, node: &NodeName, now: Duration) {
         self.now = now;
         if self.up.contains(node) && !self.removing.contains(node) {
@@ -364,7 +375,7 @@ impl Global {
     }
 
     fn leave(&mut self, node: &NodeName) -> &'static str {
-        let how = if self.version_of(node) < PARTITION_VERSION {
+        let action = if self.version_of(node) < PARTITION_VERSION {
             self.effects.push_back(Effect::Disconnect(node.clone()));
             "disconnected"
         } else {
@@ -373,11 +384,13 @@ impl Global {
             "asked to be disconnected from"
         };
         self.forget(node, Departure::Removed);
-        how
+        action
     }
 
-    /// A node wants us gone. It will not deal with us over this connection again, so we go also if we have forgotten it
-    /// already: both may have asked each other at once, and would then stay connected as strangers.
+    /// Handles a node's request to disconnect.
+    ///
+    /// The node will not use this connection for `global` again, so we close it even if we have already removed the
+    /// node. Otherwise two nodes that ask each other at the same time would stay connected without being members.
     pub(super) fn remove_connection(&mut self, node: &NodeName) {
         if self.up.contains(node) {
             self.effects.push_back(Effect::Disconnect(node.clone()));
@@ -386,8 +399,8 @@ impl Global {
         }
     }
 
-    fn warn_of_overlap(&mut self, what: &str, node: &NodeName) {
-        let text = format!("global: {} {what} {node}, in order to prevent overlapping partitions", self.config.node);
+    fn warn_of_overlap(&mut self, action: &str, node: &NodeName) {
+        let text = format!("global: {} {action} {node}, in order to prevent overlapping partitions", self.config.node);
         self.effects.push_back(Effect::Warn(text));
     }
 }

@@ -1,28 +1,28 @@
-//! The messages of `global_name_server`, parsed once where they come in and built where they go out.
+//! Parses and builds the messages of `global_name_server`.
 //!
-//! Protocol versions 6 to 8; the table of messages is the one at the top of OTP's `global`. Nothing here acts.
+//! This covers protocol versions 6 to 8, as listed in the table at the top of OTP's `global`.
 
 use beamline_term::{List, Pid, Term, atom};
 
 use super::effect::LockId;
 use crate::NodeName;
 
-/// The protocol version that we speak.
+/// The protocol version that we offer.
 pub(super) const VERSION: u32 = 8;
-/// From here on lockers talk through the name servers; older peers are not served.
+/// The oldest supported version: the first in which lockers communicate through the name servers.
 pub(super) const OLDEST: u32 = 6;
-/// From here on known lists carry versions, and overlapping partitions are prevented.
+/// The first version that includes versions in member lists and prevents overlapping partitions.
 pub(super) const PARTITION_VERSION: u32 = 7;
-/// From here on sessions are acknowledged and cancelled.
+/// The first version that acknowledges and cancels sessions.
 pub(super) const ACK_VERSION: u32 = 8;
 
-/// In the tag of an answer to [`whereis`].
+/// The atom that tags the reply to [`whereis`].
 const FOUND: &str = "found_at";
 
-/// Separates one session between two nodes from the next; a peer's is any term.
+/// A tag that distinguishes successive sessions between two nodes. A peer can use any term.
 pub(super) type Tag = Term;
 
-/// A name, as it travels.
+/// A registration as it is sent between nodes.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Entry {
     pub(super) name: Term,
@@ -30,7 +30,7 @@ pub(super) struct Entry {
     pub(super) method: Term,
 }
 
-/// A change of the name table that both partitions apply.
+/// A change to the name table that both partitions apply.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Op {
     Insert(Entry),
@@ -46,10 +46,10 @@ impl Op {
     }
 }
 
-/// A node of a known list, with version 0 if the sender did not know it.
+/// A member and its protocol version, which is 0 if the sender did not know it.
 pub(super) type Member = (NodeName, u32);
 
-/// A name of a process that lives on a node without `global`, and the node that registered it.
+/// The name of a process on a node without `global`, with the node that registered it.
 pub(super) type External = (Term, Pid, NodeName);
 
 #[derive(Debug, PartialEq)]
@@ -80,11 +80,11 @@ pub(super) enum Message {
         nodes: Vec<Member>,
         requester: Option<Term>,
     },
-    /// Whether the sender has us among its members; OTP always says so, and does not look at it.
+    /// `known` is whether the sender counts us as a member. OTP always sends true and ignores the value.
     InSync {
         known: bool,
     },
-    /// The tags as the sender understood them.
+    /// Acknowledges `init_connect`, echoing both tags as the sender sees them.
     InitConnectAck {
         mine: Tag,
         theirs: Tag,
@@ -98,7 +98,7 @@ pub(super) enum Message {
         name: Term,
         from: Term,
     },
-    /// The answer to our own [`whereis`].
+    /// The reply to our [`whereis`].
     Found {
         is_there: bool,
     },
@@ -109,7 +109,7 @@ pub(super) enum Message {
     },
 }
 
-/// `node` lost its connection to `other`.
+/// A report that `node` lost its connection to `other`.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct LostConnection {
     pub(super) node: NodeName,
@@ -133,7 +133,7 @@ pub(super) enum Request {
 }
 
 impl Message {
-    /// Reads a message, and who sent it as far as the message says: `global` trusts whoever knows the cookie.
+    /// Parses a message and the sender that it names. `global` trusts every node that knows the cookie.
     pub(super) fn parse(message: &Term) -> Option<(NodeName, Message)> {
         match message.as_tuple()? {
             [kind, body] if kind.is_atom("$gen_cast") => cast(body),
@@ -158,7 +158,10 @@ fn cast(body: &Term) -> Option<(NodeName, Message)> {
         }
         ("lock_set", [locker, set, _known, rest @ ..]) if rest.len() < 2 => {
             let locker = locker.as_pid()?;
-            (home(locker)?, Message::LockSet { locker: locker.clone(), set: boolean(set)?, tag: rest.first().cloned() })
+            (
+                node_of_pid(locker)?,
+                Message::LockSet { locker: locker.clone(), set: boolean(set)?, tag: rest.first().cloned() },
+            )
         }
         ("exchange", [_, names, _externals, tag]) => {
             (sender?, Message::Exchange { names: list(names, entry)?, tag: tag.clone() })
@@ -180,7 +183,7 @@ fn call(from: &Term, request: &Term) -> Option<(NodeName, Message)> {
     let [caller, _tag] = from.as_tuple()? else { return None };
     let caller = caller.as_pid()?.clone();
     let request = parse_request(request)?;
-    Some((home(&caller)?, Message::Call { from: from.clone(), caller, request }))
+    Some((node_of_pid(&caller)?, Message::Call { from: from.clone(), caller, request }))
 }
 
 fn parse_request(request: &Term) -> Option<Request> {
@@ -229,7 +232,7 @@ fn info(elements: &[Term]) -> Option<(NodeName, Message)> {
         ("remove_connection", [_]) => (sender?, Message::RemoveConnection),
         ("whereis", [name, from]) => {
             let [caller, _tag] = from.as_tuple()? else { return None };
-            (home(caller.as_pid()?)?, Message::Whereis { name: name.clone(), from: from.clone() })
+            (node_of_pid(caller.as_pid()?)?, Message::Whereis { name: name.clone(), from: from.clone() })
         }
         _ => return None,
     })
@@ -251,7 +254,7 @@ fn node_of(term: &Term) -> Option<NodeName> {
     NodeName::from_atom(term.as_atom()?).ok()
 }
 
-fn home(pid: &Pid) -> Option<NodeName> {
+fn node_of_pid(pid: &Pid) -> Option<NodeName> {
     NodeName::from_atom(pid.node()).ok()
 }
 
@@ -290,8 +293,7 @@ fn external(term: &Term) -> Option<External> {
     Some((name.clone(), pid.as_pid()?.clone(), node_of(node)?))
 }
 
-/// In whose name the lock is held under which the names change: `[{vsn, V}, {lock, {global, Requester}}]`, where BEAM
-/// writes the whole lock.
+/// Extracts the requester of the lock that protects a name change, from `[{vsn, V}, {lock, {global, Requester}}]`.
 fn requester(extra: &Term) -> Option<Term> {
     extra.as_list()?.iter().find_map(|item| match item.as_tuple()? {
         [key, lock] if key.is_atom("lock") => lock_id(lock).map(|lock| lock.requester),
@@ -323,7 +325,7 @@ pub(super) fn lock_set(locker: &Pid, set: bool, known: Vec<Term>, tag: Option<&T
     }
 }
 
-/// The form that an older peer's locker reads itself.
+/// Builds the form of `lock_set` that an older peer's locker receives directly.
 pub(super) fn untagged_lock_set(locker: &Pid, set: bool, known: Vec<Term>) -> Term {
     (atom("lock_set"), locker.clone(), set, known).into()
 }
@@ -373,7 +375,7 @@ pub(super) fn external_term((name, pid, node): &External) -> Term {
     (name.clone(), pid.clone(), node).into()
 }
 
-/// A known list as peers of this version read it.
+/// Builds a member list in the format of the given protocol version.
 pub(super) fn members_term<'a>(members: impl IntoIterator<Item = (&'a NodeName, u32)>, version: u32) -> Vec<Term> {
     let versioned = version >= PARTITION_VERSION;
     let term = |(node, version): (&NodeName, u32)| match versioned {
@@ -399,7 +401,7 @@ pub(super) fn del_lock(lock: &LockId) -> Term {
     (atom("del_lock"), lock_term(lock)).into()
 }
 
-/// Asks a node for one of our names. The answer says from where it comes, since nothing else in it does.
+/// Builds a name lookup for `node`. The tag includes the node, because nothing else in the reply identifies its sender.
 pub(super) fn whereis(name: &Term, me: &Pid, node: &NodeName) -> Term {
     let tag = (atom(FOUND), node);
     (atom("whereis"), name.clone(), (me.clone(), tag)).into()

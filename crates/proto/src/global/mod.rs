@@ -1,46 +1,51 @@
-//! `global`: one table of names for a whole cluster, and locks over its nodes.
+//! `global`: a cluster-wide name table and cluster-wide locks.
 //!
-//! A full participant of the protocol of OTP's module `global`, versions 8, 7 and 6, as a deterministic state machine. It
-//! opens no socket, reads no clock, starts no process and draws no randomness but from the seed it was given.
+//! [`Global`] fully implements versions 6 to 8 of OTP's `global` protocol as a deterministic state machine. It does not
+//! open sockets, read the clock or spawn processes, and all its randomness comes from a seed.
 //!
-//! | module | what |
+//! | module | purpose |
 //! | --- | --- |
-//! | `message` | the messages, parsed at the edge |
-//! | `names`, `lock` | the two tables |
-//! | `session` | two nodes that meet exchange their names; `resolve` settles what both have |
-//! | `locker` | locks both partitions for a session |
-//! | `registrar`, `claim` | registrations and locks of the local application |
-//! | `call` | one request to many nodes, and the sum of their answers |
-//! | `member` | who is known, in sync, being dialed or removed; overlapping partitions |
-//! | `lost` | lost connections that were told already |
-//! | `dropped` | names that a BEAM has lost by mistake |
+//! | `message` | parsing and building messages |
+//! | `names`, `lock` | the name table and the lock table |
+//! | `session`, `resolve` | exchanging names with a new peer, and resolving conflicts |
+//! | `locker` | locking both partitions for a session |
+//! | `registrar`, `claim` | registrations and lock requests from the local application |
+//! | `call` | sending a request to many nodes and combining the replies |
+//! | `member` | membership, syncing, and preventing overlapping partitions |
+//! | `loss_history` | deduplicating reports of lost connections |
+//! | `repair` | restoring names that a BEAM node dropped by mistake |
 //!
-//! # How a shell drives it
-//! The shell is a process registered as `global_name_server`. It hands in what happens: [`Global::node_up`] and
-//! [`Global::node_down`] for *visible* peers (up before anything that the peer sent, down after), every message of the
-//! mailbox ([`Global::message`]), the end of processes that it was asked to watch ([`Global::process_down`]), and
-//! outcomes of what it was asked to do ([`Global::reply`], [`Global::rpc_reply`], [`Global::connect_failed`],
-//! [`Global::connected_hidden`]). After every input it carries out all of [`Global::next_effect`] in order, and calls
-//! [`Global::tick`] when [`Global::next_deadline`] has come. `now` is the time since any fixed moment. `tests/global.rs` of
-//! this crate holds a shell over a virtual network.
+//! # Driving the state machine
+//! The driver is a process registered as `global_name_server`. It passes in:
 //!
-//! It owns two processes, which live as long as it does: the name server and the locker; peers watch both. Functions of
-//! `global` that peers call by rpc (`resolve_it/4`) are not messages: the shell answers them with [`resolve`].
+//! - [`Global::node_up`] and [`Global::node_down`] for *visible* peers, before the peer's first message and after its
+//!   last;
+//! - every message in its mailbox ([`Global::message`]);
+//! - the exits of monitored processes ([`Global::process_down`]);
+//! - the outcomes of effects ([`Global::reply`], [`Global::rpc_reply`], [`Global::connect_failed`],
+//!   [`Global::connected_hidden`]).
 //!
-//! Before the node stops, [`Global::prepare_shutdown`] keeps it from reporting its own departures as lost connections.
+//! After each input, the driver performs every effect from [`Global::next_effect`] in order. It calls [`Global::tick`]
+//! when [`Global::next_deadline`] is reached. `now` is the time since any fixed instant. See `tests/it/global.rs` in
+//! this crate for a driver on a simulated network.
+//!
+//! The driver owns two processes for its whole lifetime, the name server and the locker. Peers monitor both. Peers also
+//! call `global:resolve_it/4` by RPC, which the driver implements with [`resolve`].
+//!
+//! Call [`Global::prepare_shutdown`] before the node stops, so that its closing connections are not reported as lost.
 
 mod call;
 mod claim;
-mod dropped;
 mod effect;
 mod lock;
 mod locker;
-mod lost;
+mod loss_history;
 mod member;
 mod message;
 mod names;
 mod random;
 mod registrar;
+mod repair;
 mod resolve;
 mod session;
 
@@ -57,7 +62,7 @@ use call::Calls;
 use claim::Claim;
 use lock::{Locks, Setting};
 use locker::Locker;
-use lost::Lost;
+use loss_history::Lost;
 use member::{Dial, Doubt, Sync, Waiter};
 use message::{Entry, Message, Request};
 use names::Names;
@@ -65,33 +70,34 @@ use random::Random;
 use registrar::Registrar;
 use session::Session;
 
-/// The resource under whose lock names change.
+/// The resource that is locked while names change.
 const GLOBAL: Atom = atom("global");
 
-/// Names in the table; more are not taken in.
+/// The maximum number of names in the table. Further names are ignored.
 pub const MAX_NAMES: usize = 1 << 20;
-/// Locks held by the processes of one node; more are refused, but for as many again of `global` itself.
+/// The maximum number of locks that one node's processes can hold. The limit is doubled for the `global` lock itself.
 pub const MAX_LOCKS_PER_NODE: usize = 10_000;
-/// Nodes that are known, in a session, or being dialed; more are left alone.
+/// The maximum number of members, of sessions and of connection attempts. Further nodes are ignored.
 pub const MAX_NODES: usize = 4096;
-/// Local requests, and look-ups of peers, that may wait.
+/// The maximum number of pending local requests, and of pending lookups from peers.
 pub const MAX_WAITING: usize = 10_000;
 
-/// What the core must be told at the start.
+/// The configuration of a [`Global`].
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// This node.
+    /// The name of this node.
     pub node: NodeName,
-    /// The process named `global_name_server`; names are registered in its name.
+    /// The process registered as `global_name_server`, which holds the lock during registrations.
     pub name_server: Pid,
-    /// The process in whose name sessions are locked.
+    /// The process that holds the lock during sessions.
     pub locker: Pid,
-    /// Take part, and dial every node that the others know. Without it, as in OTP, `global` only answers.
+    /// Whether to take part in `global` and connect to every node that other members know. If false, the node only
+    /// replies to requests, as in OTP.
     pub connect_all: bool,
-    /// Leave nodes that a member of the cluster has lost, so that partitions never overlap. Has to be the same on all
-    /// nodes.
+    /// Whether to disconnect from nodes that any member has lost, so that partitions never overlap. This must be the
+    /// same on all nodes.
     pub prevent_overlapping_partitions: bool,
-    /// For delays and tags; different on every start.
+    /// The seed for delays and tags. It must be different on every start.
     pub seed: u64,
 }
 
@@ -104,26 +110,27 @@ pub struct Global {
     effects: VecDeque<Effect>,
     /// Connected visible nodes.
     up: BTreeSet<NodeName>,
-    /// The members of our partition with their versions, ourselves not among them; some may not be connected yet.
+    /// The other members of our partition, with their protocol versions. Some might not be connected yet.
     known: BTreeMap<NodeName, u32>,
-    /// Those of whom we have heard that their table is ours.
+    /// Nodes that are known to have the same name table.
     synced: BTreeSet<NodeName>,
-    /// Connected nodes that we asked to leave us.
+    /// Connected nodes that we have asked to disconnect.
     removing: BTreeSet<NodeName>,
     dialing: BTreeMap<NodeName, Dial>,
     sessions: BTreeMap<NodeName, Session>,
-    /// When sessions that went out of step begin anew.
+    /// The restart times of sessions that got out of step.
     restarts: BTreeMap<NodeName, Duration>,
-    /// Connected nodes that have cancelled a session, and with it maybe lost our names; when members are asked for them.
+    /// Connected nodes that may have dropped our names after a cancelled session, with the time of the check for those
+    /// that are members.
     cancelled: BTreeMap<NodeName, Option<Duration>>,
     doubts: BTreeMap<NodeName, Doubt>,
     lost: Lost,
     syncs: Vec<Sync>,
     names: Names,
     locks: Locks,
-    /// The holder of the lock `global` died with it: names that were sent under it are not to be believed.
+    /// Whether the last holder of the `global` lock exited while holding it. Names sent under that lock are stale.
     lock_broken: bool,
-    watched: HashMap<Pid, Watch>,
+    monitors: HashMap<Pid, Monitor>,
     calls: Calls,
     locker: Locker,
     registrar: Registrar,
@@ -133,13 +140,13 @@ pub struct Global {
 }
 
 #[derive(Debug, Default)]
-struct Watch {
+struct Monitor {
     uses: usize,
-    /// Not while the node is still being dialed.
-    asked: bool,
+    /// Whether the driver has a monitor set. False while we are still connecting to the process's node.
+    is_active: bool,
 }
 
-/// By what right a name changes.
+/// The lock holder that authorises a name change.
 #[derive(Debug, Clone, Copy)]
 enum Authority<'a> {
     /// A process that should hold the lock.
@@ -149,7 +156,7 @@ enum Authority<'a> {
 }
 
 impl Global {
-    /// A node on its own.
+    /// Creates the state for a node with no peers.
     pub fn new(config: Config) -> Global {
         Global {
             now: Duration::ZERO,
@@ -169,7 +176,7 @@ impl Global {
             names: Names::default(),
             locks: Locks::default(),
             lock_broken: false,
-            watched: HashMap::new(),
+            monitors: HashMap::new(),
             calls: Calls::default(),
             locker: Locker::default(),
             registrar: Registrar::default(),
@@ -180,19 +187,19 @@ impl Global {
         }
     }
 
-    /// The next thing to do, until there is none.
+    /// Returns the next effect to perform, if any.
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// When [`Global::tick`] is due, on the clock of `now`.
+    /// Returns the time at which to call [`Global::tick`], on the same clock as `now`.
     pub fn next_deadline(&self) -> Option<Duration> {
         let claims = self.claims.values().filter_map(Claim::deadline).min();
         let sessions = [self.locker_deadline(), self.restart_deadline(), self.doubt_deadline(), self.names_deadline()];
         sessions.into_iter().chain([self.registrar.deadline(), claims]).flatten().min()
     }
 
-    /// Does what has become due.
+    /// Runs the timers that are due.
     pub fn tick(&mut self, now: Duration) {
         self.now = now;
         self.settle_doubts();
@@ -204,7 +211,7 @@ impl Global {
         self.settle();
     }
 
-    /// A message came to `global_name_server`. What `global` does not understand, it ignores.
+    /// Handles a message sent to `global_name_server`. Unrecognised messages are ignored.
     pub fn message(&mut self, message: &Term, now: Duration) {
         self.now = now;
         if let Some((sender, message)) = Message::parse(message) {
@@ -213,38 +220,38 @@ impl Global {
         }
     }
 
-    /// A watched process has ended, or could not be watched.
+    /// Handles a monitored process that exited or could not be monitored.
     pub fn process_down(&mut self, pid: &Pid, now: Duration) {
         self.now = now;
-        if let Some(watch) = self.watched.get_mut(pid) {
-            // The shell has dropped the monitor.
-            watch.asked = false;
+        if let Some(monitor) = self.monitors.get_mut(pid) {
+            // The driver has already dropped the monitor.
+            monitor.is_active = false;
         }
         self.bury(pid);
         self.settle();
     }
 
-    /// Whose a name is.
+    /// Returns the process registered under `name`.
     pub fn whereis(&self, name: &Term) -> Option<&Pid> {
         self.names.get(name).map(|named| &named.pid)
     }
 
-    /// The whole table.
+    /// Returns all registered names with their processes.
     pub fn registered(&self) -> impl Iterator<Item = (&Term, &Pid)> {
         self.names.iter()
     }
 
-    /// The locks on this node: resource, requester, holders.
+    /// Returns the resource, requester and holders of each lock on this node.
     pub fn locks(&self) -> impl Iterator<Item = (&Term, &Term, &[Pid])> {
         self.locks.iter()
     }
 
-    /// The other members of this node's partition.
+    /// Returns the other members of this node's partition.
     pub fn known(&self) -> impl Iterator<Item = &NodeName> {
         self.known.keys()
     }
 
-    /// Connected visible nodes.
+    /// Returns the connected visible nodes.
     pub fn visible(&self) -> impl Iterator<Item = &NodeName> {
         self.up.iter()
     }
@@ -271,11 +278,11 @@ impl Global {
                 }
             }
             Message::Found { is_there } => self.names_checked(sender, is_there),
-            Message::Call { from, caller, request } => self.answer(from, &caller, request),
+            Message::Call { from, caller, request } => self.handle_call(from, &caller, request),
         }
     }
 
-    fn answer(&mut self, from: Term, caller: &Pid, request: Request) {
+    fn handle_call(&mut self, from: Term, caller: &Pid, request: Request) {
         let reply = match request {
             Request::SetLock(lock) => self.set_local(&lock, caller).into(),
             Request::DelLock(lock) => {
@@ -300,7 +307,8 @@ impl Global {
         self.effects.push_back(Effect::Reply { to: from, reply });
     }
 
-    /// What `global:info/0` shows is OTP's own state, which nobody can rely on; ours is a map.
+    /// Builds the reply to `global:info/0`. OTP returns its internal state, which callers cannot rely on, so we return
+    /// a map.
     fn info(&self) -> Term {
         let pairs: [(Term, Term); 4] = [
             (Term::atom("node"), (&self.config.node).into()),
@@ -328,26 +336,26 @@ impl Global {
         self.effects.push_back(Effect::Complete { request, completion });
     }
 
-    // The two tables, and the watching of their processes.
+    // The name and lock tables, and the monitors on their processes.
 
     fn set_local(&mut self, lock: &LockId, pid: &Pid) -> bool {
-        // Locks of applications leave room for those of `global` itself.
-        let room = if lock.resource == Term::Atom(GLOBAL) { 2 * MAX_LOCKS_PER_NODE } else { MAX_LOCKS_PER_NODE };
-        if self.locks.count_at(pid.node()) >= room {
+        // Application locks must not use up the capacity that `global` itself needs.
+        let limit = if lock.resource == Term::Atom(GLOBAL) { 2 * MAX_LOCKS_PER_NODE } else { MAX_LOCKS_PER_NODE };
+        if self.locks.count_at(pid.node()) >= limit {
             return false;
         }
-        let setting = self.locks.set(lock, pid);
-        if setting == Setting::Set {
-            self.watch(pid);
+        let result = self.locks.set(lock, pid);
+        if result == Setting::Set {
+            self.monitor(pid);
         }
-        setting != Setting::Refused
+        result != Setting::Refused
     }
 
     fn release_local(&mut self, lock: &LockId, pid: &Pid, died: bool) {
         if !self.locks.release(lock, pid) {
             return;
         }
-        self.unwatch(pid);
+        self.demonitor(pid);
         let global = Term::Atom(GLOBAL);
         if lock.resource == global && !self.locks.is_set(&global) {
             self.lock_broken = died;
@@ -355,7 +363,7 @@ impl Global {
         }
     }
 
-    /// True if the lock that `authority` speaks of is still set.
+    /// Returns true if the lock that `authority` refers to is still valid.
     fn is_authorised(&self, authority: Authority<'_>) -> bool {
         let global = Term::Atom(GLOBAL);
         match (self.locks.requester(&global), authority) {
@@ -365,7 +373,8 @@ impl Global {
         }
     }
 
-    /// A name that is sent after its lock is gone belongs to a time before the sender was lost: then nobody has it.
+    /// Registers a name. If its lock is gone, the name was sent before the sender was lost, so it is unregistered
+    /// instead.
     fn insert_name(&mut self, entry: Entry, external: Option<NodeName>, authority: Authority<'_>) {
         if !self.is_authorised(authority) {
             return self.remove_name(&entry.name);
@@ -374,56 +383,56 @@ impl Global {
             return;
         }
         let (name, pid) = (entry.name.clone(), entry.pid.clone());
-        self.watch(&pid);
-        let before = self.names.insert(entry, external);
-        if let Some(before) = &before {
-            self.unwatch(before);
+        self.monitor(&pid);
+        let previous = self.names.insert(entry, external);
+        if let Some(previous) = &previous {
+            self.demonitor(previous);
         }
-        if before.as_ref() != Some(&pid) {
+        if previous.as_ref() != Some(&pid) {
             self.effects.push_back(Effect::Name { name, pid: Some(pid) });
         }
     }
 
     fn remove_name(&mut self, name: &Term) {
         if let Some(pid) = self.names.remove(name) {
-            self.unwatch(&pid);
+            self.demonitor(&pid);
             self.effects.push_back(Effect::Name { name: name.clone(), pid: None });
         }
     }
 
-    fn watch(&mut self, pid: &Pid) {
+    fn monitor(&mut self, pid: &Pid) {
         let dialing = self.is_dialing(pid.node());
-        let watch = self.watched.entry(pid.clone()).or_default();
-        watch.uses += 1;
-        if !watch.asked && !dialing {
-            watch.asked = true;
+        let monitor = self.monitors.entry(pid.clone()).or_default();
+        monitor.uses += 1;
+        if !monitor.is_active && !dialing {
+            monitor.is_active = true;
             self.effects.push_back(Effect::Monitor(pid.clone()));
         }
     }
 
-    fn unwatch(&mut self, pid: &Pid) {
-        let Some(watch) = self.watched.get_mut(pid) else { return };
-        watch.uses -= 1;
-        if watch.uses == 0 {
-            let asked = watch.asked;
-            self.watched.remove(pid);
-            if asked {
+    fn demonitor(&mut self, pid: &Pid) {
+        let Some(monitor) = self.monitors.get_mut(pid) else { return };
+        monitor.uses -= 1;
+        if monitor.uses == 0 {
+            let is_active = monitor.is_active;
+            self.monitors.remove(pid);
+            if is_active {
                 self.effects.push_back(Effect::Demonitor(pid.clone()));
             }
         }
     }
 
-    /// Watches the processes of a node that has come up.
+    /// Sets the monitors that were deferred while we were connecting to `node`.
     fn watch_arrived(&mut self, node: &NodeName) {
-        for (pid, watch) in &mut self.watched {
-            if pid.node() == node.as_atom() && !watch.asked {
-                watch.asked = true;
+        for (pid, monitor) in &mut self.monitors {
+            if pid.node() == node.as_atom() && !monitor.is_active {
+                monitor.is_active = true;
                 self.effects.push_back(Effect::Monitor(pid.clone()));
             }
         }
     }
 
-    /// Takes everything from a dead process.
+    /// Removes the locks and names of a process that has exited.
     fn bury(&mut self, pid: &Pid) {
         for lock in self.locks.of(pid) {
             self.release_local(&lock, pid, true);
@@ -433,7 +442,7 @@ impl Global {
         }
     }
 
-    /// Takes everything from the processes of a node that has gone.
+    /// Removes the locks and names of all processes on a node that is down.
     fn bury_node(&mut self, node: &NodeName) {
         let atom = node.as_atom();
         let pids: BTreeSet<Pid> = self.locks.pids_at(atom).chain(self.names.pids_at(atom)).cloned().collect();
@@ -442,8 +451,8 @@ impl Global {
         }
     }
 
-    /// Look-ups of peers wait while names may be changing.
-    fn answer_lookups(&mut self) {
+    /// Replies to peers' pending lookups, unless the `global` lock is held and names might be changing.
+    fn reply_to_lookups(&mut self) {
         if self.lookups.is_empty() || self.locks.is_set(&Term::Atom(GLOBAL)) {
             return;
         }
@@ -453,7 +462,7 @@ impl Global {
         }
     }
 
-    /// Follows up on everything that the input has set going.
+    /// Runs all the work that the last input made ready.
     fn settle(&mut self) {
         loop {
             if let Some((owner, agreed)) = self.calls.next_done() {
@@ -462,6 +471,6 @@ impl Global {
                 break;
             }
         }
-        self.answer_lookups();
+        self.reply_to_lookups();
     }
 }

@@ -1,6 +1,6 @@
-//! The table of names: who has which, and by which method a conflict is resolved.
+//! The name table, which maps each name to its process and its conflict resolution method.
 //!
-//! Data only: who may change it, and when, is the session's and the lock's business.
+//! This module only stores data. Sessions and locks decide when it can change.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,21 +11,21 @@ use super::message::{Entry, External, entry_term};
 use crate::NodeName;
 
 #[derive(Debug, Clone)]
-pub(super) struct Named {
+pub(super) struct Registration {
     pub(super) pid: Pid,
     pub(super) method: Term,
-    /// The node that registered the name, if that is not the process's own.
+    /// The node that registered the name, if the process is on a different node.
     pub(super) external: Option<NodeName>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    table: HashMap<Term, Named>,
+    table: HashMap<Term, Registration>,
     by_pid: HashMap<Pid, BTreeSet<Term>>,
 }
 
 impl Names {
-    pub(super) fn get(&self, name: &Term) -> Option<&Named> {
+    pub(super) fn get(&self, name: &Term) -> Option<&Registration> {
         self.table.get(name)
     }
 
@@ -34,61 +34,62 @@ impl Names {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Term, &Pid)> {
-        self.table.iter().map(|(name, named)| (name, &named.pid))
+        self.table.iter().map(|(name, registration)| (name, &registration.pid))
     }
 
-    /// Gives the name to a process, and says whose it was.
+    /// Registers a name and returns its previous owner.
     pub(super) fn insert(&mut self, entry: Entry, external: Option<NodeName>) -> Option<Pid> {
         let Entry { name, pid, method } = entry;
-        let before = self.remove(&name);
+        let previous = self.remove(&name);
         self.by_pid.entry(pid.clone()).or_default().insert(name.clone());
-        self.table.insert(name, Named { pid, method, external });
-        before
+        self.table.insert(name, Registration { pid, method, external });
+        previous
     }
 
     pub(super) fn remove(&mut self, name: &Term) -> Option<Pid> {
-        let named = self.table.remove(name)?;
-        if let Some(names) = self.by_pid.get_mut(&named.pid) {
+        let registration = self.table.remove(name)?;
+        if let Some(names) = self.by_pid.get_mut(&registration.pid) {
             names.remove(name);
             if names.is_empty() {
-                self.by_pid.remove(&named.pid);
+                self.by_pid.remove(&registration.pid);
             }
         }
-        Some(named.pid)
+        Some(registration.pid)
     }
 
     pub(super) fn of(&self, pid: &Pid) -> impl Iterator<Item = &Term> {
         self.by_pid.get(pid).into_iter().flatten()
     }
 
-    /// The processes with names on a node.
+    /// Returns the processes on `node` that have a name.
     pub(super) fn pids_at<'a>(&'a self, node: &'a Atom) -> impl Iterator<Item = &'a Pid> {
         self.by_pid.keys().filter(move |pid| pid.node() == node)
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let entry = |(name, named): (&Term, &Named)| Entry {
+        let entry = |(name, registration): (&Term, &Registration)| Entry {
             name: name.clone(),
-            pid: named.pid.clone(),
-            method: named.method.clone(),
+            pid: registration.pid.clone(),
+            method: registration.method.clone(),
         };
         self.table.iter().map(entry)
     }
 
-    /// All of it, as `exchange` sends it.
+    /// Returns all entries in the format of the `exchange` message.
     pub(super) fn terms(&self) -> Vec<Term> {
         self.entries().map(|entry| entry_term(&entry)).collect()
     }
 
     pub(super) fn externals(&self) -> Vec<External> {
-        let external =
-            |(name, named): (&Term, &Named)| Some((name.clone(), named.pid.clone(), named.external.clone()?));
+        let external = |(name, registration): (&Term, &Registration)| {
+            Some((name.clone(), registration.pid.clone(), registration.external.clone()?))
+        };
         self.table.iter().filter_map(external).collect()
     }
 }
 
 impl Method {
-    /// The method as peers call it.
+    /// Returns the method as a fun that peers can call.
     pub fn to_term(&self) -> Term {
         let function = match self {
             Method::RandomExit => "random_exit_name",
@@ -99,7 +100,8 @@ impl Method {
         Term::Export(Box::new(ExportFun { module: atom("global"), function: atom(function), arity: 3 }))
     }
 
-    /// What a method of the wire is to us. A closure of the BEAM cannot be run here, and is nearly always OTP's default.
+    /// Converts a fun from a peer to a method. A BEAM closure cannot run here, so it is treated as OTP's default, which
+    /// it nearly always is.
     pub fn from_term(method: &Term) -> Method {
         let Term::Export(fun) = method else { return Method::RandomExit };
         match (fun.module.as_str(), fun.function.as_str(), fun.arity) {

@@ -1,4 +1,5 @@
-//! A small generator for delays and tags. Not for secrets; its only merit is that a seed repeats a run.
+//! A small seeded random number generator for delays and tags. It makes runs reproducible, and is not cryptographically
+//! secure.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ impl Random {
         Random(seed)
     }
 
-    /// SplitMix64.
+    /// Returns the next SplitMix64 value.
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -19,18 +20,18 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub(super) fn below(&mut self, bound: usize) -> usize {
         (self.next() % bound.max(1) as u64) as usize
     }
 
-    /// A time of up to `most`, never zero.
-    pub(super) fn within(&mut self, most: Duration) -> Duration {
-        let micros = u64::try_from(most.as_micros()).unwrap_or(u64::MAX).max(1);
+    /// Returns a non-zero duration of at most `max`.
+    pub(super) fn within(&mut self, max: Duration) -> Duration {
+        let micros = u64::try_from(max.as_micros()).unwrap_or(u64::MAX).max(1);
         Duration::from_micros(1 + self.next() % micros)
     }
 
-    /// The wait before another try at a lock: up to 1/4 s after the first, doubling to 8 s.
+    /// Returns the delay before retrying a lock: up to 250 ms after the first attempt, doubling to at most 8 s.
     pub(super) fn backoff(&mut self, tries: u32) -> Duration {
         self.within(Duration::from_millis(125 << tries.min(6)))
     }

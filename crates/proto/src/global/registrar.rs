@@ -1,8 +1,8 @@
-//! Registrations of the local application, one after another under the lock of the whole partition.
+//! Applies the local application's registrations in order, while holding the lock on the whole partition.
 //!
-//! Follows `trans_all_known` of OTP's `global`: the boss is locked first, then all known nodes; if somebody became known
-//! meanwhile, again from the start. While nobody else wants the lock, though, all are asked at once, which saves a round:
-//! who is refused then goes by the boss for a while. Requests that wait share one lock.
+//! This module follows `trans_all_known` in OTP's `global`: lock the boss, lock all other members, and start over if
+//! the membership changed in the meantime. While the lock is uncontended, we save a round trip by locking all members
+//! at once. After a refusal, we lock the boss first for a while. Queued requests are handled in batches under one lock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,25 +16,25 @@ use super::message::Entry;
 use super::{Global, MAX_WAITING};
 use crate::NodeName;
 
-/// Requests under one lock: others want it too.
-const SHARE: usize = 64;
-/// After a refusal the boss is asked first so many times.
-const WARY: u32 = 16;
+/// The maximum number of requests per lock acquisition, so that other nodes get a turn.
+const MAX_BATCH: usize = 64;
+/// The number of attempts that lock the boss first after a refusal.
+const BOSS_FIRST_ATTEMPTS: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Registrar {
     queue: VecDeque<Job>,
     state: State,
     tries: u32,
-    /// How many more times to ask the boss first.
-    wary: u32,
+    /// The number of remaining attempts that lock the boss first.
+    boss_first: u32,
 }
 
 #[derive(Debug)]
 enum Job {
     Change(RequestId, Change),
-    /// A member has lost the names of our processes.
-    Remind(NodeName),
+    /// Resend our names to a member that has dropped them.
+    ResendNames(NodeName),
 }
 
 #[derive(Debug)]
@@ -49,15 +49,15 @@ enum State {
     #[default]
     Idle,
     Waiting(Duration),
-    /// All of these are being locked.
-    All(Vec<NodeName>),
-    /// The boss of these is being locked.
-    Boss(Vec<NodeName>),
-    /// The others are.
-    Rest(Vec<NodeName>),
-    /// All are locked, and are told the names.
-    Naming(Vec<NodeName>, Vec<(RequestId, Completion)>),
-    /// All but the boss are being released.
+    /// All members are being locked at once.
+    LockingAll(Vec<NodeName>),
+    /// The boss, which is the last of these members, is being locked.
+    LockingBoss(Vec<NodeName>),
+    /// The members other than the boss are being locked.
+    LockingRest(Vec<NodeName>),
+    /// All members are locked and are applying the changes.
+    Updating(Vec<NodeName>, Vec<(RequestId, Completion)>),
+    /// The lock is being released on all members except the boss.
     Releasing(NodeName, Next),
 }
 
@@ -77,26 +77,26 @@ impl Registrar {
 }
 
 impl Global {
-    /// Gives a name to a process, in the whole cluster, with OTP's default method.
+    /// Registers a cluster-wide name for a process, with OTP's default conflict resolution method.
     ///
     /// Completes with `Done`, `Taken`, `Named` or `Busy`.
     pub fn register(&mut self, request: RequestId, name: Term, pid: Pid, now: Duration) {
         self.register_with(request, name, pid, &Method::RandomExit, now);
     }
 
-    /// As [`Global::register`], with the method for conflicts.
+    /// Registers a name like [`Global::register`], with the given conflict resolution method.
     pub fn register_with(&mut self, request: RequestId, name: Term, pid: Pid, method: &Method, now: Duration) {
         self.now = now;
         self.enqueue(request, Change::Register(Entry { name, pid, method: method.to_term() }));
     }
 
-    /// Gives a name to a process, whoever has it now. Completes with `Done` or `Busy`.
+    /// Registers a name for a process, replacing any current owner. Completes with `Done` or `Busy`.
     pub fn re_register(&mut self, request: RequestId, name: Term, pid: Pid, method: &Method, now: Duration) {
         self.now = now;
         self.enqueue(request, Change::Reregister(Entry { name, pid, method: method.to_term() }));
     }
 
-    /// Takes a name away, whoever has it. Completes with `Done` or `Busy`.
+    /// Unregisters a name, whichever process has it. Completes with `Done` or `Busy`.
     pub fn unregister(&mut self, request: RequestId, name: Term, now: Duration) {
         self.now = now;
         if self.names.get(&name).is_none() && self.registrar.queue.is_empty() {
@@ -120,11 +120,11 @@ impl Global {
         }
     }
 
-    /// Gives a member the names of our processes again, as soon as they may change.
+    /// Queues a job that resends our names to a member once we hold the lock.
     pub(super) fn remind_later(&mut self, node: NodeName) {
-        let is_same = |job: &Job| matches!(job, Job::Remind(other) if *other == node);
+        let is_same = |job: &Job| matches!(job, Job::ResendNames(other) if *other == node);
         if !self.registrar.queue.iter().any(is_same) {
-            self.add_job(Job::Remind(node));
+            self.add_job(Job::ResendNames(node));
         }
     }
 
@@ -132,7 +132,7 @@ impl Global {
         global_lock(self.config.name_server.clone().into())
     }
 
-    fn ask_registrar(&mut self, nodes: &[NodeName], ask: &Ask, owner: Owner) {
+    fn call_as_registrar(&mut self, nodes: &[NodeName], ask: &Ask, owner: Owner) {
         let from = self.config.name_server.clone();
         self.ask_all(owner, &from, nodes, ask);
     }
@@ -142,51 +142,51 @@ impl Global {
             self.registrar.state = State::Idle;
             return;
         }
-        // Sorted, so the boss is the last.
+        // Sort the nodes so that the boss is last.
         let mut nodes: Vec<NodeName> = self.known.keys().cloned().chain([self.config.node.clone()]).collect();
         nodes.sort();
         let lock = self.registrar_lock();
-        if self.registrar.wary == 0 && self.locks.can_set(&lock) {
-            self.registrar.state = State::All(nodes.clone());
-            return self.ask_registrar(&nodes, &Ask::Set(lock), Owner::Registrar);
+        if self.registrar.boss_first == 0 && self.locks.can_set(&lock) {
+            self.registrar.state = State::LockingAll(nodes.clone());
+            return self.call_as_registrar(&nodes, &Ask::Set(lock), Owner::Registrar);
         }
-        self.registrar.wary = self.registrar.wary.saturating_sub(1);
+        self.registrar.boss_first = self.registrar.boss_first.saturating_sub(1);
         let boss = self.boss();
-        self.registrar.state = State::Boss(nodes);
-        self.ask_registrar(&[boss], &Ask::Set(lock), Owner::Registrar);
+        self.registrar.state = State::LockingBoss(nodes);
+        self.call_as_registrar(&[boss], &Ask::Set(lock), Owner::Registrar);
     }
 
     pub(super) fn registrar_step(&mut self, agreed: bool) {
         match std::mem::take(&mut self.registrar.state) {
-            State::All(_) if !agreed => {
-                self.registrar.wary = WARY;
+            State::LockingAll(_) if !agreed => {
+                self.registrar.boss_first = BOSS_FIRST_ATTEMPTS;
                 self.retry_names();
             }
-            State::Boss(nodes) if agreed => {
+            State::LockingBoss(nodes) if agreed => {
                 let Some((boss, rest)) = nodes.split_last() else { return };
                 if *boss != self.config.node && !self.locks.can_set(&self.registrar_lock()) {
                     return self.release_names(std::slice::from_ref(boss), Next::Retry);
                 }
                 let rest = rest.to_vec();
-                self.registrar.state = State::Rest(nodes);
-                self.ask_registrar(&rest, &Ask::Set(self.registrar_lock()), Owner::Registrar);
+                self.registrar.state = State::LockingRest(nodes);
+                self.call_as_registrar(&rest, &Ask::Set(self.registrar_lock()), Owner::Registrar);
             }
-            State::Boss(_) => self.retry_names(),
-            State::Rest(nodes) if !agreed => self.release_names(&nodes[nodes.len() - 1..], Next::Retry),
-            // Somebody has come or gone meanwhile. Names that we no longer see, because their node left, may still be there
-            // for the others, who are about to part from it or from us.
-            State::All(nodes) | State::Rest(nodes) if !self.are_all_members(&nodes) => {
+            State::LockingBoss(_) => self.retry_names(),
+            State::LockingRest(nodes) if !agreed => self.release_names(&nodes[nodes.len() - 1..], Next::Retry),
+            // The membership changed while we were locking. Names that we dropped when their node left may still exist
+            // on other members, which are about to disconnect from that node or from us.
+            State::LockingAll(nodes) | State::LockingRest(nodes) if !self.are_all_members(&nodes) => {
                 self.release_names(&nodes, Next::Retry);
             }
-            State::All(nodes) | State::Rest(nodes) => self.change_names(nodes),
-            State::Naming(nodes, completions) => {
+            State::LockingAll(nodes) | State::LockingRest(nodes) => self.change_names(nodes),
+            State::Updating(nodes, completions) => {
                 for (request, completion) in completions {
                     self.complete(request, completion);
                 }
                 self.release_names(&nodes, Next::Job);
             }
             State::Releasing(boss, next) => {
-                self.ask_registrar(&[boss], &Ask::Release(self.registrar_lock()), Owner::Nobody);
+                self.call_as_registrar(&[boss], &Ask::Release(self.registrar_lock()), Owner::Nobody);
                 match next {
                     Next::Job => self.lock_for_names(),
                     Next::Retry => self.retry_names(),
@@ -200,18 +200,18 @@ impl Global {
         self.registrar.tries = 0;
         let from = self.config.name_server.clone();
         let (mut asks, mut completions) = (Vec::new(), Vec::new());
-        let jobs = self.registrar.queue.len().min(SHARE);
+        let jobs = self.registrar.queue.len().min(MAX_BATCH);
         for job in self.registrar.queue.drain(..jobs).collect::<Vec<_>>() {
             let (request, change) = match job {
                 Job::Change(request, change) => (request, change),
-                Job::Remind(node) => {
+                Job::ResendNames(node) => {
                     self.remind(&node, &self.registrar_lock());
                     continue;
                 }
             };
             let (ask, completion) = match change {
-                Change::Register(entry) => match self.objection(&entry) {
-                    Some(objection) => (None, objection),
+                Change::Register(entry) => match self.conflict(&entry) {
+                    Some(conflict) => (None, conflict),
                     None => (Some(Ask::Register(entry)), Completion::Done),
                 },
                 Change::Reregister(entry) => (Some(Ask::Register(entry)), Completion::Done),
@@ -219,21 +219,21 @@ impl Global {
             };
             completions.push((request, completion));
             let Some(ask) = ask else { continue };
-            // Here at once, since the next job looks it up.
+            // Apply the change locally right away, so that the next job sees it.
             self.ask(Owner::Nobody, &from, vec![(self.config.node.clone(), ask.clone())]);
             let others = nodes.iter().filter(|node| **node != self.config.node);
             asks.extend(others.map(|node| (node.clone(), ask.clone())));
         }
-        self.registrar.state = State::Naming(nodes, completions);
+        self.registrar.state = State::Updating(nodes, completions);
         self.ask(Owner::Registrar, &from, asks);
     }
 
-    /// Whether these, in order, are the nodes of our partition, ourselves among them.
+    /// Returns true if the sorted `nodes` are exactly the members of our partition, including this node.
     fn are_all_members(&self, nodes: &[NodeName]) -> bool {
         nodes.len() == self.known.len() + 1 && self.known.keys().all(|node| nodes.binary_search(node).is_ok())
     }
 
-    fn objection(&self, entry: &Entry) -> Option<Completion> {
+    fn conflict(&self, entry: &Entry) -> Option<Completion> {
         if let Some(pid) = self.whereis(&entry.name) {
             return Some(Completion::Taken(pid.clone()));
         }
@@ -243,15 +243,15 @@ impl Global {
     fn release_names(&mut self, nodes: &[NodeName], next: Next) {
         let Some((boss, others)) = nodes.split_last() else { return };
         let release = Ask::Release(self.registrar_lock());
-        if self.registrar.wary == 0 && self.registrar.queue.is_empty() {
-            // Nobody waits for it, here or elsewhere, as far as we know.
-            self.ask_registrar(nodes, &release, Owner::Nobody);
+        if self.registrar.boss_first == 0 && self.registrar.queue.is_empty() {
+            // As far as we know, nothing is waiting for the lock on any node.
+            self.call_as_registrar(nodes, &release, Owner::Nobody);
             self.registrar.state = State::Idle;
             return;
         }
-        // The boss goes last: whoever has it next should not find other nodes locked.
+        // Release the boss last, so that the next locker finds the other nodes unlocked.
         self.registrar.state = State::Releasing(boss.clone(), next);
-        self.ask_registrar(others, &release, Owner::Registrar);
+        self.call_as_registrar(others, &release, Owner::Registrar);
     }
 
     fn retry_names(&mut self) {
@@ -260,7 +260,7 @@ impl Global {
         self.registrar.state = State::Waiting(self.now + wait);
     }
 
-    /// The lock has been freed here: a try is worth it earlier.
+    /// Brings the next attempt forward, because the lock was just released on this node.
     pub(super) fn hasten_registrar(&mut self, soon: Duration) {
         if let State::Waiting(until) = &mut self.registrar.state {
             *until = soon.min(*until);

@@ -1,7 +1,7 @@
-//! Settles names that both sides of a session have. Follows `exchange_names` and `resolve_it` of OTP's `global`.
+//! Resolves name conflicts during a session, following `exchange_names` and `resolve_it` in OTP's `global`.
 //!
-//! The node with the smaller name decides: it has the method of the name run where its own process lives, and tells the
-//! other side. The work of killing or telling the loser is the shell's.
+//! The node whose name sorts first decides. It runs the name's method on the node of the process in its table, and
+//! sends the result to the peer. The driver kills or notifies the loser.
 
 use beamline_term::{Pid, Term};
 
@@ -10,26 +10,26 @@ use super::effect::{CallFailure, CallId, Effect, Method};
 use super::message::{Entry, Op};
 use crate::NodeName;
 
-/// The outcome of a method: who has the name, and what to do to the processes.
+/// The outcome of a name conflict: the new owner, and what happens to the processes.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Resolution {
-    /// Who keeps the name; nobody if `None`.
+    /// The process that keeps the name, or `None` if the name is unregistered.
     pub winner: Option<Pid>,
-    /// To be killed.
+    /// The process to kill.
     pub kill: Option<Pid>,
-    /// To be told.
+    /// The processes to notify, with the message for each.
     pub notify: Vec<(Pid, Term)>,
 }
 
 impl Resolution {
-    /// As `global:resolve_it/4` returns it.
+    /// Returns the outcome in the format of `global:resolve_it/4`.
     pub fn to_term(&self) -> Term {
         self.winner.clone().map_or(Term::atom("none"), Term::Pid)
     }
 }
 
-/// What a method makes of two processes with one name: the answer to `global:resolve_it(Method, Name, First, Second)`.
-/// `None` if the method is not one of `global`'s own.
+/// Resolves a conflict between two processes with the same name, like `global:resolve_it(Method, Name, First, Second)`.
+/// Returns `None` for a custom method.
 pub fn resolve(method: &Method, name: &Term, first: &Pid, second: &Pid) -> Option<Resolution> {
     let (least, greatest) = if first.node() < second.node() { (first, second) } else { (second, first) };
     let conflict = beamline_term::atom("global_name_conflict");
@@ -38,46 +38,51 @@ pub fn resolve(method: &Method, name: &Term, first: &Pid, second: &Pid) -> Optio
             Resolution { winner: Some(least.clone()), kill: Some(greatest.clone()), notify: Vec::new() }
         }
         Method::RandomNotify => {
-            let told = (greatest.clone(), (conflict, name.clone()).into());
-            Resolution { winner: Some(least.clone()), kill: None, notify: vec![told] }
+            let notification = (greatest.clone(), (conflict, name.clone()).into());
+            Resolution { winner: Some(least.clone()), kill: None, notify: vec![notification] }
         }
         Method::NotifyAll => {
-            let tell = |whom: &Pid, of: &Pid| (whom.clone(), (conflict.clone(), name.clone(), of.clone()).into());
-            Resolution { winner: None, kill: None, notify: vec![tell(first, second), tell(second, first)] }
+            let notification =
+                |to: &Pid, other: &Pid| (to.clone(), (conflict.clone(), name.clone(), other.clone()).into());
+            Resolution {
+                winner: None,
+                kill: None,
+                notify: vec![notification(first, second), notification(second, first)],
+            }
         }
         Method::Custom(_) => return None,
     })
 }
 
-/// The names of a peer, being compared with ours.
+/// The state of comparing a peer's names with ours.
 #[derive(Debug)]
 pub(super) struct Resolver {
     rest: std::vec::IntoIter<Entry>,
-    /// What changes here.
+    /// The changes to our table.
     pub(super) here: Vec<Op>,
-    /// What changes at the peer's.
+    /// The changes to the peer's table.
     pub(super) there: Vec<Op>,
-    asked: Option<(CallId, Entry, Entry)>,
+    pending: Option<(CallId, Entry, Entry)>,
 }
 
 impl Resolver {
     pub(super) fn new(names: Vec<Entry>) -> Resolver {
-        Resolver { rest: names.into_iter(), here: Vec::new(), there: Vec::new(), asked: None }
+        Resolver { rest: names.into_iter(), here: Vec::new(), there: Vec::new(), pending: None }
     }
 
     pub(super) fn is_waiting_for(&self, id: CallId) -> bool {
-        self.asked.as_ref().is_some_and(|(asked, ..)| *asked == id)
+        self.pending.as_ref().is_some_and(|(pending, ..)| *pending == id)
     }
 
     pub(super) fn is_waiting(&self) -> bool {
-        self.asked.is_some()
+        self.pending.is_some()
     }
 
-    /// Takes the method's verdict: a pid, or anything else for nobody. A method that could not be run leaves the name to
-    /// the peer.
-    pub(super) fn judge(&mut self, verdict: &Result<Term, CallFailure>) {
-        let Some((_, theirs, ours)) = self.asked.take() else { return };
-        match verdict {
+    /// Applies the method's result: the winning pid, or any other term to unregister the name. If the method could not
+    /// be run, the peer's process keeps the name.
+    pub(super) fn apply_result(&mut self, result: &Result<Term, CallFailure>) {
+        let Some((_, theirs, ours)) = self.pending.take() else { return };
+        match result {
             Ok(Term::Pid(pid)) if *pid == theirs.pid => self.here.push(Op::Insert(theirs)),
             Ok(Term::Pid(pid)) if *pid == ours.pid => self.there.push(Op::Insert(ours)),
             Ok(_) => {
@@ -90,36 +95,36 @@ impl Resolver {
 }
 
 impl Global {
-    /// The outcome of an [`Effect::Rpc`].
+    /// Handles the outcome of an [`Effect::Rpc`].
     pub fn rpc_reply(&mut self, id: CallId, outcome: Result<Term, CallFailure>, now: std::time::Duration) {
         self.now = now;
-        self.judged(id, &outcome);
+        self.finish_rpc(id, &outcome);
         self.settle();
     }
 
-    /// What was to be run on a node that is gone was not.
+    /// Fails the pending RPCs to a node that is down.
     pub(super) fn fail_rpcs(&mut self, node: &NodeName) {
-        let asked = |session: &super::Session| Some(session.resolver.as_ref()?.asked.as_ref()?.clone());
-        let lost = self.sessions.values().filter_map(asked).filter(|(_, _, ours)| ours.pid.node() == node.as_atom());
+        let pending = |session: &super::Session| Some(session.resolver.as_ref()?.pending.as_ref()?.clone());
+        let lost = self.sessions.values().filter_map(pending).filter(|(_, _, ours)| ours.pid.node() == node.as_atom());
         for (id, ..) in lost.collect::<Vec<_>>() {
-            self.judged(id, &Err(CallFailure::NodeDown));
+            self.finish_rpc(id, &Err(CallFailure::NodeDown));
         }
     }
 
-    fn judged(&mut self, id: CallId, outcome: &Result<Term, CallFailure>) {
-        let asked = |session: &super::Session| session.resolver.as_ref().is_some_and(|r| r.is_waiting_for(id));
-        let found = self.sessions.iter().find(|(_, session)| asked(session)).map(|(node, _)| node.clone());
+    fn finish_rpc(&mut self, id: CallId, outcome: &Result<Term, CallFailure>) {
+        let is_waiting = |session: &super::Session| session.resolver.as_ref().is_some_and(|r| r.is_waiting_for(id));
+        let found = self.sessions.iter().find(|(_, session)| is_waiting(session)).map(|(node, _)| node.clone());
         if let Some(node) = found {
             if let Some(resolver) = self.sessions.get_mut(&node).and_then(|session| session.resolver.as_mut()) {
-                resolver.judge(outcome);
+                resolver.apply_result(outcome);
             }
             self.compare_names(&node);
         }
     }
 
-    /// Goes on comparing until the end, or until a method has to be asked.
+    /// Compares names until all are done or a conflict needs an RPC.
     pub(super) fn compare_names(&mut self, peer: &NodeName) {
-        // Taken out, so that names and effects are free while it is at work.
+        // Take the resolver out of the session so that `self` can be borrowed while it runs.
         let Some(mut resolver) = self.sessions.get_mut(peer).and_then(|session| session.resolver.take()) else {
             return;
         };
@@ -129,10 +134,10 @@ impl Global {
                 resolver.here.push(Op::Insert(theirs));
                 continue;
             };
-            // The other side settles it if its name is the smaller.
+            // The peer resolves the conflict if its node name sorts first.
             if ours.pid != theirs.pid && self.config.node < *peer {
                 let ours = Entry { name: theirs.name.clone(), pid: ours.pid.clone(), method: ours.method.clone() };
-                self.ask_method(&mut resolver, theirs, ours);
+                self.run_method(&mut resolver, theirs, ours);
             }
         }
         let is_done = !resolver.is_waiting();
@@ -144,23 +149,24 @@ impl Global {
         }
     }
 
-    fn ask_method(&mut self, resolver: &mut Resolver, theirs: Entry, ours: Entry) {
+    fn run_method(&mut self, resolver: &mut Resolver, theirs: Entry, ours: Entry) {
         let id = CallId(self.fresh_id());
         let Ok(node) = NodeName::from_atom(ours.pid.node()) else { return };
         let (name, method) = (ours.name.clone(), ours.method.clone());
         let pids = [Term::Pid(theirs.pid.clone()), Term::Pid(ours.pid.clone())];
-        let here = node == self.config.node;
-        let resolution = here.then(|| resolve(&Method::from_term(&method), &name, &theirs.pid, &ours.pid)).flatten();
-        resolver.asked = Some((id, theirs, ours));
+        let is_local = node == self.config.node;
+        let resolution =
+            is_local.then(|| resolve(&Method::from_term(&method), &name, &theirs.pid, &ours.pid)).flatten();
+        resolver.pending = Some((id, theirs, ours));
         if let Some(resolution) = resolution {
             self.effects.extend(resolution.kill.iter().cloned().map(Effect::Kill));
             let notify = resolution.notify.iter().cloned();
             self.effects.extend(notify.map(|(pid, message)| Effect::Notify { pid, message }));
-            return resolver.judge(&Ok(resolution.to_term()));
+            return resolver.apply_result(&Ok(resolution.to_term()));
         }
         let [first, second] = pids;
         let (module, function, arguments) = match method {
-            Term::Export(fun) if here => (fun.module.into(), fun.function.into(), vec![name, first, second]),
+            Term::Export(fun) if is_local => (fun.module.into(), fun.function.into(), vec![name, first, second]),
             method => (Term::atom("global"), Term::atom("resolve_it"), vec![method, name, first, second]),
         };
         self.effects.push_back(Effect::Rpc { id, node, module, function, arguments });

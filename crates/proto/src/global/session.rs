@@ -1,8 +1,11 @@
-//! A session: two nodes that meet lock both their partitions, exchange their names, and tell the others.
+//! Sessions, in which two newly connected nodes lock their partitions, exchange names and update the other members.
 //!
-//! Follows "Connection algorithm" in OTP's `global`. `init_connect` both ways, acknowledged from version 8 on; the lockers
-//! lock (see `locker`); `exchange`; conflicts are resolved (see `resolve`); `resolved`; then each side tells its
-//! partition with `new_nodes`, and everybody greets the nodes that are new with `in_sync`.
+//! This module follows "Connection algorithm" in OTP's `global`:
+//!
+//! 1. Both nodes send `init_connect`, which is acknowledged from version 8 on.
+//! 2. The lockers lock both partitions (see `locker`).
+//! 3. Both nodes send `exchange`, resolve conflicts (see `resolve`) and send `resolved`.
+//! 4. Each node sends `new_nodes` to its partition, and every member sends `in_sync` to the new nodes.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -15,35 +18,35 @@ use super::resolve::Resolver;
 use super::{Authority, Global, MAX_NODES};
 use crate::NodeName;
 
-/// Within this time a session that went out of step is begun anew.
-const RESTART: Duration = Duration::from_millis(50);
+/// The maximum delay before restarting a session that got out of step.
+const MAX_RESTART_DELAY: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(super) struct Session {
-    /// Ours; what the peer sends must carry it.
+    /// Our tag, which the peer's messages must carry.
     pub(super) tag: Tag,
-    /// Known once its `init_connect` is here.
+    /// Set once the peer's `init_connect` has arrived.
     pub(super) peer: Option<Peer>,
-    /// Set once both lockers have it.
+    /// Set once both partitions are locked.
     pub(super) lock: Option<LockId>,
-    /// The peer's names, come before our locker was done.
+    /// The peer's names, if they arrived before our locker finished.
     early_names: Option<Vec<Entry>>,
     pub(super) resolver: Option<Resolver>,
-    /// What changes here, once our side has compared.
+    /// The changes to our table, once we have compared the names.
     here: Option<Vec<Op>>,
-    /// What the peer has found, once it has.
+    /// The peer's result, once it has arrived.
     outcome: Option<Outcome>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
-    /// The version that both speak.
+    /// The negotiated protocol version.
     pub(super) version: u32,
     pub(super) tag: Tag,
     pub(super) locker: Pid,
 }
 
-/// A peer's `resolved`.
+/// The contents of a peer's `resolved` message.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) ops: Vec<Op>,
@@ -52,11 +55,11 @@ pub(super) struct Outcome {
 }
 
 impl Global {
-    /// Makes ourselves known to a connected node that is not yet of our partition.
+    /// Starts a session with a connected node that is not in our partition yet.
     pub(super) fn begin_session(&mut self, node: &NodeName) {
         self.restarts.remove(node);
-        let begun = self.known.contains_key(node) || self.sessions.contains_key(node);
-        if !self.config.connect_all || begun || !self.up.contains(node) || self.sessions.len() >= MAX_NODES {
+        let is_started = self.known.contains_key(node) || self.sessions.contains_key(node);
+        if !self.config.connect_all || is_started || !self.up.contains(node) || self.sessions.len() >= MAX_NODES {
             return;
         }
         let tag = Term::Integer((self.random.next() >> 16) as i64);
@@ -66,11 +69,11 @@ impl Global {
         self.sessions.insert(node.clone(), session);
     }
 
-    /// Ends a session, done or not, and gives back its lock. With `tell`, the peer is to start over too.
-    pub(super) fn end_session(&mut self, node: &NodeName, tell: bool) {
+    /// Ends a session, finished or not, and releases its lock. If `notify_peer` is true, asks the peer to start over too.
+    pub(super) fn end_session(&mut self, node: &NodeName, notify_peer: bool) {
         self.restarts.remove(node);
         let Some(session) = self.sessions.remove(node) else { return };
-        if let (true, Some(peer)) = (tell, &session.peer)
+        if let (true, Some(peer)) = (notify_peer, &session.peer)
             && peer.version >= ACK_VERSION
         {
             self.send(node, message::cancel_connect(&self.config.node, &peer.tag));
@@ -78,11 +81,13 @@ impl Global {
         self.cancel_locking(node, &session);
     }
 
-    /// Starts over in a while. If both sides did so at once, each would meet the other's new attempt in the middle of its
-    /// own, and cancel it again, for ever; so the first to begin leads, and the other joins when it hears of it.
-    fn restart_session(&mut self, node: &NodeName, tell: bool) {
-        self.end_session(node, tell);
-        let pause = self.random.within(RESTART);
+    /// Restarts a session after a random delay.
+    ///
+    /// If both sides restarted immediately, they would keep cancelling each other's new attempt forever. With the
+    /// delay, one side starts first, and the other joins when it receives the `init_connect`.
+    fn restart_session(&mut self, node: &NodeName, notify_peer: bool) {
+        self.end_session(node, notify_peer);
+        let pause = self.random.within(MAX_RESTART_DELAY);
         self.restarts.insert(node.clone(), self.now + pause);
         self.session_cancelled(node);
     }
@@ -100,12 +105,14 @@ impl Global {
 
     pub(super) fn init_connect(&mut self, node: &NodeName, version: u32, tag: Tag, locker: Pid) {
         if version < OLDEST {
-            let text =
-                format!("global: {node} speaks version {version} of its protocol, {OLDEST} is the oldest served");
+            let text = format!(
+                "global: cannot sync with {node}: it uses protocol version {version}, and the oldest supported \
+                     version is {OLDEST}"
+            );
             return self.effects.push_back(Effect::Warn(text));
         }
         let peer = Peer { version: version.min(VERSION), tag, locker };
-        // Beyond OTP, whose nodes say nothing: whoever waits to be in sync with them waits for ever.
+        // OTP does not reply in this case, which makes a `sync` on the peer wait forever.
         if !self.config.connect_all {
             return self.send(node, message::in_sync(&self.config.node, false));
         }
@@ -116,18 +123,18 @@ impl Global {
             return self.doubt(node, Some(peer));
         };
         if session.peer.is_some() {
-            // Out of step: one of us has missed that the other gave up.
+            // The session is out of step: one side missed that the other had cancelled.
             if peer.version < ACK_VERSION {
                 return self.effects.push_back(Effect::Disconnect(node.clone()));
             }
             self.send(node, message::cancel_connect(&self.config.node, &peer.tag));
             return self.restart_session(node, true);
         }
-        let acknowledge = message::init_connect_ack(&self.config.node, &peer.tag, &session.tag);
+        let ack = message::init_connect_ack(&self.config.node, &peer.tag, &session.tag);
         let version = peer.version;
         session.peer = Some(peer);
         if version >= ACK_VERSION {
-            self.send(node, acknowledge);
+            self.send(node, ack);
         }
         self.wake_locker();
     }
@@ -148,7 +155,7 @@ impl Global {
         self.session_cancelled(node);
     }
 
-    /// Both lockers have the lock: the peer gets our names.
+    /// Sends our names to the peer, now that both partitions are locked.
     pub(super) fn both_locked(&mut self, node: &NodeName, lock: LockId) {
         let Some(session) = self.sessions.get_mut(node) else { return };
         let Some(peer) = &session.peer else { return };
@@ -177,7 +184,7 @@ impl Global {
         }
     }
 
-    /// We have compared: the peer hears what changes at its side, and whom we know.
+    /// Sends `resolved` after the comparison, with the changes to the peer's table and our member list.
     pub(super) fn names_compared(&mut self, node: &NodeName) {
         let Some(session) = self.sessions.get_mut(node) else { return };
         let (Some(resolver), Some(peer)) = (&mut session.resolver, &session.peer) else { return };
@@ -196,7 +203,7 @@ impl Global {
         self.finish_session(node);
     }
 
-    /// If both sides have compared: applies what they found, and tells our partition of theirs.
+    /// Applies both results and announces the new nodes to our partition, if both sides have compared the names.
     fn finish_session(&mut self, node: &NodeName) {
         let Some(session) = self.sessions.get_mut(node) else { return };
         let (Some(_), Some(_)) = (&session.here, &session.outcome) else { return };
@@ -218,19 +225,20 @@ impl Global {
         for (other, _) in &nodes[1..] {
             self.end_session(other, false);
         }
-        // What we knew of them before, by others, a member may have lost with its own connection to them.
-        let told: HashSet<&Term> = ops.iter().map(Op::name).collect();
-        let of_new: HashSet<&Atom> = nodes.iter().map(|(node, _)| node.as_atom()).collect();
-        let is_untold = |entry: &Entry| of_new.contains(entry.pid.node()) && !told.contains(&entry.name);
-        let also: Vec<Op> = self.names.entries().filter(is_untold).map(Op::Insert).collect();
-        ops.extend(also);
+        // Include the names on the new nodes that we already knew. A member may have dropped them when it lost its
+        // connection to those nodes.
+        let included: HashSet<&Term> = ops.iter().map(Op::name).collect();
+        let joining: HashSet<&Atom> = nodes.iter().map(|(node, _)| node.as_atom()).collect();
+        let is_missing = |entry: &Entry| joining.contains(entry.pid.node()) && !included.contains(&entry.name);
+        let missing: Vec<Op> = self.names.entries().filter(is_missing).map(Op::Insert).collect();
+        ops.extend(missing);
         for (member, version) in self.known.clone() {
-            let news = message::members_term(nodes.iter().map(|(node, version)| (node, *version)), version);
+            let members = message::members_term(nodes.iter().map(|(node, version)| (node, *version)), version);
             let me = &self.config.node;
-            let message = message::new_nodes(me, &ops, &outcome.externals, news, peer.version, &lock);
+            let message = message::new_nodes(me, &ops, &outcome.externals, members, peer.version, &lock);
             self.deliver(&member, Effect::Send { node: member.clone(), message });
         }
-        // The lock goes after the news, so that whoever gets it next has them.
+        // Release the lock after the announcements, so that the next holder has seen them.
         self.end_session(node, false);
         self.cancelled.remove(node);
         for member in self.add_known(nodes) {
@@ -240,7 +248,7 @@ impl Global {
         self.doubts.remove(node);
     }
 
-    /// A member of our partition has met another partition.
+    /// Handles `new_nodes`, which a member sends after merging with another partition.
     pub(super) fn new_nodes(
         &mut self,
         sender: &NodeName,
@@ -259,8 +267,8 @@ impl Global {
         self.apply(&ops, externals, Authority::Session(requester));
     }
 
-    /// A node of the other partition has our names; or, if we are not `known` to it, it takes no part, and nobody has to wait
-    /// for it.
+    /// Handles `in_sync`, which confirms that a node in the other partition has our names. If `known` is false, the
+    /// node does not take part in `global`, and `sync` must not wait for it.
     pub(super) fn in_sync(&mut self, node: &NodeName, known: bool) {
         if !self.up.contains(node) {
             return;
@@ -274,7 +282,7 @@ impl Global {
     }
 
     fn apply(&mut self, ops: &[Op], externals: &[External], authority: Authority<'_>) {
-        // The nodes that registered names for processes of others.
+        // The nodes that registered names on behalf of processes on other nodes.
         let externals: HashMap<_, _> = externals.iter().map(|(name, pid, node)| ((name, pid), node)).collect();
         for op in ops {
             if let Op::Insert(entry) = op {

@@ -1,8 +1,8 @@
-//! Heartbeats under a `secret`, byte for byte as libcluster encrypts them.
+//! Encrypted heartbeats, compatible byte for byte with libcluster's `secret` option.
 //!
-//! A packet is 16 random bytes, the initialization vector, and then the plain heartbeat under AES-256 in CBC mode, padded
-//! to whole blocks of 16 bytes with PKCS#7. The key is the SHA-256 of the secret, without salt, and nothing authenticates
-//! the packet: whoever recorded one may send it again, and only the cookie's handshake tells friend from foe.
+//! A packet is a random 16-byte initialisation vector followed by the heartbeat, encrypted with AES-256-CBC and PKCS#7
+//! padding. The key is the unsalted SHA-256 of the secret. Packets are not authenticated and can be replayed. Only the
+//! cookie handshake authenticates a node.
 
 use std::fmt;
 
@@ -15,58 +15,61 @@ use sha2::{Digest, Sha256};
 use super::{MAX_PACKET, PREFIX, decode, encode};
 use crate::NodeName;
 
-/// The length of a block, and of the initialization vector.
+/// The size of a block and of the initialisation vector.
 const BLOCK: usize = 16;
 
-/// The key that the nodes of a cluster share. Shows nothing of itself.
+/// The gossip encryption key that a cluster's nodes share. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct Secret {
-    seal: Aes256Enc,
-    open: Aes256Dec,
+    encryptor: Aes256Enc,
+    decryptor: Aes256Dec,
 }
 
-/// Why a packet is no heartbeat of a node with our secret, or of one without if we have none.
+/// The reason that a packet was rejected as a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refused {
-    /// It is a heartbeat without encryption.
+    /// The heartbeat is not encrypted, but we have a secret.
     Plain,
-    /// It has the shape of an encrypted packet, but this secret does not open it.
+    /// The packet looks encrypted, but our secret does not decrypt it.
     OtherSecret,
-    /// It has the shape of an encrypted packet, and we have no secret.
+    /// The packet looks encrypted, but we have no secret.
     Encrypted,
-    /// It has no shape at all.
+    /// The packet is not a heartbeat.
     Junk,
 }
 
-/// The shortest packet: a vector, and the shortest heartbeat there can be, that of `a@b`, in whole blocks.
-const SHORTEST: usize = BLOCK * 3;
+/// The size of the smallest packet: the initialisation vector plus the padded heartbeat of `a@b`.
+const MIN_PACKET: usize = BLOCK * 3;
 
-/// Whether this may be an encrypted heartbeat. Cheap, since a flood of junk is asked this too.
+/// Returns true if the packet could be an encrypted heartbeat. This must be cheap, because it also runs on floods of
+/// junk.
 pub(super) fn has_shape(packet: &[u8]) -> bool {
     let length = packet.len();
-    (SHORTEST..=MAX_PACKET + 2 * BLOCK).contains(&length) && length.is_multiple_of(BLOCK) && !packet.starts_with(PREFIX)
+    (MIN_PACKET..=MAX_PACKET + 2 * BLOCK).contains(&length)
+        && length.is_multiple_of(BLOCK)
+        && !packet.starts_with(PREFIX)
 }
 
 impl Secret {
-    /// The key that these bytes stand for: `secret: "somepassword"` of libcluster's configuration.
+    /// Derives the key from a secret, such as `secret: "somepassword"` in libcluster's configuration.
     pub fn new(secret: &[u8]) -> Self {
         let key = Sha256::digest(secret);
-        Self { seal: Aes256Enc::new(&key), open: Aes256Dec::new(&key) }
+        Self { encryptor: Aes256Enc::new(&key), decryptor: Aes256Dec::new(&key) }
     }
 
-    /// The heartbeat of this node. `vector` must be random, and new for each packet.
+    /// Encodes and encrypts a heartbeat for `node`. Use a fresh random `vector` for each packet.
     pub fn encode(&self, node: &NodeName, vector: [u8; BLOCK]) -> Vec<u8> {
-        let cipher = cbc::Encryptor::inner_iv_init(self.seal.clone(), &vector.into());
+        let cipher = cbc::Encryptor::inner_iv_init(self.encryptor.clone(), &vector.into());
         let mut packet = vector.to_vec();
         packet.extend(cipher.encrypt_padded_vec::<Pkcs7>(&encode(node)));
         packet
     }
 
-    /// Whose heartbeat this is. The first block tells a stranger's packet, before the rest is decrypted.
+    /// Decrypts a heartbeat and returns its sender. A packet with another secret is rejected after the first block.
     ///
     /// # Errors
-    /// It is none of ours.
+    /// Fails if the packet is not a heartbeat encrypted with this secret.
     pub fn decode(&self, packet: &[u8]) -> Result<NodeName, Refused> {
         if packet.starts_with(PREFIX) {
             return Err(if decode(packet).is_some() { Refused::Plain } else { Refused::Junk });
@@ -77,7 +80,7 @@ impl Secret {
         let (vector, body) = packet.split_first_chunk::<BLOCK>().ok_or(Refused::Junk)?;
         let (blocks, []) = body.as_chunks::<BLOCK>() else { return Err(Refused::Junk) };
         let (first, others) = blocks.split_first().ok_or(Refused::Junk)?;
-        let mut cipher = cbc::Decryptor::inner_iv_init(self.open.clone(), &(*vector).into());
+        let mut cipher = cbc::Decryptor::inner_iv_init(self.decryptor.clone(), &(*vector).into());
         let mut first: Block<Aes256Dec> = (*first).into();
         cipher.decrypt_block(&mut first);
         if !first.starts_with(PREFIX) {
@@ -90,7 +93,7 @@ impl Secret {
     }
 }
 
-/// Without its padding, which libcluster reads a little more freely than PKCS#7 has it: none at all passes.
+/// Strips the padding. Like libcluster, and unlike strict PKCS#7, this accepts a padding length of zero.
 fn unpadded(plain: &[u8]) -> Option<&[u8]> {
     let count = *plain.last()?;
     let (text, padding) = plain.split_at_checked(plain.len().checked_sub(count.into())?)?;

@@ -1,10 +1,10 @@
-//! The side that is dialed.
+//! The accepting side of the handshake.
 
 use super::{Fields, HandshakeError, Local, Peer, Progress, digest, latin1, not_erlang, of_latin1};
 use crate::flags::Flags;
 use crate::{Cookie, Creation, NodeName};
 
-/// A handshake seen from the node that is dialed.
+/// The handshake state machine for an incoming connection.
 #[derive(Debug)]
 pub struct Acceptor {
     local: Local,
@@ -15,92 +15,92 @@ pub struct Acceptor {
 #[derive(Debug)]
 enum State {
     Hello,
-    Answer { flags: Flags, named: Option<(NodeName, Creation)>, is_old: bool },
-    Alive(Caller, Vec<u8>),
-    Complement(Caller),
-    Reply(Caller),
-    Over,
+    Status { flags: Flags, named: Option<(NodeName, Creation)>, is_old: bool },
+    Alive(PendingPeer, Vec<u8>),
+    Complement(PendingPeer),
+    Reply(PendingPeer),
+    Finished,
 }
 
-/// A caller that was welcomed and has proven nothing yet.
+/// An initiator that has been accepted but not yet authenticated.
 #[derive(Debug)]
-struct Caller {
+struct PendingPeer {
     name: NodeName,
     creation: Creation,
-    /// What we share with it.
+    /// The cookie that the peer must know.
     cookie: Cookie,
-    /// What it offers.
+    /// The flags that the peer offered.
     flags: Flags,
-    /// What we offered it.
-    own: Flags,
-    /// It said hello in the old form, whose second half is still to come.
+    /// The flags that we offered.
+    local_flags: Flags,
+    /// Whether the peer sent the old hello, in which case a complement follows.
     is_old: bool,
 }
 
-/// Who calls.
+/// The identity that an initiator announces in its first packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hello {
     /// A node with a name.
     Named(NodeName),
-    /// A node that asks to be given one, such as a remote shell.
+    /// A node that requests a dynamic name, such as a remote shell.
     Nameless {
         /// The host part that the name must have.
         host: String,
     },
-    /// A node that cannot be spoken with; answer [`Status::NotAllowed`].
+    /// A node that lacks mandatory flags. Reply with [`Status::NotAllowed`].
     Incapable {
-        /// Its name, if it has one.
+        /// The node's name, if it has one.
         name: Option<NodeName>,
-        /// What it lacks.
+        /// The missing flags.
         missing: Flags,
     },
 }
 
-/// How a caller is answered.
+/// The status that the acceptor sends in reply to a [`Hello`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
-    /// Welcome.
+    /// The handshake continues.
     Ok,
-    /// Welcome; our own attempt to reach it is dropped.
+    /// The handshake continues, and we abandon our simultaneous attempt to connect to the peer.
     OkSimultaneous,
-    /// Our own attempt to reach it goes on.
+    /// The connection is refused, because our simultaneous attempt continues.
     Nok,
-    /// Not welcome.
+    /// The connection is not allowed.
     NotAllowed,
-    /// We think we are connected with it. Shall the old connection go?
+    /// We already have a connection to this node. The peer must decide whether to replace it.
     Alive,
-    /// Welcome under this name.
+    /// The handshake continues, and the peer is assigned this name and creation.
     Named(NodeName, Creation),
 }
 
 impl Acceptor {
-    /// Awaits a caller; `challenge` must be random.
+    /// Creates an acceptor that waits for the initiator's hello. `challenge` must be random.
     pub fn new(local: Local, challenge: u32) -> Acceptor {
         Acceptor { local, challenge, state: State::Hello }
     }
 
-    /// Takes the caller's next packet.
+    /// Handles the next packet from the initiator.
     ///
     /// # Errors
-    /// The handshake is over without a connection.
+    /// Fails if the handshake cannot continue.
     pub fn packet(&mut self, body: &[u8]) -> Result<Progress, HandshakeError> {
-        match (std::mem::replace(&mut self.state, State::Over), body.split_first()) {
+        match (std::mem::replace(&mut self.state, State::Finished), body.split_first()) {
             (State::Hello, Some((b'N', rest))) => self.hello(Fields(rest)),
             (State::Hello, Some((b'n', rest))) => self.old_hello(Fields(rest)),
-            (State::Alive(caller, challenge), Some((b's', b"true"))) => {
-                self.welcome(caller);
+            (State::Alive(peer, challenge), Some((b's', b"true"))) => {
+                self.accept(peer);
                 Ok(Progress::Send(challenge))
             }
             (State::Alive(..), Some((b's', _))) => Err(HandshakeError::StillAlive),
-            (State::Complement(caller), Some((b'c', rest))) => {
+            (State::Complement(peer), Some((b'c', rest))) => {
                 let mut fields = Fields(rest);
                 let high = Flags::from_bits(u64::from(fields.u32()?) << 32);
                 let creation = Creation::new(fields.u32()?);
-                self.state = State::Reply(Caller { flags: caller.flags | high, creation, ..caller });
+                self.state = State::Reply(PendingPeer { flags: peer.flags | high, creation, ..peer });
                 Ok(Progress::Wait)
             }
-            (State::Reply(caller), Some((b'r', rest))) => self.reply(caller, Fields(rest)),
-            _ => Err(not_erlang("a packet that does not belong here")),
+            (State::Reply(peer), Some((b'r', rest))) => self.reply(peer, Fields(rest)),
+            _ => Err(not_erlang("unexpected handshake packet")),
         }
     }
 
@@ -109,22 +109,22 @@ impl Acceptor {
         let creation = Creation::new(fields.u32()?);
         let text = of_latin1(fields.name()?);
         let creation = Some(creation).filter(|_| !flags.contains(Flags::NAME_ME));
-        self.answerable(flags, flags.missing(), text, creation, false)
+        self.finish_hello(flags, flags.missing(), text, creation, false)
     }
 
-    /// What OTP 23 and 24 send when epmd has not told them that we know better. Half of the flags and the creation follow
-    /// in a complement, so that half of the demands can be made only then.
+    /// Handles the hello that OTP 23 and 24 send when they have not learnt our version from epmd. The upper 32 flags
+    /// and the creation follow in a complement, so those flags can only be checked later.
     fn old_hello(&mut self, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
-        // As OTP 27 and 29, which do not look at the version.
+        // Like OTP 27 and 29, ignore the version.
         let _version = fields.u16()?;
         let flags = Flags::from_bits(fields.u32()?.into());
         let text = of_latin1(fields.0);
         let missing = Flags::from_bits(flags.missing().bits() & u64::from(u32::MAX));
-        self.answerable(flags, missing, text, Some(Creation::new(0)), true)
+        self.finish_hello(flags, missing, text, Some(Creation::new(0)), true)
     }
 
-    /// `text` is the caller's name, or its host if it has neither name nor creation.
-    fn answerable(
+    /// Finishes parsing either hello. `text` is the peer's name, or only its host if `creation` is `None`.
+    fn finish_hello(
         &mut self,
         flags: Flags,
         missing: Flags,
@@ -139,58 +139,63 @@ impl Acceptor {
             None => (Hello::Nameless { host: text }, None),
             Some(name) => (Hello::Named(name), named),
         };
-        self.state = State::Answer { flags, named, is_old };
+        self.state = State::Status { flags, named, is_old };
         Ok(Progress::Hello(hello))
     }
 
-    /// The packets that answer the caller, in order, who is to prove that it knows `cookie`. After a refusal the connection
-    /// is to be closed. A caller with our name and creation is this node itself, which dialed another spelling of its own name:
-    /// a refusal then includes our challenge, by which the dialing side recognizes itself.
+    /// Returns the packets that reply to the hello, in order. The peer must then prove that it knows `cookie`. After a
+    /// refusal, close the connection.
+    ///
+    /// A peer with our name and creation is this node, connecting to itself under another spelling of its name. In that
+    /// case the refusal includes our challenge, which lets the initiator recognise itself.
     pub fn answer(&mut self, status: &Status, cookie: &Cookie) -> Vec<Vec<u8>> {
-        let State::Answer { flags, named, is_old } = std::mem::replace(&mut self.state, State::Over) else {
+        let State::Status { flags, named, is_old } = std::mem::replace(&mut self.state, State::Finished) else {
             return Vec::new();
         };
-        let (text, named, is_given) = match (status, named) {
+        let (text, named, is_dynamic) = match (status, named) {
             (Status::Nok, Some((name, creation))) if name == self.local.name && creation == self.local.creation => {
                 return vec![b"sok".to_vec(), self.challenge_packet(self.local.flags)];
             }
             (Status::Nok, _) => return vec![b"snok".to_vec()],
-            (Status::Named(name, creation), _) => (given(name, *creation), Some((name.clone(), *creation)), true),
+            (Status::Named(name, creation), _) => {
+                (named_status(name, *creation), Some((name.clone(), *creation)), true)
+            }
             (Status::Ok, named) => (b"sok".to_vec(), named, false),
             (Status::OkSimultaneous, named) => (b"sok_simultaneous".to_vec(), named, false),
             (Status::Alive, named) => (b"salive".to_vec(), named, false),
             (Status::NotAllowed, _) => (Vec::new(), None, false),
         };
         let Some((name, creation)) = named else { return vec![NOT_ALLOWED.to_vec()] };
-        // A caller without a name wants its request confirmed, and is hidden from then on.
-        let own = if is_given { self.local.flags.without(Flags::PUBLISHED) | Flags::NAME_ME } else { self.local.flags };
-        let challenge = self.challenge_packet(own);
-        let caller = Caller { name, creation, cookie: cookie.clone(), flags, own, is_old };
+        // A peer that requested a name expects `NAME_ME` to be echoed, and is always hidden.
+        let local_flags =
+            if is_dynamic { self.local.flags.without(Flags::PUBLISHED) | Flags::NAME_ME } else { self.local.flags };
+        let challenge = self.challenge_packet(local_flags);
+        let peer = PendingPeer { name, creation, cookie: cookie.clone(), flags, local_flags, is_old };
         if matches!(status, Status::Alive) {
-            self.state = State::Alive(caller, challenge);
+            self.state = State::Alive(peer, challenge);
             return vec![text];
         }
-        self.welcome(caller);
+        self.accept(peer);
         vec![text, challenge]
     }
 
-    fn welcome(&mut self, caller: Caller) {
-        self.state = if caller.is_old { State::Complement(caller) } else { State::Reply(caller) };
+    fn accept(&mut self, peer: PendingPeer) {
+        self.state = if peer.is_old { State::Complement(peer) } else { State::Reply(peer) };
     }
 
-    fn reply(&self, caller: Caller, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
+    fn reply(&self, peer: PendingPeer, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
         let challenge = fields.u32()?;
-        if !digest::matches(&caller.cookie, self.challenge, fields.take(16)?) {
+        if !digest::matches(&peer.cookie, self.challenge, fields.take(16)?) {
             return Err(HandshakeError::Cookie);
         }
-        let missing = caller.flags.missing();
+        let missing = peer.flags.missing();
         if !missing.is_empty() {
             return Ok(Progress::Refused(NOT_ALLOWED.to_vec(), missing));
         }
         let mut ack = vec![b'a'];
-        ack.extend_from_slice(&digest::digest(&caller.cookie, challenge));
-        let flags = (caller.flags & caller.own).without(Flags::NAME_ME);
-        Ok(Progress::Done(Peer { name: caller.name, flags, creation: caller.creation }, Some(ack)))
+        ack.extend_from_slice(&digest::digest(&peer.cookie, challenge));
+        let flags = (peer.flags & peer.local_flags).without(Flags::NAME_ME);
+        Ok(Progress::Done(Peer { name: peer.name, flags, creation: peer.creation }, Some(ack)))
     }
 
     fn challenge_packet(&self, flags: Flags) -> Vec<u8> {
@@ -205,7 +210,7 @@ impl Acceptor {
 
 const NOT_ALLOWED: &[u8] = b"snot_allowed";
 
-fn given(name: &NodeName, creation: Creation) -> Vec<u8> {
+fn named_status(name: &NodeName, creation: Creation) -> Vec<u8> {
     let mut status = b"snamed:".to_vec();
     status.extend_from_slice(&(name.as_str().len() as u16).to_be_bytes());
     status.extend_from_slice(name.as_str().as_bytes());

@@ -1,24 +1,24 @@
-//! How the packets of a handshake lie on a transport.
+//! The length prefixes of handshake packets.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::{HandshakeError, not_erlang};
 
-/// The longest packet of a handshake: a name of 255 four-byte characters and room for what later releases add.
+/// The maximum size of a handshake packet. It fits a name of 255 four-byte characters, with room for future fields.
 pub const MAX_PACKET: usize = 2048;
 
-/// How long the length before each packet of a handshake is. After the handshake it is always four bytes.
+/// The width of the length prefix during the handshake. After the handshake it is always four bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Framing {
-    /// Two bytes, as over TCP.
+    /// Two bytes, used over TCP.
     #[default]
     Short,
-    /// Four bytes, as over TLS.
+    /// Four bytes, used over TLS.
     Long,
 }
 
 impl Framing {
-    /// The packet with its length before it, at the end of `out`.
+    /// Appends `body` to `out` with its length prefix.
     pub fn write(self, body: &[u8], out: &mut Vec<u8>) {
         match self {
             Framing::Short => out.extend_from_slice(&(body.len() as u16).to_be_bytes()),
@@ -27,10 +27,10 @@ impl Framing {
         out.extend_from_slice(body);
     }
 
-    /// Takes a whole packet off the front of what has arrived.
+    /// Removes the next packet from `buffer`, or returns `None` if it is incomplete.
     ///
     /// # Errors
-    /// The announced length is more than any handshake needs.
+    /// Fails if the declared length exceeds [`MAX_PACKET`].
     pub fn next(self, buffer: &mut BytesMut) -> Result<Option<Bytes>, HandshakeError> {
         let (head, length) = match (self, &buffer[..]) {
             (Framing::Short, [a, b, ..]) => (2, usize::from(u16::from_be_bytes([*a, *b]))),
@@ -38,7 +38,7 @@ impl Framing {
             _ => return Ok(None),
         };
         if length > MAX_PACKET {
-            return Err(not_erlang("a packet longer than any of a handshake"));
+            return Err(not_erlang("handshake packet is too long"));
         }
         if buffer.len() < head + length {
             return Ok(None);

@@ -1,17 +1,17 @@
-//! The side that dials.
+//! The connecting side of the handshake.
 
 use super::{Fields, HandshakeError, Local, Peer, Progress, digest, latin1, not_erlang, of_latin1};
 use crate::flags::Flags;
 use crate::{Cookie, Creation, NodeName};
 
-/// A handshake seen from the node that dials.
+/// The handshake state machine for an outgoing connection.
 #[derive(Debug)]
 pub struct Initiator {
-    /// Our name and creation, by which we recognize our own node at the other end.
+    /// Our name and creation, used to detect a connection to this node itself.
     own: Option<(NodeName, Creation)>,
-    /// What we offer.
+    /// The flags that we offer.
     flags: Flags,
-    /// The host of the name that we ask for; `None` if we have a name.
+    /// The host part of the dynamic name that we request, or `None` if we have a name.
     nameless_host: Option<String>,
     dialed: NodeName,
     cookie: Cookie,
@@ -26,11 +26,11 @@ enum State {
     Alive,
     Challenge,
     Ack(Peer),
-    Over,
+    Finished,
 }
 
 impl Initiator {
-    /// Begins a handshake with the node that is called `dialed`; `challenge` must be random. Also gives the first packet.
+    /// Starts a handshake with the node `dialed`, and returns the first packet to send. `challenge` must be random.
     pub fn new(local: &Local, dialed: NodeName, cookie: Cookie, challenge: u32) -> (Initiator, Vec<u8>) {
         let hello = hello(local.flags, local.creation, local.name.as_str());
         let own = Some((local.name.clone(), local.creation));
@@ -39,7 +39,7 @@ impl Initiator {
         (Initiator { own, flags, nameless_host: None, dialed, cookie, challenge, is_simultaneous, state }, hello)
     }
 
-    /// The same for a node without a name, which asks the other for one on `host`; see [`Progress::Named`].
+    /// Starts a handshake like [`Initiator::new`], but requests a dynamic name on `host`. See [`Progress::Named`].
     pub fn nameless(host: &str, dialed: NodeName, cookie: Cookie, challenge: u32) -> (Initiator, Vec<u8>) {
         let hello = hello(Flags::OFFERED | Flags::NAME_ME, Creation::new(0), host);
         let nameless_host = Some(host.to_owned());
@@ -47,9 +47,10 @@ impl Initiator {
         (Initiator { own: None, flags, nameless_host, dialed, cookie, challenge, is_simultaneous, state }, hello)
     }
 
-    /// The creation in the peer's challenge, once that has arrived. The peer has not proven yet that it knows the cookie, and does
-    /// not consider us connected before it gets our reply: a dialer that does not want this incarnation can close the connection
-    /// instead.
+    /// Returns the creation from the peer's challenge, once it has arrived.
+    ///
+    /// At this point the peer is not authenticated, and it does not consider us connected until it gets our reply. To
+    /// reject this incarnation of the peer, close the connection instead of replying.
     pub fn peer_creation(&self) -> Option<Creation> {
         match &self.state {
             State::Ack(peer) => Some(peer.creation),
@@ -57,24 +58,24 @@ impl Initiator {
         }
     }
 
-    /// Whether the peer was dialing us too, and has given up its attempt for this one.
+    /// Returns true if the peer was also connecting to us, and abandoned its attempt in favour of this one.
     pub fn is_simultaneous(&self) -> bool {
         self.is_simultaneous
     }
 
-    /// Whether our proof is out: a peer that closes now did not accept our cookie.
+    /// Returns true if we have sent our digest. If the peer closes the connection now, it rejected our cookie.
     pub fn awaits_verdict(&self) -> bool {
         matches!(self.state, State::Ack(_))
     }
 
-    /// Takes the peer's next packet.
+    /// Handles the next packet from the acceptor.
     ///
     /// # Errors
-    /// The handshake is over without a connection.
+    /// Fails if the handshake cannot continue.
     pub fn packet(&mut self, body: &[u8]) -> Result<Progress, HandshakeError> {
-        match (std::mem::replace(&mut self.state, State::Over), body.split_first()) {
+        match (std::mem::replace(&mut self.state, State::Finished), body.split_first()) {
             (State::Status, Some((b's', status))) => self.status(status),
-            (State::Challenge, Some((b'N', rest))) => self.challenged(Fields(rest)),
+            (State::Challenge, Some((b'N', rest))) => self.handle_challenge(Fields(rest)),
             (State::Ack(peer), Some((b'a', given))) => {
                 if digest::matches(&self.cookie, self.challenge, given) {
                     Ok(Progress::Done(peer, None))
@@ -82,17 +83,17 @@ impl Initiator {
                     Err(HandshakeError::Cookie)
                 }
             }
-            // A peer that could not see all our flags before.
+            // A late refusal, from a peer that could not check all our flags earlier.
             (State::Ack(_), Some((b's', b"not_allowed"))) => Err(HandshakeError::NotAllowed),
-            _ => Err(not_erlang("a packet that does not belong here")),
+            _ => Err(not_erlang("unexpected handshake packet")),
         }
     }
 
-    /// Answers [`Progress::Alive`]: whether the connection that the peer believes in is stale, and this one takes its place.
-    /// If not, nothing follows.
+    /// Returns the reply to [`Progress::Alive`]. If `is_stale` is true, this connection replaces the peer's existing
+    /// one. Otherwise the handshake ends.
     pub fn answer_alive(&mut self, is_stale: bool) -> Vec<u8> {
         let was_asked = matches!(self.state, State::Alive);
-        self.state = if was_asked && is_stale { State::Challenge } else { State::Over };
+        self.state = if was_asked && is_stale { State::Challenge } else { State::Finished };
         if is_stale { b"strue".to_vec() } else { b"sfalse".to_vec() }
     }
 
@@ -111,7 +112,8 @@ impl Initiator {
             }
             (status, Some(host)) => {
                 let mut fields = Fields(status.strip_prefix(b"named:").ok_or(HandshakeError::Nameless)?);
-                let name = std::str::from_utf8(fields.name()?).map_err(|_| not_erlang("a name that is not UTF-8"))?;
+                let name = std::str::from_utf8(fields.name()?)
+                    .map_err(|_| not_erlang("the assigned name is not valid UTF-8"))?;
                 let name: NodeName = name.parse()?;
                 let creation = Creation::new(fields.u32()?);
                 if name.host() != host {
@@ -124,7 +126,7 @@ impl Initiator {
         }
     }
 
-    fn challenged(&mut self, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
+    fn handle_challenge(&mut self, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
         let flags = Flags::from_bits(fields.u64()?);
         let challenge = fields.u32()?;
         let creation = Creation::new(fields.u32()?);

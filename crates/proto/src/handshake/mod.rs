@@ -1,8 +1,11 @@
-//! The handshake, version 6: two nodes tell their names and prove that they know the same cookie.
+//! Version 6 of the handshake, in which two nodes exchange names and prove that they know the same cookie.
 //!
-//! Follows "Distribution Handshake" of the OTP documentation. [`Initiator`] dials, [`Acceptor`] is dialed. Both take whole
-//! packets (without their length, see [`Framing`]) and say what to send; the shell owns sockets and deadlines. The old hello
-//! `n` with its complement `c` is taken, since OTP 23 and 24 send it where epmd told them nothing of us; it is never sent.
+//! This module follows "Distribution Handshake" in the OTP documentation. [`Initiator`] connects and [`Acceptor`]
+//! accepts. Both take complete packets without the length prefix (see [`Framing`]) and return the packets to send. The
+//! caller handles sockets and timeouts.
+//!
+//! The old hello (`n`) and its complement (`c`) are accepted but never sent. OTP 23 and 24 use them when they have not
+//! learnt our version from epmd.
 
 mod acceptor;
 mod digest;
@@ -18,100 +21,102 @@ pub use initiator::Initiator;
 use crate::flags::Flags;
 use crate::{Creation, NameError, NodeName};
 
-/// What a node says of itself in a handshake.
+/// The identity that this node presents in a handshake.
 #[derive(Clone, Debug)]
 pub struct Local {
-    /// Its name, as peers dial it.
+    /// The name that peers use to connect to the node.
     pub name: NodeName,
-    /// What it offers.
+    /// The flags that the node offers.
     pub flags: Flags,
-    /// Its creation.
+    /// The node's creation.
     pub creation: Creation,
 }
 
-/// A peer that has proven that it knows the cookie.
+/// An authenticated peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
+    /// The peer's name.
     pub name: NodeName,
-    /// What both sides can do.
+    /// The flags that both nodes support.
     pub flags: Flags,
-    /// Its creation; tells its restarts apart.
+    /// The peer's creation, which changes when it restarts.
     pub creation: Creation,
 }
 
-/// What comes after a packet.
+/// The next step after handling a packet.
 #[derive(Debug)]
 pub enum Progress {
-    /// Nothing to send; the peer speaks next.
+    /// Wait for the next packet.
     Wait,
-    /// Send this packet; then the peer speaks.
+    /// Send this packet, then wait for the next one.
     Send(Vec<u8>),
-    /// The acceptor's part: somebody calls. Answer with [`Acceptor::answer`].
+    /// Acceptor only: a hello has arrived. Reply with [`Acceptor::answer`].
     Hello(Hello),
-    /// The acceptor's part: the caller knows the cookie, but lacks these flags. Send the packet and close.
+    /// Acceptor only: the peer knows the cookie but lacks these flags. Send the packet and close the connection.
     Refused(Vec<u8>, Flags),
-    /// The initiator's part: it had no name and has been given this one, with this creation; the peer goes on speaking.
+    /// Initiator only: the peer assigned us this name and creation. Wait for the next packet.
     Named(NodeName, Creation),
-    /// The initiator's part: the peer believes that we are connected. Answer with [`Initiator::answer_alive`].
+    /// Initiator only: the peer already has a connection to us. Reply with [`Initiator::answer_alive`].
     Alive,
-    /// Both know each other. Send the packet, if there is one; from then on frames have four bytes of length.
+    /// The handshake succeeded. Send the packet, if there is one. All later frames have a four-byte length prefix.
     Done(Peer, Option<Vec<u8>>),
 }
 
-/// Why a handshake failed. The connection is of no more use.
+/// The error for a failed handshake. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandshakeError {
-    /// A packet that is not of this protocol.
+    /// A packet does not follow the protocol.
     #[error("the peer does not speak the Erlang distribution protocol: {what}")]
     NotErlang {
-        /// What was wrong with it.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// The peer keeps its own attempt to reach us, or it has our name.
-    #[error("the peer refused: it has another connection attempt with this name, or the name is its own")]
+    /// The peer is keeping its simultaneous attempt to connect to us, or it has the same name as this node.
+    #[error(
+        "the peer refused the connection: it is already connecting to a node with this name, or has this name itself"
+    )]
     Nok,
-    /// The peer does not want us, most often because of flags.
-    #[error("the peer refused with the status `not_allowed`")]
+    /// The peer does not allow the connection, usually because of missing flags.
+    #[error("the peer refused the connection with status `not_allowed`")]
     NotAllowed,
-    /// A status that is not known.
-    #[error("the peer answered with an unknown status")]
+    /// The peer sent an unknown status.
+    #[error("the peer replied with an unknown status")]
     Status,
-    /// We have no name, and the peer gives none.
-    #[error("the peer gives no names to nodes without one")]
+    /// We requested a dynamic name, but the peer did not assign one.
+    #[error("the peer does not assign dynamic node names")]
     Nameless,
-    /// We asked for a name, and the peer gave one of another host.
-    #[error("the peer gave us the name {found}, which is not one of this host")]
+    /// We requested a dynamic name, but the peer assigned one with a different host.
+    #[error("the peer assigned the name {found}, which has a different host than requested")]
     GivenName {
-        /// The name.
+        /// The assigned name.
         found: String,
     },
-    /// We offered what the peer lacks.
+    /// The peer lacks mandatory flags.
     #[error("the peer lacks the distribution flags {missing}")]
     Flags {
-        /// Which.
+        /// The missing flags.
         missing: Flags,
     },
-    /// Somebody else answers at that address.
-    #[error("the node that answers is called {found}")]
+    /// A different node is listening at that address.
+    #[error("the node at that address is named {found}")]
     Name {
-        /// Who was dialed.
+        /// The node that we tried to connect to.
         dialed: NodeName,
-        /// Its name.
+        /// The name of the node that replied.
         found: String,
     },
-    /// The node that answers is this node: the dialed name is another spelling of its own.
-    #[error("the node that answers is this node itself")]
+    /// This node connected to itself under another spelling of its name.
+    #[error("the node at that address is this node itself")]
     Itself,
-    /// The name that the peer gives itself is none.
-    #[error("the peer's name is invalid: {0}")]
+    /// The peer sent an invalid node name.
+    #[error("the peer's name is invalid")]
     InvalidName(#[from] NameError),
-    /// The peer's digest is wrong: it has another cookie.
+    /// The peer's digest is wrong, so it has a different cookie.
     #[error("the peer has a different cookie")]
     Cookie,
-    /// The peer ended an old connection that it is said to have, or did not.
-    #[error("the peer did not want to replace its earlier connection")]
+    /// The peer chose to keep its existing connection to us.
+    #[error("the peer chose to keep its existing connection")]
     StillAlive,
 }
 
@@ -119,12 +124,12 @@ fn not_erlang(what: &'static str) -> HandshakeError {
     HandshakeError::NotErlang { what }
 }
 
-/// Reads fixed fields off a packet.
+/// A cursor that reads fields from a packet.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], HandshakeError> {
-        let (head, rest) = self.0.split_at_checked(count).ok_or_else(|| not_erlang("a packet that is cut off"))?;
+        let (head, rest) = self.0.split_at_checked(count).ok_or_else(|| not_erlang("truncated handshake packet"))?;
         self.0 = rest;
         Ok(head)
     }
@@ -153,12 +158,13 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Names are told in Latin-1; only the one that a node is given is in UTF-8.
+/// Decodes a name. The handshake sends names in Latin-1, except for an assigned dynamic name, which is UTF-8.
 fn of_latin1(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| char::from(*byte)).collect()
 }
 
-/// The name with its length. What is no Latin-1 can only be a host without a name: it is told as one that nobody has.
+/// Encodes a name with its length. Only the host in a dynamic name request can contain characters outside Latin-1. They
+/// become `?`, which matches no real host.
 fn latin1(name: &str) -> Vec<u8> {
     let bytes: Vec<u8> = name.chars().map(|character| u8::try_from(character).unwrap_or(b'?')).collect();
     [&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat()

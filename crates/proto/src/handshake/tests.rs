@@ -1,4 +1,4 @@
-//! Both sides in one room, and bytes of strangers.
+//! Tests that run the two sides of the handshake against each other and against invalid input.
 
 use proptest::prelude::*;
 
@@ -11,8 +11,8 @@ fn local(name: &str) -> Local {
 
 type Outcome = Result<Option<Peer>, HandshakeError>;
 
-/// Lets `a@h`, or a node without a name, dial `b@h`. Gives the outcome of the initiator and of the acceptor.
-fn meet((mut initiator, first): (Initiator, Vec<u8>), status: &Status, cookie: &str) -> (Outcome, Outcome) {
+/// Runs a handshake between the initiator and `b@h`. Returns the initiator's and the acceptor's outcomes.
+fn run_handshake((mut initiator, first): (Initiator, Vec<u8>), status: &Status, cookie: &str) -> (Outcome, Outcome) {
     let mut acceptor = Acceptor::new(local("b@h"), 5678);
     let (mut to_acceptor, mut to_initiator) = (vec![first], Vec::new());
     let (mut a, mut b) = (Ok(None), Ok(None));
@@ -51,9 +51,9 @@ fn dial_nameless(host: &str) -> (Initiator, Vec<u8>) {
 }
 
 #[test]
-fn the_same_cookie_connects() {
+fn connects_with_the_same_cookie() {
     for status in [Status::Ok, Status::OkSimultaneous, Status::Alive] {
-        let (a, b) = meet(dial("c"), &status, "c");
+        let (a, b) = run_handshake(dial("c"), &status, "c");
         assert_eq!(a.unwrap().unwrap().name.as_str(), "b@h");
         let peer = b.unwrap().unwrap();
         assert_eq!((peer.name.as_str(), peer.creation), ("a@h", Creation::new(7)));
@@ -62,35 +62,35 @@ fn the_same_cookie_connects() {
 }
 
 #[test]
-fn another_cookie_does_not() {
-    assert_eq!(meet(dial("c"), &Status::Ok, "d"), (Ok(None), Err(HandshakeError::Cookie)));
+fn rejects_a_different_cookie() {
+    assert_eq!(run_handshake(dial("c"), &Status::Ok, "d"), (Ok(None), Err(HandshakeError::Cookie)));
 }
 
 #[test]
-fn a_refusal_says_its_kind() {
-    assert_eq!(meet(dial("c"), &Status::Nok, "c").0, Err(HandshakeError::Nok));
-    assert_eq!(meet(dial("c"), &Status::NotAllowed, "c").0, Err(HandshakeError::NotAllowed));
+fn reports_the_refusal_status() {
+    assert_eq!(run_handshake(dial("c"), &Status::Nok, "c").0, Err(HandshakeError::Nok));
+    assert_eq!(run_handshake(dial("c"), &Status::NotAllowed, "c").0, Err(HandshakeError::NotAllowed));
 }
 
 #[test]
-fn node_that_dials_itself_recognizes_itself() {
+fn detects_a_connection_to_itself() {
     let dial_as = |name: &str| Initiator::new(&local(name), "b@other".parse().unwrap(), "c".into(), 1234);
-    assert_eq!(meet(dial_as("b@h"), &Status::Nok, "c"), (Err(HandshakeError::Itself), Ok(None)));
-    // Another node of the same name is refused, as by Erlang.
+    assert_eq!(run_handshake(dial_as("b@h"), &Status::Nok, "c"), (Err(HandshakeError::Itself), Ok(None)));
+    // As in Erlang, a different node with the same name is refused.
     let other = Local { creation: Creation::new(8), ..local("b@h") };
     let dial = Initiator::new(&other, "b@other".parse().unwrap(), "c".into(), 1234);
-    assert_eq!(meet(dial, &Status::Nok, "c").0, Err(HandshakeError::Nok));
+    assert_eq!(run_handshake(dial, &Status::Nok, "c").0, Err(HandshakeError::Nok));
 }
 
 #[test]
-fn dialer_knows_the_creation_before_it_proves_anything() {
+fn initiator_learns_the_creation_before_sending_its_digest() {
     let (mut initiator, hello) = dial("c");
     let mut acceptor = Acceptor::new(local("b@h"), 1);
     acceptor.packet(&hello).unwrap();
-    let answers = acceptor.answer(&Status::Ok, &"c".into());
-    initiator.packet(&answers[0]).unwrap();
+    let replies = acceptor.answer(&Status::Ok, &"c".into());
+    initiator.packet(&replies[0]).unwrap();
     assert_eq!(initiator.peer_creation(), None);
-    initiator.packet(&answers[1]).unwrap();
+    initiator.packet(&replies[1]).unwrap();
     assert_eq!((initiator.peer_creation(), initiator.is_simultaneous()), (Some(Creation::new(7)), false));
     let (mut initiator, _) = dial("c");
     initiator.packet(b"sok_simultaneous").unwrap();
@@ -98,12 +98,12 @@ fn dialer_knows_the_creation_before_it_proves_anything() {
 }
 
 #[test]
-fn names_are_told_in_latin1() {
-    // As `erl -sname 'a@hé'` of OTP 25 answers and calls.
-    let told = b"N\x00\x00\x00\x0d\x07\xdf\x7f\xbd\x09iG\x91k%\x88\x85\x00\x04a@h\xe9";
+fn names_are_sent_in_latin1() {
+    // These bytes match what `erl -sname 'a@hé'` sends on OTP 25.
+    let recorded = b"N\x00\x00\x00\x0d\x07\xdf\x7f\xbd\x09iG\x91k%\x88\x85\x00\x04a@h\xe9";
     let (mut initiator, _) = Initiator::new(&local("b@hé"), "a@hé".parse().unwrap(), "c".into(), 1);
     initiator.packet(b"sok").unwrap();
-    assert!(matches!(initiator.packet(told), Ok(Progress::Send(_))));
+    assert!(matches!(initiator.packet(recorded), Ok(Progress::Send(_))));
     let (_, hello) = Initiator::new(&local("a@hé"), "b@h".parse().unwrap(), "c".into(), 1);
     assert!(hello.ends_with(b"\0\x04a@h\xe9"));
     let mut acceptor = Acceptor::new(local("b@hé"), 1);
@@ -113,34 +113,34 @@ fn names_are_told_in_latin1() {
 }
 
 #[test]
-fn who_has_no_name_is_given_one() {
+fn acceptor_assigns_a_dynamic_name() {
     let mut acceptor = Acceptor::new(local("b@h"), 1);
     let flags = (Flags::OFFERED | Flags::NAME_ME).bits().to_be_bytes();
     let hello = [b"N".as_slice(), &flags, &[0, 0, 0, 0, 0, 4], b"host"].concat();
     let Ok(Progress::Hello(Hello::Nameless { host, .. })) = acceptor.packet(&hello) else { panic!() };
     assert_eq!(host, "host");
-    let answers = acceptor.answer(&Status::Named("1X@host".parse().unwrap(), Creation::new(9)), &"c".into());
-    assert_eq!(answers[0], b"snamed:\0\x071X@host\0\0\0\x09");
-    let challenge = Flags::from_bits(u64::from_be_bytes(answers[1][1..9].try_into().unwrap()));
+    let replies = acceptor.answer(&Status::Named("1X@host".parse().unwrap(), Creation::new(9)), &"c".into());
+    assert_eq!(replies[0], b"snamed:\0\x071X@host\0\0\0\x09");
+    let challenge = Flags::from_bits(u64::from_be_bytes(replies[1][1..9].try_into().unwrap()));
     assert!(challenge.contains(Flags::NAME_ME) && !challenge.contains(Flags::PUBLISHED));
 }
 
 #[test]
-fn we_are_given_a_name() {
+fn initiator_receives_a_dynamic_name() {
     let status = Status::Named("1X@host".parse().unwrap(), Creation::new(9));
-    let (a, b) = meet(dial_nameless("host"), &status, "c");
+    let (a, b) = run_handshake(dial_nameless("host"), &status, "c");
     let (a, b) = (a.unwrap().unwrap(), b.unwrap().unwrap());
     assert_eq!((a.name.as_str(), b.name.as_str(), b.creation), ("b@h", "1X@host", Creation::new(9)));
     assert_eq!(a.flags, b.flags);
     assert!(!a.flags.contains(Flags::PUBLISHED) && !a.flags.contains(Flags::NAME_ME));
-    // A tail is for later releases.
+    // Trailing bytes are reserved for later releases.
     let (mut initiator, _) = dial_nameless("host");
     let named = initiator.packet(b"snamed:\0\x071X@host\0\0\0\x09tail").unwrap();
     assert!(matches!(named, Progress::Named(name, creation) if name.as_str() == "1X@host" && creation.get() == 9));
 }
 
 #[test]
-fn a_given_name_is_one_of_our_host_and_only_asked_for() {
+fn dynamic_name_must_be_requested_and_match_the_host() {
     let packet = |mut initiator: Initiator, packet: &[u8]| initiator.packet(packet).unwrap_err();
     let found = HandshakeError::GivenName { found: "1X@host".to_owned() };
     assert_eq!(packet(dial_nameless("other").0, b"snamed:\0\x071X@host\0\0\0\x09"), found);
@@ -148,7 +148,7 @@ fn a_given_name_is_one_of_our_host_and_only_asked_for() {
     assert_eq!(packet(dial("c").0, b"snamed:\0\x071X@host\0\0\0\x09"), HandshakeError::Status);
 }
 
-/// What OTP 23 and 24 send, and how OTP 27 and 29 answer it.
+/// The hello that OTP 23 and 24 send. The expected replies match OTP 27 and 29.
 mod old_hello {
     use super::*;
 
@@ -156,7 +156,7 @@ mod old_hello {
         [b"n\0\x05".as_slice(), &(flags.bits() as u32).to_be_bytes(), b"a@h"].concat()
     }
 
-    /// The acceptor after the complement and the proof.
+    /// Returns the acceptor's result after the complement and the digest.
     fn finish(offered: Flags, status: &Status) -> Result<Progress, HandshakeError> {
         let mut acceptor = Acceptor::new(local("b@h"), 5678);
         let Progress::Hello(Hello::Named(_)) = acceptor.packet(&hello(offered)).unwrap() else { panic!() };
@@ -173,7 +173,7 @@ mod old_hello {
     }
 
     #[test]
-    fn becomes_a_connection_with_its_complement() {
+    fn connects_after_the_complement() {
         for status in [Status::Ok, Status::Alive] {
             let done = finish(Flags::OFFERED | Flags::PUBLISHED, &status).unwrap();
             let Progress::Done(peer, Some(_)) = done else { panic!("{done:?}") };
@@ -183,12 +183,12 @@ mod old_hello {
     }
 
     #[test]
-    fn is_refused_at_once_for_what_it_shows_and_late_for_the_rest() {
+    fn checks_low_flags_early_and_high_flags_late() {
         let mut acceptor = Acceptor::new(local("b@h"), 1);
         let without = Flags::OFFERED.without(Flags::UNLINK_ID);
         let Ok(Progress::Hello(Hello::Incapable { missing, .. })) = acceptor.packet(&hello(without)) else { panic!() };
         assert_eq!(missing, Flags::UNLINK_ID);
-        // Its name goes into our log: one that is none does not.
+        // The name is logged, so it must be valid even if the peer is refused.
         let unnamed = [b"n\0\x05\0\0\0\0", &b"a\nb@h"[..]].concat();
         assert!(Acceptor::new(local("b@h"), 1).packet(&unnamed).is_err());
         assert_eq!(acceptor.answer(&Status::NotAllowed, &"c".into()), [b"snot_allowed".to_vec()]);
@@ -197,13 +197,13 @@ mod old_hello {
     }
 
     #[test]
-    fn may_state_the_digest_alone() {
+    fn accepts_the_digest_flag_in_place_of_individual_flags() {
         let digest = Flags::MANDATORY_25_DIGEST | Flags::UNLINK_ID | Flags::V4_NC;
         assert!(matches!(finish(digest, &Status::Ok), Ok(Progress::Done(..))));
     }
 
     #[test]
-    fn is_nothing_without_its_complement() {
+    fn fails_without_the_complement() {
         let mut acceptor = Acceptor::new(local("b@h"), 5678);
         acceptor.packet(&hello(Flags::OFFERED)).unwrap();
         acceptor.answer(&Status::Ok, &"c".into());
@@ -213,14 +213,14 @@ mod old_hello {
 }
 
 #[test]
-fn garbage_is_not_erlang() {
+fn rejects_garbage() {
     for bytes in [&b""[..], b"GET / HTTP/1.1", b"N", b"Nabcdefghijklmnop", b"n\0\x05", &[0xff; 40]] {
         assert!(dial("c").0.packet(bytes).is_err());
         assert!(Acceptor::new(local("a@h"), 1).packet(bytes).is_err());
     }
 }
 
-/// Packets that go some way before they go wrong, and noise.
+/// Generates a mix of plausible packets and random bytes.
 fn packets() -> impl Strategy<Value = Vec<Vec<u8>>> {
     let flags = prop_oneof![
         Just(Flags::OFFERED),
@@ -248,7 +248,7 @@ fn packets() -> impl Strategy<Value = Vec<Vec<u8>>> {
 
 proptest! {
     #[test]
-    fn no_packets_make_a_side_panic_or_connect_without_the_cookie(packets in packets(), nameless: bool) {
+    fn arbitrary_packets_never_panic_or_authenticate(packets in packets(), nameless: bool) {
         let mut initiator = if nameless { dial_nameless("h").0 } else { dial("c").0 };
         let mut acceptor = Acceptor::new(local("b@h"), 5678);
         for packet in &packets {

@@ -1,6 +1,4 @@
-//! The table of a scope: for each group its members, those of this node apart.
-//!
-//! Data only.
+//! A scope's group table, which keeps local and remote members separate.
 
 use std::collections::HashMap;
 
@@ -8,7 +6,7 @@ use beamline_term::{Pid, Term};
 
 use super::pids::Pids;
 
-/// The members of one group, each as often as it joined, in no particular order.
+/// The members of a group, in no particular order. A process appears once for each time it joined.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Members {
     local: Pids,
@@ -16,17 +14,17 @@ pub struct Members {
 }
 
 impl Members {
-    /// Processes of this node.
+    /// Returns the members on this node.
     pub fn local(&self) -> &Pids {
         &self.local
     }
 
-    /// Processes of other nodes.
+    /// Returns the members on other nodes.
     pub fn remote(&self) -> &Pids {
         &self.remote
     }
 
-    /// All of them.
+    /// Returns all members.
     pub fn iter(&self) -> impl Iterator<Item = &Pid> {
         self.local.iter().chain(self.remote.iter())
     }
@@ -52,7 +50,7 @@ impl Table {
         self.0.keys()
     }
 
-    /// Our own processes, as a scope tells them to others.
+    /// Returns the local members of each group, which a scope sends to its peers.
     pub(super) fn local(&self) -> Vec<(&Term, &Pids)> {
         let own = self.0.iter().map(|(group, members)| (group, members.local()));
         own.filter(|(_, pids)| !pids.is_empty()).collect()
@@ -62,21 +60,21 @@ impl Table {
         self.0.entry(group.clone()).or_default().side(is_local).extend(pids.into_iter().cloned());
     }
 
-    /// Takes each out once.
+    /// Removes one membership for each of `pids`.
     pub(super) fn leave<'a>(&mut self, group: &Term, pids: impl IntoIterator<Item = &'a Pid>, is_local: bool) {
         let Some(members) = self.0.get_mut(group) else { return };
-        members.side(is_local).take(&times(pids), 1);
+        members.side(is_local).take(&occurrences(pids), 1);
         if members.is_empty() {
             self.0.remove(group);
         }
     }
 }
 
-/// How often each is there.
-pub(super) fn times<T: Eq + std::hash::Hash>(all: impl IntoIterator<Item = T>) -> HashMap<T, usize> {
-    let mut times = HashMap::new();
-    for one in all {
-        *times.entry(one).or_default() += 1;
+/// Counts the occurrences of each item.
+pub(super) fn occurrences<T: Eq + std::hash::Hash>(items: impl IntoIterator<Item = T>) -> HashMap<T, usize> {
+    let mut counts = HashMap::new();
+    for item in items {
+        *counts.entry(item).or_default() += 1;
     }
-    times
+    counts
 }

@@ -1,11 +1,11 @@
-//! The messages between scopes, parsed once where they come in and built where they go out. Nothing here acts.
+//! Parses and builds the messages that scopes exchange.
 
 use beamline_term::{Pid, Term, atom};
 
 use super::pids::Pids;
 
 pub(super) enum Message {
-    /// A scope makes itself known and asks for our groups.
+    /// A scope announces itself and requests our groups.
     Discover(Pid),
     /// All groups of a scope.
     Sync(Pid, Vec<(Term, Vec<Pid>)>),
@@ -39,7 +39,7 @@ impl Message {
     }
 }
 
-/// One pid, or a list of them.
+/// Parses a single pid or a list of pids.
 fn pids_of(term: &Term) -> Option<Vec<Pid>> {
     match term {
         Term::Pid(pid) => Some(vec![pid.clone()]),
@@ -47,7 +47,7 @@ fn pids_of(term: &Term) -> Option<Vec<Pid>> {
     }
 }
 
-/// As a list, but for one alone.
+/// Builds a list of pids, or a bare pid if there is only one.
 fn pids_term(pids: &[Pid]) -> Term {
     match pids {
         [pid] => pid.clone().into(),

@@ -1,18 +1,18 @@
-//! `pg`: groups of processes over all nodes that run the same scope.
+//! `pg`: process groups that span all nodes running the same scope.
 //!
-//! The rules of OTP's module `pg` as a deterministic state machine, one for each scope. A scope is a process under the
-//! scope's name; it tells the scopes of the same name on other nodes which of *its own node's* processes are in which
-//! groups. There are no locks: each node's word counts for its own processes, and ends with the connection. A process may
-//! be in a group several times.
+//! [`Scope`] implements OTP's `pg` protocol as a deterministic state machine. A scope is a process registered under the
+//! scope's name. It sends the memberships of its *local* processes to the scopes with the same name on other nodes.
+//! There are no locks: each node is the authority on its processes, and their memberships are removed when it
+//! disconnects. A process can join a group more than once.
 //!
-//! We speak version 0 of the protocol, which every release understands and OTP 29 falls back to; the discovery of version 1
-//! is understood. A real scope process ends when it gets a message that it does not know, so nothing else is ever sent.
+//! We use protocol version 0, which every release understands and OTP 29 falls back to. We also accept the version 1
+//! discovery message. An OTP scope process crashes on an unknown message, so we never send anything else.
 //!
-//! # How a shell drives it
-//! The shell is a process registered under the scope's name. It hands in nodes that come up ([`Scope::node_up`]), every
-//! message of the mailbox ([`Scope::message`]), the end of processes it was asked to watch, among them the scopes of nodes
-//! that went down ([`Scope::process_down`]), and what the application asks for. After every input it carries out all of
-//! [`Scope::next_effect`] in order.
+//! # Driving the state machine
+//! The driver is a process registered under the scope's name. It passes in new connections ([`Scope::node_up`]), every
+//! message in its mailbox ([`Scope::message`]), and the application's requests. It also reports the exits of monitored
+//! processes, including scopes on nodes that went down ([`Scope::process_down`]). After each input, it performs every
+//! effect from [`Scope::next_effect`] in order.
 
 mod members;
 mod message;
@@ -24,51 +24,51 @@ use beamline_term::{Pid, Term};
 
 use crate::NodeName;
 pub use members::Members;
-use members::{Table, times};
+use members::{Table, occurrences};
 use message::Message;
 pub use pids::Pids;
 
-/// How many memberships of other nodes' processes one node may announce; beyond them it is not believed.
+/// The maximum number of memberships that one peer can announce. Further memberships are ignored.
 pub const MAX_MEMBERSHIPS: usize = 1 << 20;
 
-/// Scopes of other nodes that are known; more are left alone.
+/// The maximum number of remote scopes. Further scopes are ignored.
 pub const MAX_PEERS: usize = 4096;
 
-/// Scopes of one node: one that was started anew may come before the end of the last is told.
-const MAX_OF_NODE: usize = 4;
+/// A node can briefly have several scopes, because a restarted scope may appear before the old one's exit is reported.
+const MAX_SCOPES_PER_NODE: usize = 4;
 
-/// One thing for the shell to do.
+/// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Effect {
-    /// Send to the process of the scope's name on a connected node.
+    /// Send a message to the process registered under the scope's name on a connected node.
     SendName {
-        /** The node. */
+        /// The destination node.
         node: NodeName,
-        /** The message. */
+        /// The message.
         message: Term,
     },
-    /// Send to the scope of a connected node; drop it if the connection is gone.
+    /// Send a message to a scope on a connected node. Drop it if the connection has closed.
     Send {
-        /** The scope's process. */
+        /// The scope process.
         pid: Pid,
-        /** The message. */
+        /// The message.
         message: Term,
     },
-    /// Watch a process; its end, or its being dead already, goes to [`Scope::process_down`].
+    /// Monitor a process. Call [`Scope::process_down`] when it exits, or if it has already exited.
     Monitor(Pid),
-    /// Watch it no more.
+    /// Stop monitoring a process.
     Demonitor(Pid),
-    /// The members of a group are others now; none means that the group is no more.
+    /// The members of a group changed. If it has no members left, the group no longer exists.
     Changed(Term),
 }
 
-/// One scope on one node.
+/// The state of one scope on one node.
 #[derive(Debug)]
 pub struct Scope {
     me: Pid,
     table: Table,
-    /// Our processes, with their groups, as often as they joined.
+    /// The groups of each local process, with one entry per join.
     local: HashMap<Pid, Vec<Term>>,
     /// The scopes of other nodes.
     peers: HashMap<Pid, Peer>,
@@ -82,38 +82,38 @@ struct Peer {
 }
 
 impl Scope {
-    /// A scope without members, whose process is `me`.
+    /// Creates an empty scope for the scope process `me`.
     pub fn new(me: Pid) -> Scope {
         let (table, effects) = (Table::default(), VecDeque::new());
         Scope { me, table, local: HashMap::new(), peers: HashMap::new(), effects }
     }
 
-    /// The next thing to do, until there is none.
+    /// Returns the next effect to perform, if any.
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// The members of a group, as this node knows them.
+    /// Returns the members of a group, as seen from this node.
     pub fn members(&self, group: &Term) -> Option<&Members> {
         self.table.get(group)
     }
 
-    /// All groups that have members.
+    /// Returns all groups that have members.
     pub fn groups(&self) -> impl Iterator<Item = &Term> {
         self.table.groups()
     }
 
-    /// Scopes of other nodes that are known.
+    /// Returns the known scope processes on other nodes.
     pub fn peers(&self) -> impl Iterator<Item = &Pid> {
         self.peers.keys()
     }
 
-    /// A node is connected. To be told of visible nodes only, unless this node is hidden: then of all.
+    /// Handles a new connection. Call this for visible nodes only, or for all nodes if this node is hidden.
     pub fn node_up(&mut self, node: &NodeName) {
         self.effects.push_back(Effect::SendName { node: node.clone(), message: message::discover(&self.me) });
     }
 
-    /// Processes of this node join a group, each as often as it is given.
+    /// Adds local processes to a group, once per occurrence in `pids`.
     pub fn join(&mut self, group: &Term, pids: &[Pid]) {
         let own: Vec<Pid> = pids.iter().filter(|pid| pid.node() == self.me.node()).cloned().collect();
         if own.is_empty() {
@@ -127,17 +127,17 @@ impl Scope {
             groups.push(group.clone());
         }
         self.table.join(group, &own, true);
-        self.tell_all(&message::join(&self.me, group, &own));
+        self.broadcast(&message::join(&self.me, group, &own));
         self.changed(group);
     }
 
-    /// Processes of this node leave a group, once for each time that they are given. False if none of them was in it.
+    /// Removes local processes from a group, once per occurrence in `pids`. Returns false if none was a member.
     pub fn leave(&mut self, group: &Term, pids: &[Pid]) -> bool {
         let mut left = Vec::new();
         for pid in pids {
             let Some(groups) = self.local.get_mut(pid) else { continue };
-            let Some(place) = groups.iter().position(|joined| joined == group) else { continue };
-            groups.swap_remove(place);
+            let Some(index) = groups.iter().position(|joined| joined == group) else { continue };
+            groups.swap_remove(index);
             if groups.is_empty() {
                 self.local.remove(pid);
                 self.effects.push_back(Effect::Demonitor(pid.clone()));
@@ -148,15 +148,15 @@ impl Scope {
             return false;
         }
         self.table.leave(group, &left, true);
-        self.tell_all(&message::leave(&self.me, &left, std::slice::from_ref(group)));
+        self.broadcast(&message::leave(&self.me, &left, std::slice::from_ref(group)));
         self.changed(group);
         true
     }
 
-    /// A watched process has ended, or could not be watched.
+    /// Handles a monitored process that exited or could not be monitored.
     pub fn process_down(&mut self, pid: &Pid) {
         if let Some(groups) = self.local.remove(pid) {
-            self.tell_all(&message::leave(&self.me, std::slice::from_ref(pid), &groups));
+            self.broadcast(&message::leave(&self.me, std::slice::from_ref(pid), &groups));
             for group in groups {
                 self.table.leave(&group, std::slice::from_ref(pid), true);
                 self.changed(&group);
@@ -170,7 +170,7 @@ impl Scope {
         }
     }
 
-    /// A message came to the scope's process. What is not of the protocol is ignored.
+    /// Handles a message sent to the scope process. Unrecognised messages are ignored.
     pub fn message(&mut self, message: &Term) {
         match Message::parse(message) {
             Some(Message::Discover(peer)) => self.discovered(peer),
@@ -187,15 +187,15 @@ impl Scope {
         }
         let groups = self.table.local();
         self.effects.push_back(Effect::Send { pid: peer.clone(), message: message::sync(&self.me, groups) });
-        if self.meet(&peer) {
+        if self.add_peer(&peer) {
             self.effects.push_back(Effect::Send { pid: peer, message: message::discover(&self.me) });
         }
     }
 
-    /// Watches a scope that is new.
-    fn meet(&mut self, peer: &Pid) -> bool {
-        let of_node = || self.peers.keys().filter(|other| other.node() == peer.node()).count();
-        if self.peers.contains_key(peer) || self.peers.len() >= MAX_PEERS || of_node() >= MAX_OF_NODE {
+    /// Adds and monitors a remote scope. Returns false if it is already known or a limit is reached.
+    fn add_peer(&mut self, peer: &Pid) -> bool {
+        let on_same_node = || self.peers.keys().filter(|other| other.node() == peer.node()).count();
+        if self.peers.contains_key(peer) || self.peers.len() >= MAX_PEERS || on_same_node() >= MAX_SCOPES_PER_NODE {
             return false;
         }
         self.peers.insert(peer.clone(), Peer::default());
@@ -203,12 +203,12 @@ impl Scope {
         true
     }
 
-    /// All that a peer has; what it does not name is gone.
+    /// Replaces all of a peer's memberships with `groups`.
     fn sync(&mut self, from: Pid, groups: Vec<(Term, Vec<Pid>)>) {
         if from.node() == self.me.node() {
             return;
         }
-        self.meet(&from);
+        self.add_peer(&from);
         let Some(peer) = self.peers.get_mut(&from) else { return };
         let before = std::mem::take(peer);
         for (group, pids) in groups {
@@ -231,7 +231,7 @@ impl Scope {
     }
 
     fn peer_joined(&mut self, from: &Pid, group: &Term, pids: &[Pid]) {
-        // Before its discovery, or after its connection was lost: it will be met anew and say everything.
+        // The peer is not discovered yet, or was disconnected. It will send a full sync when it is discovered.
         let Some(peer) = self.peers.get_mut(from) else { return };
         let added = peer.add(from, group, pids);
         if !added.is_empty() {
@@ -241,11 +241,11 @@ impl Scope {
     }
 
     fn peer_left(&mut self, from: &Pid, pids: &[Pid], groups: &[Term]) {
-        // Of a group that is named several times, each leaves as often.
-        let leaving = times(pids);
-        for (group, often) in times(groups) {
+        // If a group is listed several times, each process leaves it that many times.
+        let leaving = occurrences(pids);
+        for (group, repeats) in occurrences(groups) {
             let Some(peer) = self.peers.get_mut(from) else { return };
-            let left = peer.remove(group, &leaving, often);
+            let left = peer.remove(group, &leaving, repeats);
             if !left.is_empty() {
                 self.table.leave(group, &left, false);
                 self.changed(group);
@@ -253,9 +253,9 @@ impl Scope {
         }
     }
 
-    fn tell_all(&mut self, message: &Term) {
-        let told = self.peers.keys().map(|pid| Effect::Send { pid: pid.clone(), message: message.clone() });
-        self.effects.extend(told);
+    fn broadcast(&mut self, message: &Term) {
+        let sends = self.peers.keys().map(|pid| Effect::Send { pid: pid.clone(), message: message.clone() });
+        self.effects.extend(sends);
     }
 
     fn changed(&mut self, group: &Term) {
@@ -264,10 +264,10 @@ impl Scope {
 }
 
 impl Peer {
-    /// Takes in those that the scope `of` may speak for, and gives them back.
-    fn add(&mut self, of: &Pid, group: &Term, pids: &[Pid]) -> Vec<Pid> {
+    /// Adds the pids that are on the same node as `scope`, up to the membership limit, and returns them.
+    fn add(&mut self, scope: &Pid, group: &Term, pids: &[Pid]) -> Vec<Pid> {
         let room = MAX_MEMBERSHIPS - self.memberships;
-        let own: Vec<Pid> = pids.iter().filter(|pid| pid.node() == of.node()).take(room).cloned().collect();
+        let own: Vec<Pid> = pids.iter().filter(|pid| pid.node() == scope.node()).take(room).cloned().collect();
         if !own.is_empty() {
             self.memberships += own.len();
             self.groups.entry(group.clone()).or_default().extend(own.iter().cloned());
@@ -275,10 +275,10 @@ impl Peer {
         own
     }
 
-    /// Takes out those that are in it, each at most so many times, `often` over, and gives them back.
-    fn remove(&mut self, group: &Term, leaving: &HashMap<&Pid, usize>, often: usize) -> Vec<Pid> {
+    /// Removes each pid up to its count in `leaving` times `repeats`, and returns the removed pids.
+    fn remove(&mut self, group: &Term, leaving: &HashMap<&Pid, usize>, repeats: usize) -> Vec<Pid> {
         let Some(members) = self.groups.get_mut(group) else { return Vec::new() };
-        let left = members.take(leaving, often);
+        let left = members.take(leaving, repeats);
         self.memberships -= left.len();
         if members.is_empty() {
             self.groups.remove(group);

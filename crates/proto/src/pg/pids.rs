@@ -1,95 +1,97 @@
-//! The processes of a group, in pieces that are shared: whoever looks keeps what it saw, and who joins or leaves a large group
-//! copies little of it.
+//! A copy-on-write list of a group's processes.
+//!
+//! The list is stored in shared chunks, so readers keep a stable snapshot, and a change to a large group copies little.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use beamline_term::Pid;
 
-/// All pieces but the last have so many.
-const PIECE: usize = 256;
+/// The number of pids in every chunk except the last.
+const CHUNK_LEN: usize = 256;
 
-/// So many are looked for one by one; for more the whole is read once.
-const FEW: usize = 8;
+/// The most pids to remove by searching for each one. Larger removals rebuild the list in a single pass.
+const MAX_SEARCHES: usize = 8;
 
-/// Processes, each as often as it joined, in no particular order. Cheap to clone.
+/// A list of processes in no particular order, with one entry per join. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pids {
-    pieces: Arc<Vec<Arc<Vec<Pid>>>>,
+    chunks: Arc<Vec<Arc<Vec<Pid>>>>,
     count: usize,
 }
 
 impl Pids {
-    /// How many there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there are none.
+    /// Returns true if the list is empty.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// One after the other.
+    /// Returns an iterator over the pids.
     pub fn iter(&self) -> impl Iterator<Item = &Pid> {
-        self.pieces.iter().flat_map(|piece| piece.iter())
+        self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
-    /// A copy of all.
+    /// Copies the pids into a vector.
     pub fn to_vec(&self) -> Vec<Pid> {
         self.iter().cloned().collect()
     }
 
     pub(super) fn extend(&mut self, pids: impl IntoIterator<Item = Pid>) {
-        let pieces = Arc::make_mut(&mut self.pieces);
+        let chunks = Arc::make_mut(&mut self.chunks);
         for pid in pids {
-            match pieces.last_mut().filter(|piece| piece.len() < PIECE) {
-                Some(piece) => Arc::make_mut(piece).push(pid),
-                None => pieces.push(Arc::new(vec![pid])),
+            match chunks.last_mut().filter(|chunk| chunk.len() < CHUNK_LEN) {
+                Some(chunk) => Arc::make_mut(chunk).push(pid),
+                None => chunks.push(Arc::new(vec![pid])),
             }
             self.count += 1;
         }
     }
 
-    /// Takes out these, each at most so many times, `often` over, and gives back those that were there.
-    pub(super) fn take(&mut self, leaving: &HashMap<&Pid, usize>, often: usize) -> Vec<Pid> {
+    /// Removes each pid up to its count in `leaving` times `repeats`, and returns the removed pids.
+    pub(super) fn take(&mut self, leaving: &HashMap<&Pid, usize>, repeats: usize) -> Vec<Pid> {
         let mut taken = Vec::new();
-        if leaving.len() <= FEW && leaving.values().all(|times| times.saturating_mul(often) <= FEW) {
+        if leaving.len() <= MAX_SEARCHES && leaving.values().all(|times| times.saturating_mul(repeats) <= MAX_SEARCHES)
+        {
             for (pid, times) in leaving {
-                taken.extend((0..times * often).map_while(|_| self.take_one(pid)));
+                taken.extend((0..times * repeats).map_while(|_| self.take_one(pid)));
             }
             return taken;
         }
-        // The message may name many more than there are.
-        let mut gone: HashMap<&Pid, usize> = HashMap::new();
-        let mut stay = Pids::default();
+        // A peer's message can list far more pids than the group contains.
+        let mut removed: HashMap<&Pid, usize> = HashMap::new();
+        let mut kept = Pids::default();
         for pid in self.iter() {
-            let most = leaving.get(pid).map_or(0, |times| times.saturating_mul(often));
-            let so_far = gone.get(pid).copied().unwrap_or(0);
-            if so_far < most {
-                gone.insert(pid, so_far + 1);
+            let limit = leaving.get(pid).map_or(0, |times| times.saturating_mul(repeats));
+            let so_far = removed.get(pid).copied().unwrap_or(0);
+            if so_far < limit {
+                removed.insert(pid, so_far + 1);
                 taken.push(pid.clone());
             } else {
-                stay.extend([pid.clone()]);
+                kept.extend([pid.clone()]);
             }
         }
-        *self = stay;
+        *self = kept;
         taken
     }
 
-    /// The last takes its place.
+    /// Removes one occurrence of `pid` by moving the last entry into its place.
     fn take_one(&mut self, pid: &Pid) -> Option<Pid> {
-        let place = |piece: &Arc<Vec<Pid>>| piece.iter().position(|member| member == pid);
-        let (piece, place) = self.pieces.iter().enumerate().find_map(|(at, piece)| Some((at, place(piece)?)))?;
-        let pieces = Arc::make_mut(&mut self.pieces);
-        let end = pieces.last_mut()?;
+        let position = |chunk: &Arc<Vec<Pid>>| chunk.iter().position(|member| member == pid);
+        let (chunk, position) = self.chunks.iter().enumerate().find_map(|(at, chunk)| Some((at, position(chunk)?)))?;
+        let chunks = Arc::make_mut(&mut self.chunks);
+        let end = chunks.last_mut()?;
         let last = Arc::make_mut(end).pop()?;
         if end.is_empty() {
-            pieces.pop();
+            chunks.pop();
         }
         self.count -= 1;
-        // It may be the last itself.
-        match pieces.get_mut(piece).and_then(|piece| Arc::make_mut(piece).get_mut(place)) {
+        // The pid to remove might be the last entry itself.
+        match chunks.get_mut(chunk).and_then(|chunk| Arc::make_mut(chunk).get_mut(position)) {
             Some(found) => Some(std::mem::replace(found, last)),
             None => Some(last),
         }
@@ -111,7 +113,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_what_a_list_holds(steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..600_u32, 0..300)), 1..12)) {
+        fn behaves_like_a_vec(steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..600_u32, 0..300)), 1..12)) {
             let origin = Origin::new(atom("a@b"), Creation::new(1));
             let (mut pids, mut model) = (Pids::default(), Vec::new());
             let sorted = |pids: &mut Vec<Pid>| {
@@ -129,15 +131,15 @@ mod tests {
                     changed.iter().for_each(|pid| *leaving.entry(pid).or_default() += 1);
                     let mut taken = Vec::new();
                     for pid in &changed {
-                        taken.extend(model.iter().position(|member| member == pid).map(|place| model.swap_remove(place)));
+                        taken.extend(model.iter().position(|member| member == pid).map(|position| model.swap_remove(position)));
                     }
                     prop_assert_eq!(sorted(&mut pids.take(&leaving, 1)), sorted(&mut taken));
                 }
                 prop_assert_eq!(sorted(&mut pids.to_vec()), sorted(&mut model));
                 prop_assert_eq!(pids.len(), model.len());
-                let (last, full) = pids.pieces.split_last().map_or((0, &[][..]), |(last, full)| (last.len(), full));
-                prop_assert!(full.iter().all(|piece| piece.len() == PIECE) && (last > 0 || pids.is_empty()));
-                prop_assert_eq!(before.len(), before.iter().count(), "who looked keeps what it saw");
+                let (last, full) = pids.chunks.split_last().map_or((0, &[][..]), |(last, full)| (last.len(), full));
+                prop_assert!(full.iter().all(|chunk| chunk.len() == CHUNK_LEN) && (last > 0 || pids.is_empty()));
+                prop_assert_eq!(before.len(), before.iter().count(), "an earlier snapshot is unaffected");
             }
         }
     }

@@ -1,44 +1,45 @@
-//! Aliases: references that lead to a process until it, or a rule, takes them away.
+//! Process aliases: references that can be used to send to a process until they are deactivated.
 
 use beamline_term::Reference;
 
 use super::{Ties, Watch};
 
-/// When an alias ends by itself, as the options of `erlang:alias/1` and of `monitor/3` say it.
+/// The rule that deactivates an alias, matching the options of `erlang:alias/1` and `monitor/3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Alias {
-    /// It does not: `explicit_unalias`.
+    /// The alias stays active until it is removed: `explicit_unalias`.
     Explicit,
-    /// With the first message through it: `reply`.
+    /// The first message deactivates the alias: `reply`.
     Reply,
-    /// With the monitor that it belongs to: `{alias, demonitor}`.
+    /// The alias is deactivated when its monitor is removed: `{alias, demonitor}`.
     Demonitor,
-    /// With the monitor, or with the first message, which takes the monitor away too: `{alias, reply_demonitor}`.
+    /// Like `Demonitor`, but the first message also removes both the alias and the monitor: `{alias, reply_demonitor}`.
     ReplyDemonitor,
 }
 
-/// What a message through an alias does.
+/// The side effects of delivering a message to an alias.
 #[derive(Debug)]
 pub struct Through<L> {
-    /// The alias is gone now.
+    /// Whether the message deactivated the alias.
     pub spent: bool,
-    /// A monitor that went with it, for which DEMONITOR must go out.
+    /// The monitor that was removed with the alias. The caller must send DEMONITOR for it.
     pub unwatched: Option<Watch<L>>,
 }
 
 impl<L: Clone + PartialEq> Ties<L> {
-    /// The process makes an alias of a reference.
+    /// Makes `reference` an alias of the process.
     pub fn alias(&mut self, reference: Reference, alias: Alias) {
         self.aliases.insert(reference, alias);
     }
 
-    /// The process takes an alias away; false if it is none.
+    /// Deactivates an alias. Returns false if `reference` is not an active alias.
     pub fn unalias(&mut self, reference: &Reference) -> bool {
         self.aliases.remove(reference).is_some()
     }
 
-    /// A message arrives through an alias; `None` if it leads nowhere, and then the message is lost.
+    /// Handles a message sent to an alias. Returns `None` if the alias is not active, in which case the message is
+    /// dropped.
     pub fn through(&mut self, reference: &Reference) -> Option<Through<L>> {
         match self.aliases.get(reference)? {
             Alias::Explicit | Alias::Demonitor => Some(Through { spent: false, unwatched: None }),
@@ -53,7 +54,7 @@ impl<L: Clone + PartialEq> Ties<L> {
         }
     }
 
-    /// Whether the reference is an alias of this process.
+    /// Returns true if `reference` is an active alias of this process.
     pub fn is_alias(&self, reference: &Reference) -> bool {
         self.aliases.get(reference).is_some()
     }
@@ -71,7 +72,7 @@ mod tests {
     use crate::control::Target;
     use beamline_term::{Creation, Origin, atom};
 
-    fn with(alias: Alias) -> (Ties<u8>, Reference) {
+    fn table_with(alias: Alias) -> (Ties<u8>, Reference) {
         let origin = Origin::new(atom("a@h"), Creation::new(1));
         let reference = Reference::at(&origin, &[1, 2, 3]).unwrap();
         let mut ties = Ties::default();
@@ -82,30 +83,31 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_ends_when_it_should() {
-        // The kind; ties left after: a message, demonitor, DOWN. The monitor counts as one, the alias as another.
-        let table = [
+    fn each_alias_kind_is_deactivated_by_its_rule() {
+        // The number of entries left after a message, a demonitor and a DOWN. The monitor and the alias count as one
+        // each.
+        let cases = [
             (Alias::Explicit, [2, 1, 1]),
             (Alias::Reply, [1, 1, 1]),
             (Alias::Demonitor, [2, 0, 0]),
             (Alias::ReplyDemonitor, [0, 0, 0]),
         ];
-        for (alias, [message, demonitor, down]) in table {
-            let (mut ties, reference) = with(alias);
+        for (alias, [message, demonitor, down]) in cases {
+            let (mut ties, reference) = table_with(alias);
             assert!(ties.through(&reference).is_some());
             assert_eq!(ties.len(), message, "{alias:?} after a message");
-            let (mut ties, reference) = with(alias);
+            let (mut ties, reference) = table_with(alias);
             ties.unwatch(&reference);
             assert_eq!(ties.len(), demonitor, "{alias:?} after demonitor");
-            let (mut ties, reference) = with(alias);
+            let (mut ties, reference) = table_with(alias);
             assert!(ties.down(&reference, Some(&1)).is_some());
             assert_eq!(ties.len(), down, "{alias:?} after DOWN");
         }
     }
 
     #[test]
-    fn a_reply_takes_the_monitor_away_and_the_second_is_lost() {
-        let (mut ties, reference) = with(Alias::ReplyDemonitor);
+    fn first_reply_removes_the_monitor_and_second_is_dropped() {
+        let (mut ties, reference) = table_with(Alias::ReplyDemonitor);
         let through = ties.through(&reference).unwrap();
         assert!(through.spent && through.unwatched.is_some());
         assert!(ties.through(&reference).is_none());

@@ -1,17 +1,18 @@
-//! What ties one process to others: links, monitors in both directions, aliases.
+//! The links, monitors and aliases of one process.
 //!
-//! Follows "Signals" of the Erlang reference manual and "Protocol for Links" of the distribution protocol. The owner calls
-//! one method for what its process does and one for each signal that arrives; what comes back says which signal must go out.
-//! Two rules are the owner's:
+//! This module follows "Signals" in the Erlang reference manual and "Protocol for Links" in the distribution protocol.
+//! [`Ties`] has a method for each action of the process and for each incoming signal. The return value determines which
+//! signal to send. The caller must follow two rules:
 //!
-//! - The signal that a method asks for goes out before the next method is called. A link would otherwise outlive its removal
+//! - Send the signal that a method requires before calling the next method. Otherwise a link could survive its removal
 //!   on one side.
-//! - Between processes of one node there is no line and no acknowledgement: both ends of a link change together
-//!   ([`Ties::link`] with [`Ties::linked`], [`Ties::unlink_here`] on both).
+//! - Update both ends of a local link together, because it has no connection and no acknowledgement. Pair
+//!   [`Ties::link`] with [`Ties::linked`], and call [`Ties::unlink_here`] on both processes.
 //!
-//! Every tie to another node belongs to the connection (`L`, the line) over which it was made. It ends with that connection
-//! ([`Ties::lost`]), and no signal of another touches it: what a restarted peer says never reaches the ties of its past.
-//! Nothing here sends, waits or knows the time.
+//! Every remote link or monitor belongs to the connection that it was created on (type `L`, named `line` in fields and
+//! arguments). It is removed when that connection closes ([`Ties::lost`]). Signals from other connections do not affect
+//! it, so a restarted peer cannot touch the links of its previous incarnation. This module does no I/O and does not
+//! read the clock.
 
 mod alias;
 mod table;
@@ -23,7 +24,7 @@ use table::Table;
 
 pub use alias::Alias;
 
-/// The ties of one process. `L` names a connection and is cheap to clone.
+/// The table of one process's links, monitors and aliases. `L` identifies a connection and should be cheap to clone.
 #[derive(Debug)]
 pub struct Ties<L> {
     links: Table<Pid, Link<L>>,
@@ -48,60 +49,61 @@ impl<L> Default for Ties<L> {
 #[derive(Debug)]
 struct Link<L> {
     line: Option<L>,
-    /// The number of the request that takes it away, until that is acknowledged.
+    /// The ID of the unlink request that is waiting for an acknowledgement.
     unlinking: Option<u64>,
 }
 
-/// A monitor that the process has set.
+/// A monitor that this process has set on another process.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Watch<L> {
-    /// What it watches.
+    /// The monitored process.
     pub target: Target,
-    /// The node on which that is.
+    /// The node that the monitored process is on.
     pub node: Atom,
-    /// The connection over which it was set; `None` for a process of the same node.
+    /// The connection that the monitor was set on, or `None` for a local process.
     pub line: Option<L>,
-    /// What its DOWN begins with, if not with the atom `DOWN`.
+    /// A custom tag that replaces the atom `DOWN` in the message.
     pub tag: Option<Term>,
 }
 
-/// A monitor that another process has set.
+/// A monitor that another process has set on this process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watcher<L> {
-    /// Who watches.
+    /// The monitoring process.
     pub pid: Pid,
-    /// By which name, if by one: its DOWN carries the name.
+    /// The registered name, if the monitor was set by name. The DOWN message carries this name.
     pub name: Option<Atom>,
-    /// The connection over which it was set; `None` for a process of the same node.
+    /// The connection that the monitor was set on, or `None` for a local process.
     pub line: Option<L>,
 }
 
-/// What a lost connection took away. Each of these must be told to the process.
+/// The links and monitors that a lost connection broke. The process must be notified of each.
 #[derive(Debug)]
 pub struct Lost<L> {
-    /// Links that were active: exit signals with the reason `noconnection`.
+    /// The links that were active. Each causes an exit signal with reason `noconnection`.
     pub links: Vec<Pid>,
-    /// Monitors: DOWN with the reason `noconnection`.
+    /// The process's monitors. Each causes a DOWN message with reason `noconnection`.
     pub watches: Vec<(Reference, Watch<L>)>,
 }
 
-/// Whom the end of a process concerns.
+/// The signals to send and the entries to clean up when a process exits.
 #[derive(Debug)]
 pub struct Farewell<L> {
-    /// Each gets an exit signal over its link.
+    /// The linked processes, which each get an exit signal.
     pub links: Vec<(Pid, Option<L>)>,
-    /// Each gets a DOWN.
+    /// The monitoring processes, which each get a DOWN.
     pub watchers: Vec<(Reference, Watcher<L>)>,
-    /// Each is told that it is watched no longer.
+    /// The monitored processes, which each get a DEMONITOR.
     pub watches: Vec<(Reference, Watch<L>)>,
-    /// Aliases that lead nowhere now.
+    /// The aliases that are now inactive.
     pub aliases: Vec<Reference>,
-    /// Connections on whose roll the process stood.
+    /// The connections that the process was enrolled with.
     pub lines: Vec<L>,
 }
 
 impl<L: Clone + PartialEq> Ties<L> {
-    /// Puts the process on the roll of a connection, whose loss concerns it from now on; true if it was not there yet.
+    /// Records that the process must be notified if this connection closes. Returns true if it was not already
+    /// enrolled.
     pub fn enroll(&mut self, line: &L) -> bool {
         let fresh = !self.lines.contains(line);
         if fresh {
@@ -110,11 +112,11 @@ impl<L: Clone + PartialEq> Ties<L> {
         fresh
     }
 
-    /// The process links. True if a LINK must go out: the link was not active.
+    /// Links the process to `peer`. Returns true if the link was not already active, in which case a LINK must be sent.
     pub fn link(&mut self, peer: &Pid, line: Option<L>) -> bool {
         match self.links.get_mut(peer) {
             Some(link) if link.unlinking.is_none() => false,
-            // The removal that is under way is overtaken; its acknowledgement will mean nothing.
+            // This supersedes the pending unlink, whose acknowledgement will be ignored.
             Some(link) => {
                 *link = Link { line, unlinking: None };
                 true
@@ -126,8 +128,10 @@ impl<L: Clone + PartialEq> Ties<L> {
         }
     }
 
-    /// LINK arrives. Two that meet make one link. True if the peer had an active link over an earlier connection, of whose
-    /// end the process hears now: an exit signal with the reason `noconnection` comes before the new link.
+    /// Handles an incoming LINK. If both processes link at the same time, they get a single link.
+    ///
+    /// Returns true if this replaces an active link on an earlier connection. The process must then get an exit signal
+    /// with reason `noconnection` before the new link takes effect.
     pub fn linked(&mut self, peer: &Pid, line: Option<L>) -> bool {
         if self.links.get(peer).is_some_and(|link| link.line == line) {
             return false;
@@ -137,8 +141,9 @@ impl<L: Clone + PartialEq> Ties<L> {
         earlier.is_some_and(|link| link.unlinking.is_none())
     }
 
-    /// The process unlinks from a process of another node, under a number that it has not used before and that is not 0.
-    /// Gives the connection over which UNLINK_ID must go out. From now on no exit signal of this link is heard.
+    /// Unlinks the process from a remote process, and returns the connection to send UNLINK_ID on.
+    ///
+    /// `id` must be non-zero and not used by this process before. Exit signals from this link are ignored from now on.
     pub fn unlink(&mut self, peer: &Pid, id: u64) -> Option<L> {
         let link = self.links.get_mut(peer).filter(|link| link.unlinking.is_none())?;
         let line = link.line.clone()?;
@@ -146,27 +151,28 @@ impl<L: Clone + PartialEq> Ties<L> {
         Some(line)
     }
 
-    /// Takes away a link within the node; both ends do it together. False if there was none.
+    /// Removes a link to a local process. Call this for both ends. Returns false if they were not linked.
     pub fn unlink_here(&mut self, peer: &Pid) -> bool {
         self.links.get(peer).is_some_and(|link| link.line.is_none()) && self.links.remove(peer).is_some()
     }
 
-    /// UNLINK_ID arrives. It must be acknowledged in any case, also for a process that has ended, before anything else is
-    /// sent to that process.
+    /// Handles an incoming UNLINK_ID.
+    ///
+    /// The caller must acknowledge it before sending anything else to `peer`, even if the local process has exited.
     pub fn unlinked(&mut self, peer: &Pid, line: &L) {
         if self.links.get(peer).is_some_and(|link| link.unlinking.is_none() && link.line.as_ref() == Some(line)) {
             self.links.remove(peer);
         }
     }
 
-    /// UNLINK_ID_ACK arrives.
+    /// Handles an incoming UNLINK_ID_ACK.
     pub fn unlink_acknowledged(&mut self, peer: &Pid, id: u64, line: &L) {
         if self.links.get(peer).is_some_and(|link| link.unlinking == Some(id) && link.line.as_ref() == Some(line)) {
             self.links.remove(peer);
         }
     }
 
-    /// An exit signal arrives over a link; true if the process must hear it.
+    /// Handles an exit signal from a link. Returns true if it must be delivered to the process.
     pub fn exited(&mut self, peer: &Pid, line: Option<&L>) -> bool {
         self.is_linked_over(peer, line) && self.links.remove(peer).is_some()
     }
@@ -175,45 +181,45 @@ impl<L: Clone + PartialEq> Ties<L> {
         self.links.get(peer).is_some_and(|link| link.unlinking.is_none() && link.line.as_ref() == line)
     }
 
-    /// Whether there is an active link.
+    /// Returns true if the process has an active link to `peer`.
     pub fn is_linked(&self, peer: &Pid) -> bool {
         self.links.get(peer).is_some_and(|link| link.unlinking.is_none())
     }
 
-    /// Whom it is linked with.
+    /// Returns the processes that have an active link to this one.
     pub fn links(&self) -> impl Iterator<Item = &Pid> {
         self.links.iter().filter(|(_, link)| link.unlinking.is_none()).map(|(peer, _)| peer)
     }
 
-    /// The process watches; MONITOR must go out.
+    /// Adds a monitor on another process. The caller must send MONITOR.
     pub fn watch(&mut self, reference: Reference, watch: Watch<L>) {
         self.watches.insert(reference, watch);
     }
 
-    /// The process stops watching; DEMONITOR must go out for what comes back. From now on no DOWN of it is heard.
+    /// Removes and returns a monitor, for which the caller must send DEMONITOR. Its DOWN is ignored from now on.
     pub fn unwatch(&mut self, reference: &Reference) -> Option<Watch<L>> {
         self.end_alias_of_monitor(reference);
         self.watches.remove(reference)
     }
 
-    /// DOWN arrives; what comes back must be told to the process.
+    /// Handles an incoming DOWN. Returns the monitor if the message must be delivered to the process.
     pub fn down(&mut self, reference: &Reference, line: Option<&L>) -> Option<Watch<L>> {
         self.watches.get(reference).filter(|watch| watch.line.as_ref() == line)?;
         self.unwatch(reference)
     }
 
-    /// MONITOR arrives.
+    /// Handles an incoming MONITOR.
     pub fn watched(&mut self, reference: Reference, watcher: Watcher<L>) {
         self.watchers.insert(reference, watcher);
     }
 
-    /// DEMONITOR arrives. False if that monitor is not known.
+    /// Handles an incoming DEMONITOR. Returns false if the monitor is unknown.
     pub fn unwatched(&mut self, reference: &Reference, line: Option<&L>) -> bool {
         let known = self.watchers.get(reference).is_some_and(|watcher| watcher.line.as_ref() == line);
         known && self.watchers.remove(reference).is_some()
     }
 
-    /// A connection is lost, and every tie over it.
+    /// Removes all links and monitors on a connection that has closed.
     pub fn lost(&mut self, line: &L) -> Lost<L> {
         self.lines.retain(|other| other != line);
         let links = self.links.extract(|link| link.line.as_ref() == Some(line));
@@ -226,7 +232,7 @@ impl<L: Clone + PartialEq> Ties<L> {
         Lost { links: active.map(|(peer, _)| peer).collect(), watches }
     }
 
-    /// The process has ended.
+    /// Consumes the table when the process exits, and returns the signals to send.
     pub fn end(self) -> Farewell<L> {
         let active = self.links.into_iter().filter(|(_, link)| link.unlinking.is_none());
         Farewell {
@@ -238,22 +244,22 @@ impl<L: Clone + PartialEq> Ties<L> {
         }
     }
 
-    /// What it watches.
+    /// Returns the monitors that this process has set.
     pub fn watches(&self) -> impl Iterator<Item = &Watch<L>> {
         self.watches.iter().map(|(_, watch)| watch)
     }
 
-    /// Who watches it.
+    /// Returns the monitors that are set on this process.
     pub fn watchers(&self) -> impl Iterator<Item = &Watcher<L>> {
         self.watchers.iter().map(|(_, watcher)| watcher)
     }
 
-    /// How many ties there are, aliases and unfinished removals included.
+    /// Returns the number of links, monitors and aliases, including links with a pending unlink.
     pub fn len(&self) -> usize {
         self.links.len() + self.watches.len() + self.watchers.len() + self.aliases.len()
     }
 
-    /// Whether there are none.
+    /// Returns true if the table is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -269,22 +275,22 @@ mod tests {
     }
 
     #[test]
-    fn an_unlinked_process_hears_no_exit_and_the_acknowledgement_clears_the_entry() {
+    fn unlink_ignores_exits_and_ack_removes_the_entry() {
         let mut ties = Ties::default();
         assert!(ties.link(&pid(1), Some(7)));
-        assert!(!ties.link(&pid(1), Some(7)) && ties.is_linked(&pid(1)), "it is linked already");
+        assert!(!ties.link(&pid(1), Some(7)) && ties.is_linked(&pid(1)), "already linked");
         assert_eq!(ties.unlink(&pid(1), 1), Some(7));
         assert!(!ties.is_linked(&pid(1)));
-        assert_eq!(ties.unlink(&pid(1), 2), None, "one removal at a time");
+        assert_eq!(ties.unlink(&pid(1), 2), None, "an unlink is already pending");
         assert!(!ties.exited(&pid(1), Some(&7)));
         ties.unlink_acknowledged(&pid(1), 2, &7);
-        assert_eq!(ties.len(), 1, "another number acknowledges nothing");
+        assert_eq!(ties.len(), 1, "an ack with another ID is ignored");
         ties.unlink_acknowledged(&pid(1), 1, &7);
         assert!(ties.is_empty());
     }
 
     #[test]
-    fn a_link_made_again_outlives_the_acknowledgement_of_its_removal() {
+    fn relink_survives_the_earlier_unlink_ack() {
         let mut ties = Ties::default();
         ties.link(&pid(1), Some(7));
         ties.unlink(&pid(1), 1);
@@ -294,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_meets_its_removal_is_removed() {
+    fn incoming_link_is_ignored_during_unlink() {
         let mut ties = Ties::default();
         ties.link(&pid(1), Some(7));
         ties.unlink(&pid(1), 1);
@@ -304,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tie_belongs_to_its_connection() {
+    fn links_and_monitors_belong_to_their_connection() {
         let mut ties = Ties::default();
         ties.link(&pid(1), Some(7));
         let watch = Watch { target: Target::Pid(pid(1)), node: atom("b@h"), line: Some(7), tag: None };
@@ -318,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_stands_once_on_the_roll_of_a_connection() {
+    fn enrols_once_per_connection() {
         let mut ties: Ties<u8> = Ties::default();
         assert!(ties.enroll(&7) && !ties.enroll(&7) && ties.enroll(&8));
         ties.lost(&7);

@@ -1,4 +1,5 @@
-//! A map that needs no memory of its own for its first entry: most processes have one tie, to whoever called them.
+//! A map that stores its first entry inline, because most processes only have one link or monitor: the one to their
+//! caller.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -31,8 +32,8 @@ impl<K: Eq + Hash, V> Table<K, V> {
     }
 
     pub(super) fn insert(&mut self, key: K, value: V) {
-        if let Some(place) = self.get_mut(&key) {
-            *place = value;
+        if let Some(slot) = self.get_mut(&key) {
+            *slot = value;
         } else if self.first.is_none() {
             self.first = Some((key, value));
         } else {
@@ -45,26 +46,26 @@ impl<K: Eq + Hash, V> Table<K, V> {
             Some((first, _)) if first == key => self.first.take().map(|(_, value)| value),
             _ => {
                 let value = self.rest.remove(key);
-                self.give_back();
+                self.shrink();
                 value
             }
         }
     }
 
-    /// A process that had very many ties once is not to hold their memory for as long as it lives.
-    fn give_back(&mut self) {
-        let (length, room) = (self.rest.len(), self.rest.capacity());
-        // Seldom enough that moving what is left costs little beside the removals that went before.
-        if room > 64 && length < room / 8 {
+    /// Frees unused capacity, so that a process does not keep its peak memory for the rest of its life.
+    fn shrink(&mut self) {
+        let (length, capacity) = (self.rest.len(), self.rest.capacity());
+        // This is rare enough that the cost of rehashing is amortised over the earlier removals.
+        if capacity > 64 && length < capacity / 8 {
             self.rest.shrink_to(2 * length);
         }
     }
 
-    /// Takes out all entries of which `wanted` is true.
-    pub(super) fn extract(&mut self, mut wanted: impl FnMut(&V) -> bool) -> Vec<(K, V)> {
-        let first = self.first.take_if(|(_, value)| wanted(value));
-        let taken = first.into_iter().chain(self.rest.extract_if(|_, value| wanted(value))).collect();
-        self.give_back();
+    /// Removes and returns all entries that match `predicate`.
+    pub(super) fn extract(&mut self, mut predicate: impl FnMut(&V) -> bool) -> Vec<(K, V)> {
+        let first = self.first.take_if(|(_, value)| predicate(value));
+        let taken = first.into_iter().chain(self.rest.extract_if(|_, value| predicate(value))).collect();
+        self.shrink();
         taken
     }
 
@@ -92,7 +93,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn few_entries_do_not_hold_the_memory_of_many() {
+    fn shrinks_after_removals() {
         let mut table = Table::default();
         (0..10_000).for_each(|key| table.insert(key, ()));
         (5..10_000).for_each(|key| assert!(table.remove(&key).is_some()));
@@ -101,7 +102,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_holds_what_a_map_holds(steps in prop::collection::vec((0..4u8, 0..5u8), 0..60)) {
+        fn behaves_like_a_hash_map(steps in prop::collection::vec((0..4u8, 0..5u8), 0..60)) {
             let (mut table, mut model) = (Table::default(), HashMap::new());
             for (step, key) in steps {
                 match step {
@@ -112,10 +113,10 @@ mod tests {
                     2 => prop_assert_eq!(table.remove(&key), model.remove(&key)),
                     _ => {
                         let mut taken = table.extract(|value| *value == 1);
-                        let mut wanted: Vec<_> = model.extract_if(|_, value| *value == 1).collect();
+                        let mut expected: Vec<_> = model.extract_if(|_, value| *value == 1).collect();
                         taken.sort();
-                        wanted.sort();
-                        prop_assert_eq!(taken, wanted);
+                        expected.sort();
+                        prop_assert_eq!(taken, expected);
                     }
                 }
                 prop_assert_eq!(table.len(), model.len());

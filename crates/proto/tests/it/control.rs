@@ -1,4 +1,4 @@
-//! Control messages: their exact bytes, in each form, and round trips.
+//! Tests for control messages: the exact bytes of each form, and round trips.
 
 use beamline_proto::control::{Caller, Control, ControlError, Message, Signal, SpawnOptions, SpawnRequest, Target};
 use beamline_proto::flags::Flags;
@@ -12,11 +12,11 @@ fn read(flags: Flags, bytes: &[u8]) -> Result<Message, FrameError> {
     let mut reader = Reader::new(flags, 1 << 20, BytesMut::from(bytes));
     match reader.next_frame()? {
         Some(Frame::Message(message)) => Ok(message),
-        other => panic!("no message, but {other:?}"),
+        other => panic!("expected a message, got {other:?}"),
     }
 }
 
-/// What a frame with this control message and this payload gives.
+/// Builds a frame from a control tuple and a payload, and decodes it.
 fn decode(control: &Term, payload: Option<&Term>) -> Result<Message, FrameError> {
     let mut body = vec![131, 68, 0];
     encode::term(&mut body, control);
@@ -26,7 +26,7 @@ fn decode(control: &Term, payload: Option<&Term>) -> Result<Message, FrameError>
     read(Flags::OFFERED, &[&(body.len() as u32).to_be_bytes()[..], &body].concat())
 }
 
-/// The control message, as a term, that is written for a signal.
+/// Encodes a signal, and returns its control tuple and payload as terms.
 fn encoded(flags: Flags, control: &Control) -> (Term, Option<Term>) {
     let mut out = Vec::new();
     write(&mut out, flags, control, |out| encode::atom_str(out, "payload")).unwrap();
@@ -38,7 +38,7 @@ fn encoded(flags: Flags, control: &Control) -> (Term, Option<Term>) {
     (control, payload)
 }
 
-fn own(id: u32) -> Pid {
+fn local_pid(id: u32) -> Pid {
     Pid::new(atom("a@h"), id, 0, Creation::new(7))
 }
 
@@ -51,13 +51,13 @@ fn tuple<const N: usize>(elements: [Term; N]) -> Term {
 }
 
 fn token() -> Term {
-    tuple([0.into(), 1.into(), 2.into(), own(9).into(), 3.into()])
+    tuple([0.into(), 1.into(), 2.into(), local_pid(9).into(), 3.into()])
 }
 
 #[test]
-fn bytes_of_a_send_are_those_of_otp() {
+fn send_is_encoded_like_otp() {
     let mut out = Vec::new();
-    let control = Control::Send { from: Some(own(1)), to: own(2) };
+    let control = Control::Send { from: Some(local_pid(1)), to: local_pid(2) };
     write(&mut out, Flags::OFFERED, &control, |out| encode::atom_str(out, "x")).unwrap();
     let pid = |id: u8| [&[88, 119, 3][..], b"a@h", &[0, 0, 0, id, 0, 0, 0, 0, 0, 0, 0, 7]].concat();
     let body = [&[131, 68, 0, 104, 3, 97, 22][..], &pid(1), &pid(2), &[119, 1, b'x']].concat();
@@ -71,19 +71,19 @@ fn bytes_of_a_send_are_those_of_otp() {
 }
 
 #[test]
-fn older_and_traced_forms_mean_the_same() {
-    let (from, to): (Term, Term) = (own(1).into(), own(2).into());
+fn older_and_traced_forms_decode_to_the_same_signal() {
+    let (from, to): (Term, Term) = (local_pid(1).into(), local_pid(2).into());
     let name = Term::atom("rex");
     let nothing = Term::atom("");
     let payload = Term::atom("payload");
     let op = |number: i64| Term::from(number);
-    let send = Control::Send { from: Some(own(1)), to: own(2) };
-    let anonymous = Control::Send { from: None, to: own(2) };
-    let reg_send = Control::RegSend { from: own(1), to: atom("rex") };
-    let alias_send = Control::AliasSend { from: own(1), to: reference() };
-    let exit = Control::Exit { from: own(1), to: own(2) };
-    let exit2 = Control::Exit2 { from: own(1), to: own(2) };
-    let down = Control::MonitorExit { from: Target::Pid(own(1)), to: own(2), reference: reference() };
+    let send = Control::Send { from: Some(local_pid(1)), to: local_pid(2) };
+    let anonymous = Control::Send { from: None, to: local_pid(2) };
+    let reg_send = Control::RegSend { from: local_pid(1), to: atom("rex") };
+    let alias_send = Control::AliasSend { from: local_pid(1), to: reference() };
+    let exit = Control::Exit { from: local_pid(1), to: local_pid(2) };
+    let exit2 = Control::Exit2 { from: local_pid(1), to: local_pid(2) };
+    let down = Control::MonitorExit { from: Target::Pid(local_pid(1)), to: local_pid(2), reference: reference() };
     let alias: Term = reference().into();
     let with_payload = [
         (tuple([op(2), nothing.clone(), to.clone()]), &anonymous),
@@ -106,7 +106,7 @@ fn older_and_traced_forms_mean_the_same() {
         (tuple([op(37), 5.into(), from.clone(), alias.clone()]), &alias_send),
         (tuple([op(37), 9.into(), from.clone(), name.clone()]), &reg_send),
         (tuple([op(37), 17.into(), from.clone(), to.clone()]), &exit2),
-        // Bits and elements of a later release.
+        // Flag bits and elements from a future release.
         (tuple([op(37), op(0x1_0000_0044), from.clone(), alias.clone(), token(), 1.into()]), &alias_send),
     ];
     for (term, control) in with_payload {
@@ -131,18 +131,18 @@ fn older_and_traced_forms_mean_the_same() {
 }
 
 #[test]
-fn exits_of_names_and_aliases() {
-    let from: Term = own(1).into();
+fn decodes_exits_to_names_and_aliases() {
+    let from: Term = local_pid(1).into();
     let reason = Term::atom("kill");
     let message = decode(&tuple([37.into(), 20.into(), from.clone(), reference().into()]), Some(&reason)).unwrap();
-    assert_eq!(message.control, Control::AliasExit2 { from: own(1), to: reference() });
+    assert_eq!(message.control, Control::AliasExit2 { from: local_pid(1), to: reference() });
     let message = decode(&tuple([37.into(), 25.into(), from, Term::atom("rex")]), Some(&reason)).unwrap();
-    assert_eq!(message.control, Control::RegExit2 { from: own(1), to: atom("rex") });
+    assert_eq!(message.control, Control::RegExit2 { from: local_pid(1), to: atom("rex") });
 }
 
 #[test]
-fn what_the_beam_closes_on_is_an_error() {
-    let (from, to): (Term, Term) = (own(1).into(), own(2).into());
+fn rejects_messages_that_the_beam_rejects() {
+    let (from, to): (Term, Term) = (local_pid(1).into(), local_pid(2).into());
     let payload = Term::atom("payload");
     let huge = Term::from(-1i64 << 62);
     let broken = [
@@ -170,47 +170,58 @@ fn what_the_beam_closes_on_is_an_error() {
     }
     let monitor = tuple([19.into(), from, to, reference().into()]);
     assert!(decode(&monitor, None).is_ok());
-    assert!(decode(&monitor, Some(&payload)).is_err(), "a payload that does not belong there");
+    assert!(decode(&monitor, Some(&payload)).is_err(), "a monitor has no payload");
 }
 
 #[test]
-fn the_newest_form_that_was_agreed_is_written() {
-    let alias_send = Control::AliasSend { from: own(1), to: reference() };
-    let (from, to, alias): (Term, Term, Term) = (own(1).into(), own(2).into(), reference().into());
+fn encodes_the_newest_negotiated_form() {
+    let alias_send = Control::AliasSend { from: local_pid(1), to: reference() };
+    let (from, to, alias): (Term, Term, Term) = (local_pid(1).into(), local_pid(2).into(), reference().into());
     let payload = Term::atom("payload");
     let older = Flags::OFFERED.without(Flags::ALTACT_SIG).without(Flags::EXIT_PAYLOAD).without(Flags::SEND_SENDER);
-    for (flags, control, written, behind) in [
+    for (flags, control, written, has_payload) in [
         (Flags::OFFERED, &alias_send, tuple([37.into(), 4.into(), from.clone(), alias.clone()]), true),
         (older, &alias_send, tuple([33.into(), from.clone(), alias.clone()]), true),
         (
             Flags::OFFERED,
-            &Control::AliasExit2 { from: own(1), to: reference() },
+            &Control::AliasExit2 { from: local_pid(1), to: reference() },
             tuple([37.into(), 20.into(), from.clone(), alias.clone()]),
             true,
         ),
         (
             Flags::OFFERED,
-            &Control::RegExit2 { from: own(1), to: atom("rex") },
+            &Control::RegExit2 { from: local_pid(1), to: atom("rex") },
             tuple([37.into(), 24.into(), from.clone(), Term::atom("rex")]),
             true,
         ),
-        (older, &Control::Send { from: Some(own(1)), to: own(2) }, tuple([2.into(), Term::atom(""), to.clone()]), true),
+        (
+            older,
+            &Control::Send { from: Some(local_pid(1)), to: local_pid(2) },
+            tuple([2.into(), Term::atom(""), to.clone()]),
+            true,
+        ),
         (
             Flags::OFFERED,
-            &Control::GroupLeader { from: own(1), to: own(2) },
+            &Control::GroupLeader { from: local_pid(1), to: local_pid(2) },
             tuple([7.into(), from.clone(), to.clone()]),
             false,
         ),
     ] {
-        let expected = behind.then(|| payload.clone());
+        let expected = has_payload.then(|| payload.clone());
         assert_eq!(encoded(flags, control), (written, expected), "{control:?}");
     }
-    // The older exits hold their reason.
+    // The older exit forms have the reason inline.
     for (control, written) in [
-        (Control::Exit { from: own(1), to: own(2) }, tuple([3.into(), from.clone(), to.clone(), payload.clone()])),
-        (Control::Exit2 { from: own(1), to: own(2) }, tuple([8.into(), from.clone(), to.clone(), payload.clone()])),
         (
-            Control::MonitorExit { from: Target::Name(atom("rex")), to: own(2), reference: reference() },
+            Control::Exit { from: local_pid(1), to: local_pid(2) },
+            tuple([3.into(), from.clone(), to.clone(), payload.clone()]),
+        ),
+        (
+            Control::Exit2 { from: local_pid(1), to: local_pid(2) },
+            tuple([8.into(), from.clone(), to.clone(), payload.clone()]),
+        ),
+        (
+            Control::MonitorExit { from: Target::Name(atom("rex")), to: local_pid(2), reference: reference() },
             tuple([21.into(), Term::atom("rex"), to, alias, payload]),
         ),
     ] {
@@ -283,7 +294,7 @@ fn any_control() -> impl Strategy<Value = Control> {
     ]
 }
 
-/// The reference of an answer.
+/// Returns the reference of a reply.
 fn reference_of(control: &Control) -> Option<&Reference> {
     match control {
         Control::MonitorExit { reference, .. } | Control::SpawnReply { reference, .. } => Some(reference),
@@ -291,22 +302,22 @@ fn reference_of(control: &Control) -> Option<&Reference> {
     }
 }
 
-/// What the forms of these flags cannot say: who sends, in the form that does not tell it.
-fn as_told(control: &Control, flags: Flags) -> Control {
+/// Returns the signal as the peer decodes it. Without `SEND_SENDER`, a message loses its sender.
+fn as_received(control: &Control, flags: Flags) -> Control {
     match control {
         Control::Send { to, .. } if !flags.contains(Flags::SEND_SENDER) => Control::Send { from: None, to: to.clone() },
         other => other.clone(),
     }
 }
 
-/// A request to call a function with `[1, x]`. Of the options the first two are those that calls have.
+/// Builds a frame that calls a function with `[1, x]`. `options` 0 and 1 select the spawn options that real calls use.
 fn call_frame(
     (reference, tag): (&Reference, &Reference),
     (from, group_leader): (&Pid, &Pid),
     (module, function): (&Atom, &Atom),
     options: u8,
 ) -> Vec<u8> {
-    let what = tuple([Term::atom("erpc"), Term::atom("execute_call"), 4.into()]);
+    let entry_point = tuple([Term::atom("erpc"), Term::atom("execute_call"), 4.into()]);
     let (monitor, reply) = (Term::atom("monitor"), tuple([Term::atom("reply"), Term::atom("error_only")]));
     let options = match options {
         0 => Term::list([monitor]),
@@ -314,8 +325,14 @@ fn call_frame(
         2 => Term::list([Term::atom("link"), monitor]),
         _ => Term::nil(),
     };
-    let control =
-        tuple([29.into(), reference.clone().into(), from.clone().into(), group_leader.clone().into(), what, options]);
+    let control = tuple([
+        29.into(),
+        reference.clone().into(),
+        from.clone().into(),
+        group_leader.clone().into(),
+        entry_point,
+        options,
+    ]);
     let arguments = Term::list([1.into(), Term::atom("x")]);
     let payload = Term::list([tag.clone().into(), module.clone().into(), function.clone().into(), arguments]);
     let mut body = vec![131, 68, 0];
@@ -326,34 +343,34 @@ fn call_frame(
 
 proptest! {
     #[test]
-    fn every_signal_comes_out_as_it_went_in(control in any_control(), leave in any::<u8>()) {
+    fn every_signal_round_trips(control in any_control(), omit in any::<u8>()) {
         let optional = [Flags::FRAGMENTS, Flags::EXIT_PAYLOAD, Flags::SEND_SENDER, Flags::ALTACT_SIG];
-        let left = optional.iter().enumerate().filter(|(place, _)| leave & 1 << place != 0);
-        let flags = left.fold(Flags::OFFERED, |flags, (_, flag)| flags.without(*flag));
+        let omitted = optional.iter().enumerate().filter(|(index, _)| omit & 1 << index != 0);
+        let flags = omitted.fold(Flags::OFFERED, |flags, (_, flag)| flags.without(*flag));
         let payload = Term::list([1.into(), Term::atom("x")]);
         let mut out = Vec::new();
         write(&mut out, flags, &control, |out| encode::term(out, &payload)).unwrap();
         let message = read(flags, &out).unwrap();
-        prop_assert_eq!(&message.control, &as_told(&control, flags));
+        prop_assert_eq!(&message.control, &as_received(&control, flags));
         prop_assert_eq!(message.payload_term().unwrap(), control.has_payload().then_some(payload));
     }
 
     #[test]
-    fn an_answer_says_what_the_whole_signal_says(control in any_control(), is_ours in any::<bool>()) {
-        let wanted = match &control {
+    fn reply_fast_path_matches_the_full_decoder(control in any_control(), is_ours in any::<bool>()) {
+        let expected = match &control {
             Control::MonitorExit { from: Target::Pid(_), reference, .. } => Some((reference, true)),
             Control::SpawnReply { reference, result: Ok(_), .. } => Some((reference, false)),
             _ => None,
         };
-        let own = match wanted {
+        let origin = match expected {
             Some((reference, _)) if is_ours => reference.origin().clone(),
             _ => Origin::new(atom("another@host"), Creation::new(1)),
         };
         let mut out = Vec::new();
         write(&mut out, Flags::OFFERED, &control, |out| encode::atom_str(out, "why")).unwrap();
         out.extend_from_slice(&TICK);
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&own);
-        let (is_expected, words) = match wanted {
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
+        let (is_expected, words) = match expected {
             Some((reference, _)) => (is_ours && reference.words().len() == 3, reference.words()),
             None => (false, &[][..]),
         };
@@ -361,14 +378,14 @@ proptest! {
             Some(answer) => {
                 prop_assert!(is_expected);
                 prop_assert_eq!(&answer.words[..], words);
-                prop_assert_eq!(Some(answer.is_end()), wanted.map(|(_, is_end)| is_end));
+                prop_assert_eq!(Some(answer.is_end()), expected.map(|(_, is_end)| is_end));
             }
             None => prop_assert!(!is_expected),
         }
-        // Left alone, it is read like any other.
-        let Some(Frame::Message(message)) = reader.next_frame().unwrap() else { panic!("no message") };
-        prop_assert_eq!(&message.control, &as_told(&control, Flags::OFFERED));
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&own);
+        // A reply that is not consumed is read as an ordinary message.
+        let Some(Frame::Message(message)) = reader.next_frame().unwrap() else { panic!("expected a message") };
+        prop_assert_eq!(&message.control, &as_received(&control, Flags::OFFERED));
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
         if let Some(answer) = reader.next_answer() {
             prop_assert_eq!(answer.into_reason(), message.payload);
             prop_assert_eq!(reader.next_frame(), Ok(Some(Frame::Tick)));
@@ -376,7 +393,7 @@ proptest! {
     }
 
     #[test]
-    fn a_call_is_read_and_answered_as_the_whole_signal_says(
+    fn call_fast_path_matches_the_full_decoder(
         (reference, tag) in (any_reference(), any_reference()),
         (from, group_leader, process) in (any_pid(), any_pid(), any_pid()),
         (module, function) in (any_atom(), any_atom()),
@@ -385,8 +402,8 @@ proptest! {
         let arguments = Term::list([1.into(), Term::atom("x")]);
         let bytes = call_frame((&reference, &tag), (&from, &group_leader), (&module, &function), options);
         let message = read(Flags::OFFERED, &bytes).unwrap();
-        let own = Origin::new(atom("own@host"), Creation::new(1));
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&bytes[..])).of_node(&own);
+        let origin = Origin::new(atom("own@host"), Creation::new(1));
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&bytes[..])).of_node(&origin);
         let execute = match reader.next_frame().unwrap() {
             Some(Frame::Execute(execute)) => execute,
             other => {
@@ -410,18 +427,18 @@ proptest! {
         let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..]));
         let mut next = || match reader.next_frame().unwrap() {
             Some(Frame::Message(message)) => message,
-            other => panic!("no message, but {other:?}"),
+            other => panic!("expected a message, got {other:?}"),
         };
         let started = next();
         let expected = Control::SpawnReply { reference: reference.clone(), to: from.clone(), flags: 2, result: Ok(process.clone()) };
         prop_assert_eq!(started.control, expected);
-        let ended = next();
-        prop_assert_eq!(&ended.control, &Control::MonitorExit { from: Target::Pid(process), to: from, reference });
-        prop_assert_eq!(ended.payload_term().unwrap(), Some(Term::atom("why")));
+        let exited = next();
+        prop_assert_eq!(&exited.control, &Control::MonitorExit { from: Target::Pid(process), to: from, reference });
+        prop_assert_eq!(exited.payload_term().unwrap(), Some(Term::atom("why")));
     }
 
     #[test]
-    fn changed_bytes_never_panic(
+    fn corrupted_messages_never_panic(
         control in any_control(),
         call in prop::option::of((any_reference(), any_pid(), any_atom(), 0..4_u8)),
         changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..4),
@@ -434,17 +451,17 @@ proptest! {
             }
             None => write(&mut out, Flags::OFFERED, &control, |out| encode::atom_str(out, "payload")).unwrap(),
         }
-        // Of calls the end counts for much, so most are left whole.
+        // The call fast path checks the last byte, so leave many frames untruncated.
         if cut % 2 == 0 {
             out.truncate(8 + cut % (out.len() - 7));
         }
         let length = out.len();
-        for (place, byte) in changes {
-            out[7 + place % (length - 7)] = byte;
+        for (index, byte) in changes {
+            out[7 + index % (length - 7)] = byte;
         }
         out[..4].copy_from_slice(&((length - 4) as u32).to_be_bytes());
         let _ = read(Flags::OFFERED, &out);
-        let origin = reference_of(&control).map_or_else(|| own(1).origin().clone(), |reference| reference.origin().clone());
+        let origin = reference_of(&control).map_or_else(|| local_pid(1).origin().clone(), |reference| reference.origin().clone());
         let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
         if let Some(answer) = reader.next_answer() {
             prop_assert_eq!(answer.end().is_some(), answer.is_end());
@@ -457,12 +474,12 @@ proptest! {
             let request = call.whole().ok().map(|(request, payload)| Message { control: Control::SpawnRequest(request), payload });
             prop_assert_eq!(request, whole);
             let mut answer = Vec::new();
-            write_answer(&mut answer, Flags::OFFERED, &call, &own(1), |out| encode::atom_str(out, "why")).unwrap();
+            write_answer(&mut answer, Flags::OFFERED, &call, &local_pid(1), |out| encode::atom_str(out, "why")).unwrap();
         }
     }
 
     #[test]
-    fn any_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 1..200), headers in any::<bool>()) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 1..200), headers in any::<bool>()) {
         let (flags, head): (Flags, &[u8]) =
             if headers { (Flags::OFFERED, &[131, 68, 0, 104]) } else { (Flags::OFFERED.without(Flags::FRAGMENTS), &[112, 131, 104]) };
         let mut frame = BytesMut::new();
@@ -474,8 +491,8 @@ proptest! {
 }
 
 #[test]
-fn a_call_is_written_as_the_signal_that_it_is() {
-    let caller = Caller::new(own(1), own(2));
+fn call_is_encoded_as_a_spawn_request() {
+    let caller = Caller::new(local_pid(1), local_pid(2));
     let call = caller.call([1, 2, 3]);
     let mut out = vec![0; 5];
     let payload = |out: &mut Vec<u8>| call.write(out, &atom("m"), &atom("f"), &[106]);
@@ -484,20 +501,23 @@ fn a_call_is_written_as_the_signal_that_it_is() {
     assert_eq!(message.control, call.to_control());
     let expected = Term::list([reference().into(), Term::atom("m"), Term::atom("f"), Term::nil()]);
     assert_eq!(message.payload_term().unwrap(), Some(expected));
-    let Control::SpawnRequest(request) = message.control else { panic!("another signal") };
-    assert_eq!((&request.reference, &request.from, &request.group_leader), (&reference(), &own(1), &own(2)));
+    let Control::SpawnRequest(request) = message.control else { panic!("expected a spawn request") };
+    assert_eq!(
+        (&request.reference, &request.from, &request.group_leader),
+        (&reference(), &local_pid(1), &local_pid(2))
+    );
     assert_eq!((request.module.as_str(), request.function.as_str(), request.arity), ("erpc", "execute_call", 4));
     assert_eq!(request.options, SpawnOptions { monitor: true, link: false });
 }
 
 #[test]
-fn options_of_a_spawn_are_found_among_others() {
+fn finds_link_and_monitor_among_other_spawn_options() {
     let reference = Reference::at(&Origin::new(atom("a@h"), Creation::new(7)), &[1, 2, 3]).unwrap();
     let pid = Pid::new(atom("a@h"), 1, 0, Creation::new(7));
     let options_in = |options: Term| {
-        let what = Term::tuple([Term::atom("m"), Term::atom("f"), 0.into()]);
+        let entry_point = Term::tuple([Term::atom("m"), Term::atom("f"), 0.into()]);
         let (reference, pid) = (Term::Reference(reference.clone()), Term::Pid(pid.clone()));
-        let control = Term::tuple([29.into(), reference, pid.clone(), pid, what, options]);
+        let control = Term::tuple([29.into(), reference, pid.clone(), pid, entry_point, options]);
         match decode(&control, Some(&Term::nil())).map(|message| message.control) {
             Ok(Control::SpawnRequest(request)) => Some((request.options.link, request.options.monitor)),
             _ => None,

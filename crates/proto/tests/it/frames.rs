@@ -1,4 +1,4 @@
-//! Frames off a stream that arrives in pieces of any size, fragments among them.
+//! Tests for reading frames and fragments from a stream that arrives in chunks of any size.
 
 use beamline_proto::control::{Control, Message};
 use beamline_proto::flags::Flags;
@@ -21,18 +21,18 @@ fn control(id: u32) -> Control {
 
 fn payload(size: usize, seed: u8) -> Bytes {
     let mut out = Vec::new();
-    let content: Vec<u8> = (0..size).map(|place| (place as u8).wrapping_mul(31).wrapping_add(seed)).collect();
+    let content: Vec<u8> = (0..size).map(|index| (index as u8).wrapping_mul(31).wrapping_add(seed)).collect();
     encode::binary(&mut out, &content);
     out.into()
 }
 
-/// All frames of a stream that arrives in pieces of these sizes, in turn.
+/// Reads all frames from `stream`, cycling through the chunk sizes in `pieces`.
 fn read_all(reader: &mut Reader, mut stream: &[u8], pieces: &[usize]) -> Result<Vec<Frame>, FrameError> {
     let mut frames = Vec::new();
     let mut pieces = pieces.iter().cycle();
     while !stream.is_empty() {
         let mut space = reader.space();
-        assert!(space.has_remaining_mut(), "there is always room for more");
+        assert!(space.has_remaining_mut(), "the reader must always offer space");
         let count = stream.len().min(space.remaining_mut()).min(*pieces.next().unwrap());
         space.put_slice(&stream[..count]);
         stream = &stream[count..];
@@ -48,16 +48,16 @@ fn messages(frames: Vec<Frame>) -> Vec<Message> {
     frames.into_iter().filter_map(message).collect()
 }
 
-fn fresh(flags: Flags) -> Reader {
+fn new_reader(flags: Flags) -> Reader {
     Reader::new(flags, LIMIT, BytesMut::new())
 }
 
-/// The frames of a message in parts.
-fn parts(sequence: u64, control: &Control, payload: &Bytes) -> Vec<Vec<u8>> {
-    cut(Fragments::new(Flags::OFFERED, sequence, control, &payload.clone().into()).unwrap())
+/// Splits a message into fragments and returns their frames.
+fn fragment_frames(sequence: u64, control: &Control, payload: &Bytes) -> Vec<Vec<u8>> {
+    encode_fragments(Fragments::new(Flags::OFFERED, sequence, control, &payload.clone().into()).unwrap())
 }
 
-fn cut(mut fragments: Fragments) -> Vec<Vec<u8>> {
+fn encode_fragments(mut fragments: Fragments) -> Vec<Vec<u8>> {
     let mut frames = Vec::new();
     loop {
         let mut frame = Vec::new();
@@ -68,11 +68,11 @@ fn cut(mut fragments: Fragments) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_message_comes_out_as_it_went_in_byte_by_byte() {
+fn message_round_trips_one_byte_at_a_time() {
     for flags in [Flags::OFFERED, Flags::OFFERED.without(Flags::FRAGMENTS)] {
         let mut out = TICK.to_vec();
         write(&mut out, flags, &control(1), |out| encode::atom_str(out, "hello")).unwrap();
-        let frames = read_all(&mut fresh(flags), &out, &[1]).unwrap();
+        let frames = read_all(&mut new_reader(flags), &out, &[1]).unwrap();
         let [Frame::Tick, Frame::Message(message)] = frames.as_slice() else { panic!("{frames:?}") };
         assert_eq!(message.control, control(1));
         assert!(message.payload_term().unwrap().unwrap().is_atom("hello"));
@@ -80,9 +80,9 @@ fn a_message_comes_out_as_it_went_in_byte_by_byte() {
 }
 
 #[test]
-fn the_bytes_of_fragments_are_those_of_otp() {
+fn fragments_are_encoded_like_otp() {
     let payload = payload(2 * FRAGMENT, 0);
-    let frames = parts(9, &control(1), &payload);
+    let frames = fragment_frames(9, &control(1), &payload);
     let mut whole = Vec::new();
     write_head(&mut whole, Flags::OFFERED, &control(1), 0).unwrap();
     let control = &whole[7..];
@@ -97,7 +97,7 @@ fn the_bytes_of_fragments_are_those_of_otp() {
 }
 
 #[test]
-fn pieces_are_cut_up_as_the_whole_is() {
+fn shared_and_contiguous_payloads_fragment_identically() {
     let shared = |size: usize| Term::from(Bytes::from(vec![size as u8; size]));
     for sizes in [vec![200_000], vec![FRAGMENT, 10, 20_000, 5], vec![9_000, 2 * FRAGMENT - 9_010, 8_192, 70_000]] {
         let term = Term::list(sizes.into_iter().map(shared));
@@ -107,15 +107,18 @@ fn pieces_are_cut_up_as_the_whole_is() {
         assert!(rope.pieces().count() > 1);
         let fragments = Fragments::new(Flags::OFFERED, 9, &control(1), &rope.into()).unwrap();
         assert_eq!(fragments.left(), whole.len());
-        assert_eq!(cut(fragments), parts(9, &control(1), &whole.into()));
+        assert_eq!(encode_fragments(fragments), fragment_frames(9, &control(1), &whole.into()));
     }
 }
 
 #[test]
-fn what_is_small_or_not_agreed_is_not_cut_up() {
+fn fragments_only_large_payloads_when_negotiated() {
     let (small, large) = (payload(10, 0).into(), payload(WHOLE, 0).into());
     assert!(Fragments::new(Flags::OFFERED, 1, &control(1), &small).is_none());
-    assert!(Fragments::new(Flags::OFFERED, 1, &control(1), &payload(FRAGMENT, 0).into()).is_none(), "for five bytes");
+    assert!(
+        Fragments::new(Flags::OFFERED, 1, &control(1), &payload(FRAGMENT, 0).into()).is_none(),
+        "only 5 bytes over"
+    );
     assert!(Fragments::new(Flags::OFFERED.without(Flags::FRAGMENTS), 1, &control(1), &large).is_none());
     let exit = Control::Exit { from: pid(1), to: pid(2) };
     assert!(Fragments::new(Flags::OFFERED, 1, &exit, &large).is_some());
@@ -123,7 +126,7 @@ fn what_is_small_or_not_agreed_is_not_cut_up() {
 }
 
 #[test]
-fn a_large_frame_that_is_not_cut_up_arrives_too() {
+fn reads_a_large_unfragmented_frame() {
     let flags = Flags::OFFERED.without(Flags::FRAGMENTS);
     let large = payload(1 << 20, 5);
     let mut stream = Vec::new();
@@ -131,14 +134,14 @@ fn a_large_frame_that_is_not_cut_up_arrives_too() {
     stream.extend_from_slice(&large);
     stream.extend_from_slice(&TICK);
     for pieces in [&[1 << 20][..], &[4096], &[30, 100_000]] {
-        let frames = read_all(&mut fresh(flags), &stream, pieces).unwrap();
-        let [Frame::Message(message), Frame::Tick] = frames.as_slice() else { panic!("other frames") };
+        let frames = read_all(&mut new_reader(flags), &stream, pieces).unwrap();
+        let [Frame::Message(message), Frame::Tick] = frames.as_slice() else { panic!("expected a message and a tick") };
         assert_eq!((&message.control, &message.payload), (&control(1), &large));
     }
 }
 
 #[test]
-fn memory_grows_with_what_arrives_not_with_what_is_claimed() {
+fn declared_length_is_not_preallocated() {
     let mut reader = Reader::new(Flags::OFFERED, 512 << 20, BytesMut::new());
     let mut space = reader.space();
     space.put_u32(500 << 20);
@@ -149,18 +152,18 @@ fn memory_grows_with_what_arrives_not_with_what_is_claimed() {
 }
 
 #[test]
-fn a_frame_over_the_limit_is_refused_before_it_arrives() {
+fn rejects_an_oversized_frame_by_its_length() {
     let mut reader = Reader::new(Flags::OFFERED, 1000, BytesMut::from(&[0x7f, 0xff, 0xff, 0xff][..]));
     assert!(matches!(reader.next_frame(), Err(FrameError::TooLarge { .. })));
 }
 
 #[test]
-fn the_parts_of_all_messages_together_have_a_limit() {
+fn size_limit_covers_all_partial_messages() {
     let size = 1 << 20;
-    let mut reader = fresh(Flags::OFFERED);
+    let mut reader = new_reader(Flags::OFFERED);
     let mut error = None;
     for sequence in 0..5 {
-        let frames = parts(sequence, &control(1), &payload(size, 0));
+        let frames = fragment_frames(sequence, &control(1), &payload(size, 0));
         let stream = frames[..frames.len() - 1].concat();
         error = read_all(&mut reader, &stream, &[1 << 16]).err();
         if error.is_some() {
@@ -171,54 +174,55 @@ fn the_parts_of_all_messages_together_have_a_limit() {
 }
 
 #[test]
-fn messages_that_begin_and_never_end_have_a_limit() {
-    let first = &parts(0, &control(1), &payload(2 * FRAGMENT, 0))[0];
-    // A first fragment of little.
-    let mut little = first[..first.len() - FRAGMENT + 1].to_vec();
-    let length = little.len() as u32 - 4;
-    little[..4].copy_from_slice(&length.to_be_bytes());
-    let mut reader = fresh(Flags::OFFERED);
-    let mut begun = 0u64;
+fn number_of_partial_messages_is_limited() {
+    let first = &fragment_frames(0, &control(1), &payload(2 * FRAGMENT, 0))[0];
+    // A first fragment with a one-byte payload.
+    let mut small_fragment = first[..first.len() - FRAGMENT + 1].to_vec();
+    let length = small_fragment.len() as u32 - 4;
+    small_fragment[..4].copy_from_slice(&length.to_be_bytes());
+    let mut reader = new_reader(Flags::OFFERED);
+    let mut started = 0u64;
     let error = loop {
-        little[6..14].copy_from_slice(&begun.to_be_bytes());
-        match read_all(&mut reader, &little, &[1 << 16]) {
-            Ok(_) => begun += 1,
+        small_fragment[6..14].copy_from_slice(&started.to_be_bytes());
+        match read_all(&mut reader, &small_fragment, &[1 << 16]) {
+            Ok(_) => started += 1,
             Err(error) => break error,
         }
     };
     assert!(matches!(error, FrameError::TooMany { .. }), "{error}");
-    assert!(begun > 10_000, "as many processes may send at a time");
+    assert!(started > 10_000, "the limit must allow many concurrent senders");
 }
 
 #[test]
-fn fragments_against_the_rules_end_the_connection() {
+fn rejects_invalid_fragments() {
     let whole = payload(3 * FRAGMENT, 0);
-    let frames = parts(1, &control(1), &whole);
+    let frames = fragment_frames(1, &control(1), &whole);
     let (first, second, last) = (&frames[0], &frames[1], &frames[3]);
-    let mut cut_off = first[..20].to_vec();
-    cut_off[..4].copy_from_slice(&16u32.to_be_bytes());
+    let mut truncated = first[..20].to_vec();
+    truncated[..4].copy_from_slice(&16u32.to_be_bytes());
     let mut number_0 = first.clone();
     number_0[14..22].fill(0);
     let mut with_atoms = first.clone();
     with_atoms[22] = 1;
-    // The control message does not fit in.
+    // The fragment ends inside the control message.
     let mut torn = first[..45].to_vec();
     torn[..4].copy_from_slice(&41u32.to_be_bytes());
-    for (what, stream) in [
-        ("never begun", second.clone()),
-        ("begun twice", [first.clone(), first.clone()].concat()),
+    for (case, stream) in [
+        ("no first fragment", second.clone()),
+        ("duplicate first fragment", [first.clone(), first.clone()].concat()),
         ("out of order", [first.clone(), last.clone()].concat()),
-        ("twice the same", [first.clone(), second.clone(), second.clone()].concat()),
-        ("cut off", cut_off),
+        ("duplicate second fragment", [first.clone(), second.clone(), second.clone()].concat()),
+        ("truncated header", truncated),
         ("number 0", number_0),
         ("with atoms", with_atoms),
-        ("torn control message", torn),
-        ("fragments that were not agreed", [&[0, 0, 0, 3][..], &[131, 70, 0]].concat()),
+        ("truncated control message", torn),
+        ("fragments not negotiated", [&[0, 0, 0, 3][..], &[131, 70, 0]].concat()),
     ] {
         for pieces in [&[1 << 20][..], &[4000]] {
-            let flags = if what.contains("agreed") { Flags::OFFERED.without(Flags::FRAGMENTS) } else { Flags::OFFERED };
-            let result = read_all(&mut fresh(flags), &stream, pieces);
-            assert!(matches!(result, Err(FrameError::Form { .. } | FrameError::Control(_))), "{what}: {result:?}");
+            let flags =
+                if case.contains("negotiated") { Flags::OFFERED.without(Flags::FRAGMENTS) } else { Flags::OFFERED };
+            let result = read_all(&mut new_reader(flags), &stream, pieces);
+            assert!(matches!(result, Err(FrameError::Form { .. } | FrameError::Control(_))), "{case}: {result:?}");
         }
     }
 }
@@ -226,17 +230,18 @@ fn fragments_against_the_rules_end_the_connection() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Several large messages, their fragments in any order that keeps each message's own, small ones and ticks between.
+    /// Interleaves the fragments of several large messages with small messages and ticks. Each message's fragments stay
+    /// in order.
     #[test]
-    fn interleaved_fragments_come_together(
+    fn reassembles_interleaved_fragments(
         sizes in prop::collection::vec(WHOLE..4 * FRAGMENT, 1..5),
         order in prop::collection::vec(any::<usize>(), 0..40),
         pieces in prop::collection::vec(1..200_000usize, 1..6),
     ) {
-        let wanted: Vec<(Control, Bytes)> =
+        let expected: Vec<(Control, Bytes)> =
             sizes.iter().enumerate().map(|(n, size)| (control(n as u32), payload(*size, n as u8))).collect();
         let mut queues: Vec<std::collections::VecDeque<Vec<u8>>> =
-            wanted.iter().enumerate().map(|(n, (control, payload))| parts(n as u64 + 77, control, payload).into()).collect();
+            expected.iter().enumerate().map(|(n, (control, payload))| fragment_frames(n as u64 + 77, control, payload).into()).collect();
         let mut small = 0;
         let mut stream = Vec::new();
         let mut order = order.into_iter().chain(0..);
@@ -256,31 +261,31 @@ proptest! {
                 }
             }
         }
-        let got = messages(read_all(&mut fresh(Flags::OFFERED), &stream, &pieces).unwrap());
-        let (small_ones, large_ones): (Vec<_>, Vec<_>) = got.into_iter().partition(|message| message.control == control(1000));
+        let received = messages(read_all(&mut new_reader(Flags::OFFERED), &stream, &pieces).unwrap());
+        let (small_ones, large_ones): (Vec<_>, Vec<_>) = received.into_iter().partition(|message| message.control == control(1000));
         let numbers: Vec<i64> = small_ones.iter().map(|m| m.payload_term().unwrap().unwrap().as_i64().unwrap()).collect();
         prop_assert_eq!(numbers, (1..=small).collect::<Vec<_>>());
-        prop_assert_eq!(large_ones.len(), wanted.len());
-        for (control, payload) in wanted {
+        prop_assert_eq!(large_ones.len(), expected.len());
+        for (control, payload) in expected {
             prop_assert!(large_ones.iter().any(|message| message.control == control && message.payload == payload));
         }
     }
 
     #[test]
-    fn any_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), pieces in prop::collection::vec(1..40usize, 1..4)) {
-        let _ = read_all(&mut fresh(Flags::OFFERED), &bytes, &pieces);
-        let _ = read_all(&mut fresh(Flags::OFFERED.without(Flags::FRAGMENTS)), &bytes, &pieces);
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), pieces in prop::collection::vec(1..40usize, 1..4)) {
+        let _ = read_all(&mut new_reader(Flags::OFFERED), &bytes, &pieces);
+        let _ = read_all(&mut new_reader(Flags::OFFERED.without(Flags::FRAGMENTS)), &bytes, &pieces);
     }
 
     #[test]
-    fn fragments_with_changed_bytes_never_panic(changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..5), pieces in prop::collection::vec(1..100_000usize, 1..4)) {
-        let mut stream = parts(1, &control(1), &payload(2 * FRAGMENT, 0)).concat();
-        for (place, byte) in changes {
-            // Where the heads are.
+    fn corrupted_fragments_never_panic(changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..5), pieces in prop::collection::vec(1..100_000usize, 1..4)) {
+        let mut stream = fragment_frames(1, &control(1), &payload(2 * FRAGMENT, 0)).concat();
+        for (index, byte) in changes {
+            // The approximate offsets of the fragment headers.
             let heads = [0, FRAGMENT + 60, 2 * FRAGMENT + 90];
-            let place = (heads[place % 3] + place / 3 % 90) % stream.len();
-            stream[place] = byte;
+            let index = (heads[index % 3] + index / 3 % 90) % stream.len();
+            stream[index] = byte;
         }
-        let _ = read_all(&mut fresh(Flags::OFFERED), &stream, &pieces);
+        let _ = read_all(&mut new_reader(Flags::OFFERED), &stream, &pieces);
     }
 }

@@ -1,7 +1,9 @@
-//! Cores of `global` over a virtual network, under seeds: whatever happened, once it is quiet all members of a component
-//! have the same table, no name has a dead owner, no lock is left, and `sync` completes.
+//! Seeded simulations of `global` on a virtual network.
 //!
-//! [`World`] is at the same time the compact example of a shell: see `World::effect`.
+//! Once the network is quiet, all members of a partition must have the same table, every name must have a live owner,
+//! no lock can remain, and `sync` must complete.
+//!
+//! [`Simulation`] also serves as a compact example of a driver. See `Simulation::effect`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashSet};
@@ -17,24 +19,24 @@ type Connection = u64;
 
 #[derive(Debug, Clone)]
 enum Event {
-    /// Comes over a connection, unless that has ended.
-    Arrive(Connection, NodeName, Parcel),
+    /// A packet arrives, unless its connection has closed.
+    Arrive(Connection, NodeName, Packet),
     Dial(NodeName, NodeName, u32),
-    /// The next deadline of a core, as it was when this was noted.
+    /// A node's deadline, which may have changed since it was scheduled.
     Tick(NodeName, u32),
-    /// Asked for by a node of itself.
-    Local(NodeName, u32, Parcel),
+    /// A packet that a node sent to itself.
+    Local(NodeName, u32, Packet),
 }
 
 #[derive(Debug, Clone)]
-enum Parcel {
+enum Packet {
     Message(Term),
     Reply(CallId, Term),
     Failed(CallId),
     NoReply(CallId),
     Rpc(CallId, NodeName, Vec<Term>),
     RpcReply(CallId, Term),
-    Watch(Pid, NodeName),
+    Monitor(Pid, NodeName),
     Down(Pid),
     Kill(Pid),
 }
@@ -47,7 +49,7 @@ struct Node {
     watchers: BTreeSet<(Pid, NodeName)>,
 }
 
-struct World {
+struct Simulation {
     now: Duration,
     seed: u64,
     order: u64,
@@ -55,31 +57,31 @@ struct World {
     contents: BTreeMap<u64, Event>,
     nodes: BTreeMap<NodeName, Node>,
     incarnations: u32,
-    links: BTreeMap<(NodeName, NodeName), Connection>,
+    connections: BTreeMap<(NodeName, NodeName), Connection>,
     blocked: BTreeSet<(NodeName, NodeName)>,
-    /// Connected, but not as visible nodes.
+    /// Pairs of nodes whose connection is hidden.
     hidden: BTreeSet<(NodeName, NodeName)>,
     alive: HashSet<Pid>,
     requests: u64,
     completed: BTreeMap<RequestId, Completion>,
     overlap: bool,
-    /// Nodes that are started now take no part.
-    apart: bool,
+    /// Whether new nodes start without `connect_all`.
+    passive: bool,
     trace: bool,
     warnings: Vec<String>,
 }
 
 fn name(index: usize) -> NodeName {
-    format!("n{index}@host{}", index % 2).parse().expect("a node's name")
+    format!("n{index}@host{}", index % 2).parse().expect("valid node name")
 }
 
 fn pair(a: &NodeName, b: &NodeName) -> (NodeName, NodeName) {
     if a < b { (a.clone(), b.clone()) } else { (b.clone(), a.clone()) }
 }
 
-impl World {
-    fn new(seed: u64, size: usize) -> World {
-        let mut world = World {
+impl Simulation {
+    fn new(seed: u64, size: usize) -> Simulation {
+        let mut sim = Simulation {
             now: Duration::ZERO,
             seed,
             order: 0,
@@ -87,21 +89,21 @@ impl World {
             contents: BTreeMap::new(),
             nodes: BTreeMap::new(),
             incarnations: 0,
-            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
             blocked: BTreeSet::new(),
             hidden: BTreeSet::new(),
             alive: HashSet::new(),
             requests: 0,
             completed: BTreeMap::new(),
             overlap: false,
-            apart: false,
+            passive: false,
             trace: std::env::var_os("GLOBAL_TRACE").is_some(),
             warnings: Vec::new(),
         };
         for index in 0..size {
-            world.start(&name(index));
+            sim.start(&name(index));
         }
-        world
+        sim
     }
 
     fn random(&mut self, bound: u64) -> u64 {
@@ -119,7 +121,7 @@ impl World {
             node: node.clone(),
             name_server: pid(1),
             locker: pid(2),
-            connect_all: !self.apart,
+            connect_all: !self.passive,
             prevent_overlapping_partitions: !self.overlap,
             seed: self.random(u64::MAX),
         };
@@ -132,9 +134,9 @@ impl World {
     fn kill(&mut self, node: &NodeName) {
         self.nodes.remove(node);
         self.alive.retain(|pid| pid.node() != node.as_atom());
-        let peers: Vec<_> = self.links.keys().filter(|(a, b)| a == node || b == node).cloned().collect();
+        let peers: Vec<_> = self.connections.keys().filter(|(a, b)| a == node || b == node).cloned().collect();
         for (a, b) in peers {
-            self.unlink(&a, &b);
+            self.disconnect(&a, &b);
         }
     }
 
@@ -146,15 +148,15 @@ impl World {
         pid
     }
 
-    fn end(&mut self, pid: &Pid) {
+    fn exit(&mut self, pid: &Pid) {
         if !self.alive.remove(pid) {
             return;
         }
-        let home = NodeName::from_atom(pid.node()).expect("a node's name");
-        let Some(node) = self.nodes.get_mut(&home) else { return };
-        let watchers: Vec<_> = node.watchers.iter().filter(|(of, _)| of == pid).cloned().collect();
+        let owner_node = NodeName::from_atom(pid.node()).expect("valid node name");
+        let Some(node) = self.nodes.get_mut(&owner_node) else { return };
+        let watchers: Vec<_> = node.watchers.iter().filter(|(monitored, _)| monitored == pid).cloned().collect();
         for (pid, watcher) in watchers {
-            self.post(&home, &watcher, Parcel::Down(pid));
+            self.send(&owner_node, &watcher, Packet::Down(pid));
         }
     }
 
@@ -162,7 +164,7 @@ impl World {
         self.requests += 1;
         let (id, now) = (RequestId(self.requests), self.now);
         act(&mut self.nodes.get_mut(node).expect("a running node").core, id, now);
-        self.carry_out(node);
+        self.run_effects(node);
         id
     }
 
@@ -173,9 +175,9 @@ impl World {
         self.schedule(delay, Event::Dial(from.clone(), to.clone(), incarnation));
     }
 
-    fn link(&mut self, a: &NodeName, b: &NodeName) -> bool {
+    fn connect(&mut self, a: &NodeName, b: &NodeName) -> bool {
         let key = pair(a, b);
-        if self.links.contains_key(&key) {
+        if self.connections.contains_key(&key) {
             return true;
         }
         if self.blocked.contains(&key) || !self.nodes.contains_key(a) || !self.nodes.contains_key(b) {
@@ -183,31 +185,31 @@ impl World {
         }
         self.order += 1;
         let is_hidden = self.hidden.contains(&key);
-        self.links.insert(key, self.order);
+        self.connections.insert(key, self.order);
         if is_hidden {
             return true;
         }
         let now = self.now;
-        for (here, there) in [(a, b), (b, a)] {
-            self.with(here, |core| core.node_up(there, now));
+        for (local, remote) in [(a, b), (b, a)] {
+            self.with(local, |core| core.node_up(remote, now));
         }
         true
     }
 
-    fn unlink(&mut self, a: &NodeName, b: &NodeName) {
-        if self.links.remove(&pair(a, b)).is_none() {
+    fn disconnect(&mut self, a: &NodeName, b: &NodeName) {
+        if self.connections.remove(&pair(a, b)).is_none() {
             return;
         }
         let now = self.now;
-        for (here, there) in [(a, b), (b, a)] {
-            if let Some(node) = self.nodes.get_mut(here) {
-                node.watchers.retain(|(_, watcher)| watcher != there);
+        for (local, remote) in [(a, b), (b, a)] {
+            if let Some(node) = self.nodes.get_mut(local) {
+                node.watchers.retain(|(_, watcher)| watcher != remote);
             }
-            self.with(here, |core| core.node_down(there, false, now));
+            self.with(local, |core| core.node_down(remote, false, now));
         }
     }
 
-    /// Every pair has its own, so that messages overtake each other on different ways.
+    /// Returns the latency between two nodes. It differs per pair, so messages on different paths get reordered.
     fn delay(&self, a: &NodeName, b: &NodeName) -> Duration {
         let (a, b) = pair(a, b);
         let sum =
@@ -221,27 +223,27 @@ impl World {
         self.contents.insert(self.order, event);
     }
 
-    fn post(&mut self, from: &NodeName, to: &NodeName, parcel: Parcel) {
+    fn send(&mut self, from: &NodeName, to: &NodeName, packet: Packet) {
         if from == to {
             let incarnation = self.nodes[from].incarnation;
-            return self.schedule(Duration::ZERO, Event::Local(to.clone(), incarnation, parcel));
+            return self.schedule(Duration::ZERO, Event::Local(to.clone(), incarnation, packet));
         }
-        if let Some(connection) = self.links.get(&pair(from, to)).copied() {
+        if let Some(connection) = self.connections.get(&pair(from, to)).copied() {
             let delay = self.delay(from, to);
-            self.schedule(delay, Event::Arrive(connection, to.clone(), parcel));
+            self.schedule(delay, Event::Arrive(connection, to.clone(), packet));
         }
     }
 
-    // The shell.
+    // The driver.
 
     fn with(&mut self, node: &NodeName, act: impl FnOnce(&mut Global)) {
         if let Some(entry) = self.nodes.get_mut(node) {
             act(&mut entry.core);
-            self.carry_out(node);
+            self.run_effects(node);
         }
     }
 
-    fn carry_out(&mut self, node: &NodeName) {
+    fn run_effects(&mut self, node: &NodeName) {
         while let Some(effect) = self.nodes.get_mut(node).and_then(|entry| entry.core.next_effect()) {
             self.effect(node, effect);
         }
@@ -260,88 +262,88 @@ impl World {
         if self.trace {
             println!("{:?} {me}: {effect:?}", self.now);
         }
-        let home = |pid: &Pid| NodeName::from_atom(pid.node()).expect("a node's name");
+        let owner_node = |pid: &Pid| NodeName::from_atom(pid.node()).expect("valid node name");
         match effect {
-            Effect::Send { node, message } => self.post(me, &node, Parcel::Message(message)),
+            Effect::Send { node, message } => self.send(me, &node, Packet::Message(message)),
             Effect::SendPid { pid, message } => {
-                // A locker of another version reads these itself; ours takes them through the name server.
-                self.post(me, &home(&pid), Parcel::Message((atom("$gen_cast"), message).into()));
+                // OTP's locker receives these directly, but ours gets them through the name server.
+                self.send(me, &owner_node(&pid), Packet::Message((atom("$gen_cast"), message).into()));
             }
             Effect::Call { id, node, from, request } => {
-                // It may have been given up a moment ago, by an effect before this one.
-                if !self.links.contains_key(&pair(me, &node)) {
-                    return self.post(me, me, Parcel::NoReply(id));
+                // An earlier effect may have just closed the connection.
+                if !self.connections.contains_key(&pair(me, &node)) {
+                    return self.send(me, me, Packet::NoReply(id));
                 }
                 let call = (atom("$gen_call"), (from, id.0), request).into();
-                self.post(me, &node, Parcel::Message(call));
+                self.send(me, &node, Packet::Message(call));
             }
             Effect::Reply { to, reply } => {
                 let [pid, tag] = to.as_tuple().expect("a caller") else { panic!("not a caller: {to}") };
-                // The tag of a call is of this test, that of a question of the core's own.
-                let answer = match tag.as_u64() {
-                    Some(id) => Parcel::Reply(CallId(id), reply),
-                    None => Parcel::Message((tag.clone(), reply).into()),
+                // Integer tags come from this driver's calls. Other tags come from the state machine's name lookups.
+                let packet = match tag.as_u64() {
+                    Some(id) => Packet::Reply(CallId(id), reply),
+                    None => Packet::Message((tag.clone(), reply).into()),
                 };
-                self.post(me, &home(pid.as_pid().expect("a pid")), answer);
+                self.send(me, &owner_node(pid.as_pid().expect("a pid")), packet);
             }
             Effect::Rpc { id, node, function, arguments, .. } => {
                 assert!(function.is_atom("resolve_it"));
-                if node != *me && !self.links.contains_key(&pair(me, &node)) {
-                    return self.post(me, me, Parcel::Failed(id));
+                if node != *me && !self.connections.contains_key(&pair(me, &node)) {
+                    return self.send(me, me, Packet::Failed(id));
                 }
-                self.post(me, &node, Parcel::Rpc(id, me.clone(), arguments));
+                self.send(me, &node, Packet::Rpc(id, me.clone(), arguments));
             }
             Effect::Connect(node) => self.dial(me, &node),
-            Effect::Disconnect(node) => self.unlink(me, &node),
+            Effect::Disconnect(node) => self.disconnect(me, &node),
             Effect::Monitor(pid) => {
-                let home = home(&pid);
-                if home == *me || self.links.contains_key(&pair(me, &home)) {
-                    self.post(me, &home, Parcel::Watch(pid, me.clone()));
+                let owner_node = owner_node(&pid);
+                if owner_node == *me || self.connections.contains_key(&pair(me, &owner_node)) {
+                    self.send(me, &owner_node, Packet::Monitor(pid, me.clone()));
                 } else {
-                    self.post(me, me, Parcel::Down(pid));
+                    self.send(me, me, Packet::Down(pid));
                 }
             }
-            Effect::Kill(pid) => self.post(me, &home(&pid), Parcel::Kill(pid)),
+            Effect::Kill(pid) => self.send(me, &owner_node(&pid), Packet::Kill(pid)),
             Effect::Complete { request, completion } => {
                 self.completed.insert(request, completion);
             }
-            // A monitor that is not taken away fires for nothing, which a core must stand.
+            // Monitors are never removed here, so the state machine must tolerate stale DOWNs.
             Effect::Demonitor(_) | Effect::Name { .. } | Effect::Notify { .. } => {}
             Effect::Warn(text) => self.warnings.push(text),
-            other => panic!("an effect that this shell does not know: {other:?}"),
+            other => panic!("unexpected effect: {other:?}"),
         }
     }
 
-    fn receive(&mut self, me: &NodeName, parcel: Parcel) {
+    fn receive(&mut self, me: &NodeName, packet: Packet) {
         let now = self.now;
-        match parcel {
-            Parcel::Message(message) => self.with(me, |core| core.message(&message, now)),
-            Parcel::Reply(id, reply) => self.with(me, |core| core.reply(id, Ok(reply), now)),
-            Parcel::NoReply(id) => self.with(me, |core| core.reply(id, Err(CallFailure::NodeDown), now)),
-            Parcel::Failed(id) => self.with(me, |core| core.rpc_reply(id, Err(CallFailure::NodeDown), now)),
-            Parcel::RpcReply(id, reply) => self.with(me, |core| core.rpc_reply(id, Ok(reply), now)),
-            Parcel::Rpc(id, caller, arguments) => {
-                let [method, name, first, second] = arguments.as_slice() else { panic!("four arguments") };
+        match packet {
+            Packet::Message(message) => self.with(me, |core| core.message(&message, now)),
+            Packet::Reply(id, reply) => self.with(me, |core| core.reply(id, Ok(reply), now)),
+            Packet::NoReply(id) => self.with(me, |core| core.reply(id, Err(CallFailure::NodeDown), now)),
+            Packet::Failed(id) => self.with(me, |core| core.rpc_reply(id, Err(CallFailure::NodeDown), now)),
+            Packet::RpcReply(id, reply) => self.with(me, |core| core.rpc_reply(id, Ok(reply), now)),
+            Packet::Rpc(id, caller, arguments) => {
+                let [method, name, first, second] = arguments.as_slice() else { panic!("expected four arguments") };
                 let (first, second) = (first.as_pid().expect("a pid"), second.as_pid().expect("a pid"));
-                let outcome = resolve(&Method::from_term(method), name, first, second).expect("a method of global");
+                let outcome = resolve(&Method::from_term(method), name, first, second).expect("a built-in method");
                 if let Some(loser) = &outcome.kill {
                     self.effect(me, Effect::Kill(loser.clone()));
                 }
-                self.post(me, &caller, Parcel::RpcReply(id, outcome.to_term()));
+                self.send(me, &caller, Packet::RpcReply(id, outcome.to_term()));
             }
-            Parcel::Watch(pid, watcher) => {
+            Packet::Monitor(pid, watcher) => {
                 if self.alive.contains(&pid) {
                     self.nodes.get_mut(me).expect("a running node").watchers.insert((pid, watcher));
                 } else {
-                    self.post(me, &watcher, Parcel::Down(pid));
+                    self.send(me, &watcher, Packet::Down(pid));
                 }
             }
-            Parcel::Down(pid) => self.with(me, |core| core.process_down(&pid, now)),
-            Parcel::Kill(pid) => self.end(&pid),
+            Packet::Down(pid) => self.with(me, |core| core.process_down(&pid, now)),
+            Packet::Kill(pid) => self.exit(&pid),
         }
     }
 
-    /// Lets time pass.
+    /// Advances the clock by `time`, running the events that become due.
     fn run(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(Reverse((at, order))) = self.events.peek().copied() {
@@ -351,22 +353,22 @@ impl World {
             self.events.pop();
             self.now = at;
             let now = at;
-            match self.contents.remove(&order).expect("what was scheduled") {
-                Event::Arrive(connection, to, parcel) => {
-                    if self.links.iter().any(|((a, b), link)| *link == connection && (*a == to || *b == to)) {
-                        self.receive(&to, parcel);
+            match self.contents.remove(&order).expect("the event was scheduled") {
+                Event::Arrive(connection, to, packet) => {
+                    if self.connections.iter().any(|((a, b), link)| *link == connection && (*a == to || *b == to)) {
+                        self.receive(&to, packet);
                     }
                 }
-                Event::Local(node, incarnation, parcel) => {
+                Event::Local(node, incarnation, packet) => {
                     if self.is_running(&node, incarnation) {
-                        self.receive(&node, parcel);
+                        self.receive(&node, packet);
                     }
                 }
                 Event::Dial(from, to, incarnation) => {
                     if !self.is_running(&from, incarnation) {
                         continue;
                     }
-                    if !self.link(&from, &to) {
+                    if !self.connect(&from, &to) {
                         self.with(&from, |core| core.connect_failed_because(&to, "the port is blocked", now));
                     } else if self.hidden.contains(&pair(&from, &to)) {
                         self.with(&from, |core| core.connected_hidden(&to, now));
@@ -387,14 +389,14 @@ impl World {
         self.nodes.get(node).is_some_and(|entry| entry.incarnation == incarnation)
     }
 
-    /// Connects all that can be, as a discovery strategy does, until nothing changes.
-    fn calm(&mut self) {
+    /// Repeatedly connects all reachable nodes, like a discovery strategy, and lets the cluster converge.
+    fn settle(&mut self) {
         for _ in 0..12 {
             let nodes: Vec<_> = self.nodes.keys().cloned().collect();
             for (index, a) in nodes.iter().enumerate() {
                 for b in &nodes[index + 1..] {
-                    if !self.links.contains_key(&pair(a, b)) {
-                        self.link(a, b);
+                    if !self.connections.contains_key(&pair(a, b)) {
+                        self.connect(a, b);
                     }
                 }
             }
@@ -406,19 +408,19 @@ impl World {
         self.nodes[node].core.registered().map(|(name, pid)| (name.to_string(), pid.clone())).collect()
     }
 
-    /// What must hold when it is quiet.
+    /// Checks the invariants of a quiet cluster.
     fn check(&mut self, label: &str) {
         let nodes: Vec<_> = self.nodes.keys().cloned().collect();
         for node in &nodes {
             let group: Vec<_> = nodes.iter().filter(|other| !self.blocked.contains(&pair(node, other))).collect();
             let others: BTreeSet<_> = group.iter().copied().filter(|other| *other != node).cloned().collect();
             let known: BTreeSet<_> = self.nodes[node].core.known().cloned().collect();
-            assert_eq!(known, others, "{label}: whom {node} knows");
+            assert_eq!(known, others, "{label}: members known to {node}");
             let locks: Vec<_> = self.nodes[node].core.locks().collect();
             assert!(locks.is_empty(), "{label}: locks left on {node}: {locks:?}");
             let table = self.table(node);
             for (name, pid) in &table {
-                assert!(self.alive.contains(pid), "{label}: {name} on {node} is of dead {pid:?}");
+                assert!(self.alive.contains(pid), "{label}: {name} on {node} belongs to dead process {pid:?}");
             }
             for other in group {
                 assert_eq!(table, self.table(other), "{label}: tables of {node} and {other}");
@@ -430,7 +432,7 @@ impl World {
         }
     }
 
-    fn mischief(&mut self, size: usize) {
+    fn random_action(&mut self, size: usize) {
         let node = name(self.random(size as u64) as usize);
         let other = name(self.random(size as u64) as usize);
         let name = Term::Integer(self.random(6) as i64);
@@ -454,14 +456,15 @@ impl World {
                 pids.sort();
                 if !pids.is_empty() {
                     let chosen = self.random(pids.len() as u64) as usize;
-                    self.end(&pids[chosen].clone());
+                    self.exit(&pids[chosen].clone());
                 }
             }
             12..=14 if node != other && running => {
-                self.link(&node, &other);
+                self.connect(&node, &other);
             }
-            // Without prevention, a node between two that lost each other sees names that one of them does not: OTP too.
-            15 if node != other && !self.overlap => self.unlink(&node, &other),
+            // If partitions can overlap, a node connected to two disconnected nodes sees names that one of them does
+            // not. OTP behaves the same way.
+            15 if node != other && !self.overlap => self.disconnect(&node, &other),
             16 => self.kill(&node),
             17..=18 if !running => self.start(&node),
             19 if running => {
@@ -472,201 +475,201 @@ impl World {
                 if self.random(2) == 0 {
                     self.run(Duration::from_millis(1));
                 }
-                self.end(&pid);
+                self.exit(&pid);
             }
             _ => {}
         }
     }
 
-    /// Divides the nodes in two, or unites them.
-    fn divide(&mut self, size: usize) {
+    /// Randomly splits the network in two, or heals it.
+    fn repartition(&mut self, size: usize) {
         let sides = if self.random(2) == 0 { 0 } else { self.random(1 << size) };
         self.blocked.clear();
         for a in 0..size {
             for b in a + 1..size {
                 if (sides >> a) & 1 != (sides >> b) & 1 {
                     self.blocked.insert(pair(&name(a), &name(b)));
-                    self.unlink(&name(a), &name(b));
+                    self.disconnect(&name(a), &name(b));
                 }
             }
         }
     }
 }
 
-fn schedule(seed: u64) {
-    let mut world = World::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1, 0);
-    let size = 2 + world.random(4) as usize;
-    world.overlap = world.random(3) == 0;
+fn run_seed(seed: u64) {
+    let mut sim = Simulation::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1, 0);
+    let size = 2 + sim.random(4) as usize;
+    sim.overlap = sim.random(3) == 0;
     for index in 0..size {
-        world.start(&name(index));
+        sim.start(&name(index));
     }
     for phase in 0..3 {
-        world.divide(size);
+        sim.repartition(size);
         for _ in 0..20 {
-            world.mischief(size);
-            let pause = [0, 1, 20, 400][world.random(4) as usize];
-            world.run(Duration::from_millis(pause));
+            sim.random_action(size);
+            let pause = [0, 1, 20, 400][sim.random(4) as usize];
+            sim.run(Duration::from_millis(pause));
         }
-        // Whatever locks the test's own processes hold goes with them.
-        world.calm();
-        world.check(&format!("seed {seed}, phase {phase}"));
+        // Any locks that the test's processes held were released when they exited.
+        sim.settle();
+        sim.check(&format!("seed {seed}, phase {phase}"));
     }
 }
 
 #[test]
-fn warning_about_a_member_that_cannot_be_dialed_has_the_reason() {
-    let mut world = World::new(1, 3);
-    world.blocked.insert(pair(&name(0), &name(2)));
-    world.link(&name(0), &name(1));
-    world.run(Duration::from_secs(5));
-    world.link(&name(1), &name(2));
-    world.run(Duration::from_secs(5));
-    let warning = world.warnings.iter().find(|text| text.contains("failed to connect to"));
-    assert!(warning.is_some_and(|text| text.ends_with(": the port is blocked")), "{:?}", world.warnings);
+fn connect_failure_warning_includes_the_reason() {
+    let mut sim = Simulation::new(1, 3);
+    sim.blocked.insert(pair(&name(0), &name(2)));
+    sim.connect(&name(0), &name(1));
+    sim.run(Duration::from_secs(5));
+    sim.connect(&name(1), &name(2));
+    sim.run(Duration::from_secs(5));
+    let warning = sim.warnings.iter().find(|text| text.contains("failed to connect to"));
+    assert!(warning.is_some_and(|text| text.ends_with(": the port is blocked")), "{:?}", sim.warnings);
 }
 
 #[test]
-fn tables_agree_whatever_happened() {
-    schedules(300);
+fn tables_converge_after_random_faults() {
+    run_seeds(300);
 }
 
 #[test]
-fn long_tables_agree_whatever_happened() {
-    schedules(5000);
+fn long_tables_converge_after_random_faults() {
+    run_seeds(5000);
 }
 
-fn schedules(count: u64) {
+fn run_seeds(count: u64) {
     let count = std::env::var("GLOBAL_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(count);
     let first = std::env::var("GLOBAL_FIRST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let mut failed = Vec::new();
     for seed in first..first + count {
-        if std::panic::catch_unwind(|| schedule(seed)).is_err() {
+        if std::panic::catch_unwind(|| run_seed(seed)).is_err() {
             failed.push(seed);
         }
     }
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
 }
 
-/// A visible node without `connect_all` has names of its own, and nobody waits for it.
+/// A visible node without `connect_all` keeps a separate name table and does not block other nodes.
 #[test]
-fn nobody_waits_for_a_node_that_takes_no_part() {
-    let mut world = World::new(7, 2);
-    world.apart = true;
-    world.start(&name(2));
-    let everybody = [name(0), name(1), name(2)];
-    world.link(&name(0), &name(1));
-    world.link(&name(0), &name(2));
-    let sync = everybody.each_ref().map(|node| world.request(node, |core, id, now| core.sync(id, now)));
-    world.run(Duration::from_secs(20));
+fn sync_does_not_wait_for_a_node_without_connect_all() {
+    let mut sim = Simulation::new(7, 2);
+    sim.passive = true;
+    sim.start(&name(2));
+    let nodes = [name(0), name(1), name(2)];
+    sim.connect(&name(0), &name(1));
+    sim.connect(&name(0), &name(2));
+    let sync = nodes.each_ref().map(|node| sim.request(node, |core, id, now| core.sync(id, now)));
+    sim.run(Duration::from_secs(20));
     for sync in sync {
-        assert_eq!(world.completed.get(&sync), Some(&Completion::Done));
+        assert_eq!(sim.completed.get(&sync), Some(&Completion::Done));
     }
-    for node in &everybody {
-        let pid = world.spawn(node);
-        let name: Term = Atom::new(node.alive()).expect("short").into();
-        let register = world.request(node, |core, id, now| core.register(id, name, pid, now));
-        world.run(Duration::from_secs(20));
-        assert_eq!(world.completed.get(&register), Some(&Completion::Done), "{node}");
+    for node in &nodes {
+        let pid = sim.spawn(node);
+        let name: Term = Atom::new(node.alive()).expect("valid atom").into();
+        let register = sim.request(node, |core, id, now| core.register(id, name, pid, now));
+        sim.run(Duration::from_secs(20));
+        assert_eq!(sim.completed.get(&register), Some(&Completion::Done), "{node}");
     }
-    let names = everybody.each_ref().map(|node| world.table(node).into_keys().collect::<Vec<_>>());
+    let names = nodes.each_ref().map(|node| sim.table(node).into_keys().collect::<Vec<_>>());
     assert_eq!(names, [vec![":n0", ":n1"], vec![":n0", ":n1"], vec![":n2"]]);
-    assert_eq!(world.nodes[&name(0)].core.known().cloned().collect::<Vec<_>>(), [name(1)]);
-    // Nothing goes back and forth for ever.
-    world.run(Duration::from_secs(60));
-    assert!(world.events.is_empty());
+    assert_eq!(sim.nodes[&name(0)].core.known().cloned().collect::<Vec<_>>(), [name(1)]);
+    // The nodes eventually stop exchanging messages.
+    sim.run(Duration::from_secs(60));
+    assert!(sim.events.is_empty());
 }
 
 #[test]
-fn a_lock_is_given_back_however_many_wait_for_it() {
-    let mut world = World::new(7, 1);
+fn releases_a_lock_when_the_request_queue_is_full() {
+    let mut sim = Simulation::new(7, 1);
     let node = name(0);
-    let pid = world.spawn(&node);
+    let pid = sim.spawn(&node);
     let lock = |requester: i64| LockId { resource: atom("job").into(), requester: requester.into() };
-    let set = |world: &mut World, requester| {
+    let set = |sim: &mut Simulation, requester| {
         let (pid, nodes) = (pid.clone(), vec![node.clone()]);
-        world.request(&node, |core, id, now| core.set_lock(id, pid, lock(requester), nodes, None, now))
+        sim.request(&node, |core, id, now| core.set_lock(id, pid, lock(requester), nodes, None, now))
     };
-    let first = set(&mut world, 0);
-    assert_eq!(world.completed[&first], Completion::Locked);
+    let first = set(&mut sim, 0);
+    assert_eq!(sim.completed[&first], Completion::Locked);
     for requester in 1..=10_000 {
-        set(&mut world, requester);
+        set(&mut sim, requester);
     }
-    let given = world.request(&node, |core, id, now| core.del_lock(id, pid.clone(), lock(0), vec![node.clone()], now));
-    assert_eq!(world.completed.get(&given), Some(&Completion::Done));
+    let released = sim.request(&node, |core, id, now| core.del_lock(id, pid.clone(), lock(0), vec![node.clone()], now));
+    assert_eq!(sim.completed.get(&released), Some(&Completion::Done));
 }
 
-/// As a BEAM of OTP 26 and later does when a session goes out of step: it cancels, and forgets.
+/// Imitates OTP 26 and later, which cancel a session that is out of step and drop the peer's names.
 #[test]
-fn names_that_a_member_has_lost_are_given_again() {
-    let mut world = World::new(7, 3);
-    world.calm();
+fn resends_names_that_a_member_dropped() {
+    let mut sim = Simulation::new(7, 3);
+    sim.settle();
     let [one, other] = [name(0), name(1)];
     for word in ["it", "that"] {
-        let pid = world.spawn(&one);
-        world.request(&one, |core, id, now| core.register(id, word.into(), pid, now));
+        let pid = sim.spawn(&one);
+        sim.request(&one, |core, id, now| core.register(id, word.into(), pid, now));
     }
-    let cancel = |world: &mut World| {
-        let (cancel, now) = ((atom("cancel_connect"), &other, 1).into(), world.now);
-        world.with(&one, |core| core.message(&cancel, now));
-        world.run(Duration::from_secs(1));
+    let cancel = |sim: &mut Simulation| {
+        let (cancel, now) = ((atom("cancel_connect"), &other, 1).into(), sim.now);
+        sim.with(&one, |core| core.message(&cancel, now));
+        sim.run(Duration::from_secs(1));
     };
-    world.run(Duration::from_secs(1));
-    let whole = world.table(&one);
+    sim.run(Duration::from_secs(1));
+    let whole = sim.table(&one);
     assert_eq!(whole.len(), 2);
-    // The other name was registered after the loss.
-    let (caller, now) = (world.spawn(&other), world.now);
+    // Drop only one name, as if the other had been registered afterwards.
+    let (caller, now) = (sim.spawn(&other), sim.now);
     let forget = (atom("$gen_call"), (caller, 0), (atom("unregister"), "it")).into();
-    world.with(&other, |core| core.message(&forget, now));
-    assert_eq!(world.table(&other).len(), 1);
-    cancel(&mut world);
-    assert_eq!(world.table(&other), whole);
-    cancel(&mut world);
-    world.check("nothing is left of it");
+    sim.with(&other, |core| core.message(&forget, now));
+    assert_eq!(sim.table(&other).len(), 1);
+    cancel(&mut sim);
+    assert_eq!(sim.table(&other), whole);
+    cancel(&mut sim);
+    sim.check("after repair");
 }
 
-/// Gives a core what a member says that nodes have lost, and how often it passed that on.
-fn hear_losses(world: &mut World, of: impl Iterator<Item = String>) -> usize {
-    let now = world.now;
-    let core = &mut world.nodes.get_mut(&name(0)).expect("a running node").core;
-    let mut passed_on = 0;
-    for lost in of {
-        let lost = Atom::new(&lost).expect("short");
+/// Sends node 0 a `lost_connection` report for each of `nodes`, and returns how many messages it forwarded.
+fn report_losses(sim: &mut Simulation, nodes: impl Iterator<Item = String>) -> usize {
+    let now = sim.now;
+    let core = &mut sim.nodes.get_mut(&name(0)).expect("a running node").core;
+    let mut forwarded = 0;
+    for lost in nodes {
+        let lost = Atom::new(&lost).expect("valid atom");
         core.message(&(atom("lost_connection"), &name(1), 1, 1, lost).into(), now);
-        passed_on +=
+        forwarded +=
             std::iter::from_fn(|| core.next_effect()).filter(|effect| matches!(effect, Effect::Send { .. })).count();
     }
-    passed_on
+    forwarded
 }
 
 #[test]
-fn a_loss_is_passed_on_once_however_many_nodes_were_lost_before() {
-    let mut world = World::new(7, 3);
-    world.calm();
+fn forwards_each_loss_once_after_many_earlier_losses() {
+    let mut sim = Simulation::new(7, 3);
+    sim.settle();
     let earlier = || (0..20_000).map(|number| format!("z{number}@host"));
     let current = || (0..100).map(|number| format!("a{number}@host"));
-    assert_eq!(hear_losses(&mut world, earlier()), 20_000);
-    assert_eq!(hear_losses(&mut world, current()), 100);
-    assert_eq!(hear_losses(&mut world, current()), 0, "copies by other ways");
+    assert_eq!(report_losses(&mut sim, earlier()), 20_000);
+    assert_eq!(report_losses(&mut sim, current()), 100);
+    assert_eq!(report_losses(&mut sim, current()), 0, "duplicates are not forwarded");
 }
 
 #[test]
-fn who_is_hidden_from_one_member_stays_with_the_others() {
-    let mut world = World::new(7, 3);
+fn node_hidden_from_one_member_stays_connected_to_the_others() {
+    let mut sim = Simulation::new(7, 3);
     let [one, other, third] = [name(0), name(1), name(2)];
-    world.hidden.insert(pair(&one, &third));
-    world.link(&one, &third);
-    world.link(&other, &third);
-    let pid = world.spawn(&third);
-    world.request(&third, |core, id, now| core.register(id, "it".into(), pid.clone(), now));
-    world.run(Duration::from_secs(5));
-    world.link(&one, &other);
-    world.run(Duration::from_secs(20));
-    assert_eq!(world.links.len(), 3, "nobody has left anybody");
-    assert_eq!(world.nodes[&other].core.known().cloned().collect::<Vec<_>>(), [one.clone(), third.clone()]);
-    assert_eq!(world.nodes[&one].core.whereis(&"it".into()), Some(&pid));
-    world.end(&pid);
-    world.run(Duration::from_secs(1));
-    assert!(world.nodes.values().all(|node| node.core.registered().next().is_none()), "it has ended");
-    let sync = world.request(&one, |core, id, now| core.sync(id, now));
-    assert_eq!(world.completed.get(&sync), Some(&Completion::Done));
+    sim.hidden.insert(pair(&one, &third));
+    sim.connect(&one, &third);
+    sim.connect(&other, &third);
+    let pid = sim.spawn(&third);
+    sim.request(&third, |core, id, now| core.register(id, "it".into(), pid.clone(), now));
+    sim.run(Duration::from_secs(5));
+    sim.connect(&one, &other);
+    sim.run(Duration::from_secs(20));
+    assert_eq!(sim.connections.len(), 3, "all connections stay open");
+    assert_eq!(sim.nodes[&other].core.known().cloned().collect::<Vec<_>>(), [one.clone(), third.clone()]);
+    assert_eq!(sim.nodes[&one].core.whereis(&"it".into()), Some(&pid));
+    sim.exit(&pid);
+    sim.run(Duration::from_secs(1));
+    assert!(sim.nodes.values().all(|node| node.core.registered().next().is_none()), "the owner has exited");
+    let sync = sim.request(&one, |core, id, now| core.sync(id, now));
+    assert_eq!(sim.completed.get(&sync), Some(&Completion::Done));
 }

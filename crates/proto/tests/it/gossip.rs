@@ -1,4 +1,4 @@
-//! Gossip datagrams against packets recorded from libcluster 3.5.0 on OTP 25, and against any bytes at all.
+//! Tests for gossip datagrams, using arbitrary bytes and packets recorded from libcluster 3.5.0 on OTP 25.
 
 use beamline_proto::{
     NodeName,
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 const RECORDED: &str = include_str!("../data/gossip_packets.txt");
 
-/// The packets of one part of the recording: payload, and the text that it was decoded to when it was recorded.
+/// Returns the packets in one section of the recording, each with the decoded text that was recorded for it.
 fn recorded(part: &str) -> Vec<(Vec<u8>, &'static str)> {
     let (_, part) = RECORDED.split_once(part).unwrap();
     let part = part.split_once("\n## ").map_or(part, |(part, _)| part);
@@ -34,7 +34,7 @@ fn packet(term: &Term) -> Vec<u8> {
 }
 
 #[test]
-fn plain_packets_of_libcluster() {
+fn decodes_plain_libcluster_packets() {
     let packets = recorded("## A.");
     assert_eq!(packets.len(), 32);
     for (packet, text) in packets {
@@ -44,14 +44,14 @@ fn plain_packets_of_libcluster() {
 }
 
 #[test]
-fn encrypted_packets_are_junk() {
+fn plain_decoder_rejects_encrypted_packets() {
     let packets = recorded("## C.");
     assert!(packets.len() > 20);
     assert!(packets.iter().all(|(packet, _)| gossip::decode(packet).is_none()));
 }
 
 #[test]
-fn encrypted_packets_of_libcluster() {
+fn decodes_encrypted_libcluster_packets() {
     let secret = Secret::new(b"somepassword");
     for (packet, text) in recorded("## C.") {
         let node = secret.decode(&packet).unwrap();
@@ -64,7 +64,7 @@ fn encrypted_packets_of_libcluster() {
 }
 
 #[test]
-fn what_a_secret_refuses() {
+fn secret_rejects_invalid_packets() {
     let secret = Secret::new(b"s");
     assert_eq!(secret.decode(&[]), Err(Refused::Junk));
     assert_eq!(secret.decode(&[7; 16]), Err(Refused::Junk));
@@ -72,7 +72,7 @@ fn what_a_secret_refuses() {
     assert_eq!(secret.decode(&[7; 48]), Err(Refused::OtherSecret));
     assert_eq!(secret.decode(&vec![7; 65_536]), Err(Refused::Junk));
     assert_eq!(secret.decode(b"heartbeat::junk"), Err(Refused::Junk));
-    // Right key and prefix, but its last block is cut off and with it the padding.
+    // The key and prefix are right, but the last block, which holds the padding, is missing.
     let mut cut = secret.encode(&name(&format!("a@{}", "b".repeat(60))), [1; 16]);
     cut.truncate(cut.len() - 16);
     assert_eq!(secret.decode(&cut), Err(Refused::Junk));
@@ -80,7 +80,7 @@ fn what_a_secret_refuses() {
 }
 
 #[test]
-fn without_a_secret_encrypted_ones_are_told_from_junk() {
+fn distinguishes_encrypted_packets_from_junk_without_a_secret() {
     for (packet, _) in recorded("## B.") {
         assert_eq!(gossip::hear(&packet), Err(Refused::Encrypted));
     }
@@ -93,14 +93,14 @@ fn without_a_secret_encrypted_ones_are_told_from_junk() {
 }
 
 #[test]
-fn sent_as_otp_26_and_later_send() {
+fn encodes_like_otp_26_and_later() {
     let sent = gossip::encode(&name("app_a2@127.0.0.1"));
     assert_eq!(sent, b"heartbeat::\x83t\0\0\0\x01w\x04nodew\x10app_a2@127.0.0.1");
     assert_eq!(sent.len(), 41);
 }
 
 #[test]
-fn other_forms_of_the_format() {
+fn accepts_other_term_encodings() {
     // OTP 25: term_to_binary(#{more => [1, 2], node => 'a@bxx..x'}, [compressed]).
     let compressed = hex(
         "6865617274626561743a3a835000000082789c2b616060604a6160c9cd2f4acd66606204b1f3f253525318d2131d922ae800004aa635be",
@@ -121,7 +121,7 @@ fn other_forms_of_the_format() {
 }
 
 #[test]
-fn what_is_no_heartbeat() {
+fn rejects_packets_that_are_not_heartbeats() {
     for text in ["", "heartbeat:", "heartbeat::", "heartbeat::junk", "Heartbeat::\u{83}"] {
         assert_eq!(gossip::decode(text.as_bytes()), None, "{text}");
     }
@@ -137,13 +137,13 @@ fn what_is_no_heartbeat() {
 
 proptest! {
     #[test]
-    fn round_trip(alive in "[a-z0-9_-]{1,100}", host in "[a-z0-9.:-]{1,100}") {
+    fn plain_heartbeats_round_trip(alive in "[a-z0-9_-]{1,100}", host in "[a-z0-9.:-]{1,100}") {
         let node = name(&format!("{alive}@{host}"));
         prop_assert_eq!(gossip::decode(&gossip::encode(&node)), Some(node));
     }
 
     #[test]
-    fn round_trip_under_a_secret(alive in "[a-z0-9_-]{1,100}", secret in any::<Vec<u8>>(), vector in any::<[u8; 16]>()) {
+    fn encrypted_heartbeats_round_trip(alive in "[a-z0-9_-]{1,100}", secret in any::<Vec<u8>>(), vector in any::<[u8; 16]>()) {
         let node = name(&format!("{alive}@host"));
         let secret = Secret::new(&secret);
         let packet = secret.encode(&node, vector);
@@ -152,12 +152,12 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_under_a_secret(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn secret_rejects_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         prop_assert!(Secret::new(b"s").decode(&bytes).is_err());
     }
 
     #[test]
-    fn any_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let _ = gossip::decode(&bytes);
         let _ = gossip::decode(&[b"heartbeat::\x83".as_slice(), &bytes].concat());
         let _ = gossip::decode(&[b"heartbeat::\x83t\0\0\0\x01".as_slice(), &bytes].concat());

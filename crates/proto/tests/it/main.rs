@@ -1,6 +1,6 @@
-//! The tests of the protocol through its public functions: one program, a module for each part of the protocol.
+//! Tests of the crate's public API, built as one binary with a module for each part of the protocol.
 
-#![allow(clippy::unwrap_used, reason = "a test ends where a step fails")]
+#![allow(clippy::unwrap_used, reason = "tests should panic when a step fails")]
 
 mod control;
 mod epmd;

@@ -1,5 +1,5 @@
-//! Scopes of `pg` over a virtual network, under seeds: once it is quiet, every node sees exactly the memberships of the
-//! nodes that it is connected with, and its own.
+//! Seeded simulations of `pg` on a virtual network. Once the network is quiet, every node must see exactly its local
+//! memberships and those of the nodes it is connected to.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashSet};
@@ -10,7 +10,7 @@ use beamline_term::{Creation, Pid, Term, atom};
 
 #[derive(Debug, Clone)]
 enum Event {
-    Message { link: u64, to: usize, message: Term },
+    Message { connection: u64, to: usize, message: Term },
     Down { to: usize, incarnation: u32, pid: Pid },
 }
 
@@ -18,61 +18,61 @@ struct Node {
     scope: Scope,
     incarnation: u32,
     processes: Vec<Pid>,
-    /// Processes of anywhere that the scope watches.
-    watched: HashSet<Pid>,
-    /// What the application asked for.
+    /// The local and remote processes that the scope monitors.
+    monitored: HashSet<Pid>,
+    /// The memberships that the application requested.
     joined: BTreeMap<(Term, Pid), usize>,
 }
 
-struct World {
+struct Simulation {
     seed: u64,
     now: u64,
     order: u64,
     incarnations: u32,
     nodes: Vec<Node>,
-    links: BTreeMap<(usize, usize), u64>,
+    connections: BTreeMap<(usize, usize), u64>,
     events: BinaryHeap<Reverse<(u64, u64)>>,
     contents: BTreeMap<u64, Event>,
-    /// When the last event on a way arrives: none overtakes another.
-    busy: BTreeMap<(usize, usize), u64>,
+    /// The arrival time of the last message on each path, used to keep messages in order.
+    last_arrival: BTreeMap<(usize, usize), u64>,
 }
 
 fn name(index: usize) -> NodeName {
     format!("n{index}@host").parse().expect("a name")
 }
 
-fn home(pid: &Pid) -> usize {
+fn node_of(pid: &Pid) -> usize {
     pid.node().as_str()[1..2].parse().expect("a number")
 }
 
-impl World {
-    fn new(seed: u64, size: usize) -> World {
-        let mut world = World {
+impl Simulation {
+    fn new(seed: u64, size: usize) -> Simulation {
+        let mut sim = Simulation {
             seed: seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1,
             now: 0,
             order: 0,
             incarnations: 0,
             nodes: Vec::new(),
-            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
             events: BinaryHeap::new(),
             contents: BTreeMap::new(),
-            busy: BTreeMap::new(),
+            last_arrival: BTreeMap::new(),
         };
         for index in 0..size {
-            let node = world.fresh(index);
-            world.nodes.push(node);
+            let node = sim.new_node(index);
+            sim.nodes.push(node);
         }
-        world
+        sim
     }
 
-    fn fresh(&mut self, index: usize) -> Node {
+    fn new_node(&mut self, index: usize) -> Node {
         self.incarnations += 1;
         let pid = |id| Pid::new(name(index).to_atom(), id, 0, Creation::new(self.incarnations));
         Node {
             scope: Scope::new(pid(1)),
             incarnation: self.incarnations,
             processes: (2..6).map(pid).collect(),
-            watched: HashSet::new(),
+            monitored: HashSet::new(),
             joined: BTreeMap::new(),
         }
     }
@@ -90,77 +90,77 @@ impl World {
         self.contents.insert(self.order, event);
     }
 
-    fn effects(&mut self, me: usize) {
+    fn run_effects(&mut self, me: usize) {
         while let Some(effect) = self.nodes[me].scope.next_effect() {
             match effect {
                 Effect::SendName { node, message } => {
                     let to = (0..self.nodes.len()).find(|index| name(*index) == node).expect("a node");
                     self.send(me, to, message);
                 }
-                Effect::Send { pid, message } => self.send(me, home(&pid), message),
+                Effect::Send { pid, message } => self.send(me, node_of(&pid), message),
                 Effect::Monitor(pid) => {
-                    let to = home(&pid);
-                    let lives = to == me || self.links.contains_key(&(me.min(to), me.max(to)));
-                    if lives && pid.creation().get() == self.nodes[to].incarnation {
-                        self.nodes[me].watched.insert(pid);
+                    let to = node_of(&pid);
+                    let is_reachable = to == me || self.connections.contains_key(&(me.min(to), me.max(to)));
+                    if is_reachable && pid.creation().get() == self.nodes[to].incarnation {
+                        self.nodes[me].monitored.insert(pid);
                     } else {
                         let (now, incarnation) = (self.now, self.nodes[me].incarnation);
                         self.schedule(now, Event::Down { to: me, incarnation, pid });
                     }
                 }
-                Effect::Demonitor(pid) => drop(self.nodes[me].watched.remove(&pid)),
+                Effect::Demonitor(pid) => drop(self.nodes[me].monitored.remove(&pid)),
                 _ => {}
             }
         }
     }
 
     fn send(&mut self, from: usize, to: usize, message: Term) {
-        if let Some(link) = self.links.get(&(from.min(to), from.max(to))).copied() {
+        if let Some(connection) = self.connections.get(&(from.min(to), from.max(to))).copied() {
             let after = self.now + 1 + self.random(50);
-            let busy = self.busy.entry((from, to)).or_default();
-            *busy = after.max(*busy + 1);
-            let at = *busy;
-            self.schedule(at, Event::Message { link, to, message });
+            let last_arrival = self.last_arrival.entry((from, to)).or_default();
+            *last_arrival = after.max(*last_arrival + 1);
+            let at = *last_arrival;
+            self.schedule(at, Event::Message { connection, to, message });
         }
     }
 
     fn connect(&mut self, a: usize, b: usize) {
         let key = (a.min(b), a.max(b));
-        if a != b && !self.links.contains_key(&key) {
+        if a != b && !self.connections.contains_key(&key) {
             self.order += 1;
-            self.links.insert(key, self.order);
-            for (here, there) in [(a, b), (b, a)] {
-                self.nodes[here].scope.node_up(&name(there));
-                self.effects(here);
+            self.connections.insert(key, self.order);
+            for (local, remote) in [(a, b), (b, a)] {
+                self.nodes[local].scope.node_up(&name(remote));
+                self.run_effects(local);
             }
         }
     }
 
     fn disconnect(&mut self, a: usize, b: usize) {
-        if self.links.remove(&(a.min(b), a.max(b))).is_some() {
-            for (here, there) in [(a, b), (b, a)] {
+        if self.connections.remove(&(a.min(b), a.max(b))).is_some() {
+            for (local, remote) in [(a, b), (b, a)] {
                 let gone: Vec<Pid> =
-                    self.nodes[here].watched.iter().filter(|pid| home(pid) == there).cloned().collect();
+                    self.nodes[local].monitored.iter().filter(|pid| node_of(pid) == remote).cloned().collect();
                 for pid in gone {
-                    self.down(here, &pid);
+                    self.down(local, &pid);
                 }
             }
         }
     }
 
     fn down(&mut self, at: usize, pid: &Pid) {
-        if self.nodes[at].watched.remove(pid) {
+        if self.nodes[at].monitored.remove(pid) {
             self.nodes[at].scope.process_down(pid);
-            self.effects(at);
+            self.run_effects(at);
         }
     }
 
-    fn mischief(&mut self) {
+    fn random_action(&mut self) {
         let size = self.nodes.len() as u64;
         let (a, b) = (self.random(size) as usize, self.random(size) as usize);
         let group = Term::from(self.random(3) as i64);
-        let which = self.random(4) as usize;
-        let pid = self.nodes[a].processes[which].clone();
+        let index = self.random(4) as usize;
+        let pid = self.nodes[a].processes[index].clone();
         match self.random(12) {
             0..=4 => {
                 *self.nodes[a].joined.entry((group.clone(), pid.clone())).or_default() += 1;
@@ -177,7 +177,7 @@ impl World {
             7 => {
                 let number = 100 + self.order;
                 let fresh = Pid::new(pid.node().clone(), number as u32, 0, pid.creation());
-                self.nodes[a].processes[which] = fresh;
+                self.nodes[a].processes[index] = fresh;
                 self.nodes[a].joined.retain(|(_, member), _| *member != pid);
                 self.down(a, &pid);
             }
@@ -187,10 +187,10 @@ impl World {
                 for other in 0..self.nodes.len() {
                     self.disconnect(a, other);
                 }
-                self.nodes[a] = self.fresh(a);
+                self.nodes[a] = self.new_node(a);
             }
         }
-        self.effects(a);
+        self.run_effects(a);
     }
 
     fn run(&mut self, until: u64) {
@@ -200,14 +200,16 @@ impl World {
             }
             self.events.pop();
             self.now = at;
-            match self.contents.remove(&order).expect("it was scheduled") {
-                Event::Message { link, to, message } if self.links.values().any(|live| *live == link) => {
+            match self.contents.remove(&order).expect("the event was scheduled") {
+                Event::Message { connection, to, message }
+                    if self.connections.values().any(|live| *live == connection) =>
+                {
                     self.nodes[to].scope.message(&message);
-                    self.effects(to);
+                    self.run_effects(to);
                 }
                 Event::Down { to, incarnation, pid } if self.nodes[to].incarnation == incarnation => {
                     self.nodes[to].scope.process_down(&pid);
-                    self.effects(to);
+                    self.run_effects(to);
                 }
                 _ => {}
             }
@@ -216,10 +218,10 @@ impl World {
     }
 
     fn check(&self, label: &str) {
-        for (here, node) in self.nodes.iter().enumerate() {
+        for (local, node) in self.nodes.iter().enumerate() {
             let mut expected: BTreeMap<(Term, Pid), usize> = BTreeMap::new();
-            for (there, other) in self.nodes.iter().enumerate() {
-                if here == there || self.links.contains_key(&(here.min(there), here.max(there))) {
+            for (remote, other) in self.nodes.iter().enumerate() {
+                if local == remote || self.connections.contains_key(&(local.min(remote), local.max(remote))) {
                     expected.extend(other.joined.clone());
                 }
             }
@@ -229,34 +231,34 @@ impl World {
                     *found.entry((group.clone(), pid.clone())).or_default() += 1;
                 }
             }
-            assert_eq!(found, expected, "{label}: what node {here} sees");
-            let peers: BTreeSet<usize> = node.scope.peers().map(home).collect();
-            assert_eq!(peers.len(), node.scope.peers().count(), "{label}: one scope a node");
+            assert_eq!(found, expected, "{label}: memberships on node {local}");
+            let peers: BTreeSet<usize> = node.scope.peers().map(node_of).collect();
+            assert_eq!(peers.len(), node.scope.peers().count(), "{label}: one scope per node");
         }
     }
 }
 
 #[test]
-fn memberships_agree_whatever_happened() {
+fn memberships_converge_after_random_faults() {
     for seed in 1..=500 {
         let size = 2 + (seed % 4) as usize;
-        let mut world = World::new(seed, size);
+        let mut sim = Simulation::new(seed, size);
         for phase in 0..4 {
             for _ in 0..30 {
-                world.mischief();
-                let pause = [0, 1, 10, 100][world.random(4) as usize];
-                let until = world.now + pause;
-                world.run(until);
+                sim.random_action();
+                let pause = [0, 1, 10, 100][sim.random(4) as usize];
+                let until = sim.now + pause;
+                sim.run(until);
             }
-            let until = world.now + 10_000;
-            world.run(until);
-            world.check(&format!("seed {seed}, phase {phase}"));
+            let until = sim.now + 10_000;
+            sim.run(until);
+            sim.check(&format!("seed {seed}, phase {phase}"));
         }
     }
 }
 
 #[test]
-fn many_leave_at_once() {
+fn bulk_leave_is_not_quadratic() {
     let peer = Pid::new(atom("b@h"), 0, 0, Creation::new(4));
     let pids: Vec<Pid> = (1..=200_000).map(|id| Pid::at(peer.origin(), id, 0)).collect();
     let list = |pids: &[Pid]| Term::list(pids.iter().cloned().map(Term::from));
@@ -267,17 +269,17 @@ fn many_leave_at_once() {
     let leaving: Vec<Pid> = pids.into_iter().rev().collect();
     let start = std::time::Instant::now();
     scope.message(&(atom("leave"), peer, list(&leaving), Term::list([1.into()])).into());
-    assert!(start.elapsed().as_secs() < 10, "it takes time with the square of them");
+    assert!(start.elapsed().as_secs() < 10, "leaving must not take quadratic time");
     assert_eq!(scope.members(&1.into()).expect("two joined twice").remote().len(), 2);
 }
 
 #[test]
-fn the_messages_are_those_of_otp() {
+fn messages_match_otp() {
     let pid = |node: &str, id| {
         Pid::new(format!("{node}@h").parse::<NodeName>().expect("a name").to_atom(), id, 0, Creation::new(4))
     };
     let (mut scope, peer) = (Scope::new(pid("a", 1)), pid("b", 1));
-    let said = |scope: &mut Scope| -> Vec<String> {
+    let sent = |scope: &mut Scope| -> Vec<String> {
         std::iter::from_fn(|| scope.next_effect())
             .filter_map(|effect| match effect {
                 Effect::Send { message, .. } | Effect::SendName { message, .. } => Some(message.to_string()),
@@ -287,30 +289,30 @@ fn the_messages_are_those_of_otp() {
     };
     scope.join(&atom("g").into(), &[pid("a", 7)]);
     scope.node_up(&"b@h".parse().expect("a name"));
-    assert_eq!(said(&mut scope), ["{:discover, #PID<a@h.1.0>}"]);
+    assert_eq!(sent(&mut scope), ["{:discover, #PID<a@h.1.0>}"]);
     scope.message(&(atom("discover"), peer.clone(), 1).into());
     let sync = "{:\"$gen_cast\", {:sync, #PID<a@h.1.0>, [g: [#PID<a@h.7.0>]]}}";
-    assert_eq!(said(&mut scope), [sync, "{:discover, #PID<a@h.1.0>}"]);
+    assert_eq!(sent(&mut scope), [sync, "{:discover, #PID<a@h.1.0>}"]);
     scope.join(&"x".into(), &[pid("a", 8), pid("a", 8)]);
     scope.leave(&"x".into(), &[pid("a", 8)]);
     scope.process_down(&pid("a", 8));
-    let heard = [
+    let expected = [
         "{:join, #PID<a@h.1.0>, \"x\", [#PID<a@h.8.0>, #PID<a@h.8.0>]}",
         "{:leave, #PID<a@h.1.0>, #PID<a@h.8.0>, [\"x\"]}",
         "{:leave, #PID<a@h.1.0>, #PID<a@h.8.0>, [\"x\"]}",
     ];
-    assert_eq!(said(&mut scope), heard);
-    // A scope speaks for its own node alone, and what is no message of pg changes nothing.
-    for odd in [
+    assert_eq!(sent(&mut scope), expected);
+    // A scope can only announce processes on its node, and messages outside the protocol are ignored.
+    for ignored in [
         Term::from((atom("join"), peer.clone(), 1, pid("c", 1))),
         (atom("join"), pid("c", 1), 1, pid("c", 2)).into(),
         (atom("leave"), peer.clone(), pid("b", 9), Term::list([1.into()])).into(),
         (atom("sync"), peer.clone(), Term::nil()).into(),
         atom("junk").into(),
     ] {
-        scope.message(&odd);
+        scope.message(&ignored);
     }
-    assert!(said(&mut scope).is_empty());
+    assert!(sent(&mut scope).is_empty());
     assert_eq!(scope.groups().count(), 1);
     scope.message(&(atom("join"), peer.clone(), 1, pid("b", 2)).into());
     assert_eq!(scope.members(&1.into()).expect("members").remote(), [pid("b", 2)]);

@@ -1,4 +1,4 @@
-//! What processes and nodes do, and which of it a seed lets happen.
+//! The actions of simulated processes and nodes, and the seeded choice between them.
 
 use super::*;
 
@@ -43,7 +43,7 @@ impl World {
 
     pub(super) fn demonitor_out(&mut self, from: &Pid, reference: Reference, watch: Watch<Line>) {
         let Target::Pid(to) = watch.target else {
-            let there = (0..NODES).find(|node| name(*node) == watch.node).expect("a node of this world");
+            let there = (0..NODES).find(|node| name(*node) == watch.node).expect("a simulated node");
             return match watch.line {
                 Some(line) => {
                     let control = Control::Demonitor { from: from.clone(), to: Target::Name(NAME), reference };
@@ -74,7 +74,7 @@ impl World {
             self.connect(here, there);
             self.up[&(here, there)]
         });
-        // Connecting may have been the end of it.
+        // Reconnecting may have broken a link and killed the process.
         let Some(process) = self.processes.get_mut(own) else { return };
         if !process.ties.link(peer, line) {
             return;
@@ -105,7 +105,7 @@ impl World {
             process.journal.open.remove(peer);
             *process.journal.ended.entry(peer.clone()).or_default() += 1;
             let other = self.process(peer);
-            assert!(other.ties.unlink_here(own), "both ends of a link within a node change together");
+            assert!(other.ties.unlink_here(own), "both ends of a local link change together");
             other.journal.open.remove(own);
             *other.journal.ended.entry(own.clone()).or_default() += 1;
         } else if let Some(line) = process.ties.unlink(peer, id) {
@@ -151,20 +151,20 @@ impl World {
         match peer.and_then(|peer| self.processes.get_mut(&peer)) {
             Some(other) => other.ties.watched(reference, Watcher { pid: own.clone(), name, line: None }),
             None => {
-                self.process(own).ties.down(&reference, None).expect("it has just been set");
+                self.process(own).ties.down(&reference, None).expect("the monitor was just set");
                 self.told_down(own, &reference);
             }
         }
     }
 
-    /// Asks another node for a process that is tied to this one.
+    /// Spawns a process on another node with a link, a monitor or both.
     pub(super) fn spawn_on(&mut self, own: &Pid, there: usize) {
         let here = node_of(own);
         if here == there {
             return;
         }
         self.connect(here, there);
-        // Connecting may have been the end of it.
+        // Reconnecting may have broken a link and killed the process.
         if !self.processes.contains_key(own) {
             return;
         }
@@ -209,7 +209,7 @@ impl World {
                     self.demonitor(&own, &set[index]);
                 }
             }
-            // The name of its node becomes its own, or nobody's.
+            // Register or unregister the node's single name.
             16 => self.names[node_of(&own)] = Some(own.clone()),
             17 => self.names[node_of(&own)] = None,
             18..20 => {
@@ -227,11 +227,11 @@ impl World {
             }
             21 if self.each > 1 => self.end(&own),
             22 if self.each > 1 || self.random(4) == 0 => {
-                // One side notices now; the other when it likes, or when they connect again.
+                // One side notices the disconnect now. The other notices later, at the latest when they reconnect.
                 let (a, b) = (self.random(NODES), self.random(NODES));
                 self.notice(a, b);
             }
-            // Few are enough: they stay until something ends them.
+            // Limit the number of spawned processes, because they never exit by themselves.
             23..26 if self.processes.len() < NODES * (self.each + 2) => self.spawn_on(&own, node_of(&peer)),
             26 if self.processes.len() > NODES * self.each => self.end(&own),
             _ if self.random(10) == 0 => self.restart(node_of(&own)),
@@ -241,7 +241,7 @@ impl World {
 
     pub(super) fn restart(&mut self, node: usize) {
         let old: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == node).cloned().collect();
-        // It says nothing more.
+        // The node stops without sending any signals.
         old.iter().for_each(|pid| drop(self.processes.remove(pid)));
         self.aliases.retain(|_, owner| node_of(owner) != node);
         self.names[node] = None;

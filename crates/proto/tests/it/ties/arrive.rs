@@ -1,4 +1,4 @@
-//! What a signal does that has arrived, and who is told.
+//! The handling of incoming signals in the simulation.
 
 use super::*;
 
@@ -93,14 +93,14 @@ impl World {
                     self.demonitor_out(&owner, to, watch);
                 }
             }
-            other => panic!("{other:?} is not sent here"),
+            other => panic!("unexpected signal {other:?}"),
         }
     }
 
-    /// Who asked for a process hears of it, and is tied before anything else of it is looked at.
+    /// Handles a spawn reply. The link and monitor are set up before any other signal from the new process is handled.
     pub(super) fn started(&mut self, line: Line, reference: Reference, own: &Pid, flags: u8, pid: Pid) {
         let asked = self.asked.remove(&reference);
-        assert_eq!(asked, Some((own.clone(), line)), "the connection over which it was asked for is there");
+        assert_eq!(asked, Some((own.clone(), line)), "the reply arrives on the request's connection");
         let (is_linked, is_watched) = (flags & 1 != 0, flags & 2 != 0);
         let has_given_up = self.random(8) == 0;
         if let Some(process) = self.processes.get_mut(own)
@@ -124,17 +124,17 @@ impl World {
         }
     }
 
-    /// A monitor by name is taken away: the name may be another's by now.
+    /// Removes a monitor that was set by name. The name may belong to another process by now.
     pub(super) fn unwatched_by_name(&mut self, node: usize, reference: &Reference, line: Option<Line>) {
-        let here = self.processes.iter_mut().filter(|(pid, _)| node_of(pid) == node);
-        for (_, process) in here {
+        let processes = self.processes.iter_mut().filter(|(pid, _)| node_of(pid) == node);
+        for (_, process) in processes {
             process.ties.unwatched(reference, line.as_ref());
         }
     }
 
     pub(super) fn told_exit(&mut self, pid: &Pid, peer: &Pid) {
         let Some(process) = self.processes.get_mut(pid) else { return };
-        assert!(process.journal.open.remove(peer), "{pid:?} hears an exit of {peer:?} that it did not wait for");
+        assert!(process.journal.open.remove(peer), "{pid:?} got an unexpected exit signal from {peer:?}");
         *process.journal.ended.entry(peer.clone()).or_default() += 1;
         if !process.traps {
             self.end(&pid.clone());
@@ -144,7 +144,7 @@ impl World {
     pub(super) fn told_down(&mut self, pid: &Pid, reference: &Reference) {
         if let Some(process) = self.processes.get_mut(pid) {
             let known = process.journal.watching.remove(reference);
-            assert!(known.is_some(), "{pid:?} hears a DOWN twice, or of a monitor that it took away");
+            assert!(known.is_some(), "{pid:?} got a duplicate DOWN, or one for a removed monitor");
         }
     }
 }

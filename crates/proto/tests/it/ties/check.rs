@@ -1,10 +1,10 @@
-//! That all were told once, and nothing is left.
+//! Checks that every signal was delivered exactly once and that no state is left behind.
 
 use super::*;
 
 impl World {
     pub(super) fn settle(&mut self) {
-        // A side whose peer has lost the connection notices.
+        // Let both sides notice any half-closed connection.
         for a in 0..NODES {
             for b in 0..NODES {
                 if self.up.get(&(b, a)) != self.up.get(&(a, b)) {
@@ -21,20 +21,20 @@ impl World {
             let links: HashSet<&Pid> = process.ties.links().collect();
             for peer in &links {
                 let back = self.processes.get(*peer).is_some_and(|other| other.ties.links().any(|end| end == pid));
-                assert!(back, "{pid:?} is linked with {peer:?}, which is not linked with it");
+                assert!(back, "{pid:?} is linked to {peer:?}, but not vice versa");
             }
             let journal = &process.journal;
             for (peer, established) in &journal.established {
                 let ended = journal.ended.get(peer).copied().unwrap_or(0) + u32::from(links.contains(peer));
-                assert_eq!(*established, ended, "every link of {pid:?} with {peer:?} ends once, or lasts");
+                assert_eq!(*established, ended, "every link from {pid:?} to {peer:?} is active or was removed once");
             }
             assert_eq!(
                 links,
                 journal.open.iter().collect(),
-                "{pid:?} waits for the exits of those that it is linked with"
+                "{pid:?} expects exit signals from exactly its linked processes"
             );
         }
-        // A monitor that one side forgot would either never fire or never be forgotten by the other.
+        // A monitor that only one side knows about would either never fire or leak.
         let mut set: Vec<(&Pid, Object)> = Vec::new();
         let mut known: Vec<(&Pid, Object)> = Vec::new();
         for (pid, process) in &self.processes {
@@ -46,11 +46,11 @@ impl World {
         }
         set.sort();
         known.sort();
-        assert_eq!(set, known, "who watches, and who is known as watching");
-        assert!(self.asked.is_empty(), "who asked for a process was answered, or lost the connection");
+        assert_eq!(set, known, "both sides agree on the monitors");
+        assert!(self.asked.is_empty(), "every spawn request got a reply or lost its connection");
     }
 
-    /// Everybody lets go of everything.
+    /// Removes every link, monitor and alias, and checks that all tables end up empty.
     pub(super) fn let_go(&mut self) {
         let everybody: Vec<Pid> = self.processes.keys().cloned().collect();
         for pid in &everybody {
@@ -62,15 +62,15 @@ impl World {
             for reference in set {
                 self.demonitor(pid, &reference);
             }
-            let own: Vec<Reference> =
+            let aliases: Vec<Reference> =
                 self.aliases.iter().filter(|(_, owner)| *owner == pid).map(|(alias, _)| alias.clone()).collect();
-            for alias in own {
+            for alias in aliases {
                 self.process(pid).ties.unalias(&alias);
             }
         }
         self.settle();
         for (pid, process) in &self.processes {
-            assert!(process.ties.is_empty(), "{pid:?} keeps {:?}", process.ties);
+            assert!(process.ties.is_empty(), "{pid:?} still has {:?}", process.ties);
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Processes of three nodes over a virtual network, under seeds: links, monitors by pid and by name, aliases and processes
-//! that are tied from their first step, while signals are delayed, connections break at each side in its own time, processes
-//! end, names change hands and nodes restart.
+//! Seeded simulations of links, monitors, aliases and linked spawns across three nodes.
 //!
-//! Here signals of one pair of processes keep their order, and between pairs any order may happen: that this is so on the wire
-//! is shown where it is written, by `connection::protocol_tests` of the node. [`World`] is also the compact example of an owner
-//! of [`Ties`]: see `World::arrive`.
+//! Signals are delayed, each side notices a broken connection at a different time, processes exit, names change owners
+//! and nodes restart.
+//!
+//! Signals between a pair of processes stay in order, while different pairs interleave freely. The node crate's
+//! `connection::protocol_tests` check that real connections give this guarantee. [`World`] also serves as a compact
+//! example of using [`Ties`]. See `World::arrive`.
 
 mod act;
 mod arrive;
@@ -18,23 +19,23 @@ use beamline_term::{Atom, Creation, Pid, Reference, atom};
 
 type Line = u64;
 
-/// What a process is told, and what it did itself: the basis of every check.
+/// A record of a process's actions and the signals it received, which the checks compare against.
 #[derive(Default)]
 struct Journal {
-    /// Links that became active, by peer, and how each of them ended.
+    /// The number of links that were established and removed, by peer.
     established: HashMap<Pid, u32>,
     ended: HashMap<Pid, u32>,
-    /// Peers whose exit signals it may hear: linked, and not unlinked by itself since.
+    /// The peers whose exit signals the process can receive: linked, and not unlinked since.
     open: HashSet<Pid>,
-    /// Monitors that it set and neither took away nor heard of.
+    /// The monitors that the process has set, and that have neither fired nor been removed.
     watching: HashMap<Reference, Object>,
 }
 
-/// What a monitor looks at.
+/// The target of a monitor.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Object {
     Pid(Pid),
-    /// Whoever has the name of this node.
+    /// The process that holds the registered name on this node.
     Name(usize),
 }
 
@@ -63,22 +64,22 @@ struct Process {
 struct World {
     seed: u64,
     numbers: u64,
-    /// How many processes a node begins with. With one, signals of the same pair meet all the time.
+    /// The initial number of processes per node. With one, signals between the same pair cross frequently.
     each: usize,
     creations: [u32; NODES],
-    /// By pid, so that a seed gives the same schedule each time.
+    /// Ordered by pid, so that a seed always gives the same schedule.
     processes: BTreeMap<Pid, Process>,
-    /// All that ever were, also those that have ended and those of nodes that have restarted.
+    /// Every process ever spawned, including those that exited or whose node restarted.
     known: Vec<Pid>,
-    /// Who has the one name of each node.
+    /// The owner of each node's single registered name.
     names: [Option<Pid>; NODES],
-    /// Who asked for a process, and over which connection.
+    /// The requester and the connection of each pending spawn request.
     asked: BTreeMap<Reference, (Pid, Line)>,
-    /// Which connection each side believes in.
+    /// The connection that each side considers open.
     up: BTreeMap<(usize, usize), Line>,
-    /// Signals under way, in order by connection and pair.
+    /// The signals in flight, queued per connection and pair of processes.
     wire: BTreeMap<(Line, usize, String), VecDeque<Control>>,
-    /// Aliases of all processes, with a bit for whether messages still go there.
+    /// The owner of each alias.
     aliases: BTreeMap<Reference, Pid>,
 }
 
@@ -90,7 +91,7 @@ fn name(node: usize) -> Atom {
 }
 
 fn node_of(pid: &Pid) -> usize {
-    (0..NODES).find(|node| name(*node) == *pid.node()).expect("a node of this world")
+    (0..NODES).find(|node| name(*node) == *pid.node()).expect("a simulated node")
 }
 
 impl World {
@@ -141,10 +142,10 @@ impl World {
     }
 
     fn process(&mut self, pid: &Pid) -> &mut Process {
-        self.processes.get_mut(pid).expect("it lives")
+        self.processes.get_mut(pid).expect("the process is alive")
     }
 
-    /// Both sides get a new connection; a side that has not noticed the end of the last one does so now.
+    /// Opens a new connection unless one is open. A side that had not noticed the previous one closing does so first.
     fn connect(&mut self, a: usize, b: usize) {
         if self.up.contains_key(&(a, b)) && self.up.contains_key(&(b, a)) {
             return;
@@ -156,13 +157,14 @@ impl World {
         self.up.insert((b, a), line);
     }
 
-    /// One side sees that its connection is gone. What was under way to it is lost; what it sent may still arrive.
+    /// Makes one side notice that its connection has closed. Signals in flight to it are lost, but those it sent can
+    /// still arrive.
     fn notice(&mut self, own: usize, peer: usize) {
         let Some(line) = self.up.remove(&(own, peer)) else { return };
         self.wire.retain(|(over, to, _), _| (*over, *to) != (line, own));
         self.asked.retain(|_, (pid, over)| node_of(pid) != own || *over != line);
-        let here: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == own).cloned().collect();
-        for pid in here {
+        let pids: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == own).cloned().collect();
+        for pid in pids {
             let Some(process) = self.processes.get_mut(&pid) else { continue };
             let lost = process.ties.lost(&line);
             for (reference, _) in lost.watches {
@@ -178,15 +180,15 @@ impl World {
         self.send_in_order(line, (node_of(from), node_of(to)), format!("{from:?} {to:?}"), control);
     }
 
-    /// The same for what is not between two processes, with all that must keep its order with it.
+    /// Sends a signal. Signals with the same `order` key stay in order.
     fn send_in_order(&mut self, line: Line, (here, there): (usize, usize), order: String, control: Control) {
-        // A side that does not believe in the connection any more sends into the void.
+        // The signal is lost unless both sides consider the connection open.
         if self.up.get(&(here, there)) == Some(&line) && self.up.get(&(there, here)) == Some(&line) {
             self.wire.entry((line, there, order)).or_default().push_back(control);
         }
     }
 
-    /// To whoever has a name.
+    /// Sends a signal to the registered name on a node.
     fn send_to_name(&mut self, line: Line, there: usize, from: &Pid, control: Control) {
         self.send_in_order(line, (node_of(from), there), format!("{from:?} name"), control);
     }
@@ -207,7 +209,7 @@ impl World {
             self.wire.insert(key, queue);
         }
         if let Some(control) = signal {
-            // Who has noticed the end of the connection reads it no more.
+            // A side that has noticed the disconnect no longer reads from the connection.
             if (0..NODES).any(|from| self.up.get(&(to, from)) == Some(&line)) {
                 self.arrive(line, to, control);
             }
@@ -217,7 +219,7 @@ impl World {
 }
 
 impl Process {
-    /// It becomes linked by what a peer says.
+    /// Handles a link that the peer created.
     fn linked(&mut self, peer: &Pid, line: Line) {
         let before = self.ties.links().any(|other| other == peer);
         let replaced = self.ties.linked(peer, Some(line));
@@ -245,7 +247,7 @@ fn schedule(seed: u64) {
     for _ in 0..3 {
         for _ in 0..120 {
             world.mischief();
-            // In bursts, so that several signals of a pair are under way at a time.
+            // Deliver in bursts, so that several signals between a pair are in flight at once.
             if world.random(4) == 0 {
                 for _ in 0..world.random(8) {
                     world.deliver_one();
@@ -259,7 +261,7 @@ fn schedule(seed: u64) {
 }
 
 #[test]
-fn everybody_is_told_once_and_nothing_is_left() {
+fn signals_are_delivered_once_and_nothing_leaks() {
     let count = std::env::var("TIES_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
     let first = std::env::var("TIES_FIRST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let failed: Vec<u64> =

@@ -1,9 +1,11 @@
-//! Names that a member has lost, though their processes live.
+//! Restores names that a member has dropped even though their processes are alive.
 //!
-//! OTP 26 and later let go of everything that belongs to a node when a session with it is out of step. If they have by then
-//! heard of that node from others, no new session follows, and its names stay away. That happens where a node meets many of a
-//! cluster at once. All that the node itself sees of it is that its session was cancelled, as others are that end well: it asks for
-//! its names, and gives all of them again if one is gone.
+//! When a session gets out of step, OTP 26 and later drop everything that belongs to the other node. If they have
+//! already learnt about that node from a third one, no new session starts and its names stay missing. This happens when
+//! a node connects to many members at once.
+//!
+//! The affected node only sees a cancelled session, which is usually harmless. It therefore looks up its names on the
+//! member, and resends all of them if any is missing.
 
 use std::time::Duration;
 
@@ -13,14 +15,15 @@ use super::message::{self, Entry, Op};
 use super::{GLOBAL, Global, LockId};
 use crate::NodeName;
 
-/// Of so many names one is among the lost: those that were registered since are there.
-const ASKED: usize = 64;
+/// The number of names to look up. One is not enough, because names registered after the loss are present.
+const SAMPLE_SIZE: usize = 64;
 
-/// After the names have changed that a node was told by others; while they are locked, it may let us wait for seconds.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The delay before the check, which lets the member apply name changes from other nodes. A lookup can block for
+/// seconds while the names are locked.
+const CHECK_DELAY: Duration = Duration::from_millis(100);
 
 impl Global {
-    /// A session was cancelled, by the peer or by us.
+    /// Records that either side cancelled a session.
     pub(super) fn session_cancelled(&mut self, node: &NodeName) {
         if self.up.contains(node) {
             self.cancelled.insert(node.clone(), None);
@@ -28,10 +31,10 @@ impl Global {
         }
     }
 
-    /// A member may have lost our names, if it has cancelled a session.
+    /// Schedules a check of our names on a member, if a session with it was cancelled.
     pub(super) fn doubt_names(&mut self, node: &NodeName) {
         if let (true, Some(due)) = (self.known.contains_key(node), self.cancelled.get_mut(node)) {
-            *due = Some(self.now + PAUSE);
+            *due = Some(self.now + CHECK_DELAY);
         }
     }
 
@@ -39,16 +42,16 @@ impl Global {
         self.cancelled.values().flatten().min().copied()
     }
 
-    /// Asks those that are due for our names.
+    /// Looks up our names on the members whose check is due.
     pub(super) fn tick_names(&mut self) {
         if self.names_deadline().is_none_or(|due| due > self.now) {
             return;
         }
         if self.locks.is_set(&Term::Atom(GLOBAL)) {
-            self.cancelled.values_mut().flatten().for_each(|due| *due = self.now + PAUSE);
+            self.cancelled.values_mut().flatten().for_each(|due| *due = self.now + CHECK_DELAY);
             return;
         }
-        let own: Vec<Term> = self.own_names().map(|entry| entry.name).take(ASKED).collect();
+        let own: Vec<Term> = self.own_names().map(|entry| entry.name).take(SAMPLE_SIZE).collect();
         let is_due = |due: &Option<Duration>| due.is_some_and(|due| due <= self.now);
         let due: Vec<NodeName> =
             self.cancelled.iter().filter(|(_, due)| is_due(due)).map(|(node, _)| node.clone()).collect();
@@ -60,14 +63,14 @@ impl Global {
         }
     }
 
-    /// What a member has found of the name that it was asked for.
+    /// Handles a member's reply to a name lookup.
     pub(super) fn names_checked(&mut self, node: &NodeName, is_there: bool) {
         if !is_there && self.known.contains_key(node) {
             self.remind_later(node.clone());
         }
     }
 
-    /// Gives a member our names again, under a lock of ours that is set there.
+    /// Resends our names to a member. We must hold `lock` on that member.
     pub(super) fn remind(&mut self, node: &NodeName, lock: &LockId) {
         let names: Vec<Op> = self.own_names().map(Op::Insert).collect();
         let version = self.version_of(node);
