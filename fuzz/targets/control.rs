@@ -28,18 +28,19 @@ fn read(flags: Flags, head: &[u8], body: &[u8]) -> Option<Message> {
 fn compare(call: &Execute, message: Option<&Message>) {
     let (name, arguments, tag, leader) = (call.name(), call.arguments(), call.tag(), call.group_leader());
     assert!(!arguments.is_empty() && !tag.is_empty());
-    let whole = call.whole();
+    let whole = call.decode();
     let Some(Message { control, payload }) = message else { return assert!(whole.is_err()) };
     let (request, rest) = whole.expect("the message is valid");
     assert_eq!((&Control::SpawnRequest(request.clone()), &rest), (control, payload));
     assert_eq!(leader.as_ref(), Some(&request.group_leader));
-    assert!(call.is_of(request.from.node()) && !call.is_of(&atom("nobody@nowhere")));
+    assert!(call.is_from(request.from.node()) && !call.is_from(&atom("nobody@nowhere")));
     assert!(request.options.monitor && !request.options.link);
     // If the payload is well-formed, it must match too.
     let mut decoder = Decoder::new(payload);
     let Ok(elements) = decoder.term() else { return };
     // Skip payloads that are not exactly one proper list of four elements.
-    let Some(elements) = elements.as_list().filter(|elements| elements.iter().len() == 4 && decoder.rest().is_empty()) else {
+    let Some(elements) = elements.as_list().filter(|elements| elements.iter().len() == 4 && decoder.rest().is_empty())
+    else {
         return;
     };
     let elements: Vec<_> = elements.iter().collect();
@@ -51,7 +52,7 @@ fn compare(call: &Execute, message: Option<&Message>) {
 
     let process = Pid::new(atom("a@h"), 1, 2, Creation::new(7));
     let mut out = Vec::new();
-    frame::write_answer(&mut out, Flags::OFFERED, call, &process, |out| encode::atom_str(out, "why"))
+    frame::write_reply(&mut out, Flags::OFFERED, call, &process, |out| encode::atom_str(out, "why"))
         .expect("the reply fits in a frame");
     let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..]));
     let mut next = || match reader.next_frame() {
@@ -69,7 +70,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let _ = read(pass_through, &[112, 131], data);
     let message = read(Flags::OFFERED, &[131, 68, 0], data);
     let own = Origin::new(atom("a@h"), Creation::new(7));
-    let mut reader = Reader::new(Flags::OFFERED, 1 << 20, framed(&[131, 68, 0], data)).of_node(&own);
+    let mut reader = Reader::new(Flags::OFFERED, 1 << 20, framed(&[131, 68, 0], data)).for_node(&own);
     match reader.next_frame() {
         Ok(Some(Frame::Execute(call))) => compare(&call, message.as_ref()),
         Ok(Some(Frame::Message(other))) => assert_eq!(Some(other), message),

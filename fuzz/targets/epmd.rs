@@ -1,7 +1,7 @@
 //! Fuzzes both sides of epmd: the server with requests in chunks of any size, and the client with arbitrary responses.
 #![no_main]
 
-use beamline_proto::epmd::{Alive, Registry, RequestParser, Then, response};
+use beamline_proto::epmd::{Alive, NextAction, Registry, RequestParser, response};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [setup, data @ ..] = data else { return };
@@ -27,9 +27,9 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         let Some(request) = bytes.chunks(piece).find_map(|piece| parser.push(piece)) else { continue };
         let Some(reply) = registry.handle(connection, request, 1_700_000_000) else { continue };
         match reply.then {
-            Then::Registered => live.push(connection),
-            Then::CloseBoth(other) => live.retain(|one| *one != other),
-            Then::Close | Then::Linger | Then::Exit => {}
+            NextAction::Registered => live.push(connection),
+            NextAction::CloseBoth(other) => live.retain(|one| *one != other),
+            NextAction::Close | NextAction::Linger | NextAction::Exit => {}
         }
         if live.len() > 3 {
             let first = live.remove(0);

@@ -18,11 +18,11 @@ const LIMIT: usize = 1 << 20;
 enum Read {
     Frame(Frame),
     /// A reply that was consumed through the fast path.
-    Answer {
+    Reply {
         words: [u32; 3],
         /// The exit reason, unless the reply was skipped.
         reason: Option<Bytes>,
-        is_end: bool,
+        is_exit: bool,
     },
 }
 
@@ -45,23 +45,23 @@ fn reference(words: [u32; 3]) -> Reference {
 fn read_replies(reader: &mut Reader, plan: &[ReplyAction], reads: &mut Vec<Read>) {
     loop {
         let plan = plan[reads.len() % plan.len()];
-        let Some(answer) = reader.next_answer() else { return };
-        let (words, is_end) = (answer.words, answer.is_end());
-        assert_eq!(answer.end().is_some(), is_end);
-        if let Some((found, reason)) = answer.end() {
+        let Some(reply) = reader.next_reply() else { return };
+        let (words, is_exit) = (reply.words, reply.is_exit());
+        assert_eq!(reply.exit_parts().is_some(), is_exit);
+        if let Some((found, reason)) = reply.exit_parts() {
             let mut expected = Vec::new();
             encode::reference(&mut expected, &reference(words));
             assert!(found == expected && !reason.is_empty());
         }
         let reason = match plan {
-            ReplyAction::Take => Some(answer.into_reason()),
+            ReplyAction::Take => Some(reply.into_reason()),
             ReplyAction::Skip => {
-                answer.pass();
+                reply.skip();
                 None
             }
             ReplyAction::Leave => return,
         };
-        reads.push(Read::Answer { words, reason, is_end });
+        reads.push(Read::Reply { words, reason, is_exit });
     }
 }
 
@@ -87,21 +87,21 @@ fn read(mut reader: Reader, mut stream: &[u8], piece: usize, plan: &[ReplyAction
 
 /// Returns true if the fast path's result matches the fully decoded frame.
 fn is_same(read: Read, frame: Frame) -> bool {
-    let (words, reason, is_end) = match read {
+    let (words, reason, is_exit) = match read {
         Read::Frame(Frame::Execute(execute)) => {
-            let (request, payload) = execute.whole().expect("the full decoder accepted this frame");
+            let (request, payload) = execute.decode().expect("the full decoder accepted this frame");
             let message = Message { control: Control::SpawnRequest(request), payload };
             return frame == Frame::Message(message);
         }
         Read::Frame(other) => return other == frame,
-        Read::Answer { words, reason, is_end } => (words, reason, is_end),
+        Read::Reply { words, reason, is_exit } => (words, reason, is_exit),
     };
     let Frame::Message(Message { control, payload }) = frame else { return false };
     match control {
         Control::MonitorExit { reference: found, .. } => {
-            is_end && found == reference(words) && reason.is_none_or(|reason| reason == payload)
+            is_exit && found == reference(words) && reason.is_none_or(|reason| reason == payload)
         }
-        Control::SpawnReply { reference: found, result: Ok(_), .. } => !is_end && found == reference(words),
+        Control::SpawnReply { reference: found, result: Ok(_), .. } => !is_exit && found == reference(words),
         _ => false,
     }
 }
@@ -122,8 +122,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     assert_eq!(whole.0, pieces.0);
     assert_eq!(whole.1.is_some(), pieces.1.is_some());
 
-    let fast = read(plain().of_node(&origin()), stream, usize::MAX, plan);
-    let in_pieces = read(plain().of_node(&origin()), stream, piece, plan);
+    let fast = read(plain().for_node(&origin()), stream, usize::MAX, plan);
+    let in_pieces = read(plain().for_node(&origin()), stream, piece, plan);
     assert_eq!(fast.0, in_pieces.0);
     assert_eq!(fast.1.is_some(), in_pieces.1.is_some());
     // The fast paths can accept a malformed frame that they only partly read, but must never reject a valid one.

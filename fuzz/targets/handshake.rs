@@ -32,7 +32,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let cookie = if knows_cookie { "c" } else { "other" };
     // Derive the challenge from the whole input. With a fixed challenge, comparison tracing would let the fuzzer find
     // the digest.
-    let challenge = data.iter().fold(2_166_136_261_u32, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619));
+    let challenge =
+        data.iter().fold(2_166_136_261_u32, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619));
     let (mut initiator, first) = if is_nameless {
         Initiator::nameless("h", name("b@h"), cookie.into(), challenge ^ 1)
     } else {

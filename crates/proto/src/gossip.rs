@@ -15,6 +15,9 @@ use bytes::Bytes;
 use crate::NodeName;
 pub use secret::{Refused, Secret};
 
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use crate::deprecated::hear;
+
 /// The prefix of every heartbeat.
 const PREFIX: &[u8] = b"heartbeat::";
 
@@ -45,8 +48,8 @@ pub fn encode(node: &NodeName) -> Vec<u8> {
 /// # Errors
 /// Fails if the packet is not a plain heartbeat. A packet that looks encrypted is reported as such, although junk can
 /// look the same.
-pub fn hear(packet: &[u8]) -> Result<NodeName, Refused> {
-    decode(packet).ok_or(if secret::has_shape(packet) { Refused::Encrypted } else { Refused::Junk })
+pub fn decode_plain(packet: &[u8]) -> Result<NodeName, Refused> {
+    decode(packet).ok_or(if secret::looks_encrypted(packet) { Refused::Encrypted } else { Refused::Junk })
 }
 
 /// Decodes a plain heartbeat and returns its sender, or `None` for any other packet.

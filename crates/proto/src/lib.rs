@@ -15,18 +15,22 @@
 //! | [`global`] | cluster-wide names and locks | module `global` |
 //! | [`pg`] | distributed process groups | module `pg` |
 //! | [`control`] | signals between processes | "Distribution Protocol", control messages |
-//! | [`ties`] | links, monitors and aliases of a process | "Distribution Protocol", protocol for links; "Processes", signals |
+//! | [`links`] | links, monitors and aliases of a process | "Distribution Protocol", protocol for links; "Processes", signals |
 
 pub mod control;
+mod deprecated;
 pub mod epmd;
 pub mod flags;
 pub mod frame;
 pub mod global;
 pub mod gossip;
 pub mod handshake;
+pub mod links;
 pub mod name;
 pub mod pg;
-pub mod ties;
 
 pub use beamline_term::Creation;
 pub use name::{Cookie, NameError, NodeName};
+
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use crate::deprecated::ties;

@@ -5,7 +5,7 @@
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
 
-use super::{Control, Place, Signal, Spawn, SpawnOptions};
+use super::{Control, PayloadPosition, Signal, Spawn, SpawnOptions};
 use crate::flags::Flags;
 
 /// A pre-encoded template for the function calls of one process.
@@ -39,8 +39,8 @@ impl Caller {
     }
 
     /// Returns a request whose reference has the given ID words.
-    pub fn call(&self, words: [u32; 3]) -> Calling<'_> {
-        Calling { caller: self, words }
+    pub fn call(&self, words: [u32; 3]) -> CallRequest<'_> {
+        CallRequest { caller: self, words }
     }
 
     fn reference(&self, words: [u32; 3]) -> Reference {
@@ -67,12 +67,12 @@ impl Caller {
 
 /// An outgoing request to call a function. Its payload holds the function and the arguments.
 #[derive(Clone, Copy, Debug)]
-pub struct Calling<'a> {
+pub struct CallRequest<'a> {
     caller: &'a Caller,
     words: [u32; 3],
 }
 
-impl Calling<'_> {
+impl CallRequest<'_> {
     fn words(&self) -> [u8; WORDS_LEN] {
         // Build a single integer. After three separate stores, a wide load would stall until they reach memory.
         let [one, two, three] = self.words.map(u128::from);
@@ -91,12 +91,12 @@ impl Calling<'_> {
     }
 }
 
-impl Signal for Calling<'_> {
-    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> Place {
+impl Signal for CallRequest<'_> {
+    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         let words = out.len() + self.caller.words;
         out.extend_from_slice(&self.caller.request);
         out[words..words + WORDS_LEN].copy_from_slice(&self.words());
-        Place::Behind
+        PayloadPosition::Behind
     }
 
     fn to_control(&self) -> Control {

@@ -9,7 +9,7 @@ use crate::flags::Flags;
 
 /// The position of a signal's payload relative to its control message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum PayloadPosition {
     /// The signal has no payload.
     Nowhere,
     /// The payload follows the control message as a separate term.
@@ -20,7 +20,7 @@ pub enum Place {
 
 impl Control {
     /// Appends the control tuple, stopping where the payload starts.
-    pub(crate) fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition {
         let exit_payload = flags.contains(Flags::EXIT_PAYLOAD);
         match self {
             Control::Link { from, to } => pair(out, 1, from, to),
@@ -69,9 +69,9 @@ impl Control {
             }
         }
         match self {
-            Control::Exit { .. } | Control::Exit2 { .. } if !exit_payload => Place::Inside,
-            _ if self.has_payload() => Place::Behind,
-            _ => Place::Nowhere,
+            Control::Exit { .. } | Control::Exit2 { .. } if !exit_payload => PayloadPosition::Inside,
+            _ if self.has_payload() => PayloadPosition::Behind,
+            _ => PayloadPosition::Nowhere,
         }
     }
 }
@@ -153,7 +153,7 @@ pub(super) fn down(
     from: impl FnOnce(&mut Vec<u8>),
     to: &(impl Field + ?Sized),
     reference: &(impl Field + ?Sized),
-) -> Place {
+) -> PayloadPosition {
     let exit_payload = flags.contains(Flags::EXIT_PAYLOAD);
     if exit_payload {
         head(out, 28, 4);
@@ -163,7 +163,7 @@ pub(super) fn down(
     from(out);
     to.append_to(out);
     reference.append_to(out);
-    if exit_payload { Place::Behind } else { Place::Inside }
+    if exit_payload { PayloadPosition::Behind } else { PayloadPosition::Inside }
 }
 
 pub(super) fn spawn_reply(

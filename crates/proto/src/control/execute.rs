@@ -8,7 +8,7 @@ use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{Atom, Pid};
 use bytes::Bytes;
 
-use super::encode::{Place, down, spawn_reply};
+use super::encode::{PayloadPosition, down, spawn_reply};
 use super::{Control, ControlError, Message, SpawnRequest, decode};
 use crate::flags::Flags;
 
@@ -43,7 +43,7 @@ impl Execute {
     }
 
     /// Returns true if the calling process is on `node`.
-    pub fn is_of(&self, node: &Atom) -> bool {
+    pub fn is_from(&self, node: &Atom) -> bool {
         let name = self.from().strip_prefix(PID);
         let Some([length, name @ ..]) = name else { return false };
         name.get(..usize::from(*length)) == Some(node.as_str().as_bytes())
@@ -80,7 +80,7 @@ impl Execute {
     ///
     /// # Errors
     /// Fails if the request is malformed.
-    pub fn whole(&self) -> Result<(Box<SpawnRequest>, Bytes), ControlError> {
+    pub fn decode(&self) -> Result<(Box<SpawnRequest>, Bytes), ControlError> {
         match Message::decode(&self.body, false)? {
             Message { control: Control::SpawnRequest(request), payload } => Ok((request, payload)),
             _ => Err(ControlError::Payload { operation: 29 }),
@@ -93,7 +93,7 @@ impl Execute {
     }
 
     /// Appends the `MONITOR_EXIT` for `process`, stopping where the reason starts.
-    pub(crate) fn encode_exit(&self, out: &mut Vec<u8>, flags: Flags, process: &Pid) -> Place {
+    pub(crate) fn encode_exit(&self, out: &mut Vec<u8>, flags: Flags, process: &Pid) -> PayloadPosition {
         down(out, flags, |out| encode::pid(out, process), self.from(), self.reference())
     }
 

@@ -4,24 +4,30 @@
 //! signal decode to the same variant, and signals are encoded in the newest form that was negotiated. Sequential trace
 //! tokens are skipped. So are priorities, which only affect receivers that opt in. Payloads stay encoded.
 
-mod answer;
 mod caller;
 mod decode;
 mod encode;
 mod execute;
 mod order;
+mod reply;
 mod signal;
 
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, DecodeError, Pid, Reference, Term};
 use bytes::Bytes;
 
-pub(crate) use answer::Own;
-pub use caller::{Caller, Calling};
+pub use caller::{CallRequest, Caller};
 pub(crate) use decode::Head;
-pub use encode::Place;
+pub use encode::PayloadPosition;
 pub use execute::Execute;
+pub(crate) use reply::ReferencePrefix;
 pub use signal::{Down, Signal, Spawn, Started};
+
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use crate::deprecated::Calling;
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `PayloadPosition`")]
+pub use PayloadPosition as Place;
 
 /// A process, identified by pid or by registered name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

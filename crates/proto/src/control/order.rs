@@ -22,7 +22,7 @@ impl Control {
 
     /// Returns the sender, for signals whose sender must be on the sending node: links, link exits, monitors and spawn
     /// requests. Messages can name any sender, so they return `None`.
-    pub fn own_process(&self) -> Option<&Pid> {
+    pub fn required_sender(&self) -> Option<&Pid> {
         match self {
             Control::Link { from, .. }
             | Control::Exit { from, .. }

@@ -4,20 +4,20 @@ use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
 
 use super::encode::{down, options, spawn_reply};
-use super::{Control, Place, SpawnOptions, SpawnRequest, Target};
+use super::{Control, PayloadPosition, SpawnOptions, SpawnRequest, Target};
 use crate::flags::Flags;
 
 /// A signal that can be encoded as a control message.
 pub trait Signal {
     /// Appends the control tuple in the newest form that `flags` allow, stopping where the payload starts.
-    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place;
+    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition;
 
     /// Returns an owned copy of the signal.
     fn to_control(&self) -> Control;
 }
 
 impl Signal for Control {
-    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place {
+    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition {
         Control::encode(self, out, flags)
     }
 
@@ -53,7 +53,7 @@ impl<'a> From<&'a SpawnRequest> for Spawn<'a> {
 }
 
 impl Signal for Spawn<'_> {
-    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> Place {
+    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         encode::tuple_header(out, 6);
         encode::integer(out, 29);
         encode::reference(out, self.reference);
@@ -64,7 +64,7 @@ impl Signal for Spawn<'_> {
         encode::atom(out, self.function);
         encode::integer(out, self.arity);
         options(out, self.options);
-        Place::Behind
+        PayloadPosition::Behind
     }
 
     fn to_control(&self) -> Control {
@@ -94,9 +94,9 @@ pub struct Started<'a> {
 }
 
 impl Signal for Started<'_> {
-    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> Place {
+    fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         spawn_reply(out, self.reference, self.to, self.flags, Ok(self.pid));
-        Place::Nowhere
+        PayloadPosition::Nowhere
     }
 
     fn to_control(&self) -> Control {
@@ -117,7 +117,7 @@ pub struct Down<'a> {
 }
 
 impl Signal for Down<'_> {
-    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> Place {
+    fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition {
         down(out, flags, |out| encode::pid(out, self.from), self.to, self.reference)
     }
 

@@ -15,9 +15,13 @@ pub mod request;
 pub mod response;
 
 pub use name::{Name, NameError};
-pub use registry::{ConnectionId, Registry, Reply, Then};
+pub use registry::{ConnectionId, NextAction, Registry, Reply};
 pub use request::{NodeInfo, NodeType, Request, RequestError, RequestParser};
 pub use response::{Alive, Listed, ResponseError};
+
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `NextAction`")]
+pub use NextAction as Then;
 
 /// The port that epmd listens on unless `ERL_EPMD_PORT` is set.
 pub const DEFAULT_PORT: u16 = 4369;

@@ -11,6 +11,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::{Name, NodeInfo, Request, RequestError, response};
 
+#[doc(hidden)]
+#[deprecated(since = "0.2.0", note = "use `NextAction`")]
+pub use NextAction as Then;
+
 /// The maximum number of unregistered names whose creations are remembered.
 pub const MAX_FORMER: usize = 1000;
 
@@ -23,12 +27,12 @@ pub struct Reply {
     /// The bytes to write to the client.
     pub bytes: Vec<u8>,
     /// The action to take after writing them.
-    pub then: Then,
+    pub then: NextAction,
 }
 
 /// The action that the server takes after writing a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Then {
+pub enum NextAction {
     /// Close the connection.
     Close,
     /// Keep the connection open, because it holds the node's registration. Close it if the client sends more data.
@@ -118,21 +122,21 @@ impl Registry {
             Err(RequestError::Unacceptable { highest, .. }) => return Some(refusal(highest)),
             Err(_) => return None,
         };
-        let close = |bytes| Some(Reply { bytes, then: Then::Close });
+        let close = |bytes| Some(Reply { bytes, then: NextAction::Close });
         match request {
             Request::Alive2(info) => Some(self.register(connection, info, random)),
             Request::PortPlease2(name) => close(response::encode_port(self.live.get(&name).map(|entry| &entry.info))),
             Request::Names => close(response::encode_names(self.port, self.nodes())),
             Request::Dump => close(self.dump()),
             Request::Kill if self.relaxed || self.connections.is_empty() => {
-                Some(Reply { bytes: response::KILLED.into(), then: Then::Exit })
+                Some(Reply { bytes: response::KILLED.into(), then: NextAction::Exit })
             }
             Request::Kill => close(response::KILL_REFUSED.into()),
             Request::Stop(_) if !self.relaxed => None,
             Request::Stop(name) => match self.live.get(&name).map(|entry| entry.connection) {
                 Some(owner) => {
                     self.closed(owner);
-                    Some(Reply { bytes: response::STOPPED.into(), then: Then::CloseBoth(owner) })
+                    Some(Reply { bytes: response::STOPPED.into(), then: NextAction::CloseBoth(owner) })
                 }
                 None => close(response::STOP_UNKNOWN.into()),
             },
@@ -171,7 +175,7 @@ impl Registry {
         self.connections.insert(connection, info.name.clone());
         let age = self.tick();
         self.live.insert(age, Entry { info, connection, creation });
-        Reply { bytes, then: Then::Registered }
+        Reply { bytes, then: NextAction::Registered }
     }
 
     fn dump(&self) -> Vec<u8> {
@@ -195,5 +199,5 @@ impl Registry {
 }
 
 fn refusal(highest: u16) -> Reply {
-    Reply { bytes: response::Alive::Refused { result: 1 }.encode(highest), then: Then::Linger }
+    Reply { bytes: response::Alive::Refused { result: 1 }.encode(highest), then: NextAction::Linger }
 }

@@ -9,20 +9,20 @@ use bytes::{Bytes, BytesMut};
 
 use super::FrameError;
 use super::payload::Payload;
-use super::shelf::Shelf;
-use crate::control::{Control, Head, Message, Place};
+use super::pool::BufferPool;
+use crate::control::{Control, Head, Message, PayloadPosition};
 use crate::flags::Flags;
 
 /// The number of payload bytes per fragment, the same as in OTP.
-pub const FRAGMENT: usize = 64 << 10;
+pub const FRAGMENT_SIZE: usize = 64 << 10;
 
 /// The largest payload that is sent unfragmented. A second frame for a few extra bytes would cost more than it saves.
-pub const WHOLE: usize = FRAGMENT + (8 << 10);
+pub const MAX_UNFRAGMENTED: usize = FRAGMENT_SIZE + (8 << 10);
 
 /// The header size of a first fragment: version, tag, sequence ID, fragment number and an atom count of zero.
 const FIRST_HEADER_LEN: usize = 19;
 /// The header size of every later fragment.
-pub(super) const CONTINUED: usize = 18;
+pub(super) const CONTINUATION_HEADER_LEN: usize = 18;
 
 /// An outgoing message that is being sent in fragments.
 #[derive(Debug)]
@@ -43,14 +43,14 @@ impl Fragments {
     ///
     /// `sequence` must be non-zero and unique among the messages in flight. Otherwise OTP closes the connection.
     pub fn new(flags: Flags, sequence: u64, control: &Control, payload: &Payload) -> Option<Fragments> {
-        if payload.len() <= WHOLE || !flags.contains(Flags::FRAGMENTS) {
+        if payload.len() <= MAX_UNFRAGMENTED || !flags.contains(Flags::FRAGMENTS) {
             return None;
         }
         let mut out = Vec::new();
         let place = control.encode(&mut out, flags);
-        (place == Place::Behind).then(|| Fragments {
+        (place == PayloadPosition::Behind).then(|| Fragments {
             sequence,
-            number: payload.len().div_ceil(FRAGMENT) as u64,
+            number: payload.len().div_ceil(FRAGMENT_SIZE) as u64,
             control: out,
             payload: payload.clone(),
         })
@@ -72,9 +72,9 @@ impl Fragments {
         if self.is_done() {
             return None;
         }
-        let part = self.payload.split_to(FRAGMENT);
+        let part = self.payload.split_to(FRAGMENT_SIZE);
         let is_first = !self.control.is_empty();
-        let head = if is_first { FIRST_HEADER_LEN + self.control.len() } else { CONTINUED };
+        let head = if is_first { FIRST_HEADER_LEN + self.control.len() } else { CONTINUATION_HEADER_LEN };
         // A control message is a few kilobytes at most.
         out.extend_from_slice(&((head + part.len()) as u32).to_be_bytes());
         out.extend_from_slice(&[131, if is_first { 69 } else { 70 }]);
@@ -91,10 +91,10 @@ impl Fragments {
 
 /// The partly received messages from one peer.
 #[derive(Debug, Default)]
-pub(super) struct Parts {
+pub(super) struct Reassembly {
     partial: HashMap<u64, PartialMessage>,
     /// The total number of payload bytes buffered.
-    held: usize,
+    buffered: usize,
 }
 
 #[derive(Debug)]
@@ -112,13 +112,13 @@ const MAX_PARTIAL: usize = 16 << 10;
 /// limit.
 const MAX_PREALLOCATED: usize = 8;
 
-impl Parts {
-    pub(super) fn held(&self) -> usize {
-        self.held
+impl Reassembly {
+    pub(super) fn buffered(&self) -> usize {
+        self.buffered
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.partial.is_empty() && self.held == 0
+        self.partial.is_empty() && self.buffered == 0
     }
 
     /// Handles a first fragment. `body` starts after the header and must contain the whole control message. Returns the
@@ -142,7 +142,7 @@ impl Parts {
         if self.partial.len() >= MAX_PARTIAL {
             return Err(FrameError::TooMany { limit: MAX_PARTIAL });
         }
-        self.held += rest.len();
+        self.buffered += rest.len();
         drop(body);
         // Reuse a dedicated buffer, but copy bytes that share the read buffer.
         let payload = match rest.try_into_mut() {
@@ -166,7 +166,7 @@ impl Parts {
 
     /// Records bytes that the caller appended to a message's buffer.
     pub(super) fn add_buffered(&mut self, bytes: usize) {
-        self.held += bytes;
+        self.buffered += bytes;
     }
 
     /// Marks the current fragment as received, and puts `memory` back if it was taken out. Returns the message after
@@ -175,7 +175,7 @@ impl Parts {
         &mut self,
         sequence: u64,
         memory: Option<BytesMut>,
-        shelf: &mut Shelf,
+        pool: &mut BufferPool,
     ) -> Result<Option<Message>, FrameError> {
         let Entry::Occupied(mut partial) = self.partial.entry(sequence) else { return Ok(None) };
         if let Some(memory) = memory {
@@ -186,8 +186,8 @@ impl Parts {
             return Ok(None);
         }
         let PartialMessage { control, payload, .. } = partial.remove();
-        self.held -= payload.len();
-        Ok(Some(control.with_payload(shelf.keep(payload))?))
+        self.buffered -= payload.len();
+        Ok(Some(control.with_payload(pool.split_and_keep(payload))?))
     }
 }
 
@@ -206,16 +206,16 @@ mod tests {
         let exit = Term::from((3, pid(1), pid(2), "why"));
         let mut body = Vec::new();
         encode::term(&mut body, &exit);
-        let mut parts = Parts::default();
-        assert!(parts.first(1, 2, body.clone().into()).is_err());
-        assert!(parts.is_empty());
-        assert!(parts.first(1, 1, body.into()).unwrap().is_some());
+        let mut reassembly = Reassembly::default();
+        assert!(reassembly.first(1, 2, body.clone().into()).is_err());
+        assert!(reassembly.is_empty());
+        assert!(reassembly.first(1, 1, body.into()).unwrap().is_some());
     }
 
     #[test]
     fn partial_messages_keep_little_unused_capacity() {
         let pid = |id| Pid::new(atom("b@h"), id, 0, Creation::new(3));
-        let mut parts = Parts::default();
+        let mut reassembly = Reassembly::default();
         for sequence in 1..=100 {
             // Simulate a reused buffer from an earlier message.
             let mut body = BytesMut::with_capacity(1 << 20);
@@ -223,9 +223,9 @@ mod tests {
             Control::Send { from: Some(pid(1)), to: pid(2) }.encode(&mut control, Flags::OFFERED);
             body.extend_from_slice(&control);
             body.resize(20 << 10, 106);
-            assert!(parts.first(sequence, 64, body.freeze()).unwrap().is_none());
+            assert!(reassembly.first(sequence, 64, body.freeze()).unwrap().is_none());
         }
-        let kept: usize = parts.partial.values().map(|partial| partial.payload.capacity()).sum();
-        assert!(kept <= 2 * parts.held() + (MAX_PREALLOCATED << 20), "{kept} for {}", parts.held());
+        let kept: usize = reassembly.partial.values().map(|partial| partial.payload.capacity()).sum();
+        assert!(kept <= 2 * reassembly.buffered() + (MAX_PREALLOCATED << 20), "{kept} for {}", reassembly.buffered());
     }
 }

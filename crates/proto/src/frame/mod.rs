@@ -5,21 +5,24 @@
 //! cache, so valid headers contain no atoms. [`Reader`] parses frames from a byte stream, [`write()`] and
 //! [`write_head`] encode single frames, and [`Fragments`] splits a large message. None of them performs I/O.
 
-mod answer;
 mod fragment;
 mod payload;
+mod pool;
 mod reader;
-mod shelf;
+mod reply;
 mod write;
 
 use crate::control::{ControlError, Execute, Message};
 use crate::flags::Flags;
 
-pub use answer::Answer;
-pub use fragment::{FRAGMENT, Fragments, WHOLE};
+pub use fragment::{FRAGMENT_SIZE, Fragments, MAX_UNFRAGMENTED};
 pub use payload::Payload;
 pub use reader::Reader;
-pub use write::{write, write_answer, write_head};
+pub use reply::Reply;
+pub use write::{write, write_head, write_reply};
+
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use crate::deprecated::{Answer, FRAGMENT, WHOLE, write_answer};
 
 /// A tick: the empty frame that keeps a connection alive.
 pub const TICK: [u8; 4] = [0; 4];
@@ -79,6 +82,6 @@ pub enum Frame {
     Part,
     /// A complete message.
     Message(Message),
-    /// A complete function call that has only been partly decoded. See [`Reader::of_node`].
+    /// A complete function call that has only been partly decoded. See [`Reader::for_node`].
     Execute(Execute),
 }

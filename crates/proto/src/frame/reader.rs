@@ -5,11 +5,11 @@ use beamline_term::Origin;
 use bytes::buf::{BufMut, Limit};
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::fragment::{CONTINUED, FRAGMENT, Parts};
-use super::parse_reply::Answer;
-use super::shelf::Shelf;
+use super::fragment::{CONTINUATION_HEADER_LEN, FRAGMENT_SIZE, Reassembly};
+use super::pool::BufferPool;
+use super::reply::Reply;
 use super::{Form, Frame, FrameError};
-use crate::control::{Execute, Message, Own};
+use crate::control::{Execute, Message, ReferencePrefix};
 use crate::flags::Flags;
 
 /// Frames of at least this size get a dedicated buffer, unless they fit in the read buffer.
@@ -42,11 +42,11 @@ pub struct Reader {
     size: usize,
     /// The length that `buffer` would reach if the current read were full.
     read_end: usize,
-    parts: Parts,
+    reassembly: Reassembly,
     body: Option<LargeFrame>,
-    shelf: Shelf,
+    pool: BufferPool,
     /// Identifies replies to the local node, if the fast paths are enabled.
-    pub(super) own: Option<Own>,
+    pub(super) reference_prefix: Option<ReferencePrefix>,
 }
 
 /// A partly received frame that is being read directly into its final buffer.
@@ -68,22 +68,33 @@ impl Reader {
     /// holds any bytes that have already been received.
     pub fn new(flags: Flags, limit: usize, buffer: BytesMut) -> Reader {
         let (form, read_end) = (Form::of(flags), usize::MAX);
-        let (parts, shelf, allocation) = (Parts::default(), Shelf::default(), buffer.capacity());
-        Reader { form, limit, buffer, allocation, size: MIN_READ, read_end, parts, body: None, shelf, own: None }
+        let (reassembly, pool, allocation) = (Reassembly::default(), BufferPool::default(), buffer.capacity());
+        Reader {
+            form,
+            limit,
+            buffer,
+            allocation,
+            size: MIN_READ,
+            read_end,
+            reassembly,
+            body: None,
+            pool,
+            reference_prefix: None,
+        }
     }
 
     /// Enables the fast paths for the node whose references have the given origin.
     ///
-    /// [`Reader::next_answer`] then finds replies to those references, and function calls are returned as
+    /// [`Reader::next_reply`] then finds replies to those references, and function calls are returned as
     /// [`Frame::Execute`] if they are unfragmented and use the newest encoding.
     #[must_use]
-    pub fn of_node(self, origin: &Origin) -> Reader {
-        Reader { own: Some(Own::new(origin)), ..self }
+    pub fn for_node(self, origin: &Origin) -> Reader {
+        Reader { reference_prefix: Some(ReferencePrefix::new(origin)), ..self }
     }
 
     /// Returns true if no part of any message is buffered.
     pub fn is_between_messages(&self) -> bool {
-        self.buffer.is_empty() && self.body.is_none() && self.parts.is_empty()
+        self.buffer.is_empty() && self.body.is_none() && self.reassembly.is_empty()
     }
 
     /// Returns the buffer to read the next bytes into. Call [`Reader::next_frame`] after each read.
@@ -103,11 +114,11 @@ impl Reader {
 
     /// Ensures that the buffer has spare capacity, and chooses the size of the next read.
     fn make_room(&mut self) {
-        let size = if self.parts.held() > 0 { PEEK_READ } else { self.size };
+        let size = if self.reassembly.buffered() > 0 { PEEK_READ } else { self.size };
         if self.buffer.is_empty() && self.buffer.capacity() > 8 * size {
             // Traffic has dropped, so free the memory that the burst needed.
             (self.buffer, self.allocation) = (BytesMut::new(), 0);
-            self.shelf.clear();
+            self.pool.clear();
         }
         let room = self.buffer.capacity() - self.buffer.len();
         if room < size / 2 && !self.frame_fits() && !self.buffer.try_reclaim(size) {
@@ -130,12 +141,12 @@ impl Reader {
     fn replace_buffer(&mut self, size: usize) {
         let allocation = self.buffer.len() + size;
         let mut fresh =
-            if allocation < MIN_POOLED { BytesMut::with_capacity(allocation) } else { self.shelf.take(allocation) };
+            if allocation < MIN_POOLED { BytesMut::with_capacity(allocation) } else { self.pool.take(allocation) };
         fresh.extend_from_slice(&self.buffer);
         let mut old = std::mem::replace(&mut self.buffer, fresh);
         old.clear();
         if self.allocation >= MIN_POOLED {
-            self.shelf.put(self.allocation, old);
+            self.pool.put(self.allocation, old);
         }
         self.allocation = self.buffer.capacity();
     }
@@ -154,20 +165,20 @@ impl Reader {
     }
 
     /// Returns the next frame if it is complete and is a reply to one of this node's requests.
-    pub fn next_answer(&mut self) -> Option<Answer<'_>> {
+    pub fn next_reply(&mut self) -> Option<Reply<'_>> {
         if self.body.is_some() {
             return None;
         }
         self.adapt_read_size();
         let (head, after) = self.buffer.split_first_chunk()?;
         let length = u32::from_be_bytes(*head) as usize;
-        if self.form != Form::Header || length.saturating_add(self.parts.held()) > self.limit {
+        if self.form != Form::Header || length.saturating_add(self.reassembly.buffered()) > self.limit {
             return None;
         }
-        let answer = self.own.as_ref()?.parse_reply(after.get(..length)?.strip_prefix(PLAIN_HEADER)?)?;
+        let reply = self.reference_prefix.as_ref()?.parse_reply(after.get(..length)?.strip_prefix(PLAIN_HEADER)?)?;
         let before = head.len() + PLAIN_HEADER.len();
-        let (frame, reason) = (head.len() + length, answer.reason.map(|start| before + start));
-        Some(Answer { reader: self, frame, reason, words: answer.words })
+        let (frame, reason) = (head.len() + length, reply.reason.map(|start| before + start));
+        Some(Reply { reader: self, frame, reason, words: reply.words })
     }
 
     /// Returns the next frame, or `None` if more bytes are needed.
@@ -184,10 +195,10 @@ impl Reader {
         if length == 0 {
             self.buffer.advance(4);
             // A tick means that the connection is idle, so free the pooled buffers.
-            self.shelf.clear();
+            self.pool.clear();
             return Ok(Some(Frame::Tick));
         }
-        let size = length.saturating_add(self.parts.held());
+        let size = length.saturating_add(self.reassembly.buffered());
         if size > self.limit {
             return Err(FrameError::TooLarge { size, limit: self.limit });
         }
@@ -201,21 +212,23 @@ impl Reader {
 
     /// Moves a partly received large frame to its final buffer, once enough of its header has arrived to choose one.
     fn begin_large_frame(&mut self, length: usize) -> Result<Option<Frame>, FrameError> {
-        let Some(&head) = self.buffer.get(4..).and_then(<[u8]>::first_chunk::<CONTINUED>) else { return Ok(None) };
+        let Some(&head) = self.buffer.get(4..).and_then(<[u8]>::first_chunk::<CONTINUATION_HEADER_LEN>) else {
+            return Ok(None);
+        };
         let is_continued = self.form == Form::Header && head[..2] == [131, 70];
         self.buffer.advance(4);
         let body = if is_continued {
             self.buffer.advance(2);
             let (sequence, number) = (self.buffer.get_u64(), self.buffer.get_u64());
-            let mut memory = std::mem::take(self.parts.buffer_for(sequence, number)?);
+            let mut memory = std::mem::take(self.reassembly.buffer_for(sequence, number)?);
             let counted = memory.len();
             memory.extend_from_slice(&self.buffer);
-            LargeFrame { sequence: Some(sequence), memory, counted, remaining: length - CONTINUED }
+            LargeFrame { sequence: Some(sequence), memory, counted, remaining: length - CONTINUATION_HEADER_LEN }
         } else {
             // The number of the first fragment is the total number of fragments.
             let fragments = if self.is_first_fragment(&head) { (&head[10..]).get_u64() } else { 1 };
-            let expected = (fragments as usize).saturating_mul(FRAGMENT).max(length);
-            let mut memory = self.shelf.take_growing(length.min(self.buffer.len() + GROWTH_STEP), expected);
+            let expected = (fragments as usize).saturating_mul(FRAGMENT_SIZE).max(length);
+            let mut memory = self.pool.take_growing(length.min(self.buffer.len() + GROWTH_STEP), expected);
             memory.extend_from_slice(&self.buffer);
             LargeFrame { sequence: None, memory, counted: 0, remaining: length }
         };
@@ -231,7 +244,7 @@ impl Reader {
         body.counted += arrived;
         body.remaining -= arrived;
         if body.sequence.is_some() {
-            self.parts.add_buffered(arrived);
+            self.reassembly.add_buffered(arrived);
         }
         if body.remaining > 0 {
             self.body = Some(body);
@@ -239,14 +252,14 @@ impl Reader {
         }
         match body.sequence {
             Some(sequence) => {
-                Ok(Some(part(self.parts.finish_fragment(sequence, Some(body.memory), &mut self.shelf)?)))
+                Ok(Some(part(self.reassembly.finish_fragment(sequence, Some(body.memory), &mut self.pool)?)))
             }
             None => {
                 // Later fragments are appended to the first fragment's buffer, so it is not pooled yet.
                 let frame = if self.is_first_fragment(&body.memory) {
                     body.memory.freeze()
                 } else {
-                    self.shelf.keep(body.memory)
+                    self.pool.split_and_keep(body.memory)
                 };
                 self.frame(frame).map(Some)
             }
@@ -262,7 +275,7 @@ impl Reader {
             (Form::Header, Some(131), Some(68)) => {
                 body.advance(2);
                 expect_no_atoms(&mut body)?;
-                if self.own.is_some() {
+                if self.reference_prefix.is_some() {
                     match Execute::read(body) {
                         Ok(request) => return Ok(Frame::Execute(request)),
                         Err(other) => body = other,
@@ -272,18 +285,18 @@ impl Reader {
             }
             (Form::Header, Some(131), Some(kind @ (69 | 70))) => {
                 let is_first = *kind == 69;
-                if body.len() < CONTINUED {
+                if body.len() < CONTINUATION_HEADER_LEN {
                     return Err(FrameError::Form { what: "truncated fragment" });
                 }
                 body.advance(2);
                 let (sequence, number) = (body.get_u64(), body.get_u64());
                 if is_first {
                     expect_no_atoms(&mut body)?;
-                    return Ok(part(self.parts.first(sequence, number, body)?));
+                    return Ok(part(self.reassembly.first(sequence, number, body)?));
                 }
-                self.parts.buffer_for(sequence, number)?.extend_from_slice(&body);
-                self.parts.add_buffered(body.len());
-                Ok(part(self.parts.finish_fragment(sequence, None, &mut self.shelf)?))
+                self.reassembly.buffer_for(sequence, number)?.extend_from_slice(&body);
+                self.reassembly.add_buffered(body.len());
+                Ok(part(self.reassembly.finish_fragment(sequence, None, &mut self.pool)?))
             }
             _ => Err(FrameError::Form { what: "unknown header" }),
         }

@@ -3,7 +3,7 @@
 use beamline_term::Pid;
 
 use super::{Form, FrameError};
-use crate::control::{Control, Execute, Place, Signal};
+use crate::control::{Control, Execute, PayloadPosition, Signal};
 use crate::flags::Flags;
 
 /// Appends one message. If the signal has a payload, `payload` is called to write it as a term without a version byte.
@@ -17,7 +17,7 @@ pub fn write(
     payload: impl FnOnce(&mut Vec<u8>),
 ) -> Result<(), FrameError> {
     let start = out.len();
-    if begin_frame(out, flags, |out| signal.encode(out, flags)) != Place::Nowhere {
+    if begin_frame(out, flags, |out| signal.encode(out, flags)) != PayloadPosition::Nowhere {
         payload(out);
     }
     finish_frame(out, start, 0)
@@ -29,7 +29,7 @@ pub fn write(
 ///
 /// # Errors
 /// Fails without appending anything if the second message is too large for a frame.
-pub fn write_answer(
+pub fn write_reply(
     out: &mut Vec<u8>,
     flags: Flags,
     request: &Execute,
@@ -39,7 +39,7 @@ pub fn write_answer(
     let start = out.len();
     begin_frame(out, flags, |out| {
         request.encode_spawn_reply(out, process);
-        Place::Nowhere
+        PayloadPosition::Nowhere
     });
     finish_frame(out, start, 0)?;
     let second = out.len();
@@ -58,7 +58,11 @@ pub fn write_head(out: &mut Vec<u8>, flags: Flags, control: &Control, length: us
     finish_frame(out, start, length)
 }
 
-fn begin_frame(out: &mut Vec<u8>, flags: Flags, signal: impl FnOnce(&mut Vec<u8>) -> Place) -> Place {
+fn begin_frame(
+    out: &mut Vec<u8>,
+    flags: Flags,
+    signal: impl FnOnce(&mut Vec<u8>) -> PayloadPosition,
+) -> PayloadPosition {
     out.extend_from_slice(&[0; 4]);
     let form = Form::of(flags);
     match form {
@@ -66,7 +70,7 @@ fn begin_frame(out: &mut Vec<u8>, flags: Flags, signal: impl FnOnce(&mut Vec<u8>
         Form::PassThrough => out.extend_from_slice(&[112, 131]),
     }
     let place = signal(out);
-    if form == Form::PassThrough && place == Place::Behind {
+    if form == Form::PassThrough && place == PayloadPosition::Behind {
         out.push(131);
     }
     place

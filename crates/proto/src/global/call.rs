@@ -19,11 +19,11 @@ pub(super) enum Owner {
     Registrar,
     Claim(RequestId),
     /// The result is ignored.
-    Nobody,
+    Detached,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Ask {
+pub(super) enum Command {
     Set(LockId),
     Release(LockId),
     Register(Entry),
@@ -53,13 +53,13 @@ impl Calls {
     }
 }
 
-impl Ask {
+impl Command {
     fn term(&self) -> Term {
         match self {
-            Ask::Set(lock) => message::set_lock(lock),
-            Ask::Release(lock) => message::del_lock(lock),
-            Ask::Register(entry) => message::register(entry),
-            Ask::Unregister(name) => message::unregister(name),
+            Command::Set(lock) => message::set_lock(lock),
+            Command::Release(lock) => message::del_lock(lock),
+            Command::Register(entry) => message::register(entry),
+            Command::Unregister(name) => message::unregister(name),
         }
     }
 }
@@ -69,34 +69,35 @@ impl Global {
     pub fn reply(&mut self, id: CallId, outcome: Result<Term, CallFailure>, now: std::time::Duration) {
         self.now = now;
         self.finish_call(id, outcome.ok());
-        self.settle();
+        self.run_pending();
     }
 
     /// Sends the same command to all of `nodes`.
-    pub(super) fn ask_all(&mut self, owner: Owner, from: &Pid, nodes: &[NodeName], ask: &Ask) {
-        let asks = nodes.iter().map(|node| (node.clone(), ask.clone())).collect();
-        self.ask(owner, from, asks);
+    pub(super) fn call_all(&mut self, owner: Owner, from: &Pid, nodes: &[NodeName], command: &Command) {
+        let commands = nodes.iter().map(|node| (node.clone(), command.clone())).collect();
+        self.call_each(owner, from, commands);
     }
 
     /// Sends each command to its node. Once all have replied, the owner learns whether any of them refused.
-    pub(super) fn ask(&mut self, owner: Owner, from: &Pid, asks: Vec<(NodeName, Ask)>) {
+    pub(super) fn call_each(&mut self, owner: Owner, from: &Pid, commands: Vec<(NodeName, Command)>) {
         let id = self.fresh_id();
-        let acquiring = asks.iter().find_map(|(_, ask)| match ask {
-            Ask::Set(lock) => Some((from.clone(), lock.clone())),
+        let acquiring = commands.iter().find_map(|(_, command)| match command {
+            Command::Set(lock) => Some((from.clone(), lock.clone())),
             _ => None,
         });
         // Count one extra reply so that the call cannot finish during setup.
-        let multi_call = MultiCall { owner, acquiring, waiting: asks.len() + 1, granted: Vec::new(), refused: false };
+        let multi_call =
+            MultiCall { owner, acquiring, waiting: commands.len() + 1, granted: Vec::new(), refused: false };
         self.calls.multi_calls.insert(id, multi_call);
-        for (node, ask) in asks {
+        for (node, command) in commands {
             if node == self.config.node {
-                let granted = self.call_local(from, ask);
+                let granted = self.call_local(from, command);
                 self.record_reply(id, &node, Some(granted));
                 continue;
             }
             let call = CallId(self.fresh_id());
             self.calls.pending.insert(call, (id, node.clone()));
-            let effect = Effect::Call { id: call, node: node.clone(), from: from.clone(), request: ask.term() };
+            let effect = Effect::Call { id: call, node: node.clone(), from: from.clone(), request: command.term() };
             if !self.deliver(&node, effect) {
                 self.finish_call(call, None);
             }
@@ -104,12 +105,12 @@ impl Global {
         self.count_down(id);
     }
 
-    fn call_local(&mut self, from: &Pid, ask: Ask) -> bool {
-        match ask {
-            Ask::Set(lock) => return self.set_local(&lock, from),
-            Ask::Release(lock) => self.release_local(&lock, from, false),
-            Ask::Register(entry) => self.insert_name(entry, None, Authority::Caller(from)),
-            Ask::Unregister(name) => self.remove_name(&name),
+    fn call_local(&mut self, from: &Pid, command: Command) -> bool {
+        match command {
+            Command::Set(lock) => return self.set_local(&lock, from),
+            Command::Release(lock) => self.release_local(&lock, from, false),
+            Command::Register(entry) => self.insert_name(entry, None, Authority::Caller(from)),
+            Command::Unregister(name) => self.remove_name(&name),
         }
         true
     }
@@ -139,9 +140,9 @@ impl Global {
         let Some(multi_call) = self.calls.multi_calls.remove(&id) else { return };
         if let (true, Some((from, lock))) = (multi_call.refused, &multi_call.acquiring) {
             // Calls on a connection stay in order, so this release arrives before any retry.
-            self.ask_all(Owner::Nobody, from, &multi_call.granted, &Ask::Release(lock.clone()));
+            self.call_all(Owner::Detached, from, &multi_call.granted, &Command::Release(lock.clone()));
         }
-        if multi_call.owner != Owner::Nobody {
+        if multi_call.owner != Owner::Detached {
             self.calls.done.push_back((multi_call.owner, !multi_call.refused));
         }
     }
@@ -154,12 +155,12 @@ impl Global {
         }
     }
 
-    pub(super) fn step_done(&mut self, owner: Owner, agreed: bool) {
+    pub(super) fn step_done(&mut self, owner: Owner, granted: bool) {
         match owner {
-            Owner::Locker => self.locker_step(agreed),
-            Owner::Registrar => self.registrar_step(agreed),
-            Owner::Claim(request) => self.claim_step(request, agreed),
-            Owner::Nobody => {}
+            Owner::Locker => self.locker_step(granted),
+            Owner::Registrar => self.registrar_step(granted),
+            Owner::Claim(request) => self.claim_step(request, granted),
+            Owner::Detached => {}
         }
     }
 }

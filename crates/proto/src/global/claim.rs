@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_term::Pid;
 
-use super::call::{Ask, Owner};
+use super::call::{Command, Owner};
 use super::effect::{Completion, LockId, RequestId};
 use super::{Global, MAX_WAITING};
 use crate::NodeName;
@@ -27,7 +27,7 @@ enum Action {
         tries: u32,
         retry_at: Option<Duration>,
         /// Whether `del_lock` was called during the current attempt.
-        is_void: bool,
+        is_cancelled: bool,
     },
     Release,
 }
@@ -54,7 +54,7 @@ impl Global {
         retries: Option<u32>,
         now: Duration,
     ) {
-        let action = Action::Set { retries, tries: 1, retry_at: None, is_void: false };
+        let action = Action::Set { retries, tries: 1, retry_at: None, is_cancelled: false };
         self.claim(request, Claim { pid, lock, nodes, action }, now);
     }
 
@@ -72,7 +72,7 @@ impl Global {
         }
         self.claims.insert(request, claim);
         self.try_claim(request);
-        self.settle();
+        self.run_pending();
     }
 
     /// Cancels all attempts to acquire a lock. The outcome of an attempt in progress is ignored, because the release
@@ -83,7 +83,7 @@ impl Global {
         for (request, claim) in self.claims.iter_mut().filter(|(_, claim)| is_match(claim)) {
             match &mut claim.action {
                 Action::Set { retry_at: Some(_), .. } => waiting.push(*request),
-                Action::Set { is_void, .. } => *is_void = true,
+                Action::Set { is_cancelled, .. } => *is_cancelled = true,
                 Action::Release => {}
             }
         }
@@ -96,32 +96,32 @@ impl Global {
     fn try_claim(&mut self, request: RequestId) {
         let Some(claim) = self.claims.get_mut(&request) else { return };
         let (pid, nodes, lock) = (claim.pid.clone(), claim.nodes.clone(), claim.lock.clone());
-        let ask = match &mut claim.action {
+        let command = match &mut claim.action {
             Action::Set { retry_at, .. } => {
                 *retry_at = None;
-                Ask::Set(lock.clone())
+                Command::Set(lock.clone())
             }
-            Action::Release => Ask::Release(lock.clone()),
+            Action::Release => Command::Release(lock.clone()),
         };
-        let is_held_locally = matches!(ask, Ask::Set(_))
+        let is_held_locally = matches!(command, Command::Set(_))
             && nodes.len() > 1
             && nodes.contains(&self.config.node)
             && !self.locks.can_set(&lock);
         match is_held_locally {
             true => self.claim_step(request, false),
-            false => self.ask_all(Owner::Claim(request), &pid, &nodes, &ask),
+            false => self.call_all(Owner::Claim(request), &pid, &nodes, &command),
         }
     }
 
-    pub(super) fn claim_step(&mut self, request: RequestId, agreed: bool) {
+    pub(super) fn claim_step(&mut self, request: RequestId, granted: bool) {
         let Some(claim) = self.claims.get_mut(&request) else { return };
         let completion = match &mut claim.action {
             Action::Release => Completion::Done,
-            Action::Set { is_void: true, .. } | Action::Set { retries: Some(0), .. } if !agreed => {
+            Action::Set { is_cancelled: true, .. } | Action::Set { retries: Some(0), .. } if !granted => {
                 Completion::NotLocked
             }
-            Action::Set { is_void, .. } if agreed => {
-                if *is_void {
+            Action::Set { is_cancelled, .. } if granted => {
+                if *is_cancelled {
                     Completion::NotLocked
                 } else {
                     Completion::Locked

@@ -23,7 +23,7 @@ pub(super) struct Locks {
 
 /// The result of [`Locks::set`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Setting {
+pub(super) enum LockResult {
     /// The process acquired the lock.
     Set,
     AlreadyHeld,
@@ -37,19 +37,19 @@ impl Locks {
         self.table.get(&lock.resource).is_none_or(|held| held.requester == lock.requester)
     }
 
-    pub(super) fn set(&mut self, lock: &LockId, pid: &Pid) -> Setting {
+    pub(super) fn set(&mut self, lock: &LockId, pid: &Pid) -> LockResult {
         if !self.can_set(lock) {
-            return Setting::Refused;
+            return LockResult::Refused;
         }
         let fresh = || Lock { requester: lock.requester.clone(), holders: Vec::new() };
         let held = self.table.entry(lock.resource.clone()).or_insert_with(fresh);
         if held.holders.contains(pid) {
-            return Setting::AlreadyHeld;
+            return LockResult::AlreadyHeld;
         }
         held.holders.push(pid.clone());
         self.by_pid.entry(pid.clone()).or_default().push(lock.resource.clone());
         *self.by_node.entry(pid.node().clone()).or_default() += 1;
-        Setting::Set
+        LockResult::Set
     }
 
     /// Releases a lock. Returns true if the process held it.
@@ -78,7 +78,7 @@ impl Locks {
     }
 
     /// Returns the locks that a process holds.
-    pub(super) fn of(&self, pid: &Pid) -> Vec<LockId> {
+    pub(super) fn held_by(&self, pid: &Pid) -> Vec<LockId> {
         let lock = |resource: &Term| {
             let held = self.table.get(resource)?;
             Some(LockId { resource: resource.clone(), requester: held.requester.clone() })
@@ -98,12 +98,12 @@ impl Locks {
         self.table.get(resource).is_some_and(|lock| lock.holders.contains(pid))
     }
 
-    pub(super) fn pids_at<'a>(&'a self, node: &'a Atom) -> impl Iterator<Item = &'a Pid> {
+    pub(super) fn pids_on<'a>(&'a self, node: &'a Atom) -> impl Iterator<Item = &'a Pid> {
         self.by_pid.keys().filter(move |pid| pid.node() == node)
     }
 
     /// Returns the number of locks held by processes on `node`.
-    pub(super) fn count_at(&self, node: &Atom) -> usize {
+    pub(super) fn count_on(&self, node: &Atom) -> usize {
         self.by_node.get(node).copied().unwrap_or(0)
     }
 

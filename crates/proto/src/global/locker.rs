@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use beamline_term::{Pid, Term};
 
-use super::call::{Ask, Owner};
+use super::call::{Command, Owner};
 use super::effect::{Effect, LockId};
 use super::message::{self, ACK_VERSION, Tag};
 use super::session::{Peer, Session};
@@ -51,7 +51,7 @@ struct Attempt {
     /// Whether we initiated the attempt. If not, the peer is waiting for our reply.
     offering: bool,
     /// Whether the session ended during the attempt.
-    is_void: bool,
+    is_cancelled: bool,
 }
 
 /// A session's lock, and the nodes on which it is held.
@@ -99,7 +99,7 @@ impl Global {
         if let Some(next) = &mut self.locker.next_try {
             *next = soon.min(*next);
         }
-        self.hasten_registrar(soon);
+        self.wake_registrar(soon);
     }
 
     fn delay(&mut self) -> Duration {
@@ -154,7 +154,7 @@ impl Global {
         let lock = global_lock(Term::list(pair.map(Term::Pid)));
         let boss = self.boss();
         let hold = SessionLock { node, tag, lock, nodes: Vec::new() };
-        let attempt = Attempt { hold, offering, is_void: false };
+        let attempt = Attempt { hold, offering, is_cancelled: false };
         // Locking this node first could block another node that has already locked the boss.
         if boss != self.config.node && !self.locks.can_set(&attempt.hold.lock) {
             return self.abort_attempt(attempt);
@@ -172,19 +172,19 @@ impl Global {
             Stage::Boss(boss) => vec![boss.clone()],
             Stage::Pair(nodes) | Stage::Rest(nodes) => nodes.clone(),
         };
-        let ask = Ask::Set(attempt.hold.lock.clone());
+        let command = Command::Set(attempt.hold.lock.clone());
         self.locker.state = State::Locking(attempt, stage);
         let from = self.config.locker.clone();
-        self.ask_all(Owner::Locker, &from, &nodes, &ask);
+        self.call_all(Owner::Locker, &from, &nodes, &command);
     }
 
-    pub(super) fn locker_step(&mut self, agreed: bool) {
+    pub(super) fn locker_step(&mut self, granted: bool) {
         match std::mem::take(&mut self.locker.state) {
-            State::Locking(attempt, _) if !agreed => self.abort_attempt(attempt),
+            State::Locking(attempt, _) if !granted => self.abort_attempt(attempt),
             State::Locking(attempt, stage) => self.locked(attempt, stage),
             State::Releasing(lock, boss) => {
                 let from = self.config.locker.clone();
-                self.ask_all(Owner::Nobody, &from, &[boss], &Ask::Release(lock));
+                self.call_all(Owner::Detached, &from, &[boss], &Command::Release(lock));
                 self.wake_locker();
             }
             other => self.locker.state = other,
@@ -215,7 +215,7 @@ impl Global {
     }
 
     fn partition_locked(&mut self, attempt: Attempt) {
-        if attempt.is_void {
+        if attempt.is_cancelled {
             return self.abort_attempt(attempt);
         }
         self.locker.failures = 0;
@@ -239,7 +239,7 @@ impl Global {
     }
 
     fn abort_attempt(&mut self, attempt: Attempt) {
-        if !attempt.offering && !attempt.is_void {
+        if !attempt.offering && !attempt.is_cancelled {
             self.send_lock_set(&attempt.hold.node, false);
         }
         self.locker.failures += 1;
@@ -257,7 +257,7 @@ impl Global {
         let Some(boss) = nodes.pop() else { return };
         let from = self.config.locker.clone();
         self.locker.state = State::Releasing(lock.clone(), boss);
-        self.ask_all(Owner::Locker, &from, &nodes, &Ask::Release(lock));
+        self.call_all(Owner::Locker, &from, &nodes, &Command::Release(lock));
     }
 
     fn send_lock_set(&mut self, node: &NodeName, set: bool) {
@@ -310,7 +310,7 @@ impl Global {
             State::Offered(hold) | State::Held(hold) if hold.is_for(node, &session.tag) => self.release_hold(hold),
             State::Locking(mut attempt, stage) if attempt.hold.is_for(node, &session.tag) => {
                 is_peer_waiting |= !attempt.offering;
-                attempt.is_void = true;
+                attempt.is_cancelled = true;
                 self.locker.state = State::Locking(attempt, stage);
             }
             other => self.locker.state = other,

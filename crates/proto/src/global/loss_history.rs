@@ -22,7 +22,7 @@ const MAX_LOST: usize = 1 << 17;
 type NodePair = (NodeName, NodeName);
 
 #[derive(Debug, Default)]
-pub(super) struct Lost {
+pub(super) struct LossHistory {
     seen: HashMap<NodePair, Report>,
     /// The reports in arrival order, including those superseded by a later report about the same pair.
     order: VecDeque<(Duration, NodePair)>,
@@ -38,38 +38,38 @@ struct Report {
 
 /// The result of recording a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum News {
-    Old,
-    Fresh,
+pub(super) enum ReportStatus {
+    Duplicate,
+    New,
     /// The table is full, so the report cannot be distinguished from its copies.
-    Unclear,
+    Untracked,
 }
 
-impl Lost {
+impl LossHistory {
     /// Returns the operation ID for this node's next report.
     pub(super) fn next_operation(&mut self) -> i64 {
         self.operation += 1;
         self.operation
     }
 
-    pub(super) fn hear(&mut self, lost: &LostConnection, now: Duration) -> News {
+    pub(super) fn record(&mut self, lost: &LostConnection, now: Duration) -> ReportStatus {
         let pair = (lost.node.clone(), lost.other.clone());
         if let Some(seen) = self.seen.get(&pair)
             && seen.creation == lost.creation
             && lost.operation <= seen.operation
         {
-            return News::Old;
+            return ReportStatus::Duplicate;
         }
         self.expire(RETENTION, now);
         if self.order.len() >= MAX_LOST {
             self.expire(SHORT_RETENTION, now);
         }
         if self.order.len() >= MAX_LOST {
-            return News::Unclear;
+            return ReportStatus::Untracked;
         }
         self.order.push_back((now, pair.clone()));
         self.seen.insert(pair, Report { creation: lost.creation, operation: lost.operation, at: now });
-        News::Fresh
+        ReportStatus::New
     }
 
     /// Removes reports that are at least `age` old.
@@ -93,27 +93,31 @@ mod tests {
 
     #[test]
     fn full_table_evicts_oldest_reports_but_not_recent_ones() {
-        let (mut history, second) = (Lost::default(), Duration::from_secs(1));
-        assert_eq!(history.hear(&lost(1, 1), Duration::ZERO), News::Fresh);
-        assert_eq!(history.hear(&lost(2, 1), second), News::Fresh);
+        let (mut history, second) = (LossHistory::default(), Duration::from_secs(1));
+        assert_eq!(history.record(&lost(1, 1), Duration::ZERO), ReportStatus::New);
+        assert_eq!(history.record(&lost(2, 1), second), ReportStatus::New);
         // Fill the table as if the same pair had disconnected repeatedly.
         history.order.resize(MAX_LOST, history.order[1].clone());
-        assert_eq!(history.hear(&lost(3, 1), second), News::Unclear);
-        assert_eq!(history.hear(&lost(3, 1), SHORT_RETENTION), News::Fresh, "replaces the first report");
-        assert_eq!(history.hear(&lost(2, 1), SHORT_RETENTION), News::Old);
-        assert_eq!(history.hear(&lost(2, 2), SHORT_RETENTION), News::Unclear, "a second loss is a new report");
-        assert_eq!(history.hear(&lost(1, 1), SHORT_RETENTION + second), News::Fresh);
+        assert_eq!(history.record(&lost(3, 1), second), ReportStatus::Untracked);
+        assert_eq!(history.record(&lost(3, 1), SHORT_RETENTION), ReportStatus::New, "replaces the first report");
+        assert_eq!(history.record(&lost(2, 1), SHORT_RETENTION), ReportStatus::Duplicate);
+        assert_eq!(
+            history.record(&lost(2, 2), SHORT_RETENTION),
+            ReportStatus::Untracked,
+            "a second loss is a new report"
+        );
+        assert_eq!(history.record(&lost(1, 1), SHORT_RETENTION + second), ReportStatus::New);
         assert!(history.order.len() == 2 && history.seen.len() == 2);
     }
 
     #[test]
     fn later_report_for_the_same_pair_gets_full_retention() {
-        let (mut history, later) = (Lost::default(), RETENTION / 2);
-        assert_eq!(history.hear(&lost(1, 1), Duration::ZERO), News::Fresh);
-        assert_eq!(history.hear(&lost(1, 2), later), News::Fresh);
-        assert_eq!(history.hear(&lost(2, 1), RETENTION), News::Fresh);
-        assert_eq!(history.hear(&lost(1, 2), RETENTION), News::Old);
-        assert_eq!(history.hear(&lost(3, 1), RETENTION + later), News::Fresh);
-        assert_eq!(history.hear(&lost(1, 2), RETENTION + later), News::Fresh, "the report has expired");
+        let (mut history, later) = (LossHistory::default(), RETENTION / 2);
+        assert_eq!(history.record(&lost(1, 1), Duration::ZERO), ReportStatus::New);
+        assert_eq!(history.record(&lost(1, 2), later), ReportStatus::New);
+        assert_eq!(history.record(&lost(2, 1), RETENTION), ReportStatus::New);
+        assert_eq!(history.record(&lost(1, 2), RETENTION), ReportStatus::Duplicate);
+        assert_eq!(history.record(&lost(3, 1), RETENTION + later), ReportStatus::New);
+        assert_eq!(history.record(&lost(1, 2), RETENTION + later), ReportStatus::New, "the report has expired");
     }
 }

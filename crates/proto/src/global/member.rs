@@ -2,7 +2,7 @@
 //!
 //! This module follows `sync_others`, `start_sync` and "Prevent Overlapping Partitions Algorithm" in OTP's `global`. It
 //! adds one rule. If a member does not seem to know us, because it restarted before we connected to it, a new session
-//! starts after [`DOUBT`].
+//! starts after [`MISMATCH_TIMEOUT`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use beamline_term::{Atom, Term};
 
 use super::effect::{Completion, Effect, RequestId};
-use super::loss_history::News;
+use super::loss_history::ReportStatus;
 use super::message::{self, LostConnection, Member, PARTITION_VERSION};
 use super::session::Peer;
 use super::{Global, MAX_NODES, MAX_WAITING};
@@ -18,17 +18,17 @@ use crate::NodeName;
 
 /// How long two nodes can disagree about whether they know each other. Updates from other members arrive sooner than
 /// this.
-const DOUBT: Duration = Duration::from_secs(3);
+const MISMATCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A connection attempt, with the effects that are waiting for it.
 #[derive(Debug, Default)]
-pub(super) struct Dial {
+pub(super) struct PendingConnect {
     waiting: Vec<Effect>,
 }
 
 /// A disagreement about membership: we know a node that does not seem to know us, or vice versa.
 #[derive(Debug)]
-pub(super) struct Doubt {
+pub(super) struct Mismatch {
     until: Duration,
     /// The node's `init_connect`, which a member would not normally send.
     peer: Option<Peer>,
@@ -36,7 +36,7 @@ pub(super) struct Doubt {
 
 /// A `sync` request that is waiting for some nodes.
 #[derive(Debug)]
-pub(super) struct Sync {
+pub(super) struct PendingSync {
     waiting: BTreeSet<NodeName>,
     waiter: Waiter,
 }
@@ -67,12 +67,12 @@ impl Global {
         self.up.insert(node.clone());
         self.removing.remove(node);
         let dial = self.dialing.remove(node);
-        self.watch_arrived(node);
+        self.set_deferred_monitors(node);
         if let Some(dial) = dial {
             self.effects.extend(dial.waiting);
         }
         self.begin_session(node);
-        self.settle();
+        self.run_pending();
     }
 
     /// Handles a closed connection.
@@ -84,7 +84,7 @@ impl Global {
         if self.up.contains(node) {
             self.handle_node_down(node);
         }
-        self.settle();
+        self.run_pending();
     }
 
     /// Handles a failed connection attempt.
@@ -105,9 +105,9 @@ impl Global {
             }
             // Names may have arrived for a node that was removed during the attempt. Their processes were never
             // monitored, so clean them up here.
-            self.bury_node(node);
+            self.purge_node(node);
         }
-        self.settle();
+        self.run_pending();
     }
 
     /// Handles a connection attempt that resulted in a hidden connection.
@@ -118,9 +118,9 @@ impl Global {
         self.now = now;
         if !self.up.contains(node) {
             self.forget(node, Departure::Removed);
-            self.watch_arrived(node);
+            self.set_deferred_monitors(node);
         }
-        self.settle();
+        self.run_pending();
     }
 
     /// Prepares for this node to stop. Connections that close from now on are not reported as lost.
@@ -131,10 +131,10 @@ impl Global {
 
     fn handle_node_down(&mut self, node: &NodeName) {
         self.up.remove(node);
-        self.bury_node(node);
+        self.purge_node(node);
         self.forget(node, Departure::Lost);
         self.removing.remove(node);
-        self.now_synced(node);
+        self.stop_waiting_for(node);
         self.fail_calls(node);
         // Conflict resolution cannot run on that node any more. Its session continues without the result.
         self.fail_rpcs(node);
@@ -144,7 +144,7 @@ impl Global {
         self.end_session(node, true);
         self.known.remove(node);
         self.synced.remove(node);
-        self.doubts.remove(node);
+        self.mismatches.remove(node);
         self.cancelled.remove(node);
         match departure {
             Departure::Removed => {
@@ -186,16 +186,16 @@ impl Global {
     }
 
     /// Sends `in_sync` to a node in the other partition to confirm that we have its names, connecting if necessary.
-    pub(super) fn greet(&mut self, node: &NodeName) {
-        let greeting = Effect::Send { node: node.clone(), message: message::in_sync(&self.config.node, true) };
+    pub(super) fn send_in_sync(&mut self, node: &NodeName) {
+        let in_sync = Effect::Send { node: node.clone(), message: message::in_sync(&self.config.node, true) };
         if !self.up.contains(node) && !self.dialing.contains_key(node) {
             if self.dialing.len() >= MAX_NODES {
                 return;
             }
-            self.dialing.insert(node.clone(), Dial::default());
+            self.dialing.insert(node.clone(), PendingConnect::default());
             self.effects.push_back(Effect::Connect(node.clone()));
         }
-        self.deliver(node, greeting);
+        self.deliver(node, in_sync);
     }
 
     /// Adds nodes to our partition, and returns the ones that are new.
@@ -231,7 +231,7 @@ impl Global {
         self.now = now;
         let nodes = self.up.iter().cloned().collect();
         self.start_sync(nodes, Waiter::Request(request));
-        self.settle();
+        self.run_pending();
     }
 
     pub(super) fn start_sync(&mut self, nodes: Vec<NodeName>, waiter: Waiter) {
@@ -242,18 +242,18 @@ impl Global {
         } else if self.syncs.len() >= MAX_WAITING {
             self.finish_sync(waiter, Completion::Busy);
         } else {
-            self.syncs.push(Sync { waiting, waiter });
+            self.syncs.push(PendingSync { waiting, waiter });
         }
     }
 
     /// Stops pending `sync` requests from waiting for `node`.
-    pub(super) fn now_synced(&mut self, node: &NodeName) {
+    pub(super) fn stop_waiting_for(&mut self, node: &NodeName) {
         for sync in &mut self.syncs {
             sync.waiting.remove(node);
         }
         let (done, waiting) = std::mem::take(&mut self.syncs).into_iter().partition(|sync| sync.waiting.is_empty());
         self.syncs = waiting;
-        let done: Vec<Sync> = done;
+        let done: Vec<PendingSync> = done;
         for sync in done {
             self.finish_sync(sync.waiter, Completion::Done);
         }
@@ -269,28 +269,28 @@ impl Global {
     // Membership mismatches.
 
     /// Records that a member sent `init_connect` (`peer` is `Some`), or that a non-member sent `in_sync`.
-    pub(super) fn doubt(&mut self, node: &NodeName, peer: Option<Peer>) {
+    pub(super) fn record_mismatch(&mut self, node: &NodeName, peer: Option<Peer>) {
         if self.up.contains(node) && !self.removing.contains(node) && self.config.connect_all {
-            self.doubts.insert(node.clone(), Doubt { until: self.now + DOUBT, peer });
+            self.mismatches.insert(node.clone(), Mismatch { until: self.now + MISMATCH_TIMEOUT, peer });
         }
     }
 
-    pub(super) fn greeted(&mut self, node: &NodeName) {
+    pub(super) fn confirm_membership(&mut self, node: &NodeName) {
         if self.known.contains_key(node) {
-            self.doubts.remove(node);
+            self.mismatches.remove(node);
         } else {
-            self.doubt(node, None);
+            self.record_mismatch(node, None);
         }
     }
 
-    pub(super) fn doubt_deadline(&self) -> Option<Duration> {
-        self.doubts.values().map(|doubt| doubt.until).min()
+    pub(super) fn mismatch_deadline(&self) -> Option<Duration> {
+        self.mismatches.values().map(|mismatch| mismatch.until).min()
     }
 
-    pub(super) fn settle_doubts(&mut self) {
-        let due = self.doubts.iter().filter(|(_, doubt)| doubt.until <= self.now);
+    pub(super) fn tick_mismatches(&mut self) {
+        let due = self.mismatches.iter().filter(|(_, mismatch)| mismatch.until <= self.now);
         for node in due.map(|(node, _)| node.clone()).collect::<Vec<_>>() {
-            let Some(Doubt { peer, .. }) = self.doubts.remove(&node) else { continue };
+            let Some(Mismatch { peer, .. }) = self.mismatches.remove(&node) else { continue };
             if self.known.contains_key(&node) && peer.is_none() {
                 continue;
             }
@@ -345,11 +345,11 @@ impl Global {
         if !self.prevents_overlap() {
             return;
         }
-        match self.lost.hear(&lost, self.now) {
-            News::Old => return,
-            News::Fresh => self.multicast(&lost, &lost.node),
+        match self.lost.record(&lost, self.now) {
+            ReportStatus::Duplicate => return,
+            ReportStatus::New => self.multicast(&lost, &lost.node),
             // Forwarding could loop forever. The reporting node has already notified every member that it knows.
-            News::Unclear => {}
+            ReportStatus::Untracked => {}
         }
         // If we are the lost node, the others disconnect from us, so we only need to leave the reporting node.
         let leaving = if lost.other == self.config.node { lost.node } else { lost.other };
@@ -364,14 +364,14 @@ impl Global {
     /// to both.
     ///
     /// If the node does not support this, or has already been asked, the connection is simply closed.
-    pub fn part(&mut self, node: &NodeName, now: Duration) {
+    pub fn disconnect_gracefully(&mut self, node: &NodeName, now: Duration) {
         self.now = now;
         if self.up.contains(node) && !self.removing.contains(node) {
             self.leave(node);
         } else {
             self.effects.push_back(Effect::Disconnect(node.clone()));
         }
-        self.settle();
+        self.run_pending();
     }
 
     fn leave(&mut self, node: &NodeName) -> &'static str {

@@ -10,7 +10,7 @@ use crate::NodeName;
 /// The protocol version that we offer.
 pub(super) const VERSION: u32 = 8;
 /// The oldest supported version: the first in which lockers communicate through the name servers.
-pub(super) const OLDEST: u32 = 6;
+pub(super) const MIN_VERSION: u32 = 6;
 /// The first version that includes versions in member lists and prevents overlapping partitions.
 pub(super) const PARTITION_VERSION: u32 = 7;
 /// The first version that acknowledges and cancels sessions.
@@ -100,7 +100,7 @@ pub(super) enum Message {
     },
     /// The reply to our [`whereis`].
     Found {
-        is_there: bool,
+        is_registered: bool,
     },
     Call {
         from: Term,
@@ -216,7 +216,7 @@ fn info(elements: &[Term]) -> Option<(NodeName, Message)> {
     if let ([found, node], [pid]) = (kind.as_tuple().unwrap_or_default(), arguments)
         && found.is_atom(FOUND)
     {
-        return Some((node_of(node)?, Message::Found { is_there: !pid.is_atom("undefined") }));
+        return Some((node_of(node)?, Message::Found { is_registered: !pid.is_atom("undefined") }));
     }
     let sender = node_of(arguments.first()?);
     Some(match (kind.as_atom()?.as_str(), arguments) {

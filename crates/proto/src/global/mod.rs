@@ -60,10 +60,10 @@ pub use resolve::{Resolution, resolve};
 use crate::NodeName;
 use call::Calls;
 use claim::Claim;
-use lock::{Locks, Setting};
+use lock::{LockResult, Locks};
 use locker::Locker;
-use loss_history::Lost;
-use member::{Dial, Doubt, Sync, Waiter};
+use loss_history::LossHistory;
+use member::{Mismatch, PendingConnect, PendingSync, Waiter};
 use message::{Entry, Message, Request};
 use names::Names;
 use random::Random;
@@ -116,16 +116,16 @@ pub struct Global {
     synced: BTreeSet<NodeName>,
     /// Connected nodes that we have asked to disconnect.
     removing: BTreeSet<NodeName>,
-    dialing: BTreeMap<NodeName, Dial>,
+    dialing: BTreeMap<NodeName, PendingConnect>,
     sessions: BTreeMap<NodeName, Session>,
     /// The restart times of sessions that got out of step.
     restarts: BTreeMap<NodeName, Duration>,
     /// Connected nodes that may have dropped our names after a cancelled session, with the time of the check for those
     /// that are members.
     cancelled: BTreeMap<NodeName, Option<Duration>>,
-    doubts: BTreeMap<NodeName, Doubt>,
-    lost: Lost,
-    syncs: Vec<Sync>,
+    mismatches: BTreeMap<NodeName, Mismatch>,
+    lost: LossHistory,
+    syncs: Vec<PendingSync>,
     names: Names,
     locks: Locks,
     /// Whether the last holder of the `global` lock exited while holding it. Names sent under that lock are stale.
@@ -170,8 +170,8 @@ impl Global {
             sessions: BTreeMap::new(),
             restarts: BTreeMap::new(),
             cancelled: BTreeMap::new(),
-            doubts: BTreeMap::new(),
-            lost: Lost::default(),
+            mismatches: BTreeMap::new(),
+            lost: LossHistory::default(),
             syncs: Vec::new(),
             names: Names::default(),
             locks: Locks::default(),
@@ -195,20 +195,21 @@ impl Global {
     /// Returns the time at which to call [`Global::tick`], on the same clock as `now`.
     pub fn next_deadline(&self) -> Option<Duration> {
         let claims = self.claims.values().filter_map(Claim::deadline).min();
-        let sessions = [self.locker_deadline(), self.restart_deadline(), self.doubt_deadline(), self.names_deadline()];
+        let sessions =
+            [self.locker_deadline(), self.restart_deadline(), self.mismatch_deadline(), self.names_deadline()];
         sessions.into_iter().chain([self.registrar.deadline(), claims]).flatten().min()
     }
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, now: Duration) {
         self.now = now;
-        self.settle_doubts();
+        self.tick_mismatches();
         self.tick_restarts();
         self.tick_locker();
         self.tick_registrar();
         self.tick_claims();
         self.tick_names();
-        self.settle();
+        self.run_pending();
     }
 
     /// Handles a message sent to `global_name_server`. Unrecognised messages are ignored.
@@ -216,7 +217,7 @@ impl Global {
         self.now = now;
         if let Some((sender, message)) = Message::parse(message) {
             self.dispatch(&sender, message);
-            self.settle();
+            self.run_pending();
         }
     }
 
@@ -227,8 +228,8 @@ impl Global {
             // The driver has already dropped the monitor.
             monitor.is_active = false;
         }
-        self.bury(pid);
-        self.settle();
+        self.purge_process(pid);
+        self.run_pending();
     }
 
     /// Returns the process registered under `name`.
@@ -277,7 +278,7 @@ impl Global {
                     self.lookups.push((name, from));
                 }
             }
-            Message::Found { is_there } => self.names_checked(sender, is_there),
+            Message::Found { is_registered } => self.names_checked(sender, is_registered),
             Message::Call { from, caller, request } => self.handle_call(from, &caller, request),
         }
     }
@@ -341,14 +342,14 @@ impl Global {
     fn set_local(&mut self, lock: &LockId, pid: &Pid) -> bool {
         // Application locks must not use up the capacity that `global` itself needs.
         let limit = if lock.resource == Term::Atom(GLOBAL) { 2 * MAX_LOCKS_PER_NODE } else { MAX_LOCKS_PER_NODE };
-        if self.locks.count_at(pid.node()) >= limit {
+        if self.locks.count_on(pid.node()) >= limit {
             return false;
         }
         let result = self.locks.set(lock, pid);
-        if result == Setting::Set {
+        if result == LockResult::Set {
             self.monitor(pid);
         }
-        result != Setting::Refused
+        result != LockResult::Refused
     }
 
     fn release_local(&mut self, lock: &LockId, pid: &Pid, died: bool) {
@@ -423,7 +424,7 @@ impl Global {
     }
 
     /// Sets the monitors that were deferred while we were connecting to `node`.
-    fn watch_arrived(&mut self, node: &NodeName) {
+    fn set_deferred_monitors(&mut self, node: &NodeName) {
         for (pid, monitor) in &mut self.monitors {
             if pid.node() == node.as_atom() && !monitor.is_active {
                 monitor.is_active = true;
@@ -433,21 +434,21 @@ impl Global {
     }
 
     /// Removes the locks and names of a process that has exited.
-    fn bury(&mut self, pid: &Pid) {
-        for lock in self.locks.of(pid) {
+    fn purge_process(&mut self, pid: &Pid) {
+        for lock in self.locks.held_by(pid) {
             self.release_local(&lock, pid, true);
         }
-        for name in self.names.of(pid).cloned().collect::<Vec<_>>() {
+        for name in self.names.held_by(pid).cloned().collect::<Vec<_>>() {
             self.remove_name(&name);
         }
     }
 
     /// Removes the locks and names of all processes on a node that is down.
-    fn bury_node(&mut self, node: &NodeName) {
+    fn purge_node(&mut self, node: &NodeName) {
         let atom = node.as_atom();
-        let pids: BTreeSet<Pid> = self.locks.pids_at(atom).chain(self.names.pids_at(atom)).cloned().collect();
+        let pids: BTreeSet<Pid> = self.locks.pids_on(atom).chain(self.names.pids_on(atom)).cloned().collect();
         for pid in pids {
-            self.bury(&pid);
+            self.purge_process(&pid);
         }
     }
 
@@ -463,10 +464,10 @@ impl Global {
     }
 
     /// Runs all the work that the last input made ready.
-    fn settle(&mut self) {
+    fn run_pending(&mut self) {
         loop {
-            if let Some((owner, agreed)) = self.calls.next_done() {
-                self.step_done(owner, agreed);
+            if let Some((owner, granted)) = self.calls.next_done() {
+                self.step_done(owner, granted);
             } else if !self.next_invitation() {
                 break;
             }

@@ -57,12 +57,12 @@ impl Names {
         Some(registration.pid)
     }
 
-    pub(super) fn of(&self, pid: &Pid) -> impl Iterator<Item = &Term> {
+    pub(super) fn held_by(&self, pid: &Pid) -> impl Iterator<Item = &Term> {
         self.by_pid.get(pid).into_iter().flatten()
     }
 
     /// Returns the processes on `node` that have a name.
-    pub(super) fn pids_at<'a>(&'a self, node: &'a Atom) -> impl Iterator<Item = &'a Pid> {
+    pub(super) fn pids_on<'a>(&'a self, node: &'a Atom) -> impl Iterator<Item = &'a Pid> {
         self.by_pid.keys().filter(move |pid| pid.node() == node)
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use beamline_term::{Pid, Term};
 
-use super::call::{Ask, Owner};
+use super::call::{Command, Owner};
 use super::effect::{Completion, LockId, Method, RequestId};
 use super::locker::global_lock;
 use super::message::Entry;
@@ -110,7 +110,7 @@ impl Global {
             return self.complete(request, Completion::Busy);
         }
         self.add_job(Job::Change(request, change));
-        self.settle();
+        self.run_pending();
     }
 
     fn add_job(&mut self, job: Job) {
@@ -121,7 +121,7 @@ impl Global {
     }
 
     /// Queues a job that resends our names to a member once we hold the lock.
-    pub(super) fn remind_later(&mut self, node: NodeName) {
+    pub(super) fn queue_name_resend(&mut self, node: NodeName) {
         let is_same = |job: &Job| matches!(job, Job::ResendNames(other) if *other == node);
         if !self.registrar.queue.iter().any(is_same) {
             self.add_job(Job::ResendNames(node));
@@ -132,9 +132,9 @@ impl Global {
         global_lock(self.config.name_server.clone().into())
     }
 
-    fn call_as_registrar(&mut self, nodes: &[NodeName], ask: &Ask, owner: Owner) {
+    fn call_as_registrar(&mut self, nodes: &[NodeName], command: &Command, owner: Owner) {
         let from = self.config.name_server.clone();
-        self.ask_all(owner, &from, nodes, ask);
+        self.call_all(owner, &from, nodes, command);
     }
 
     fn lock_for_names(&mut self) {
@@ -148,31 +148,31 @@ impl Global {
         let lock = self.registrar_lock();
         if self.registrar.boss_first == 0 && self.locks.can_set(&lock) {
             self.registrar.state = State::LockingAll(nodes.clone());
-            return self.call_as_registrar(&nodes, &Ask::Set(lock), Owner::Registrar);
+            return self.call_as_registrar(&nodes, &Command::Set(lock), Owner::Registrar);
         }
         self.registrar.boss_first = self.registrar.boss_first.saturating_sub(1);
         let boss = self.boss();
         self.registrar.state = State::LockingBoss(nodes);
-        self.call_as_registrar(&[boss], &Ask::Set(lock), Owner::Registrar);
+        self.call_as_registrar(&[boss], &Command::Set(lock), Owner::Registrar);
     }
 
-    pub(super) fn registrar_step(&mut self, agreed: bool) {
+    pub(super) fn registrar_step(&mut self, granted: bool) {
         match std::mem::take(&mut self.registrar.state) {
-            State::LockingAll(_) if !agreed => {
+            State::LockingAll(_) if !granted => {
                 self.registrar.boss_first = BOSS_FIRST_ATTEMPTS;
                 self.retry_names();
             }
-            State::LockingBoss(nodes) if agreed => {
+            State::LockingBoss(nodes) if granted => {
                 let Some((boss, rest)) = nodes.split_last() else { return };
                 if *boss != self.config.node && !self.locks.can_set(&self.registrar_lock()) {
                     return self.release_names(std::slice::from_ref(boss), Next::Retry);
                 }
                 let rest = rest.to_vec();
                 self.registrar.state = State::LockingRest(nodes);
-                self.call_as_registrar(&rest, &Ask::Set(self.registrar_lock()), Owner::Registrar);
+                self.call_as_registrar(&rest, &Command::Set(self.registrar_lock()), Owner::Registrar);
             }
             State::LockingBoss(_) => self.retry_names(),
-            State::LockingRest(nodes) if !agreed => self.release_names(&nodes[nodes.len() - 1..], Next::Retry),
+            State::LockingRest(nodes) if !granted => self.release_names(&nodes[nodes.len() - 1..], Next::Retry),
             // The membership changed while we were locking. Names that we dropped when their node left may still exist
             // on other members, which are about to disconnect from that node or from us.
             State::LockingAll(nodes) | State::LockingRest(nodes) if !self.are_all_members(&nodes) => {
@@ -186,7 +186,7 @@ impl Global {
                 self.release_names(&nodes, Next::Job);
             }
             State::Releasing(boss, next) => {
-                self.call_as_registrar(&[boss], &Ask::Release(self.registrar_lock()), Owner::Nobody);
+                self.call_as_registrar(&[boss], &Command::Release(self.registrar_lock()), Owner::Detached);
                 match next {
                     Next::Job => self.lock_for_names(),
                     Next::Retry => self.retry_names(),
@@ -199,33 +199,33 @@ impl Global {
     fn change_names(&mut self, nodes: Vec<NodeName>) {
         self.registrar.tries = 0;
         let from = self.config.name_server.clone();
-        let (mut asks, mut completions) = (Vec::new(), Vec::new());
+        let (mut commands, mut completions) = (Vec::new(), Vec::new());
         let jobs = self.registrar.queue.len().min(MAX_BATCH);
         for job in self.registrar.queue.drain(..jobs).collect::<Vec<_>>() {
             let (request, change) = match job {
                 Job::Change(request, change) => (request, change),
                 Job::ResendNames(node) => {
-                    self.remind(&node, &self.registrar_lock());
+                    self.resend_names(&node, &self.registrar_lock());
                     continue;
                 }
             };
-            let (ask, completion) = match change {
+            let (command, completion) = match change {
                 Change::Register(entry) => match self.conflict(&entry) {
                     Some(conflict) => (None, conflict),
-                    None => (Some(Ask::Register(entry)), Completion::Done),
+                    None => (Some(Command::Register(entry)), Completion::Done),
                 },
-                Change::Reregister(entry) => (Some(Ask::Register(entry)), Completion::Done),
-                Change::Unregister(name) => (Some(Ask::Unregister(name)), Completion::Done),
+                Change::Reregister(entry) => (Some(Command::Register(entry)), Completion::Done),
+                Change::Unregister(name) => (Some(Command::Unregister(name)), Completion::Done),
             };
             completions.push((request, completion));
-            let Some(ask) = ask else { continue };
+            let Some(command) = command else { continue };
             // Apply the change locally right away, so that the next job sees it.
-            self.ask(Owner::Nobody, &from, vec![(self.config.node.clone(), ask.clone())]);
+            self.call_each(Owner::Detached, &from, vec![(self.config.node.clone(), command.clone())]);
             let others = nodes.iter().filter(|node| **node != self.config.node);
-            asks.extend(others.map(|node| (node.clone(), ask.clone())));
+            commands.extend(others.map(|node| (node.clone(), command.clone())));
         }
         self.registrar.state = State::Updating(nodes, completions);
-        self.ask(Owner::Registrar, &from, asks);
+        self.call_each(Owner::Registrar, &from, commands);
     }
 
     /// Returns true if the sorted `nodes` are exactly the members of our partition, including this node.
@@ -237,15 +237,15 @@ impl Global {
         if let Some(pid) = self.whereis(&entry.name) {
             return Some(Completion::Taken(pid.clone()));
         }
-        self.names.of(&entry.pid).next().map(|name| Completion::Named(name.clone()))
+        self.names.held_by(&entry.pid).next().map(|name| Completion::Named(name.clone()))
     }
 
     fn release_names(&mut self, nodes: &[NodeName], next: Next) {
         let Some((boss, others)) = nodes.split_last() else { return };
-        let release = Ask::Release(self.registrar_lock());
+        let release = Command::Release(self.registrar_lock());
         if self.registrar.boss_first == 0 && self.registrar.queue.is_empty() {
             // As far as we know, nothing is waiting for the lock on any node.
-            self.call_as_registrar(nodes, &release, Owner::Nobody);
+            self.call_as_registrar(nodes, &release, Owner::Detached);
             self.registrar.state = State::Idle;
             return;
         }
@@ -261,7 +261,7 @@ impl Global {
     }
 
     /// Brings the next attempt forward, because the lock was just released on this node.
-    pub(super) fn hasten_registrar(&mut self, soon: Duration) {
+    pub(super) fn wake_registrar(&mut self, soon: Duration) {
         if let State::Waiting(until) = &mut self.registrar.state {
             *until = soon.min(*until);
         }

@@ -27,12 +27,12 @@ impl Global {
     pub(super) fn session_cancelled(&mut self, node: &NodeName) {
         if self.up.contains(node) {
             self.cancelled.insert(node.clone(), None);
-            self.doubt_names(node);
+            self.schedule_name_check(node);
         }
     }
 
     /// Schedules a check of our names on a member, if a session with it was cancelled.
-    pub(super) fn doubt_names(&mut self, node: &NodeName) {
+    pub(super) fn schedule_name_check(&mut self, node: &NodeName) {
         if let (true, Some(due)) = (self.known.contains_key(node), self.cancelled.get_mut(node)) {
             *due = Some(self.now + CHECK_DELAY);
         }
@@ -64,14 +64,14 @@ impl Global {
     }
 
     /// Handles a member's reply to a name lookup.
-    pub(super) fn names_checked(&mut self, node: &NodeName, is_there: bool) {
-        if !is_there && self.known.contains_key(node) {
-            self.remind_later(node.clone());
+    pub(super) fn names_checked(&mut self, node: &NodeName, is_registered: bool) {
+        if !is_registered && self.known.contains_key(node) {
+            self.queue_name_resend(node.clone());
         }
     }
 
     /// Resends our names to a member. We must hold `lock` on that member.
-    pub(super) fn remind(&mut self, node: &NodeName, lock: &LockId) {
+    pub(super) fn resend_names(&mut self, node: &NodeName, lock: &LockId) {
         let names: Vec<Op> = self.own_names().map(Op::Insert).collect();
         let version = self.version_of(node);
         let message = message::new_nodes(&self.config.node, &names, &[], Vec::new(), version, lock);

@@ -59,15 +59,15 @@ pub fn resolve(method: &Method, name: &Term, first: &Pid, second: &Pid) -> Optio
 pub(super) struct Resolver {
     rest: std::vec::IntoIter<Entry>,
     /// The changes to our table.
-    pub(super) here: Vec<Op>,
+    pub(super) local_ops: Vec<Op>,
     /// The changes to the peer's table.
-    pub(super) there: Vec<Op>,
+    pub(super) peer_ops: Vec<Op>,
     pending: Option<(CallId, Entry, Entry)>,
 }
 
 impl Resolver {
     pub(super) fn new(names: Vec<Entry>) -> Resolver {
-        Resolver { rest: names.into_iter(), here: Vec::new(), there: Vec::new(), pending: None }
+        Resolver { rest: names.into_iter(), local_ops: Vec::new(), peer_ops: Vec::new(), pending: None }
     }
 
     pub(super) fn is_waiting_for(&self, id: CallId) -> bool {
@@ -83,13 +83,13 @@ impl Resolver {
     pub(super) fn apply_result(&mut self, result: &Result<Term, CallFailure>) {
         let Some((_, theirs, ours)) = self.pending.take() else { return };
         match result {
-            Ok(Term::Pid(pid)) if *pid == theirs.pid => self.here.push(Op::Insert(theirs)),
-            Ok(Term::Pid(pid)) if *pid == ours.pid => self.there.push(Op::Insert(ours)),
+            Ok(Term::Pid(pid)) if *pid == theirs.pid => self.local_ops.push(Op::Insert(theirs)),
+            Ok(Term::Pid(pid)) if *pid == ours.pid => self.peer_ops.push(Op::Insert(ours)),
             Ok(_) => {
-                self.here.push(Op::Delete(theirs.name.clone()));
-                self.there.push(Op::Delete(theirs.name));
+                self.local_ops.push(Op::Delete(theirs.name.clone()));
+                self.peer_ops.push(Op::Delete(theirs.name));
             }
-            Err(_) => self.here.push(Op::Insert(theirs)),
+            Err(_) => self.local_ops.push(Op::Insert(theirs)),
         }
     }
 }
@@ -99,7 +99,7 @@ impl Global {
     pub fn rpc_reply(&mut self, id: CallId, outcome: Result<Term, CallFailure>, now: std::time::Duration) {
         self.now = now;
         self.finish_rpc(id, &outcome);
-        self.settle();
+        self.run_pending();
     }
 
     /// Fails the pending RPCs to a node that is down.
@@ -131,7 +131,7 @@ impl Global {
         while !resolver.is_waiting() {
             let Some(theirs) = resolver.rest.next() else { break };
             let Some(ours) = self.names.get(&theirs.name) else {
-                resolver.here.push(Op::Insert(theirs));
+                resolver.local_ops.push(Op::Insert(theirs));
                 continue;
             };
             // The peer resolves the conflict if its node name sorts first.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use beamline_term::{Atom, Pid, Term};
 
 use super::effect::{Effect, LockId};
-use super::message::{self, ACK_VERSION, Entry, External, Member, OLDEST, Op, Tag, VERSION};
+use super::message::{self, ACK_VERSION, Entry, External, MIN_VERSION, Member, Op, Tag, VERSION};
 use super::resolve::Resolver;
 use super::{Authority, Global, MAX_NODES};
 use crate::NodeName;
@@ -33,7 +33,7 @@ pub(super) struct Session {
     early_names: Option<Vec<Entry>>,
     pub(super) resolver: Option<Resolver>,
     /// The changes to our table, once we have compared the names.
-    here: Option<Vec<Op>>,
+    local_ops: Option<Vec<Op>>,
     /// The peer's result, once it has arrived.
     outcome: Option<Outcome>,
 }
@@ -65,7 +65,7 @@ impl Global {
         let tag = Term::Integer((self.random.next() >> 16) as i64);
         self.send(node, message::init_connect(&self.config.node, &tag, &self.config.locker));
         let session =
-            Session { tag, peer: None, lock: None, early_names: None, resolver: None, here: None, outcome: None };
+            Session { tag, peer: None, lock: None, early_names: None, resolver: None, local_ops: None, outcome: None };
         self.sessions.insert(node.clone(), session);
     }
 
@@ -104,10 +104,10 @@ impl Global {
     }
 
     pub(super) fn init_connect(&mut self, node: &NodeName, version: u32, tag: Tag, locker: Pid) {
-        if version < OLDEST {
+        if version < MIN_VERSION {
             let text = format!(
                 "global: cannot sync with {node}: it uses protocol version {version}, and the oldest supported \
-                     version is {OLDEST}"
+                     version is {MIN_VERSION}"
             );
             return self.effects.push_back(Effect::Warn(text));
         }
@@ -120,7 +120,7 @@ impl Global {
             self.begin_session(node);
         }
         let Some(session) = self.sessions.get_mut(node) else {
-            return self.doubt(node, Some(peer));
+            return self.record_mismatch(node, Some(peer));
         };
         if session.peer.is_some() {
             // The session is out of step: one side missed that the other had cancelled.
@@ -188,11 +188,11 @@ impl Global {
     pub(super) fn names_compared(&mut self, node: &NodeName) {
         let Some(session) = self.sessions.get_mut(node) else { return };
         let (Some(resolver), Some(peer)) = (&mut session.resolver, &session.peer) else { return };
-        let there = std::mem::take(&mut resolver.there);
-        session.here = Some(std::mem::take(&mut resolver.here));
+        let peer_ops = std::mem::take(&mut resolver.peer_ops);
+        session.local_ops = Some(std::mem::take(&mut resolver.local_ops));
         let (version, tag) = (peer.version, peer.tag.clone());
         let known = self.known_terms(version);
-        let message = message::resolved(&self.config.node, &there, known, self.external_terms(), &tag);
+        let message = message::resolved(&self.config.node, &peer_ops, known, self.external_terms(), &tag);
         self.send(node, message);
         self.finish_session(node);
     }
@@ -206,9 +206,9 @@ impl Global {
     /// Applies both results and announces the new nodes to our partition, if both sides have compared the names.
     fn finish_session(&mut self, node: &NodeName) {
         let Some(session) = self.sessions.get_mut(node) else { return };
-        let (Some(_), Some(_)) = (&session.here, &session.outcome) else { return };
+        let (Some(_), Some(_)) = (&session.local_ops, &session.outcome) else { return };
         let (Some(peer), Some(lock)) = (session.peer.clone(), session.lock.clone()) else { return };
-        let (Some(mut ops), Some(outcome)) = (session.here.take(), session.outcome.take()) else { return };
+        let (Some(mut ops), Some(outcome)) = (session.local_ops.take(), session.outcome.take()) else { return };
         ops.extend(outcome.ops);
 
         let mut nodes = vec![(node.clone(), peer.version)];
@@ -218,10 +218,10 @@ impl Global {
             version => (other, version),
         }));
         for (other, _) in &nodes[1..] {
-            self.greet(other);
+            self.send_in_sync(other);
         }
         self.apply(&ops, &outcome.externals, Authority::Session(Some(&lock.requester)));
-        self.now_synced(node);
+        self.stop_waiting_for(node);
         for (other, _) in &nodes[1..] {
             self.end_session(other, false);
         }
@@ -242,10 +242,10 @@ impl Global {
         self.end_session(node, false);
         self.cancelled.remove(node);
         for member in self.add_known(nodes) {
-            self.doubt_names(&member);
+            self.schedule_name_check(&member);
         }
         self.synced.insert(node.clone());
-        self.doubts.remove(node);
+        self.mismatches.remove(node);
     }
 
     /// Handles `new_nodes`, which a member sends after merging with another partition.
@@ -261,8 +261,8 @@ impl Global {
             return;
         }
         for node in self.add_known(nodes) {
-            self.greet(&node);
-            self.doubt_names(&node);
+            self.send_in_sync(&node);
+            self.schedule_name_check(&node);
         }
         self.apply(&ops, externals, Authority::Session(requester));
     }
@@ -275,9 +275,9 @@ impl Global {
         }
         self.synced.insert(node.clone());
         self.end_session(node, false);
-        self.now_synced(node);
+        self.stop_waiting_for(node);
         if known {
-            self.greeted(node);
+            self.confirm_membership(node);
         }
     }
 

@@ -44,7 +44,7 @@ const MIN_PACKET: usize = BLOCK * 3;
 
 /// Returns true if the packet could be an encrypted heartbeat. This must be cheap, because it also runs on floods of
 /// junk.
-pub(super) fn has_shape(packet: &[u8]) -> bool {
+pub(super) fn looks_encrypted(packet: &[u8]) -> bool {
     let length = packet.len();
     (MIN_PACKET..=MAX_PACKET + 2 * BLOCK).contains(&length)
         && length.is_multiple_of(BLOCK)

@@ -1,6 +1,6 @@
 //! The accepting side of the handshake.
 
-use super::{Fields, HandshakeError, Local, Peer, Progress, digest, latin1, not_erlang, of_latin1};
+use super::{Fields, HandshakeError, Local, Peer, Progress, decode_latin1, digest, encode_latin1, not_erlang};
 use crate::flags::Flags;
 use crate::{Cookie, Creation, NodeName};
 
@@ -107,7 +107,7 @@ impl Acceptor {
     fn hello(&mut self, mut fields: Fields<'_>) -> Result<Progress, HandshakeError> {
         let flags = Flags::from_bits(fields.u64()?);
         let creation = Creation::new(fields.u32()?);
-        let text = of_latin1(fields.name()?);
+        let text = decode_latin1(fields.name()?);
         let creation = Some(creation).filter(|_| !flags.contains(Flags::NAME_ME));
         self.finish_hello(flags, flags.missing(), text, creation, false)
     }
@@ -118,7 +118,7 @@ impl Acceptor {
         // Like OTP 27 and 29, ignore the version.
         let _version = fields.u16()?;
         let flags = Flags::from_bits(fields.u32()?.into());
-        let text = of_latin1(fields.0);
+        let text = decode_latin1(fields.0);
         let missing = Flags::from_bits(flags.missing().bits() & u64::from(u32::MAX));
         self.finish_hello(flags, missing, text, Some(Creation::new(0)), true)
     }
@@ -203,7 +203,7 @@ impl Acceptor {
         packet.extend_from_slice(&flags.bits().to_be_bytes());
         packet.extend_from_slice(&self.challenge.to_be_bytes());
         packet.extend_from_slice(&self.local.creation.get().to_be_bytes());
-        packet.extend_from_slice(&latin1(self.local.name.as_str()));
+        packet.extend_from_slice(&encode_latin1(self.local.name.as_str()));
         packet
     }
 }

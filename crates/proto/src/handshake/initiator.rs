@@ -1,6 +1,6 @@
 //! The connecting side of the handshake.
 
-use super::{Fields, HandshakeError, Local, Peer, Progress, digest, latin1, not_erlang, of_latin1};
+use super::{Fields, HandshakeError, Local, Peer, Progress, decode_latin1, digest, encode_latin1, not_erlang};
 use crate::flags::Flags;
 use crate::{Cookie, Creation, NodeName};
 
@@ -130,7 +130,7 @@ impl Initiator {
         let flags = Flags::from_bits(fields.u64()?);
         let challenge = fields.u32()?;
         let creation = Creation::new(fields.u32()?);
-        let found = of_latin1(fields.name()?);
+        let found = decode_latin1(fields.name()?);
         if self.own.as_ref().is_some_and(|(name, own)| found == name.as_str() && creation == *own) {
             return Err(HandshakeError::Itself);
         }
@@ -153,6 +153,6 @@ fn hello(flags: Flags, creation: Creation, name: &str) -> Vec<u8> {
     let mut hello = vec![b'N'];
     hello.extend_from_slice(&flags.bits().to_be_bytes());
     hello.extend_from_slice(&creation.get().to_be_bytes());
-    hello.extend_from_slice(&latin1(name));
+    hello.extend_from_slice(&encode_latin1(name));
     hello
 }

@@ -159,13 +159,13 @@ impl<'a> Fields<'a> {
 }
 
 /// Decodes a name. The handshake sends names in Latin-1, except for an assigned dynamic name, which is UTF-8.
-fn of_latin1(bytes: &[u8]) -> String {
+fn decode_latin1(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| char::from(*byte)).collect()
 }
 
 /// Encodes a name with its length. Only the host in a dynamic name request can contain characters outside Latin-1. They
 /// become `?`, which matches no real host.
-fn latin1(name: &str) -> Vec<u8> {
+fn encode_latin1(name: &str) -> Vec<u8> {
     let bytes: Vec<u8> = name.chars().map(|character| u8::try_from(character).unwrap_or(b'?')).collect();
     [&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat()
 }

@@ -2,7 +2,7 @@
 
 use beamline_proto::control::{Caller, Control, ControlError, Message, Signal, SpawnOptions, SpawnRequest, Target};
 use beamline_proto::flags::Flags;
-use beamline_proto::frame::{Frame, FrameError, Reader, TICK, write, write_answer};
+use beamline_proto::frame::{Frame, FrameError, Reader, TICK, write, write_reply};
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Creation, Origin, Pid, Reference, Term, atom};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -369,25 +369,25 @@ proptest! {
         let mut out = Vec::new();
         write(&mut out, Flags::OFFERED, &control, |out| encode::atom_str(out, "why")).unwrap();
         out.extend_from_slice(&TICK);
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).for_node(&origin);
         let (is_expected, words) = match expected {
             Some((reference, _)) => (is_ours && reference.words().len() == 3, reference.words()),
             None => (false, &[][..]),
         };
-        match reader.next_answer() {
-            Some(answer) => {
+        match reader.next_reply() {
+            Some(reply) => {
                 prop_assert!(is_expected);
-                prop_assert_eq!(&answer.words[..], words);
-                prop_assert_eq!(Some(answer.is_end()), expected.map(|(_, is_end)| is_end));
+                prop_assert_eq!(&reply.words[..], words);
+                prop_assert_eq!(Some(reply.is_exit()), expected.map(|(_, is_exit)| is_exit));
             }
             None => prop_assert!(!is_expected),
         }
         // A reply that is not consumed is read as an ordinary message.
         let Some(Frame::Message(message)) = reader.next_frame().unwrap() else { panic!("expected a message") };
         prop_assert_eq!(&message.control, &as_received(&control, Flags::OFFERED));
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
-        if let Some(answer) = reader.next_answer() {
-            prop_assert_eq!(answer.into_reason(), message.payload);
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).for_node(&origin);
+        if let Some(reply) = reader.next_reply() {
+            prop_assert_eq!(reply.into_reason(), message.payload);
             prop_assert_eq!(reader.next_frame(), Ok(Some(Frame::Tick)));
         }
     }
@@ -403,7 +403,7 @@ proptest! {
         let bytes = call_frame((&reference, &tag), (&from, &group_leader), (&module, &function), options);
         let message = read(Flags::OFFERED, &bytes).unwrap();
         let origin = Origin::new(atom("own@host"), Creation::new(1));
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&bytes[..])).of_node(&origin);
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&bytes[..])).for_node(&origin);
         let execute = match reader.next_frame().unwrap() {
             Some(Frame::Execute(execute)) => execute,
             other => {
@@ -417,13 +417,13 @@ proptest! {
         prop_assert_eq!(term(&execute.arguments()), arguments);
         prop_assert_eq!(term(&Bytes::copy_from_slice(execute.tag())), Term::from(tag));
         prop_assert_eq!(execute.group_leader(), Some(group_leader));
-        prop_assert!(!execute.is_of(&atom("nobody@nowhere")));
-        prop_assert!(execute.is_of(from.node()));
-        let (request, rest) = execute.whole().unwrap();
+        prop_assert!(!execute.is_from(&atom("nobody@nowhere")));
+        prop_assert!(execute.is_from(from.node()));
+        let (request, rest) = execute.decode().unwrap();
         prop_assert_eq!(&Message { control: Control::SpawnRequest(request), payload: rest }, &message);
 
         let mut out = Vec::new();
-        write_answer(&mut out, Flags::OFFERED, &execute, &process, |out| encode::atom_str(out, "why")).unwrap();
+        write_reply(&mut out, Flags::OFFERED, &execute, &process, |out| encode::atom_str(out, "why")).unwrap();
         let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..]));
         let mut next = || match reader.next_frame().unwrap() {
             Some(Frame::Message(message)) => message,
@@ -462,19 +462,19 @@ proptest! {
         out[..4].copy_from_slice(&((length - 4) as u32).to_be_bytes());
         let _ = read(Flags::OFFERED, &out);
         let origin = reference_of(&control).map_or_else(|| local_pid(1).origin().clone(), |reference| reference.origin().clone());
-        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).of_node(&origin);
-        if let Some(answer) = reader.next_answer() {
-            prop_assert_eq!(answer.end().is_some(), answer.is_end());
-            let _ = answer.into_reason();
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).for_node(&origin);
+        if let Some(reply) = reader.next_reply() {
+            prop_assert_eq!(reply.exit_parts().is_some(), reply.is_exit());
+            let _ = reply.into_reason();
         }
         if let Ok(Some(Frame::Execute(call))) = reader.next_frame() {
             let (_, arguments, tag, _) = (call.name(), call.arguments(), call.tag(), call.group_leader());
-            prop_assert!(!arguments.is_empty() && !tag.is_empty() && !call.is_of(&atom("nobody@nowhere")));
+            prop_assert!(!arguments.is_empty() && !tag.is_empty() && !call.is_from(&atom("nobody@nowhere")));
             let whole = read(Flags::OFFERED, &out).ok();
-            let request = call.whole().ok().map(|(request, payload)| Message { control: Control::SpawnRequest(request), payload });
+            let request = call.decode().ok().map(|(request, payload)| Message { control: Control::SpawnRequest(request), payload });
             prop_assert_eq!(request, whole);
-            let mut answer = Vec::new();
-            write_answer(&mut answer, Flags::OFFERED, &call, &local_pid(1), |out| encode::atom_str(out, "why")).unwrap();
+            let mut reply = Vec::new();
+            write_reply(&mut reply, Flags::OFFERED, &call, &local_pid(1), |out| encode::atom_str(out, "why")).unwrap();
         }
     }
 

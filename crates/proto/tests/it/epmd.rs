@@ -1,7 +1,7 @@
 //! Tests for the epmd protocol, using arbitrary bytes and bytes recorded from OTP 25's epmd and nodes.
 
 use beamline_proto::epmd::{
-    Alive, Name, NodeInfo, NodeType, Registry, Request, RequestError, RequestParser, Then,
+    Alive, Name, NextAction, NodeInfo, NodeType, Registry, Request, RequestError, RequestParser,
     registry::MAX_FORMER,
     request::{MAX_BODY, MAX_EXTRA},
     response,
@@ -28,11 +28,11 @@ impl Daemon {
         Self(Registry::new(5901, relaxed))
     }
 
-    fn send(&mut self, connection: u64, request: Request) -> Option<(Vec<u8>, Then)> {
+    fn send(&mut self, connection: u64, request: Request) -> Option<(Vec<u8>, NextAction)> {
         self.send_raw(connection, &request.encode())
     }
 
-    fn send_raw(&mut self, connection: u64, bytes: &[u8]) -> Option<(Vec<u8>, Then)> {
+    fn send_raw(&mut self, connection: u64, bytes: &[u8]) -> Option<(Vec<u8>, NextAction)> {
         let request = RequestParser::default().push(bytes).expect("the request is complete");
         self.0.handle(connection, request, 0x6b04_dada).map(|reply| (reply.bytes, reply.then))
     }
@@ -62,20 +62,20 @@ fn replies_match_real_epmd() {
     assert_eq!(daemon.alive(9, node("sp ace é", 1234)), hex("76006b04dada"));
 
     let port_of = |daemon: &mut Daemon, text| daemon.send(20, Request::PortPlease2(name(text)));
-    assert_eq!(port_of(&mut daemon, "foo"), Some((hex("770004d24d00000600050003666f6f0000"), Then::Close)));
-    assert_eq!(port_of(&mut daemon, "bar"), Some((hex("770010e14800000500050003626172000378797a"), Then::Close)));
-    assert_eq!(port_of(&mut daemon, "foo@host"), Some((hex("7701"), Then::Close)));
+    assert_eq!(port_of(&mut daemon, "foo"), Some((hex("770004d24d00000600050003666f6f0000"), NextAction::Close)));
+    assert_eq!(port_of(&mut daemon, "bar"), Some((hex("770010e14800000500050003626172000378797a"), NextAction::Close)));
+    assert_eq!(port_of(&mut daemon, "foo@host"), Some((hex("7701"), NextAction::Close)));
 
     let names = "\0\0\x17\rname sp ace é at port 1234\nname bar at port 4321\nname foo at port 1234\n";
-    assert_eq!(daemon.send(20, Request::Names), Some((names.into(), Then::Close)));
-    assert_eq!(daemon.send_raw(20, b"\0\x02nx"), Some((names.into(), Then::Close)));
+    assert_eq!(daemon.send(20, Request::Names), Some((names.into(), NextAction::Close)));
+    assert_eq!(daemon.send_raw(20, b"\0\x02nx"), Some((names.into(), NextAction::Close)));
 
     daemon.0.closed(9);
     daemon.0.closed(6);
     let dump = "\0\0\x17\ractive name     <foo> at port 1234, fd = 5\n\0\
                 old/unused name <sp ace é>, port = 1234, fd = 9 \n\0\
                 old/unused name <bar>, port = 4321, fd = 6 \n\0";
-    assert_eq!(daemon.send(20, Request::Dump), Some((dump.into(), Then::Close)));
+    assert_eq!(daemon.send(20, Request::Dump), Some((dump.into(), NextAction::Close)));
 }
 
 #[test]
@@ -103,10 +103,10 @@ fn refuses_invalid_registrations() {
     long.extend([0, 0]);
     let mut request = (long.len() as u16).to_be_bytes().to_vec();
     request.extend(&long);
-    assert_eq!(daemon.send_raw(1, &request), Some((hex("760100000063"), Then::Linger)));
+    assert_eq!(daemon.send_raw(1, &request), Some((hex("760100000063"), NextAction::Linger)));
 
     let not_utf8 = hex("000f7804d24d00000600050002ff610000");
-    assert_eq!(daemon.send_raw(1, &not_utf8), Some((hex("760100000063"), Then::Linger)));
+    assert_eq!(daemon.send_raw(1, &not_utf8), Some((hex("760100000063"), NextAction::Linger)));
 
     let mut extra = hex("7804d24d00000600050001");
     extra.push(b'a');
@@ -114,7 +114,7 @@ fn refuses_invalid_registrations() {
     extra.extend([b'e'; MAX_EXTRA + 1]);
     let mut request = (extra.len() as u16).to_be_bytes().to_vec();
     request.extend(&extra);
-    assert_eq!(daemon.send_raw(1, &request), Some((hex("760100000063"), Then::Linger)));
+    assert_eq!(daemon.send_raw(1, &request), Some((hex("760100000063"), NextAction::Linger)));
 }
 
 #[test]
@@ -150,17 +150,17 @@ fn stop_and_kill_respect_relaxed_mode() {
     let mut daemon = Daemon::new(false);
     daemon.alive(1, node("foo", 1));
     assert_eq!(daemon.send(2, Request::Stop(name("foo"))), None);
-    assert_eq!(daemon.send(2, Request::Kill), Some((b"NO".to_vec(), Then::Close)));
+    assert_eq!(daemon.send(2, Request::Kill), Some((b"NO".to_vec(), NextAction::Close)));
     daemon.0.closed(1);
-    assert_eq!(daemon.send(2, Request::Kill), Some((b"OK".to_vec(), Then::Exit)));
+    assert_eq!(daemon.send(2, Request::Kill), Some((b"OK".to_vec(), NextAction::Exit)));
 
     let mut relaxed = Daemon::new(true);
     relaxed.alive(1, node("foo", 1));
-    assert_eq!(relaxed.send(2, Request::Stop(name("nope"))), Some((b"NOEXIST".to_vec(), Then::Close)));
-    assert_eq!(relaxed.send(2, Request::Stop(name("foo"))), Some((b"STOPPED".to_vec(), Then::CloseBoth(1))));
+    assert_eq!(relaxed.send(2, Request::Stop(name("nope"))), Some((b"NOEXIST".to_vec(), NextAction::Close)));
+    assert_eq!(relaxed.send(2, Request::Stop(name("foo"))), Some((b"STOPPED".to_vec(), NextAction::CloseBoth(1))));
     assert_eq!(relaxed.0.nodes().count(), 0);
     relaxed.alive(3, node("foo", 1));
-    assert_eq!(relaxed.send(2, Request::Kill), Some((b"OK".to_vec(), Then::Exit)));
+    assert_eq!(relaxed.send(2, Request::Kill), Some((b"OK".to_vec(), NextAction::Exit)));
 }
 
 #[test]

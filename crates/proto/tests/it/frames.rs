@@ -2,7 +2,9 @@
 
 use beamline_proto::control::{Control, Message};
 use beamline_proto::flags::Flags;
-use beamline_proto::frame::{FRAGMENT, Fragments, Frame, FrameError, Reader, TICK, WHOLE, write, write_head};
+use beamline_proto::frame::{
+    FRAGMENT_SIZE, Fragments, Frame, FrameError, MAX_UNFRAGMENTED, Reader, TICK, write, write_head,
+};
 use beamline_term::codec::encode;
 use beamline_term::serde::to_rope;
 use beamline_term::{Creation, Pid, Term, atom};
@@ -81,25 +83,27 @@ fn message_round_trips_one_byte_at_a_time() {
 
 #[test]
 fn fragments_are_encoded_like_otp() {
-    let payload = payload(2 * FRAGMENT, 0);
+    let payload = payload(2 * FRAGMENT_SIZE, 0);
     let frames = fragment_frames(9, &control(1), &payload);
     let mut whole = Vec::new();
     write_head(&mut whole, Flags::OFFERED, &control(1), 0).unwrap();
     let control = &whole[7..];
     let [first, second, third] = frames.as_slice() else { panic!("{} frames", frames.len()) };
     let head = [&[131, 69, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 3, 0][..], control].concat();
-    let length = (head.len() + FRAGMENT) as u32;
-    assert_eq!(*first, [&length.to_be_bytes()[..], &head, &payload[..FRAGMENT]].concat());
+    let length = (head.len() + FRAGMENT_SIZE) as u32;
+    assert_eq!(*first, [&length.to_be_bytes()[..], &head, &payload[..FRAGMENT_SIZE]].concat());
     let head = [&[0, 1, 0, 18][..], &[131, 70, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 2]].concat();
-    assert_eq!(*second, [&head[..], &payload[FRAGMENT..2 * FRAGMENT]].concat());
+    assert_eq!(*second, [&head[..], &payload[FRAGMENT_SIZE..2 * FRAGMENT_SIZE]].concat());
     let head = [&[0, 0, 0, 18 + 5][..], &[131, 70, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1]].concat();
-    assert_eq!(*third, [&head[..], &payload[2 * FRAGMENT..]].concat());
+    assert_eq!(*third, [&head[..], &payload[2 * FRAGMENT_SIZE..]].concat());
 }
 
 #[test]
 fn shared_and_contiguous_payloads_fragment_identically() {
     let shared = |size: usize| Term::from(Bytes::from(vec![size as u8; size]));
-    for sizes in [vec![200_000], vec![FRAGMENT, 10, 20_000, 5], vec![9_000, 2 * FRAGMENT - 9_010, 8_192, 70_000]] {
+    for sizes in
+        [vec![200_000], vec![FRAGMENT_SIZE, 10, 20_000, 5], vec![9_000, 2 * FRAGMENT_SIZE - 9_010, 8_192, 70_000]]
+    {
         let term = Term::list(sizes.into_iter().map(shared));
         let rope = to_rope(&term, 8 << 10).unwrap();
         let mut whole = Vec::new();
@@ -113,10 +117,10 @@ fn shared_and_contiguous_payloads_fragment_identically() {
 
 #[test]
 fn fragments_only_large_payloads_when_negotiated() {
-    let (small, large) = (payload(10, 0).into(), payload(WHOLE, 0).into());
+    let (small, large) = (payload(10, 0).into(), payload(MAX_UNFRAGMENTED, 0).into());
     assert!(Fragments::new(Flags::OFFERED, 1, &control(1), &small).is_none());
     assert!(
-        Fragments::new(Flags::OFFERED, 1, &control(1), &payload(FRAGMENT, 0).into()).is_none(),
+        Fragments::new(Flags::OFFERED, 1, &control(1), &payload(FRAGMENT_SIZE, 0).into()).is_none(),
         "only 5 bytes over"
     );
     assert!(Fragments::new(Flags::OFFERED.without(Flags::FRAGMENTS), 1, &control(1), &large).is_none());
@@ -175,9 +179,9 @@ fn size_limit_covers_all_partial_messages() {
 
 #[test]
 fn number_of_partial_messages_is_limited() {
-    let first = &fragment_frames(0, &control(1), &payload(2 * FRAGMENT, 0))[0];
+    let first = &fragment_frames(0, &control(1), &payload(2 * FRAGMENT_SIZE, 0))[0];
     // A first fragment with a one-byte payload.
-    let mut small_fragment = first[..first.len() - FRAGMENT + 1].to_vec();
+    let mut small_fragment = first[..first.len() - FRAGMENT_SIZE + 1].to_vec();
     let length = small_fragment.len() as u32 - 4;
     small_fragment[..4].copy_from_slice(&length.to_be_bytes());
     let mut reader = new_reader(Flags::OFFERED);
@@ -195,7 +199,7 @@ fn number_of_partial_messages_is_limited() {
 
 #[test]
 fn rejects_invalid_fragments() {
-    let whole = payload(3 * FRAGMENT, 0);
+    let whole = payload(3 * FRAGMENT_SIZE, 0);
     let frames = fragment_frames(1, &control(1), &whole);
     let (first, second, last) = (&frames[0], &frames[1], &frames[3]);
     let mut truncated = first[..20].to_vec();
@@ -234,7 +238,7 @@ proptest! {
     /// in order.
     #[test]
     fn reassembles_interleaved_fragments(
-        sizes in prop::collection::vec(WHOLE..4 * FRAGMENT, 1..5),
+        sizes in prop::collection::vec(MAX_UNFRAGMENTED..4 * FRAGMENT_SIZE, 1..5),
         order in prop::collection::vec(any::<usize>(), 0..40),
         pieces in prop::collection::vec(1..200_000usize, 1..6),
     ) {
@@ -279,10 +283,10 @@ proptest! {
 
     #[test]
     fn corrupted_fragments_never_panic(changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..5), pieces in prop::collection::vec(1..100_000usize, 1..4)) {
-        let mut stream = fragment_frames(1, &control(1), &payload(2 * FRAGMENT, 0)).concat();
+        let mut stream = fragment_frames(1, &control(1), &payload(2 * FRAGMENT_SIZE, 0)).concat();
         for (index, byte) in changes {
             // The approximate offsets of the fragment headers.
-            let heads = [0, FRAGMENT + 60, 2 * FRAGMENT + 90];
+            let heads = [0, FRAGMENT_SIZE + 60, 2 * FRAGMENT_SIZE + 90];
             let index = (heads[index % 3] + index / 3 % 90) % stream.len();
             stream[index] = byte;
         }

@@ -82,14 +82,14 @@ fn secret_rejects_invalid_packets() {
 #[test]
 fn distinguishes_encrypted_packets_from_junk_without_a_secret() {
     for (packet, _) in recorded("## B.") {
-        assert_eq!(gossip::hear(&packet), Err(Refused::Encrypted));
+        assert_eq!(gossip::decode_plain(&packet), Err(Refused::Encrypted));
     }
     let shortest = Secret::new(b"s").encode(&name("a@b"), [9; 16]);
-    assert_eq!((shortest.len(), gossip::hear(&shortest)), (48, Err(Refused::Encrypted)));
+    assert_eq!((shortest.len(), gossip::decode_plain(&shortest)), (48, Err(Refused::Encrypted)));
     for junk in [&b""[..], &[7; 32], &[7; 49], &[7; 65_536 - 16], b"heartbeat::junk, that has 48 bytes as it happens"] {
-        assert_eq!(gossip::hear(junk), Err(Refused::Junk), "{} bytes", junk.len());
+        assert_eq!(gossip::decode_plain(junk), Err(Refused::Junk), "{} bytes", junk.len());
     }
-    assert_eq!(gossip::hear(&gossip::encode(&name("a@b"))), Ok(name("a@b")));
+    assert_eq!(gossip::decode_plain(&gossip::encode(&name("a@b"))), Ok(name("a@b")));
 }
 
 #[test]

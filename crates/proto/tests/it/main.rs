@@ -7,5 +7,5 @@ mod epmd;
 mod frames;
 mod global;
 mod gossip;
+mod links;
 mod pg;
-mod ties;

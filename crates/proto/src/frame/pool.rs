@@ -8,13 +8,13 @@ const MAX_BYTES: usize = 4 << 20;
 
 /// A pool of buffers whose contents have been handed out. A buffer can be reused once all its contents are dropped.
 #[derive(Debug, Default)]
-pub(super) struct Shelf {
+pub(super) struct BufferPool {
     /// Each buffer with the size of its whole allocation, oldest first.
     buffers: Vec<(usize, BytesMut)>,
     bytes: usize,
 }
 
-impl Shelf {
+impl BufferPool {
     /// Returns an empty buffer with room for at least `size` bytes, allocating one if necessary.
     pub(super) fn take(&mut self, size: usize) -> BytesMut {
         self.reclaim(size, size).unwrap_or_else(|| BytesMut::with_capacity(size))
@@ -44,7 +44,7 @@ impl Shelf {
     }
 
     /// Returns the contents of `memory`, and adds its allocation to the pool.
-    pub(super) fn keep(&mut self, mut memory: BytesMut) -> Bytes {
+    pub(super) fn split_and_keep(&mut self, mut memory: BytesMut) -> Bytes {
         let size = memory.capacity();
         let content = memory.split().freeze();
         self.put(size, memory);
@@ -66,7 +66,7 @@ impl Shelf {
 
     /// Frees all pooled buffers.
     pub(super) fn clear(&mut self) {
-        *self = Shelf::default();
+        *self = BufferPool::default();
     }
 }
 
@@ -74,49 +74,49 @@ impl Shelf {
 mod tests {
     use super::*;
 
-    fn filled(shelf: &mut Shelf, size: usize) -> BytesMut {
-        let mut memory = shelf.take(size);
+    fn filled(pool: &mut BufferPool, size: usize) -> BytesMut {
+        let mut memory = pool.take(size);
         memory.resize(size, 7);
         memory
     }
 
     #[test]
     fn reuses_a_buffer_after_its_contents_are_dropped() {
-        let mut shelf = Shelf::default();
-        let memory = filled(&mut shelf, 100_000);
+        let mut pool = BufferPool::default();
+        let memory = filled(&mut pool, 100_000);
         let address = memory.as_ptr();
-        let content = shelf.keep(memory);
-        assert_ne!(shelf.take(100_000).as_ptr(), address, "the buffer is still in use");
+        let content = pool.split_and_keep(memory);
+        assert_ne!(pool.take(100_000).as_ptr(), address, "the buffer is still in use");
         drop(content);
-        let again = shelf.take(100_000);
+        let again = pool.take(100_000);
         assert!(again.as_ptr() == address && again.is_empty() && again.capacity() >= 100_000);
     }
 
     #[test]
     fn prefers_the_largest_buffer_for_a_growing_message() {
-        let mut shelf = Shelf::default();
+        let mut pool = BufferPool::default();
         for size in [100_000, 900_000, 500_000] {
             let memory = BytesMut::with_capacity(size);
-            drop(shelf.keep(memory));
+            drop(pool.split_and_keep(memory));
         }
-        assert!(shelf.take_growing(64_000, 1_000_000).capacity() >= 900_000);
-        assert!(shelf.take_growing(64_000, 400_000).capacity() >= 400_000);
-        assert!(shelf.take_growing(200_000, 1_000_000).capacity() >= 200_000);
+        assert!(pool.take_growing(64_000, 1_000_000).capacity() >= 900_000);
+        assert!(pool.take_growing(64_000, 400_000).capacity() >= 400_000);
+        assert!(pool.take_growing(200_000, 1_000_000).capacity() >= 200_000);
     }
 
     #[test]
     fn pool_size_is_bounded() {
-        let mut shelf = Shelf::default();
+        let mut pool = BufferPool::default();
         for _ in 0..100 {
-            let memory = filled(&mut shelf, 1 << 20);
-            let _content = shelf.keep(memory);
-            assert!(shelf.bytes <= MAX_BYTES && shelf.buffers.len() <= MAX_BUFFERS);
+            let memory = filled(&mut pool, 1 << 20);
+            let _content = pool.split_and_keep(memory);
+            assert!(pool.bytes <= MAX_BYTES && pool.buffers.len() <= MAX_BUFFERS);
         }
-        let memory = filled(&mut shelf, MAX_BYTES + 1);
-        let before = shelf.bytes;
-        drop(shelf.keep(memory));
-        assert_eq!(shelf.bytes, before);
-        shelf.clear();
-        assert_eq!((shelf.bytes, shelf.buffers.len()), (0, 0));
+        let memory = filled(&mut pool, MAX_BYTES + 1);
+        let before = pool.bytes;
+        drop(pool.split_and_keep(memory));
+        assert_eq!(pool.bytes, before);
+        pool.clear();
+        assert_eq!((pool.bytes, pool.buffers.len()), (0, 0));
     }
 }

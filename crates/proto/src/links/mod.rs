@@ -1,46 +1,46 @@
 //! The links, monitors and aliases of one process.
 //!
 //! This module follows "Signals" in the Erlang reference manual and "Protocol for Links" in the distribution protocol.
-//! [`Ties`] has a method for each action of the process and for each incoming signal. The return value determines which
+//! [`LinkTable`] has a method for each action of the process and for each incoming signal. The return value determines which
 //! signal to send. The caller must follow two rules:
 //!
 //! - Send the signal that a method requires before calling the next method. Otherwise a link could survive its removal
 //!   on one side.
 //! - Update both ends of a local link together, because it has no connection and no acknowledgement. Pair
-//!   [`Ties::link`] with [`Ties::linked`], and call [`Ties::unlink_here`] on both processes.
+//!   [`LinkTable::link`] with [`LinkTable::linked`], and call [`LinkTable::unlink_local`] on both processes.
 //!
 //! Every remote link or monitor belongs to the connection that it was created on (type `L`, named `line` in fields and
-//! arguments). It is removed when that connection closes ([`Ties::lost`]). Signals from other connections do not affect
+//! arguments). It is removed when that connection closes ([`LinkTable::lost`]). Signals from other connections do not affect
 //! it, so a restarted peer cannot touch the links of its previous incarnation. This module does no I/O and does not
 //! read the clock.
 
 mod alias;
-mod table;
+mod small_map;
 
 use beamline_term::{Atom, Pid, Reference, Term};
 
 use crate::control::Target;
-use table::Table;
+use small_map::SmallMap;
 
-pub use alias::Alias;
+pub use alias::{Alias, AliasDelivery};
 
 /// The table of one process's links, monitors and aliases. `L` identifies a connection and should be cheap to clone.
 #[derive(Debug)]
-pub struct Ties<L> {
-    links: Table<Pid, Link<L>>,
-    watches: Table<Reference, Watch<L>>,
-    watchers: Table<Reference, Watcher<L>>,
-    aliases: Table<Reference, Alias>,
+pub struct LinkTable<L> {
+    links: SmallMap<Pid, Link<L>>,
+    watches: SmallMap<Reference, Watch<L>>,
+    watchers: SmallMap<Reference, Watcher<L>>,
+    aliases: SmallMap<Reference, Alias>,
     lines: Vec<L>,
 }
 
-impl<L> Default for Ties<L> {
-    fn default() -> Ties<L> {
-        Ties {
-            links: Table::default(),
-            watches: Table::default(),
-            watchers: Table::default(),
-            aliases: Table::default(),
+impl<L> Default for LinkTable<L> {
+    fn default() -> LinkTable<L> {
+        LinkTable {
+            links: SmallMap::default(),
+            watches: SmallMap::default(),
+            watchers: SmallMap::default(),
+            aliases: SmallMap::default(),
             lines: Vec::new(),
         }
     }
@@ -79,7 +79,7 @@ pub struct Watcher<L> {
 
 /// The links and monitors that a lost connection broke. The process must be notified of each.
 #[derive(Debug)]
-pub struct Lost<L> {
+pub struct BrokenLinks<L> {
     /// The links that were active. Each causes an exit signal with reason `noconnection`.
     pub links: Vec<Pid>,
     /// The process's monitors. Each causes a DOWN message with reason `noconnection`.
@@ -88,7 +88,7 @@ pub struct Lost<L> {
 
 /// The signals to send and the entries to clean up when a process exits.
 #[derive(Debug)]
-pub struct Farewell<L> {
+pub struct ExitSignals<L> {
     /// The linked processes, which each get an exit signal.
     pub links: Vec<(Pid, Option<L>)>,
     /// The monitoring processes, which each get a DOWN.
@@ -101,7 +101,7 @@ pub struct Farewell<L> {
     pub lines: Vec<L>,
 }
 
-impl<L: Clone + PartialEq> Ties<L> {
+impl<L: Clone + PartialEq> LinkTable<L> {
     /// Records that the process must be notified if this connection closes. Returns true if it was not already
     /// enrolled.
     pub fn enroll(&mut self, line: &L) -> bool {
@@ -152,7 +152,7 @@ impl<L: Clone + PartialEq> Ties<L> {
     }
 
     /// Removes a link to a local process. Call this for both ends. Returns false if they were not linked.
-    pub fn unlink_here(&mut self, peer: &Pid) -> bool {
+    pub fn unlink_local(&mut self, peer: &Pid) -> bool {
         self.links.get(peer).is_some_and(|link| link.line.is_none()) && self.links.remove(peer).is_some()
     }
 
@@ -198,7 +198,7 @@ impl<L: Clone + PartialEq> Ties<L> {
 
     /// Removes and returns a monitor, for which the caller must send DEMONITOR. Its DOWN is ignored from now on.
     pub fn unwatch(&mut self, reference: &Reference) -> Option<Watch<L>> {
-        self.end_alias_of_monitor(reference);
+        self.remove_monitor_alias(reference);
         self.watches.remove(reference)
     }
 
@@ -220,22 +220,22 @@ impl<L: Clone + PartialEq> Ties<L> {
     }
 
     /// Removes all links and monitors on a connection that has closed.
-    pub fn lost(&mut self, line: &L) -> Lost<L> {
+    pub fn lost(&mut self, line: &L) -> BrokenLinks<L> {
         self.lines.retain(|other| other != line);
         let links = self.links.extract(|link| link.line.as_ref() == Some(line));
         self.watchers.extract(|watcher| watcher.line.as_ref() == Some(line));
         let watches = self.watches.extract(|watch| watch.line.as_ref() == Some(line));
         for (reference, _) in &watches {
-            self.end_alias_of_monitor(reference);
+            self.remove_monitor_alias(reference);
         }
         let active = links.into_iter().filter(|(_, link)| link.unlinking.is_none());
-        Lost { links: active.map(|(peer, _)| peer).collect(), watches }
+        BrokenLinks { links: active.map(|(peer, _)| peer).collect(), watches }
     }
 
     /// Consumes the table when the process exits, and returns the signals to send.
-    pub fn end(self) -> Farewell<L> {
+    pub fn into_exit_signals(self) -> ExitSignals<L> {
         let active = self.links.into_iter().filter(|(_, link)| link.unlinking.is_none());
-        Farewell {
+        ExitSignals {
             links: active.map(|(peer, link)| (peer, link.line)).collect(),
             watchers: self.watchers.into_iter().collect(),
             watches: self.watches.into_iter().collect(),
@@ -276,58 +276,58 @@ mod tests {
 
     #[test]
     fn unlink_ignores_exits_and_ack_removes_the_entry() {
-        let mut ties = Ties::default();
-        assert!(ties.link(&pid(1), Some(7)));
-        assert!(!ties.link(&pid(1), Some(7)) && ties.is_linked(&pid(1)), "already linked");
-        assert_eq!(ties.unlink(&pid(1), 1), Some(7));
-        assert!(!ties.is_linked(&pid(1)));
-        assert_eq!(ties.unlink(&pid(1), 2), None, "an unlink is already pending");
-        assert!(!ties.exited(&pid(1), Some(&7)));
-        ties.unlink_acknowledged(&pid(1), 2, &7);
-        assert_eq!(ties.len(), 1, "an ack with another ID is ignored");
-        ties.unlink_acknowledged(&pid(1), 1, &7);
-        assert!(ties.is_empty());
+        let mut table = LinkTable::default();
+        assert!(table.link(&pid(1), Some(7)));
+        assert!(!table.link(&pid(1), Some(7)) && table.is_linked(&pid(1)), "already linked");
+        assert_eq!(table.unlink(&pid(1), 1), Some(7));
+        assert!(!table.is_linked(&pid(1)));
+        assert_eq!(table.unlink(&pid(1), 2), None, "an unlink is already pending");
+        assert!(!table.exited(&pid(1), Some(&7)));
+        table.unlink_acknowledged(&pid(1), 2, &7);
+        assert_eq!(table.len(), 1, "an ack with another ID is ignored");
+        table.unlink_acknowledged(&pid(1), 1, &7);
+        assert!(table.is_empty());
     }
 
     #[test]
     fn relink_survives_the_earlier_unlink_ack() {
-        let mut ties = Ties::default();
-        ties.link(&pid(1), Some(7));
-        ties.unlink(&pid(1), 1);
-        assert!(ties.link(&pid(1), Some(7)));
-        ties.unlink_acknowledged(&pid(1), 1, &7);
-        assert!(ties.exited(&pid(1), Some(&7)));
+        let mut table = LinkTable::default();
+        table.link(&pid(1), Some(7));
+        table.unlink(&pid(1), 1);
+        assert!(table.link(&pid(1), Some(7)));
+        table.unlink_acknowledged(&pid(1), 1, &7);
+        assert!(table.exited(&pid(1), Some(&7)));
     }
 
     #[test]
     fn incoming_link_is_ignored_during_unlink() {
-        let mut ties = Ties::default();
-        ties.link(&pid(1), Some(7));
-        ties.unlink(&pid(1), 1);
-        ties.linked(&pid(1), Some(7));
-        ties.unlink_acknowledged(&pid(1), 1, &7);
-        assert!(ties.is_empty());
+        let mut table = LinkTable::default();
+        table.link(&pid(1), Some(7));
+        table.unlink(&pid(1), 1);
+        table.linked(&pid(1), Some(7));
+        table.unlink_acknowledged(&pid(1), 1, &7);
+        assert!(table.is_empty());
     }
 
     #[test]
     fn links_and_monitors_belong_to_their_connection() {
-        let mut ties = Ties::default();
-        ties.link(&pid(1), Some(7));
+        let mut table = LinkTable::default();
+        table.link(&pid(1), Some(7));
         let watch = Watch { target: Target::Pid(pid(1)), node: atom("b@h"), line: Some(7), tag: None };
         let reference = Reference::at(pid(1).origin(), &[1, 2, 3]).unwrap();
-        ties.watch(reference.clone(), watch.clone());
-        assert!(!ties.exited(&pid(1), Some(&8)) && ties.down(&reference, Some(&8)).is_none());
-        assert!(ties.lost(&8).links.is_empty());
-        let lost = ties.lost(&7);
+        table.watch(reference.clone(), watch.clone());
+        assert!(!table.exited(&pid(1), Some(&8)) && table.down(&reference, Some(&8)).is_none());
+        assert!(table.lost(&8).links.is_empty());
+        let lost = table.lost(&7);
         assert_eq!((lost.links, lost.watches), (vec![pid(1)], vec![(reference, watch)]));
-        assert!(ties.is_empty());
+        assert!(table.is_empty());
     }
 
     #[test]
     fn enrols_once_per_connection() {
-        let mut ties: Ties<u8> = Ties::default();
-        assert!(ties.enroll(&7) && !ties.enroll(&7) && ties.enroll(&8));
-        ties.lost(&7);
-        assert_eq!(ties.end().lines, [8]);
+        let mut table: LinkTable<u8> = LinkTable::default();
+        assert!(table.enroll(&7) && !table.enroll(&7) && table.enroll(&8));
+        table.lost(&7);
+        assert_eq!(table.into_exit_signals().lines, [8]);
     }
 }

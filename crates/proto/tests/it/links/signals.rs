@@ -2,8 +2,8 @@
 
 use super::*;
 
-impl World {
-    pub(super) fn arrive(&mut self, line: Line, at: usize, control: Control) {
+impl Simulation {
+    pub(super) fn handle_signal(&mut self, line: ConnectionId, at: usize, control: Control) {
         match control {
             Control::Link { from, to } => match self.processes.get_mut(&to) {
                 Some(process) => {
@@ -13,9 +13,9 @@ impl World {
             },
             Control::UnlinkId { id, from, to } => {
                 if let Some(process) = self.processes.get_mut(&to) {
-                    let before = process.ties.links().count();
-                    process.ties.unlinked(&from, &line);
-                    if process.ties.links().count() < before {
+                    let before = process.table.links().count();
+                    process.table.unlinked(&from, &line);
+                    if process.table.links().count() < before {
                         *process.journal.ended.entry(from.clone()).or_default() += 1;
                         process.journal.open.remove(&from);
                     }
@@ -24,17 +24,17 @@ impl World {
             }
             Control::UnlinkIdAck { id, from, to } => {
                 if let Some(process) = self.processes.get_mut(&to) {
-                    process.ties.unlink_acknowledged(&from, id, &line);
+                    process.table.unlink_acknowledged(&from, id, &line);
                 }
             }
             Control::Exit { from, to } => {
-                if self.processes.get_mut(&to).is_some_and(|process| process.ties.exited(&from, Some(&line))) {
-                    self.told_exit(&to, &from);
+                if self.processes.get_mut(&to).is_some_and(|process| process.table.exited(&from, Some(&line))) {
+                    self.deliver_exit(&to, &from);
                 }
             }
             Control::Monitor { from, to: Target::Pid(to), reference } => match self.processes.get_mut(&to) {
                 Some(process) => {
-                    process.ties.watched(reference, Watcher { pid: from, name: None, line: Some(line) });
+                    process.table.watched(reference, Watcher { pid: from, name: None, line: Some(line) });
                 }
                 None => {
                     let control = Control::MonitorExit { from: Target::Pid(to.clone()), to: from.clone(), reference };
@@ -44,26 +44,26 @@ impl World {
             Control::Monitor { from, to: Target::Name(name), reference } => match self.names[at].clone() {
                 Some(to) => {
                     let watcher = Watcher { pid: from, name: Some(name), line: Some(line) };
-                    self.process(&to).ties.watched(reference, watcher);
+                    self.process(&to).table.watched(reference, watcher);
                 }
                 None => {
                     let order = format!("name {from:?}");
-                    let there = node_of(&from);
+                    let remote = node_of(&from);
                     let control = Control::MonitorExit { from: Target::Name(name), to: from, reference };
-                    self.send_in_order(line, (at, there), order, control);
+                    self.send_in_order(line, (at, remote), order, control);
                 }
             },
             Control::Demonitor { to: Target::Pid(to), reference, .. } => {
                 if let Some(process) = self.processes.get_mut(&to) {
-                    process.ties.unwatched(&reference, Some(&line));
+                    process.table.unwatched(&reference, Some(&line));
                 }
             }
             Control::Demonitor { reference, .. } => self.unwatched_by_name(at, &reference, Some(line)),
             Control::MonitorExit { to, reference, .. } => {
                 if let Some(process) = self.processes.get_mut(&to)
-                    && process.ties.down(&reference, Some(&line)).is_some()
+                    && process.table.down(&reference, Some(&line)).is_some()
                 {
-                    self.told_down(&to, &reference);
+                    self.deliver_down(&to, &reference);
                 }
             }
             Control::SpawnRequest(request) => {
@@ -75,22 +75,22 @@ impl World {
                 }
                 if options.monitor {
                     let watcher = Watcher { pid: from.clone(), name: None, line: Some(line) };
-                    process.ties.watched(reference.clone(), watcher);
+                    process.table.watched(reference.clone(), watcher);
                 }
                 let flags = u8::from(options.link) | u8::from(options.monitor) << 1;
                 let reply = Control::SpawnReply { reference, to: from.clone(), flags, result: Ok(pid.clone()) };
                 self.send(line, &from, &pid, reply);
             }
             Control::SpawnReply { reference, to, flags, result: Ok(pid) } => {
-                self.started(line, reference, &to, flags, pid);
+                self.handle_spawn_reply(line, reference, &to, flags, pid);
             }
             Control::AliasSend { to, .. } => {
                 let Some(owner) = self.aliases.get(&to).cloned() else { return };
                 let Some(process) = self.processes.get_mut(&owner) else { return };
-                let Some(through) = process.ties.through(&to) else { return };
-                if let Some(watch) = through.unwatched {
+                let Some(delivery) = process.table.deliver_to_alias(&to) else { return };
+                if let Some(watch) = delivery.unwatched {
                     self.process(&owner).journal.watching.remove(&to);
-                    self.demonitor_out(&owner, to, watch);
+                    self.send_demonitor(&owner, to, watch);
                 }
             }
             other => panic!("unexpected signal {other:?}"),
@@ -98,50 +98,57 @@ impl World {
     }
 
     /// Handles a spawn reply. The link and monitor are set up before any other signal from the new process is handled.
-    pub(super) fn started(&mut self, line: Line, reference: Reference, own: &Pid, flags: u8, pid: Pid) {
-        let asked = self.asked.remove(&reference);
-        assert_eq!(asked, Some((own.clone(), line)), "the reply arrives on the request's connection");
+    pub(super) fn handle_spawn_reply(
+        &mut self,
+        line: ConnectionId,
+        reference: Reference,
+        me: &Pid,
+        flags: u8,
+        pid: Pid,
+    ) {
+        let request = self.pending_spawns.remove(&reference);
+        assert_eq!(request, Some((me.clone(), line)), "the reply arrives on the request's connection");
         let (is_linked, is_watched) = (flags & 1 != 0, flags & 2 != 0);
         let has_given_up = self.random(8) == 0;
-        if let Some(process) = self.processes.get_mut(own)
-            && (!has_given_up || process.ties.links().any(|peer| *peer == pid))
+        if let Some(process) = self.processes.get_mut(me)
+            && (!has_given_up || process.table.links().any(|peer| *peer == pid))
         {
             if is_linked {
                 process.linked(&pid, line);
             }
             if is_watched {
-                let object = Object::Pid(pid);
+                let object = Monitored::Pid(pid);
                 process.watch(reference, object, Some(line));
             }
             return;
         }
         if is_linked {
-            self.send(line, &pid, own, Control::Exit { from: own.clone(), to: pid.clone() });
+            self.send(line, &pid, me, Control::Exit { from: me.clone(), to: pid.clone() });
         }
         if is_watched {
             let to = Target::Pid(pid.clone());
-            self.send(line, &pid, own, Control::Demonitor { from: own.clone(), to, reference });
+            self.send(line, &pid, me, Control::Demonitor { from: me.clone(), to, reference });
         }
     }
 
     /// Removes a monitor that was set by name. The name may belong to another process by now.
-    pub(super) fn unwatched_by_name(&mut self, node: usize, reference: &Reference, line: Option<Line>) {
+    pub(super) fn unwatched_by_name(&mut self, node: usize, reference: &Reference, line: Option<ConnectionId>) {
         let processes = self.processes.iter_mut().filter(|(pid, _)| node_of(pid) == node);
         for (_, process) in processes {
-            process.ties.unwatched(reference, line.as_ref());
+            process.table.unwatched(reference, line.as_ref());
         }
     }
 
-    pub(super) fn told_exit(&mut self, pid: &Pid, peer: &Pid) {
+    pub(super) fn deliver_exit(&mut self, pid: &Pid, peer: &Pid) {
         let Some(process) = self.processes.get_mut(pid) else { return };
         assert!(process.journal.open.remove(peer), "{pid:?} got an unexpected exit signal from {peer:?}");
         *process.journal.ended.entry(peer.clone()).or_default() += 1;
         if !process.traps {
-            self.end(&pid.clone());
+            self.exit(&pid.clone());
         }
     }
 
-    pub(super) fn told_down(&mut self, pid: &Pid, reference: &Reference) {
+    pub(super) fn deliver_down(&mut self, pid: &Pid, reference: &Reference) {
         if let Some(process) = self.processes.get_mut(pid) {
             let known = process.journal.watching.remove(reference);
             assert!(known.is_some(), "{pid:?} got a duplicate DOWN, or one for a removed monitor");

@@ -8,7 +8,7 @@ use super::reader::Reader;
 ///
 /// Dropping it leaves the frame in the reader, and [`Reader::next_frame`] then returns it as an ordinary message.
 #[derive(Debug)]
-pub struct Answer<'a> {
+pub struct Reply<'a> {
     pub(super) reader: &'a mut Reader,
     /// The size of the frame, including the length prefix.
     pub(super) frame: usize,
@@ -18,22 +18,22 @@ pub struct Answer<'a> {
     pub words: [u32; 3],
 }
 
-impl Answer<'_> {
+impl Reply<'_> {
     /// Returns true if the reply reports that a process exited, and false if it reports that one was spawned.
-    pub fn is_end(&self) -> bool {
+    pub fn is_exit(&self) -> bool {
         self.reason.is_some()
     }
 
     /// Returns the encoded reference and reason, if the reply reports an exit.
-    pub fn end(&self) -> Option<(&[u8], &[u8])> {
+    pub fn exit_parts(&self) -> Option<(&[u8], &[u8])> {
         let frame = self.reader.buffer.get(..self.frame)?;
         let (before, reason) = frame.split_at_checked(self.reason?)?;
-        let length = self.reader.own.as_ref()?.length();
+        let length = self.reader.reference_prefix.as_ref()?.length();
         Some((before.get(before.len().checked_sub(length)?..)?, reason))
     }
 
     /// Consumes the frame without reading the rest of it.
-    pub fn pass(self) {
+    pub fn skip(self) {
         self.reader.buffer.advance(self.frame);
     }
 

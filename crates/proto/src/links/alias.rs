@@ -2,7 +2,7 @@
 
 use beamline_term::Reference;
 
-use super::{Ties, Watch};
+use super::{LinkTable, Watch};
 
 /// The rule that deactivates an alias, matching the options of `erlang:alias/1` and `monitor/3`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,14 +20,14 @@ pub enum Alias {
 
 /// The side effects of delivering a message to an alias.
 #[derive(Debug)]
-pub struct Through<L> {
+pub struct AliasDelivery<L> {
     /// Whether the message deactivated the alias.
     pub spent: bool,
     /// The monitor that was removed with the alias. The caller must send DEMONITOR for it.
     pub unwatched: Option<Watch<L>>,
 }
 
-impl<L: Clone + PartialEq> Ties<L> {
+impl<L: Clone + PartialEq> LinkTable<L> {
     /// Makes `reference` an alias of the process.
     pub fn alias(&mut self, reference: Reference, alias: Alias) {
         self.aliases.insert(reference, alias);
@@ -40,16 +40,16 @@ impl<L: Clone + PartialEq> Ties<L> {
 
     /// Handles a message sent to an alias. Returns `None` if the alias is not active, in which case the message is
     /// dropped.
-    pub fn through(&mut self, reference: &Reference) -> Option<Through<L>> {
+    pub fn deliver_to_alias(&mut self, reference: &Reference) -> Option<AliasDelivery<L>> {
         match self.aliases.get(reference)? {
-            Alias::Explicit | Alias::Demonitor => Some(Through { spent: false, unwatched: None }),
+            Alias::Explicit | Alias::Demonitor => Some(AliasDelivery { spent: false, unwatched: None }),
             Alias::Reply => {
                 self.aliases.remove(reference);
-                Some(Through { spent: true, unwatched: None })
+                Some(AliasDelivery { spent: true, unwatched: None })
             }
             Alias::ReplyDemonitor => {
                 self.aliases.remove(reference);
-                Some(Through { spent: true, unwatched: self.watches.remove(reference) })
+                Some(AliasDelivery { spent: true, unwatched: self.watches.remove(reference) })
             }
         }
     }
@@ -59,7 +59,7 @@ impl<L: Clone + PartialEq> Ties<L> {
         self.aliases.get(reference).is_some()
     }
 
-    pub(super) fn end_alias_of_monitor(&mut self, reference: &Reference) {
+    pub(super) fn remove_monitor_alias(&mut self, reference: &Reference) {
         if let Some(Alias::Demonitor | Alias::ReplyDemonitor) = self.aliases.get(reference) {
             self.aliases.remove(reference);
         }
@@ -72,14 +72,14 @@ mod tests {
     use crate::control::Target;
     use beamline_term::{Creation, Origin, atom};
 
-    fn table_with(alias: Alias) -> (Ties<u8>, Reference) {
+    fn table_with(alias: Alias) -> (LinkTable<u8>, Reference) {
         let origin = Origin::new(atom("a@h"), Creation::new(1));
         let reference = Reference::at(&origin, &[1, 2, 3]).unwrap();
-        let mut ties = Ties::default();
+        let mut table = LinkTable::default();
         let watch = Watch { target: Target::Name(atom("x")), node: atom("b@h"), line: Some(1), tag: None };
-        ties.watch(reference.clone(), watch);
-        ties.alias(reference.clone(), alias);
-        (ties, reference)
+        table.watch(reference.clone(), watch);
+        table.alias(reference.clone(), alias);
+        (table, reference)
     }
 
     #[test]
@@ -93,23 +93,23 @@ mod tests {
             (Alias::ReplyDemonitor, [0, 0, 0]),
         ];
         for (alias, [message, demonitor, down]) in cases {
-            let (mut ties, reference) = table_with(alias);
-            assert!(ties.through(&reference).is_some());
-            assert_eq!(ties.len(), message, "{alias:?} after a message");
-            let (mut ties, reference) = table_with(alias);
-            ties.unwatch(&reference);
-            assert_eq!(ties.len(), demonitor, "{alias:?} after demonitor");
-            let (mut ties, reference) = table_with(alias);
-            assert!(ties.down(&reference, Some(&1)).is_some());
-            assert_eq!(ties.len(), down, "{alias:?} after DOWN");
+            let (mut table, reference) = table_with(alias);
+            assert!(table.deliver_to_alias(&reference).is_some());
+            assert_eq!(table.len(), message, "{alias:?} after a message");
+            let (mut table, reference) = table_with(alias);
+            table.unwatch(&reference);
+            assert_eq!(table.len(), demonitor, "{alias:?} after demonitor");
+            let (mut table, reference) = table_with(alias);
+            assert!(table.down(&reference, Some(&1)).is_some());
+            assert_eq!(table.len(), down, "{alias:?} after DOWN");
         }
     }
 
     #[test]
     fn first_reply_removes_the_monitor_and_second_is_dropped() {
-        let (mut ties, reference) = table_with(Alias::ReplyDemonitor);
-        let through = ties.through(&reference).unwrap();
-        assert!(through.spent && through.unwatched.is_some());
-        assert!(ties.through(&reference).is_none());
+        let (mut table, reference) = table_with(Alias::ReplyDemonitor);
+        let delivery = table.deliver_to_alias(&reference).unwrap();
+        assert!(delivery.spent && delivery.unwatched.is_some());
+        assert!(table.deliver_to_alias(&reference).is_none());
     }
 }

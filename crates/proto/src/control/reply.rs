@@ -16,14 +16,14 @@ pub(crate) struct ParsedReply {
 
 /// The bytes that every encoded reference of a node starts with: everything before the ID words.
 #[derive(Debug)]
-pub(crate) struct Own(Vec<u8>);
+pub(crate) struct ReferencePrefix(Vec<u8>);
 
-impl Own {
-    pub(crate) fn new(origin: &Origin) -> Own {
+impl ReferencePrefix {
+    pub(crate) fn new(origin: &Origin) -> ReferencePrefix {
         let mut out = vec![tag::NEWER_REFERENCE, 0, 3];
         encode::atom(&mut out, origin.node());
         out.extend_from_slice(&origin.creation().get().to_be_bytes());
-        Own(out)
+        ReferencePrefix(out)
     }
 
     /// Returns the length of a complete encoded reference.

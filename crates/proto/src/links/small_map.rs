@@ -5,18 +5,18 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 #[derive(Debug)]
-pub(super) struct Table<K, V> {
+pub(super) struct SmallMap<K, V> {
     first: Option<(K, V)>,
     rest: HashMap<K, V>,
 }
 
-impl<K, V> Default for Table<K, V> {
-    fn default() -> Table<K, V> {
-        Table { first: None, rest: HashMap::new() }
+impl<K, V> Default for SmallMap<K, V> {
+    fn default() -> SmallMap<K, V> {
+        SmallMap { first: None, rest: HashMap::new() }
     }
 }
 
-impl<K: Eq + Hash, V> Table<K, V> {
+impl<K: Eq + Hash, V> SmallMap<K, V> {
     pub(super) fn get(&self, key: &K) -> Option<&V> {
         match &self.first {
             Some((first, value)) if first == key => Some(value),
@@ -78,7 +78,7 @@ impl<K: Eq + Hash, V> Table<K, V> {
     }
 }
 
-impl<K, V> IntoIterator for Table<K, V> {
+impl<K, V> IntoIterator for SmallMap<K, V> {
     type Item = (K, V);
     type IntoIter = std::iter::Chain<std::option::IntoIter<(K, V)>, std::collections::hash_map::IntoIter<K, V>>;
 
@@ -94,34 +94,34 @@ mod tests {
 
     #[test]
     fn shrinks_after_removals() {
-        let mut table = Table::default();
-        (0..10_000).for_each(|key| table.insert(key, ()));
-        (5..10_000).for_each(|key| assert!(table.remove(&key).is_some()));
-        assert!(table.len() == 5 && table.rest.capacity() <= 64, "{}", table.rest.capacity());
+        let mut map = SmallMap::default();
+        (0..10_000).for_each(|key| map.insert(key, ()));
+        (5..10_000).for_each(|key| assert!(map.remove(&key).is_some()));
+        assert!(map.len() == 5 && map.rest.capacity() <= 64, "{}", map.rest.capacity());
     }
 
     proptest! {
         #[test]
         fn behaves_like_a_hash_map(steps in prop::collection::vec((0..4u8, 0..5u8), 0..60)) {
-            let (mut table, mut model) = (Table::default(), HashMap::new());
+            let (mut map, mut model) = (SmallMap::default(), HashMap::new());
             for (step, key) in steps {
                 match step {
                     0 | 1 => {
-                        table.insert(key, step);
+                        map.insert(key, step);
                         model.insert(key, step);
                     }
-                    2 => prop_assert_eq!(table.remove(&key), model.remove(&key)),
+                    2 => prop_assert_eq!(map.remove(&key), model.remove(&key)),
                     _ => {
-                        let mut taken = table.extract(|value| *value == 1);
+                        let mut taken = map.extract(|value| *value == 1);
                         let mut expected: Vec<_> = model.extract_if(|_, value| *value == 1).collect();
                         taken.sort();
                         expected.sort();
                         prop_assert_eq!(taken, expected);
                     }
                 }
-                prop_assert_eq!(table.len(), model.len());
-                prop_assert!((0..5).all(|key| table.get(&key) == model.get(&key)));
-                prop_assert_eq!(table.iter().count(), model.len());
+                prop_assert_eq!(map.len(), model.len());
+                prop_assert!((0..5).all(|key| map.get(&key) == model.get(&key)));
+                prop_assert_eq!(map.iter().count(), model.len());
             }
         }
     }

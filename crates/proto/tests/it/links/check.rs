@@ -2,14 +2,14 @@
 
 use super::*;
 
-impl World {
+impl Simulation {
     pub(super) fn settle(&mut self) {
         // Let both sides notice any half-closed connection.
         for a in 0..NODES {
             for b in 0..NODES {
                 if self.up.get(&(b, a)) != self.up.get(&(a, b)) {
-                    self.notice(a, b);
-                    self.notice(b, a);
+                    self.notice_disconnect(a, b);
+                    self.notice_disconnect(b, a);
                 }
             }
         }
@@ -18,9 +18,9 @@ impl World {
 
     pub(super) fn check(&self) {
         for (pid, process) in &self.processes {
-            let links: HashSet<&Pid> = process.ties.links().collect();
+            let links: HashSet<&Pid> = process.table.links().collect();
             for peer in &links {
-                let back = self.processes.get(*peer).is_some_and(|other| other.ties.links().any(|end| end == pid));
+                let back = self.processes.get(*peer).is_some_and(|other| other.table.links().any(|end| end == pid));
                 assert!(back, "{pid:?} is linked to {peer:?}, but not vice versa");
             }
             let journal = &process.journal;
@@ -35,26 +35,26 @@ impl World {
             );
         }
         // A monitor that only one side knows about would either never fire or leak.
-        let mut set: Vec<(&Pid, Object)> = Vec::new();
-        let mut known: Vec<(&Pid, Object)> = Vec::new();
+        let mut set: Vec<(&Pid, Monitored)> = Vec::new();
+        let mut known: Vec<(&Pid, Monitored)> = Vec::new();
         for (pid, process) in &self.processes {
             set.extend(process.journal.watching.values().map(|object| (pid, object.clone())));
-            known.extend(process.ties.watchers().map(|watcher| match watcher.name {
-                None => (&watcher.pid, Object::Pid(pid.clone())),
-                Some(_) => (&watcher.pid, Object::Name(node_of(pid))),
+            known.extend(process.table.watchers().map(|watcher| match watcher.name {
+                None => (&watcher.pid, Monitored::Pid(pid.clone())),
+                Some(_) => (&watcher.pid, Monitored::Name(node_of(pid))),
             }));
         }
         set.sort();
         known.sort();
         assert_eq!(set, known, "both sides agree on the monitors");
-        assert!(self.asked.is_empty(), "every spawn request got a reply or lost its connection");
+        assert!(self.pending_spawns.is_empty(), "every spawn request got a reply or lost its connection");
     }
 
     /// Removes every link, monitor and alias, and checks that all tables end up empty.
-    pub(super) fn let_go(&mut self) {
-        let everybody: Vec<Pid> = self.processes.keys().cloned().collect();
-        for pid in &everybody {
-            let peers: Vec<Pid> = self.process(pid).ties.links().cloned().collect();
+    pub(super) fn remove_everything(&mut self) {
+        let pids: Vec<Pid> = self.processes.keys().cloned().collect();
+        for pid in &pids {
+            let peers: Vec<Pid> = self.process(pid).table.links().cloned().collect();
             for peer in peers {
                 self.unlink(pid, &peer);
             }
@@ -65,12 +65,12 @@ impl World {
             let aliases: Vec<Reference> =
                 self.aliases.iter().filter(|(_, owner)| *owner == pid).map(|(alias, _)| alias.clone()).collect();
             for alias in aliases {
-                self.process(pid).ties.unalias(&alias);
+                self.process(pid).table.unalias(&alias);
             }
         }
         self.settle();
         for (pid, process) in &self.processes {
-            assert!(process.ties.is_empty(), "{pid:?} still has {:?}", process.ties);
+            assert!(process.table.is_empty(), "{pid:?} still has {:?}", process.table);
         }
     }
 }

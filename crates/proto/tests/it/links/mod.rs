@@ -4,20 +4,20 @@
 //! and nodes restart.
 //!
 //! Signals between a pair of processes stay in order, while different pairs interleave freely. The node crate's
-//! `connection::protocol_tests` check that real connections give this guarantee. [`World`] also serves as a compact
-//! example of using [`Ties`]. See `World::arrive`.
+//! `connection::protocol_tests` check that real connections give this guarantee. [`Simulation`] also serves as a compact
+//! example of using [`LinkTable`]. See `Simulation::handle_signal`.
 
-mod act;
-mod arrive;
+mod actions;
 mod check;
+mod signals;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use beamline_proto::control::{Control, SpawnOptions, SpawnRequest, Target};
-use beamline_proto::ties::{Alias, Ties, Watch, Watcher};
+use beamline_proto::links::{Alias, LinkTable, Watch, Watcher};
 use beamline_term::{Atom, Creation, Pid, Reference, atom};
 
-type Line = u64;
+type ConnectionId = u64;
 
 /// A record of a process's actions and the signals it received, which the checks compare against.
 #[derive(Default)]
@@ -28,44 +28,44 @@ struct Journal {
     /// The peers whose exit signals the process can receive: linked, and not unlinked since.
     open: HashSet<Pid>,
     /// The monitors that the process has set, and that have neither fired nor been removed.
-    watching: HashMap<Reference, Object>,
+    watching: HashMap<Reference, Monitored>,
 }
 
 /// The target of a monitor.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Object {
+enum Monitored {
     Pid(Pid),
     /// The process that holds the registered name on this node.
     Name(usize),
 }
 
-impl Object {
+impl Monitored {
     fn node(&self) -> usize {
         match self {
-            Object::Pid(pid) => node_of(pid),
-            Object::Name(node) => *node,
+            Monitored::Pid(pid) => node_of(pid),
+            Monitored::Name(node) => *node,
         }
     }
 
     fn target(&self) -> Target {
         match self {
-            Object::Pid(pid) => Target::Pid(pid.clone()),
-            Object::Name(_) => Target::Name(NAME),
+            Monitored::Pid(pid) => Target::Pid(pid.clone()),
+            Monitored::Name(_) => Target::Name(NAME),
         }
     }
 }
 
 struct Process {
-    ties: Ties<Line>,
+    table: LinkTable<ConnectionId>,
     traps: bool,
     journal: Journal,
 }
 
-struct World {
+struct Simulation {
     seed: u64,
     numbers: u64,
     /// The initial number of processes per node. With one, signals between the same pair cross frequently.
-    each: usize,
+    processes_per_node: usize,
     creations: [u32; NODES],
     /// Ordered by pid, so that a seed always gives the same schedule.
     processes: BTreeMap<Pid, Process>,
@@ -74,11 +74,11 @@ struct World {
     /// The owner of each node's single registered name.
     names: [Option<Pid>; NODES],
     /// The requester and the connection of each pending spawn request.
-    asked: BTreeMap<Reference, (Pid, Line)>,
+    pending_spawns: BTreeMap<Reference, (Pid, ConnectionId)>,
     /// The connection that each side considers open.
-    up: BTreeMap<(usize, usize), Line>,
+    up: BTreeMap<(usize, usize), ConnectionId>,
     /// The signals in flight, queued per connection and pair of processes.
-    wire: BTreeMap<(Line, usize, String), VecDeque<Control>>,
+    wire: BTreeMap<(ConnectionId, usize, String), VecDeque<Control>>,
     /// The owner of each alias.
     aliases: BTreeMap<Reference, Pid>,
 }
@@ -94,17 +94,17 @@ fn node_of(pid: &Pid) -> usize {
     (0..NODES).find(|node| name(*node) == *pid.node()).expect("a simulated node")
 }
 
-impl World {
-    fn new(seed: u64) -> World {
-        World {
+impl Simulation {
+    fn new(seed: u64) -> Simulation {
+        Simulation {
             seed: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
             numbers: 0,
-            each: if seed.is_multiple_of(2) { 1 } else { 3 },
+            processes_per_node: if seed.is_multiple_of(2) { 1 } else { 3 },
             creations: [1; NODES],
             processes: BTreeMap::new(),
             known: Vec::new(),
             names: [const { None }; NODES],
-            asked: BTreeMap::new(),
+            pending_spawns: BTreeMap::new(),
             up: BTreeMap::new(),
             wire: BTreeMap::new(),
             aliases: BTreeMap::new(),
@@ -126,13 +126,13 @@ impl World {
     fn spawn(&mut self, node: usize) -> Pid {
         let pid = Pid::new(name(node), self.number() as u32, 0, Creation::new(self.creations[node]));
         let traps = self.random(4) > 0;
-        self.processes.insert(pid.clone(), Process { ties: Ties::default(), traps, journal: Journal::default() });
+        self.processes.insert(pid.clone(), Process { table: LinkTable::default(), traps, journal: Journal::default() });
         self.known.push(pid.clone());
         pid
     }
 
-    fn reference(&mut self, own: &Pid) -> Reference {
-        Reference::at(own.origin(), &[self.number() as u32, 0, 0]).expect("three words")
+    fn reference(&mut self, me: &Pid) -> Reference {
+        Reference::at(me.origin(), &[self.number() as u32, 0, 0]).expect("three words")
     }
 
     fn any(&mut self) -> Option<Pid> {
@@ -150,8 +150,8 @@ impl World {
         if self.up.contains_key(&(a, b)) && self.up.contains_key(&(b, a)) {
             return;
         }
-        self.notice(a, b);
-        self.notice(b, a);
+        self.notice_disconnect(a, b);
+        self.notice_disconnect(b, a);
         let line = self.number();
         self.up.insert((a, b), line);
         self.up.insert((b, a), line);
@@ -159,38 +159,38 @@ impl World {
 
     /// Makes one side notice that its connection has closed. Signals in flight to it are lost, but those it sent can
     /// still arrive.
-    fn notice(&mut self, own: usize, peer: usize) {
-        let Some(line) = self.up.remove(&(own, peer)) else { return };
-        self.wire.retain(|(over, to, _), _| (*over, *to) != (line, own));
-        self.asked.retain(|_, (pid, over)| node_of(pid) != own || *over != line);
-        let pids: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == own).cloned().collect();
+    fn notice_disconnect(&mut self, me: usize, peer: usize) {
+        let Some(line) = self.up.remove(&(me, peer)) else { return };
+        self.wire.retain(|(over, to, _), _| (*over, *to) != (line, me));
+        self.pending_spawns.retain(|_, (pid, over)| node_of(pid) != me || *over != line);
+        let pids: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == me).cloned().collect();
         for pid in pids {
             let Some(process) = self.processes.get_mut(&pid) else { continue };
-            let lost = process.ties.lost(&line);
+            let lost = process.table.lost(&line);
             for (reference, _) in lost.watches {
-                self.told_down(&pid, &reference);
+                self.deliver_down(&pid, &reference);
             }
             for peer in lost.links {
-                self.told_exit(&pid, &peer);
+                self.deliver_exit(&pid, &peer);
             }
         }
     }
 
-    fn send(&mut self, line: Line, to: &Pid, from: &Pid, control: Control) {
+    fn send(&mut self, line: ConnectionId, to: &Pid, from: &Pid, control: Control) {
         self.send_in_order(line, (node_of(from), node_of(to)), format!("{from:?} {to:?}"), control);
     }
 
     /// Sends a signal. Signals with the same `order` key stay in order.
-    fn send_in_order(&mut self, line: Line, (here, there): (usize, usize), order: String, control: Control) {
+    fn send_in_order(&mut self, line: ConnectionId, (local, remote): (usize, usize), order: String, control: Control) {
         // The signal is lost unless both sides consider the connection open.
-        if self.up.get(&(here, there)) == Some(&line) && self.up.get(&(there, here)) == Some(&line) {
-            self.wire.entry((line, there, order)).or_default().push_back(control);
+        if self.up.get(&(local, remote)) == Some(&line) && self.up.get(&(remote, local)) == Some(&line) {
+            self.wire.entry((line, remote, order)).or_default().push_back(control);
         }
     }
 
     /// Sends a signal to the registered name on a node.
-    fn send_to_name(&mut self, line: Line, there: usize, from: &Pid, control: Control) {
-        self.send_in_order(line, (node_of(from), there), format!("{from:?} name"), control);
+    fn send_to_name(&mut self, line: ConnectionId, remote: usize, from: &Pid, control: Control) {
+        self.send_in_order(line, (node_of(from), remote), format!("{from:?} name"), control);
     }
 
     fn deliver_one(&mut self) -> bool {
@@ -211,7 +211,7 @@ impl World {
         if let Some(control) = signal {
             // A side that has noticed the disconnect no longer reads from the connection.
             if (0..NODES).any(|from| self.up.get(&(to, from)) == Some(&line)) {
-                self.arrive(line, to, control);
+                self.handle_signal(line, to, control);
             }
         }
         true
@@ -220,44 +220,44 @@ impl World {
 
 impl Process {
     /// Handles a link that the peer created.
-    fn linked(&mut self, peer: &Pid, line: Line) {
-        let before = self.ties.links().any(|other| other == peer);
-        let replaced = self.ties.linked(peer, Some(line));
+    fn linked(&mut self, peer: &Pid, line: ConnectionId) {
+        let before = self.table.links().any(|other| other == peer);
+        let replaced = self.table.linked(peer, Some(line));
         assert!(!replaced, "a lost connection is noticed before a new one is used");
-        if !before && self.ties.links().any(|other| other == peer) {
+        if !before && self.table.links().any(|other| other == peer) {
             *self.journal.established.entry(peer.clone()).or_default() += 1;
             self.journal.open.insert(peer.clone());
         }
     }
 
-    fn watch(&mut self, reference: Reference, object: Object, line: Option<Line>) {
+    fn watch(&mut self, reference: Reference, object: Monitored, line: Option<ConnectionId>) {
         let watch = Watch { target: object.target(), node: name(object.node()), line, tag: None };
-        self.ties.watch(reference.clone(), watch);
+        self.table.watch(reference.clone(), watch);
         self.journal.watching.insert(reference, object);
     }
 }
 
-fn schedule(seed: u64) {
-    let mut world = World::new(seed);
+fn run_seed(seed: u64) {
+    let mut sim = Simulation::new(seed);
     for node in 0..NODES {
-        for _ in 0..world.each {
-            world.spawn(node);
+        for _ in 0..sim.processes_per_node {
+            sim.spawn(node);
         }
     }
     for _ in 0..3 {
         for _ in 0..120 {
-            world.mischief();
+            sim.random_action();
             // Deliver in bursts, so that several signals between a pair are in flight at once.
-            if world.random(4) == 0 {
-                for _ in 0..world.random(8) {
-                    world.deliver_one();
+            if sim.random(4) == 0 {
+                for _ in 0..sim.random(8) {
+                    sim.deliver_one();
                 }
             }
         }
-        world.settle();
-        world.check();
+        sim.settle();
+        sim.check();
     }
-    world.let_go();
+    sim.remove_everything();
 }
 
 #[test]
@@ -265,6 +265,6 @@ fn signals_are_delivered_once_and_nothing_leaks() {
     let count = std::env::var("TIES_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
     let first = std::env::var("TIES_FIRST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let failed: Vec<u64> =
-        (first..first + count).filter(|seed| std::panic::catch_unwind(|| schedule(*seed)).is_err()).collect();
+        (first..first + count).filter(|seed| std::panic::catch_unwind(|| run_seed(*seed)).is_err()).collect();
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
 }
