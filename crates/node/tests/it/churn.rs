@@ -1,5 +1,5 @@
-//! Connections that come and go by the thousand leave nothing behind: no memory, no descriptor, no task. Each test has a short
-//! form for every run, and one with ten times the rounds for `cargo xtask test --long`.
+//! Checks that thousands of short-lived connections leak no memory, file descriptors or tasks. Each test has a short
+//! version, and one with ten times as many rounds for `cargo xtask test --long`.
 
 use std::time::Duration;
 
@@ -13,41 +13,41 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// What is in use: memory in KiB, open descriptors, tasks.
+/// Resource usage: memory in KiB, open file descriptors and tasks.
 #[derive(Debug, Clone, Copy)]
-struct Use {
+struct Usage {
     memory: usize,
     descriptors: usize,
     tasks: usize,
 }
 
-fn in_use() -> Use {
+fn usage() -> Usage {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
-    Use {
+    Usage {
         memory: line.split_whitespace().nth(1).unwrap().parse().unwrap(),
         descriptors: std::fs::read_dir("/proc/self/fd").unwrap().count(),
         tasks: tokio::runtime::Handle::current().metrics().num_alive_tasks(),
     }
 }
 
-/// Waits until nothing has ended for a while.
-async fn quiet() -> Use {
-    let (mut last, mut same) = (in_use(), 0);
+/// Waits until the descriptor and task counts stop changing.
+async fn stable_usage() -> Usage {
+    let (mut last, mut same) = (usage(), 0);
     while same < 10 {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        let now = in_use();
+        let now = usage();
         same = if (now.descriptors, now.tasks) == (last.descriptors, last.tasks) { same + 1 } else { 0 };
         last = now;
     }
     last
 }
 
-/// Waits until descriptors and tasks are as they were.
-async fn settled(before: Use) -> Use {
+/// Waits until the descriptor and task counts return to those in `before`.
+async fn wait_for_baseline(before: Usage) -> Usage {
     let settle = async {
         loop {
-            let now = in_use();
+            let now = usage();
             if (now.descriptors, now.tasks) == (before.descriptors, before.tasks) {
                 return now;
             }
@@ -55,7 +55,7 @@ async fn settled(before: Use) -> Use {
         }
     };
     let now = timeout(Duration::from_secs(60), settle).await;
-    now.unwrap_or_else(|_| panic!("not as before: {before:?}, now {:?}", in_use()))
+    now.unwrap_or_else(|_| panic!("usage did not return to {before:?}, now {:?}", usage()))
 }
 
 async fn node(name: &str, peer_port: u16) -> Node {
@@ -63,7 +63,7 @@ async fn node(name: &str, peer_port: u16) -> Node {
     if peer_port == 0 { builder } else { builder.listen(Listen::Off).peer_port(peer_port) }.start().await.unwrap()
 }
 
-/// Makes a short and a long test of a function that takes the number of rounds.
+/// Defines a short and a long test from a function that takes the number of rounds.
 macro_rules! short_and_long {
     ($name:ident, $long:ident, $work:ident, $count:expr) => {
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,26 +78,26 @@ macro_rules! short_and_long {
     };
 }
 
-short_and_long!(connections_leave_nothing_behind, long_connections_leave_nothing_behind, connections, 10_000);
-short_and_long!(visible_nodes_leave_nothing_behind, long_visible_nodes_leave_nothing_behind, visible_nodes, 1000);
-short_and_long!(guests_leave_nothing_behind, long_guests_leave_nothing_behind, guests, 10_000);
-short_and_long!(broken_handshakes_leave_nothing_behind, long_broken_handshakes_leave_nothing_behind, strangers, 10_000);
+short_and_long!(connections_do_not_leak, long_connections_do_not_leak, connections, 10_000);
+short_and_long!(visible_nodes_do_not_leak, long_visible_nodes_do_not_leak, visible_nodes, 1000);
+short_and_long!(guests_do_not_leak, long_guests_do_not_leak, guests, 10_000);
+short_and_long!(broken_handshakes_do_not_leak, long_broken_handshakes_do_not_leak, broken_handshakes, 10_000);
 
-/// Does one thing this many times, and compares what is in use before and after.
-async fn repeat(what: &str, count: usize, mut once: impl AsyncFnMut(usize)) {
+/// Runs `once` for `count` rounds, and compares resource usage before and after.
+async fn repeat(label: &str, count: usize, mut once: impl AsyncFnMut(usize)) {
     for round in 0..count / 10 {
         once(round).await;
     }
-    // Pools are filled and tables have their size.
-    let before = quiet().await;
-    let began = std::time::Instant::now();
+    // After the warm-up, pools and tables have reached their steady size.
+    let before = stable_usage().await;
+    let started_at = std::time::Instant::now();
     for round in 0..count {
         once(round).await;
     }
-    let took = began.elapsed();
-    let after = settled(before).await;
-    println!("{what}: {before:?}, after {count} in {took:?} {after:?}");
-    assert!(after.memory < before.memory + 2048, "{what}: memory grew from {before:?} to {after:?}");
+    let took = started_at.elapsed();
+    let after = wait_for_baseline(before).await;
+    println!("{label}: {before:?}, after {count} in {took:?} {after:?}");
+    assert!(after.memory < before.memory + 2048, "{label}: memory grew from {before:?} to {after:?}");
 }
 
 async fn connections(count: usize) {
@@ -106,7 +106,7 @@ async fn connections(count: usize) {
     repeat("connections", count, async |_| {
         b.connect(a.name()).await.unwrap();
         assert!(b.disconnect(a.name()));
-        // The next attempt would be asked whether this one is stale.
+        // Otherwise the next handshake would get the `alive` status.
         while a.is_connected(b.name()) {
             tokio::task::yield_now().await;
         }
@@ -114,12 +114,12 @@ async fn connections(count: usize) {
     .await;
 }
 
-/// Each time with a link, a monitor, a global name and a call over the connection.
+/// Uses a link, a monitor, a global name and a call on each connection.
 async fn visible_nodes(count: usize) {
     let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
     let a = start("a@127.0.0.1").start().await.unwrap();
     let b = start("b@127.0.0.1").peer_port(a.port().unwrap()).start().await.unwrap();
-    let far = a.spawn(|mut me| async move {
+    let remote = a.spawn(|mut me| async move {
         me.trap_exit(true);
         while me.receive().await.is_some() {}
     });
@@ -127,8 +127,8 @@ async fn visible_nodes(count: usize) {
     repeat("visible nodes", count, async |_| {
         b.connect(a.name()).await.unwrap();
         let (ready, is_ready) = oneshot::channel();
-        let (tell, told) = oneshot::channel();
-        let target = far.clone();
+        let (tx, rx) = oneshot::channel();
+        let target = remote.clone();
         let worker = b.spawn(|mut me| async move {
             me.trap_exit(true);
             me.link(&target);
@@ -136,7 +136,7 @@ async fn visible_nodes(count: usize) {
             ready.send(()).unwrap();
             let down = me.receive_down(&monitor).await.unwrap();
             let exit = me.receive().await.unwrap();
-            tell.send((down.reason, exit.term().unwrap().to_string())).unwrap();
+            tx.send((down.reason, exit.term().unwrap().to_string())).unwrap();
         });
         is_ready.await.unwrap();
         b.global().sync().await;
@@ -144,16 +144,16 @@ async fn visible_nodes(count: usize) {
         assert_eq!(a.global().whereis(&name), Some(worker));
         assert_eq!(b.call::<Atom>(a.name(), ("erlang", "node"), ()).await.unwrap(), *a.name().as_atom());
         assert!(b.disconnect(a.name()));
-        let (down, exit) = timeout(Duration::from_secs(60), told).await.unwrap().unwrap();
+        let (down, exit) = timeout(Duration::from_secs(60), rx).await.unwrap().unwrap();
         assert!(down.is_atom("noconnection") && exit.ends_with(":noconnection}"), "{down} {exit}");
-        let is_over =
+        let is_cleaned_up =
             || !a.is_connected(b.name()) && a.global().whereis(&name).is_none() && b.global().whereis(&name).is_none();
-        let until_over = async {
-            while !is_over() {
+        let cleanup = async {
+            while !is_cleaned_up() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(Duration::from_secs(60), until_over).await.unwrap();
+        timeout(Duration::from_secs(60), cleanup).await.unwrap();
     })
     .await;
 }
@@ -168,20 +168,20 @@ async fn guests(count: usize) {
         guest.stop().await;
     })
     .await;
-    assert!(names.len() < 1000, "names are given again: {} in all", names.len());
+    assert!(names.len() < 1000, "names should be reused, but {} were assigned", names.len());
 }
 
-async fn strangers(count: usize) {
+async fn broken_handshakes(count: usize) {
     let a = node("a@127.0.0.1", 0).await;
     let port = a.port().unwrap();
-    repeat("strangers", count, async |round| {
+    repeat("broken handshakes", count, async |round| {
         let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
         let local = Local {
             name: format!("c{}@127.0.0.1", round % 7).parse().unwrap(),
             flags: Flags::OFFERED,
             creation: Creation::new(9),
         };
-        let (mut caller, hello) = Initiator::new(&local, a.name().clone(), "wrong".into(), 1);
+        let (mut initiator, hello) = Initiator::new(&local, a.name().clone(), "wrong".into(), 1);
         let mut bytes = Vec::new();
         Framing::Short.write(&hello, &mut bytes);
         match round % 5 {
@@ -192,17 +192,17 @@ async fn strangers(count: usize) {
             _ => {
                 socket.write_all(&bytes).await.unwrap();
                 let mut buffer = bytes::BytesMut::new();
-                while !caller.awaits_verdict() {
+                while !initiator.awaits_verdict() {
                     assert!(socket.read_buf(&mut buffer).await.unwrap() > 0);
                     while let Some(packet) = Framing::Short.next(&mut buffer).unwrap() {
-                        if let beamline_proto::handshake::Progress::Send(reply) = caller.packet(&packet).unwrap() {
+                        if let beamline_proto::handshake::Progress::Send(reply) = initiator.packet(&packet).unwrap() {
                             let mut bytes = Vec::new();
                             Framing::Short.write(&reply, &mut bytes);
                             socket.write_all(&bytes).await.unwrap();
                         }
                     }
                 }
-                // The cookie is wrong, so the node closes.
+                // The cookie is wrong, so the node closes the connection.
                 assert_eq!(socket.read(&mut [0]).await.unwrap_or(0), 0);
             }
         }

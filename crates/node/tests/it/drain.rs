@@ -1,4 +1,4 @@
-//! Shutting a node down without losing calls.
+//! Tests for draining, which stops a node without losing calls.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,14 +13,15 @@ use tokio::time::timeout;
 
 use crate::common::{DEADLINE, own_epmd, until};
 
-/// Long enough for anything here, also on a busy machine.
+/// A timeout that is long enough even on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn builder(name: &str, epmd: &Epmd) -> NodeBuilder {
     Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone())
 }
 
-/// A caller, and a node whose function `Elixir.Test.hold/1` returns its argument once there is a permit; 0 at once.
+/// A caller, and a node whose `Elixir.Test.hold/1` returns its argument once it gets a permit. It returns 0
+/// immediately.
 struct Pair {
     caller: Node,
     node: Node,
@@ -31,27 +32,27 @@ struct Pair {
 impl Pair {
     async fn start() -> Pair {
         let (epmd, permits) = (own_epmd(), Arc::new(Semaphore::new(0)));
-        let (tell, started) = mpsc::unbounded_channel();
+        let (tx, started) = mpsc::unbounded_channel();
         let gate = Arc::clone(&permits);
         let module = Module::new("Elixir.Test").function("hold", move |number: i64| {
-            let (gate, tell) = (Arc::clone(&gate), tell.clone());
+            let (gate, tx) = (Arc::clone(&gate), tx.clone());
             async move {
                 if number == 0 {
                     return Ok(0);
                 }
-                let _ = tell.send(number);
-                gate.acquire().await.expect("the gate stays").forget();
+                let _ = tx.send(number);
+                gate.acquire().await.expect("the semaphore is never closed").forget();
                 Ok(number)
             }
         });
         let caller = builder("caller", &epmd).start().await.unwrap();
         let node = builder("node", &epmd).module(module).start().await.unwrap();
         caller.connect(node.name()).await.unwrap();
-        until("they are connected", || node.is_connected(caller.name())).await;
+        until("the nodes are connected", || node.is_connected(caller.name())).await;
         Pair { caller, node, permits, started }
     }
 
-    /// Begins a call and waits until its function runs.
+    /// Starts a call and waits until its function is running.
     async fn call(&mut self, number: i64) -> tokio::task::JoinHandle<Result<i64, CallError>> {
         let (caller, peer) = (self.caller.clone(), self.node.name().clone());
         let call =
@@ -60,7 +61,7 @@ impl Pair {
         call
     }
 
-    /// Starts to drain the node.
+    /// Starts draining the node.
     fn drain(&self, limit: Duration) -> tokio::task::JoinHandle<bool> {
         let node = self.node.clone();
         tokio::spawn(async move { node.drain(limit).await })
@@ -68,10 +69,10 @@ impl Pair {
 
     /// Waits until the node refuses calls, and returns the error.
     async fn refusal(&self) -> CallError {
-        let began = Instant::now();
+        let started_at = Instant::now();
         loop {
             match self.caller.call::<i64>(self.node.name(), ("Elixir.Test", "hold"), (0,)).await {
-                Ok(_) => assert!(began.elapsed() < DEADLINE, "calls are still accepted"),
+                Ok(_) => assert!(started_at.elapsed() < DEADLINE, "calls are still accepted"),
                 Err(error) => return error,
             }
         }
@@ -96,13 +97,13 @@ async fn running_calls_finish_and_new_ones_are_refused() {
 }
 
 #[tokio::test]
-async fn a_call_by_rex_is_answered_or_refused() {
+async fn running_rex_calls_finish_and_new_ones_are_refused() {
     let mut pair = Pair::start().await;
-    let by_rex = |number: i64| {
+    let call_via_rex = |number: i64| {
         let request = (atom("call"), atom("Elixir.Test"), atom("hold"), vec![number], atom("user"));
         pair.caller.call_server::<Term>((atom("rex"), pair.node.name()), request).timeout(LIMIT)
     };
-    let (held, late) = (tokio::spawn(by_rex(1)), by_rex(2));
+    let (held, late) = (tokio::spawn(call_via_rex(1)), call_via_rex(2));
     assert_eq!(timeout(DEADLINE, pair.started.recv()).await.unwrap(), Some(1));
     let drained = pair.drain(LIMIT);
     pair.refusal().await;
@@ -113,7 +114,7 @@ async fn a_call_by_rex_is_answered_or_refused() {
 }
 
 #[tokio::test]
-async fn the_time_limit_a_second_call_and_stop_end_it() {
+async fn timeout_second_drain_stop_and_cancellation_each_end_a_drain() {
     let mut pair = Pair::start().await;
     let held = pair.call(1).await;
     assert!(!timeout(DEADLINE, pair.drain(Duration::from_millis(50))).await.unwrap().unwrap());
@@ -140,7 +141,7 @@ async fn the_time_limit_a_second_call_and_stop_end_it() {
 }
 
 #[tokio::test]
-async fn names_and_groups_are_given_up_before_calls_are_refused() {
+async fn names_and_groups_are_released_before_calls_are_refused() {
     let mut pair = Pair::start().await;
     let worker = pair.node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     pair.node.global().register("worker", &worker).await.unwrap();
@@ -171,7 +172,7 @@ async fn names_and_groups_are_given_up_before_calls_are_refused() {
     assert!(timeout(DEADLINE, drained).await.unwrap().unwrap());
 }
 
-/// Adds up what it is sent, each with a permit, and reports the sum when it terminates.
+/// A server that adds up numbers, taking a permit for each, and reports the sum when it terminates.
 struct Sum {
     sum: i64,
     permits: Arc<Semaphore>,
@@ -190,7 +191,7 @@ impl GenServer for Sum {
     }
 
     async fn cast(&mut self, number: i64, _: &mut Process) -> Next {
-        self.permits.acquire().await.expect("the gate stays").forget();
+        self.permits.acquire().await.expect("the semaphore is never closed").forget();
         self.sum += number;
         Next::Wait
     }
@@ -203,7 +204,7 @@ impl GenServer for Sum {
 #[tokio::test]
 async fn servers_handle_their_messages_and_terminate() {
     let pair = Pair::start().await;
-    let (result, mut told) = mpsc::unbounded_channel();
+    let (result, mut rx) = mpsc::unbounded_channel();
     let permits = Arc::new(Semaphore::new(0));
     let sum = Sum { sum: 0, permits: Arc::clone(&permits), result };
     let server: Server<Sum> = pair.node.start_server(sum).name("sum").await.unwrap();
@@ -235,6 +236,6 @@ async fn servers_handle_their_messages_and_terminate() {
     assert!(!drained.is_finished());
     permits.add_permits(4);
     assert_eq!(accepted.await.unwrap().unwrap(), 6);
-    assert_eq!(timeout(DEADLINE, told.recv()).await.unwrap(), Some((16, Term::atom("shutdown"))));
+    assert_eq!(timeout(DEADLINE, rx.recv()).await.unwrap(), Some((16, Term::atom("shutdown"))));
     assert!(timeout(DEADLINE, drained).await.unwrap().unwrap());
 }

@@ -1,4 +1,4 @@
-//! A node whose settings come from environment variables alone.
+//! Tests for configuring a node entirely from environment variables.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -6,7 +6,8 @@ use std::process::Command;
 use crate::common::free_port;
 use beamline_node::Node;
 
-/// Set in the process that is the node. Its variables cannot be set while other tests run.
+/// Marks the child process that runs the node. The variables cannot be set in this process while other tests are
+/// running.
 const IS_NODE: &str = "BEAMLINE_TEST_IS_NODE";
 
 #[tokio::test]
@@ -22,11 +23,11 @@ async fn starts_from_environment_variables() {
     let range = format!("-kernel inet_dist_listen_min {port} inet_dist_listen_max {port}");
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["environment::starts_from_environment_variables", "--exact", "--nocapture"]);
-    // Without an epmd on the PATH the node serves it, so that nothing is left behind.
+    // With no epmd on the PATH, the node serves epmd itself, so no daemon is left running.
     command.env_clear().envs([(IS_NODE, "true"), ("PATH", "/nonexistent"), ("RELEASE_COOKIE", "secret")]);
     command.envs([("RELEASE_NODE", "shop@host"), ("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}")]);
     command.env("ERL_AFLAGS", range).env("ERL_EPMD_PORT", epmd_port.to_string());
     let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains(&format!("shop@host {port} [true, false]")), "{said}");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains(&format!("shop@host {port} [true, false]")), "{text}");
 }

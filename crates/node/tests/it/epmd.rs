@@ -1,4 +1,4 @@
-//! epmd with real sockets: our client at the real daemon, real tools and nodes at our daemon, ours with ours.
+//! Tests for epmd over real sockets, combining Beamline's client and server with each other and with OTP's.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::common::daemons::{Running, have, name, names, node, on_loopback, real_epmd, skip, until};
+use crate::common::daemons::{ChildGuard, has_program, name, names, node, on_loopback, real_epmd, skip, until};
 use crate::common::{DEADLINE, free_port};
 use beamline_node::epmd::{Client, Directory, Epmd, EpmdError, Name, NodeInfo, NodeType, Registrant, Server, register};
 use beamline_proto::epmd::Request;
@@ -26,7 +26,7 @@ fn epmd_tool(port: u16, argument: &str) -> (String, Option<i32>) {
     (text.into_owned(), output.status.code())
 }
 
-async fn everything_a_client_asks(port: u16) {
+async fn exercise_client(port: u16) {
     let client = Client::local(port);
     let epmd = Epmd::External(client.address());
     let visible = register(&epmd, &node("visible", 1111)).await.unwrap();
@@ -63,33 +63,33 @@ async fn everything_a_client_asks(port: u16) {
     drop((again, hidden));
     until("all names are free", async || names(port).await.is_empty()).await;
     client.kill().await.unwrap();
-    until("the daemon has ended", async || TcpStream::connect(client.address()).await.is_err()).await;
+    until("epmd has stopped", async || TcpStream::connect(client.address()).await.is_err()).await;
 }
 
 #[tokio::test]
-async fn our_client_at_the_real_daemon() {
-    if have("epmd") {
+async fn client_works_with_otp_epmd() {
+    if has_program("epmd") {
         let port = free_port();
         let _epmd = real_epmd(port, &[]).await;
-        everything_a_client_asks(port).await;
+        exercise_client(port).await;
     }
 }
 
 #[tokio::test]
-async fn our_client_at_our_daemon() {
+async fn client_works_with_our_server() {
     let mut server = Server::bind(on_loopback(0)).await.unwrap();
-    everything_a_client_asks(server.port()).await;
+    exercise_client(server.port()).await;
     server.killed().await;
 }
 
 #[tokio::test]
-async fn stop_where_checks_are_relaxed() {
+async fn stop_unregisters_a_node_in_relaxed_mode() {
     let mut options = on_loopback(0);
     options.relaxed = true;
     let server = Server::bind(options).await.unwrap();
     let mut ports = vec![server.port()];
     let mut real = None;
-    if have("epmd") {
+    if has_program("epmd") {
         ports.push(free_port());
         real = Some(real_epmd(ports[1], &["-relaxed_command_check"]).await);
     }
@@ -98,15 +98,16 @@ async fn stop_where_checks_are_relaxed() {
         let registration = register(&Epmd::External(client.address()), &node("victim", 1)).await.unwrap();
         assert!(!client.stop(&name("nobody")).await.unwrap());
         assert!(client.stop(&name("victim")).await.unwrap());
-        until("it is back", async || registration.is_registered() && names(port).await == ["victim"]).await;
+        until("the node registers again", async || registration.is_registered() && names(port).await == ["victim"])
+            .await;
         client.kill().await.unwrap();
     }
     drop(real);
 }
 
 #[tokio::test]
-async fn real_tools_and_nodes_at_our_daemon() {
-    if !have("epmd") || !have("erl") {
+async fn otp_tools_and_nodes_work_with_our_server() {
+    if !has_program("epmd") || !has_program("erl") {
         return;
     }
     let mut server = Server::bind(on_loopback(0)).await.unwrap();
@@ -122,60 +123,60 @@ async fn real_tools_and_nodes_at_our_daemon() {
             .env("ERL_EPMD_PORT", port.to_string())
             .stdout(Stdio::null())
             .spawn();
-        Running(erl.unwrap())
+        ChildGuard(erl.unwrap())
     };
     let first = erl("first");
-    until("the first node", async || names(port).await == ["first"]).await;
+    until("the first node registers", async || names(port).await == ["first"]).await;
     let second = erl("second");
-    until("the second node", async || names(port).await == ["first", "second"]).await;
+    until("the second node registers", async || names(port).await == ["first", "second"]).await;
     let at = client.lookup(&name("second")).await.unwrap().port;
     let (text, _) = on_another_thread(move || epmd_tool(port, "-names")).await;
     let lines: Vec<_> = text.lines().collect();
     assert_eq!(lines[1], format!("name second at port {at}"));
     assert_eq!(lines.len(), 3);
 
-    // One finds the other through our daemon.
+    // One OTP node finds another through our server.
     let mut ping = Command::new("erl");
     ping.args(["-noinput", "-start_epmd", "false", "-setcookie", "c"])
         .args(["-name", "third@127.0.0.1", "-eval"])
         .arg("io:format(\"~p\", [net_adm:ping('first@127.0.0.1')]), halt().")
         .env("ERL_EPMD_PORT", port.to_string());
-    let said = on_another_thread(move || ping.output().unwrap()).await.stdout;
-    assert_eq!(String::from_utf8_lossy(&said), "pong");
+    let text = on_another_thread(move || ping.output().unwrap()).await.stdout;
+    assert_eq!(String::from_utf8_lossy(&text), "pong");
 
     let (text, code) = on_another_thread(move || epmd_tool(port, "-kill")).await;
     assert_eq!((text.trim(), code), ("Killing not allowed - living nodes in database.", Some(1)));
     drop((first, second));
-    until("no nodes", async || names(port).await.is_empty()).await;
+    until("no nodes are registered", async || names(port).await.is_empty()).await;
     let (text, code) = on_another_thread(move || epmd_tool(port, "-kill")).await;
     assert_eq!((text.trim(), code), ("Killed", Some(0)));
     server.killed().await;
 }
 
-/// Waits for a program without keeping our own tasks from running.
+/// Runs blocking work without stalling the test's tasks.
 async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.unwrap()
 }
 
 #[tokio::test]
-async fn a_daemon_is_asked_few_questions_however_many_nodes_are_looked_up() {
+async fn concurrent_lookups_share_few_requests() {
     let server = Server::bind(on_loopback(0)).await.unwrap();
-    let (behind, port) = (server.port(), server.port());
+    let (server_port, port) = (server.port(), server.port());
     let nodes: Vec<_> = (0..100_u16).map(|number| node(&format!("n{number}"), 2000 + number)).collect();
     let mut registered = Vec::new();
     for node in &nodes {
         registered.push(register(&Epmd::External(Client::local(port).address()), node).await.unwrap());
     }
-    let way = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let (address, questions) = (way.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
-    let asked = Arc::clone(&questions);
+    let proxy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let (address, requests) = (proxy.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let counter = Arc::clone(&requests);
     tokio::spawn(async move {
         loop {
-            let mut near = way.accept().await.unwrap().0;
-            asked.fetch_add(1, Ordering::Relaxed);
+            let mut client = proxy.accept().await.unwrap().0;
+            counter.fetch_add(1, Ordering::Relaxed);
             tokio::spawn(async move {
-                let mut far = TcpStream::connect((Ipv4Addr::LOCALHOST, behind)).await.unwrap();
-                tokio::io::copy_bidirectional(&mut near, &mut far).await
+                let mut upstream = TcpStream::connect((Ipv4Addr::LOCALHOST, server_port)).await.unwrap();
+                tokio::io::copy_bidirectional(&mut client, &mut upstream).await
             });
         }
     });
@@ -185,21 +186,21 @@ async fn a_daemon_is_asked_few_questions_however_many_nodes_are_looked_up() {
         tokio::spawn(async move { directory.port(&[address], &name, DEADLINE).await })
     };
     let found: Vec<_> = nodes.iter().map(|node| look_up(Name::from(&node.name))).collect();
-    let nobody = look_up(name("nobody"));
+    let missing = look_up(name("nobody"));
     for (number, port) in found.into_iter().enumerate() {
         assert_eq!(port.await.unwrap().unwrap(), 2000 + number as u16);
     }
-    let error = nobody.await.unwrap().unwrap_err();
+    let error = missing.await.unwrap().unwrap_err();
     assert!(matches!(&error, EpmdError::NotRegistered { registered, .. } if registered.len() == 100), "{error}");
-    assert!(questions.load(Ordering::Relaxed) <= 3, "{questions:?}");
-    // An answer is never older than its question.
+    assert!(requests.load(Ordering::Relaxed) <= 3, "{requests:?}");
+    // A lookup never returns a result that was fetched before it started.
     drop(registered.pop());
-    until("it is gone", async || Client::local(port).names().await.unwrap().len() == 99).await;
+    until("the node is unregistered", async || Client::local(port).names().await.unwrap().len() == 99).await;
     assert!(look_up(name("n99")).await.unwrap().is_err());
 }
 
 #[tokio::test]
-async fn a_daemon_nobody_runs() {
+async fn missing_epmd_is_reported_as_unreachable() {
     let port = free_port();
     let error = Client::local(port).lookup(&name("a")).await.unwrap_err();
     assert!(matches!(error, EpmdError::Unreachable { .. }), "{error}");
@@ -208,7 +209,7 @@ async fn a_daemon_nobody_runs() {
 }
 
 #[tokio::test]
-async fn silence_and_garbage_do_not_keep_nodes_out() {
+async fn idle_and_invalid_connections_do_not_block_registration() {
     let mut options = on_loopback(0);
     options.max_pending = 50;
     let server = Server::bind(options).await.unwrap();
@@ -228,28 +229,28 @@ async fn silence_and_garbage_do_not_keep_nodes_out() {
     assert_eq!(names(port).await, ["a"]);
     let other = register(&Epmd::External(Client::local(port).address()), &node("b", 1)).await.unwrap();
     assert!(registration.is_registered() && other.is_registered());
-    // The oldest silent ones were closed to make room.
+    // The oldest idle connections were closed to make room.
     assert_eq!(open[0].read(&mut [0; 1]).await.unwrap_or(0), 0);
 }
 
-/// A question to the daemon on this port as from another host: from an address that is neither loopback nor the daemon's.
-async fn ask_from_elsewhere(own: IpAddr, port: u16, request: &Request) -> Vec<u8> {
+/// Sends a request as if from another host, using a source address that is neither loopback nor the server's.
+async fn send_as_remote_host(own: IpAddr, port: u16, request: &Request) -> Vec<u8> {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((own, 0).into()).unwrap();
     let mut stream = socket.connect((Ipv4Addr::LOCALHOST, port).into()).await.unwrap();
     stream.write_all(&request.encode()).await.unwrap();
-    let mut answer = Vec::new();
-    // It may be reset instead of closed, which is no answer either. One that is kept open would be a registration.
-    let _ = timeout(DEADLINE, stream.read_to_end(&mut answer)).await.expect("it is closed");
-    answer
+    let mut reply = Vec::new();
+    // A reset also counts as no reply. A connection that stayed open would be a registration.
+    let _ = timeout(DEADLINE, stream.read_to_end(&mut reply)).await.expect("the connection closes");
+    reply
 }
 
 #[tokio::test]
-async fn other_hosts_may_only_ask_where_nodes_are() {
+async fn remote_hosts_can_only_look_up_nodes() {
     let outward = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
-    // Nothing is sent by that; the system chooses the address from which it would be.
+    // Connecting a UDP socket sends nothing. It only makes the OS choose a source address.
     let own = outward.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).and_then(|()| outward.local_addr());
-    let Ok(own) = own.map(|address| address.ip()) else { return skip("network (an address beside loopback)") };
+    let Ok(own) = own.map(|address| address.ip()) else { return skip("network (a non-loopback address)") };
     let mut options = on_loopback(0);
     options.relaxed = true;
     let server = Server::bind(options).await.unwrap();
@@ -257,15 +258,15 @@ async fn other_hosts_may_only_ask_where_nodes_are() {
     let _registration = register(&Epmd::External(Client::local(port).address()), &node("a", 1)).await.unwrap();
     let intruder = NodeInfo::new(name("b"), 2, false);
     for request in [Request::Alive2(intruder), Request::Stop(name("a")), Request::Dump, Request::Kill] {
-        assert_eq!(ask_from_elsewhere(own, port, &request).await, b"", "{request:?}");
+        assert_eq!(send_as_remote_host(own, port, &request).await, b"", "{request:?}");
     }
     assert_eq!(names(port).await, ["a"]);
-    assert!(!ask_from_elsewhere(own, port, &Request::Names).await.is_empty());
-    assert!(!ask_from_elsewhere(own, port, &Request::PortPlease2(name("a"))).await.is_empty());
+    assert!(!send_as_remote_host(own, port, &Request::Names).await.is_empty());
+    assert!(!send_as_remote_host(own, port, &Request::PortPlease2(name("a"))).await.is_empty());
 }
 
 #[tokio::test]
-async fn half_a_request_ends() {
+async fn incomplete_request_times_out() {
     let mut options = on_loopback(0);
     options.idle = Duration::from_millis(50);
     let server = Server::bind(options).await.unwrap();

@@ -1,12 +1,12 @@
-//! Flow control: what happens when one side does not read, and when large and small go the same way. The nodes are real, and
-//! so is the socket between them; a proxy on the way holds bytes back.
+//! Tests for flow control: peers that stop reading, and large and small messages that share a connection. The nodes use
+//! real sockets, with a proxy that can pause traffic.
 
 use std::future::IntoFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::common::gates::{PATIENCE, apart, apart_with, listener, next, node};
+use crate::common::gates::{HEAVY_TIMEOUT, apart, apart_with, listener, next, node};
 use crate::common::own_epmd;
 use beamline_node::{Answer, Caller, DownReason, GenServer, Limits, Node, NodeEvent, Process};
 use beamline_proto::NodeName;
@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-/// Waits until a count stands still.
+/// Waits until a counter stops changing.
 async fn stalled(count: &AtomicUsize) -> usize {
     let wait = async {
         let (mut last, mut since) = (usize::MAX, Instant::now());
@@ -29,17 +29,17 @@ async fn stalled(count: &AtomicUsize) -> usize {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(PATIENCE, wait).await.expect("the count stands still in time")
+    timeout(HEAVY_TIMEOUT, wait).await.expect("the counter stops changing")
 }
 
-/// How many bytes of memory this program has.
+/// Returns the resident memory of the test process, in bytes.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     line.trim().strip_suffix(" kB").unwrap().parse::<usize>().unwrap() << 10
 }
 
-/// Sends so many messages `{number, binary}` of this size, counting those that were taken.
+/// Sends `count` messages of the form `{number, binary}`, and counts the sends that complete.
 fn sender(from: &Node, to: &NodeName, count: usize, size: usize) -> (Arc<AtomicUsize>, tokio::task::JoinHandle<()>) {
     let sent = Arc::new(AtomicUsize::new(0));
     let (node, peer, counter) = (from.clone(), to.clone(), Arc::clone(&sent));
@@ -53,21 +53,21 @@ fn sender(from: &Node, to: &NodeName, count: usize, size: usize) -> (Arc<AtomicU
     (sent, task)
 }
 
-async fn a_slow_reader_holds_back(from: &Node, to: &Node, gate: &watch::Sender<bool>, count: usize, size: usize) {
-    let (_, mut told) = listener(to, "sink");
+async fn check_backpressure(from: &Node, to: &Node, gate: &watch::Sender<bool>, count: usize, size: usize) {
+    let (_, mut rx) = listener(to, "sink");
     gate.send_replace(false);
     let before = resident();
     let (sent, task) = sender(from, to.name(), count, size);
-    let taken = stalled(&sent).await * size;
+    let accepted = stalled(&sent).await * size;
     let grown = resident().saturating_sub(before);
     assert!(grown < 16 << 20, "{grown} bytes of memory for a peer that does not read");
-    // What is more than the queue is in the buffers of the system.
-    assert!(taken < 24 << 20, "{taken} bytes were taken for a peer that does not read");
+    // Anything beyond the queue limit is in the socket buffers.
+    assert!(accepted < 24 << 20, "{accepted} bytes were accepted for a peer that does not read");
     assert!(from.is_connected(to.name()));
     gate.send_replace(true);
     for number in 0..count {
-        let message = next(&mut told).await;
-        let [found, content] = message.as_tuple().unwrap() else { panic!("another message") };
+        let message = next(&mut rx).await;
+        let [found, content] = message.as_tuple().unwrap() else { panic!("unexpected message") };
         assert_eq!((found.as_i64(), content.as_binary().map(<[u8]>::len)), (Some(number as i64), Some(size)));
     }
     task.await.unwrap();
@@ -76,67 +76,68 @@ async fn a_slow_reader_holds_back(from: &Node, to: &Node, gate: &watch::Sender<b
 #[tokio::test]
 async fn senders_of_small_messages_wait_for_a_slow_reader_and_lose_nothing() {
     let (a, b, gates) = apart().await;
-    a_slow_reader_holds_back(&a, &b, &gates.from_a, 40_000, 1000).await;
-    a_slow_reader_holds_back(&b, &a, &gates.from_b, 40_000, 1000).await;
+    check_backpressure(&a, &b, &gates.from_a, 40_000, 1000).await;
+    check_backpressure(&b, &a, &gates.from_b, 40_000, 1000).await;
 }
 
 #[tokio::test]
 async fn senders_of_large_messages_wait_for_a_slow_reader_and_lose_nothing() {
     let (a, b, gates) = apart().await;
-    a_slow_reader_holds_back(&a, &b, &gates.from_a, 200, 300_000).await;
-    a_slow_reader_holds_back(&b, &a, &gates.from_b, 200, 300_000).await;
+    check_backpressure(&a, &b, &gates.from_a, 200, 300_000).await;
+    check_backpressure(&b, &a, &gates.from_b, 200, 300_000).await;
 }
 
 #[tokio::test]
-async fn all_who_wait_get_their_turn() {
+async fn blocked_senders_are_served_fairly() {
     let (a, b, gates) = apart().await;
-    let (_, mut told) = listener(&b, "sink");
+    let (_, mut rx) = listener(&b, "sink");
     gates.from_a.send_replace(false);
     let senders: Vec<_> = (0..20).map(|_| sender(&a, b.name(), 1000, 2000)).collect();
-    let mut begin = Vec::new();
+    let mut initial = Vec::new();
     for (sent, _) in &senders {
-        begin.push(stalled(sent).await);
+        initial.push(stalled(sent).await);
     }
     gates.from_a.send_replace(true);
-    let mut left = [0usize; 1000];
+    let mut received = [0usize; 1000];
     let mut first_done = None;
     for _ in 0..20_000 {
-        let message = next(&mut told).await;
-        left[message.as_tuple().unwrap()[0].as_i64().unwrap() as usize] += 1;
+        let message = next(&mut rx).await;
+        received[message.as_tuple().unwrap()[0].as_i64().unwrap() as usize] += 1;
         if first_done.is_none() && senders.iter().any(|(sent, _)| sent.load(Ordering::Relaxed) == 1000) {
-            let progress = senders.iter().zip(&begin).map(|((sent, _), begin)| sent.load(Ordering::Relaxed) - begin);
+            let progress =
+                senders.iter().zip(&initial).map(|((sent, _), initial)| sent.load(Ordering::Relaxed) - initial);
             first_done = progress.min();
         }
     }
-    assert!(left.iter().all(|count| *count == 20));
-    assert!(first_done.is_some_and(|least| least >= 10), "one was done when another had sent {first_done:?}");
+    assert!(received.iter().all(|count| *count == 20));
+    assert!(first_done.is_some_and(|least| least >= 10), "one sender finished when another had sent {first_done:?}");
 }
 
 #[tokio::test]
-async fn a_message_larger_than_the_queue_passes_and_keeps_its_place() {
+async fn message_larger_than_the_queue_is_sent_in_order() {
     let (a, b, _gates) = apart().await;
-    let (pid, mut told) = listener(&b, "sink");
+    let (pid, mut rx) = listener(&b, "sink");
     let large = |seed: u8| Binary::from(vec![seed; 9 << 20]);
     for round in 0..3u8 {
-        // By name and by pid: the same process.
+        // The name and the pid refer to the same process.
         a.send(&pid, &(0, large(round))).await.unwrap();
         a.send(("sink", b.name()), &(1, Binary::from(vec![]))).await.unwrap();
         a.send(("sink", b.name()), &(2, large(round + 100))).await.unwrap();
         a.send(&pid, &(3, Binary::from(vec![]))).await.unwrap();
     }
     for round in 0..3u8 {
-        for (place, seed) in [(0, Some(round)), (1, None), (2, Some(round + 100)), (3, None)] {
-            let message = next(&mut told).await;
-            let [number, content] = message.as_tuple().unwrap() else { panic!("another message") };
+        for (index, seed) in [(0, Some(round)), (1, None), (2, Some(round + 100)), (3, None)] {
+            let message = next(&mut rx).await;
+            let [number, content] = message.as_tuple().unwrap() else { panic!("unexpected message") };
             let content = content.as_binary().unwrap();
-            assert_eq!(number.as_i64(), Some(place));
+            assert_eq!(number.as_i64(), Some(index));
             assert_eq!(content.len(), if seed.is_some() { 9 << 20 } else { 0 });
             assert!(content.iter().all(|byte| Some(*byte) == seed));
         }
     }
 }
 
-/// A server that is only cast at.
+/// A server that only receives casts.
 struct Sink;
 
 impl GenServer for Sink {
@@ -150,88 +151,88 @@ impl GenServer for Sink {
     }
 }
 
-/// However it waits, for small room or for large: what was given up never arrives, and all that was taken does.
+/// For both small and large messages, a cancelled send never arrives and a completed send always does.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_send_that_is_given_up_has_sent_nothing() {
+async fn cancelled_send_sends_nothing() {
     const BRIEF: Duration = Duration::from_millis(300);
     let (a, b, gates) = apart().await;
-    let (_, mut told) = listener(&b, "sink");
+    let (_, mut rx) = listener(&b, "sink");
     let to = ("sink", b.name());
     gates.from_a.send_replace(false);
-    let (mut taken, mut of_processes) = (0, 0);
+    let (mut accepted, mut from_processes) = (0, 0);
     for size in [32 << 10, 200 << 10] {
         let content = Binary::from(vec![7; size]);
-        while let Ok(sent) = timeout(BRIEF, a.send(to, &(taken, &content))).await {
+        while let Ok(sent) = timeout(BRIEF, a.send(to, &(accepted, &content))).await {
             sent.unwrap();
-            taken += 1;
+            accepted += 1;
         }
-        // For a large message of another sender there may be room still.
-        let (tell, told) = oneshot::channel();
+        // There may still be room for a large message from another sender.
+        let (tx, rx) = oneshot::channel();
         let peer = b.name().clone();
         a.spawn(|me| async move {
-            let mut taken = 0;
+            let mut accepted = 0;
             while let Ok(sent) = timeout(BRIEF, me.send(("sink", &peer), &(-1, &content))).await {
                 sent.unwrap();
-                taken += 1;
+                accepted += 1;
             }
-            tell.send(taken).unwrap();
+            tx.send(accepted).unwrap();
         });
-        of_processes += timeout(PATIENCE, told).await.unwrap().unwrap();
+        from_processes += timeout(HEAVY_TIMEOUT, rx).await.unwrap().unwrap();
         let request = (usize::MAX, Binary::from(vec![7; size]));
         assert!(timeout(BRIEF, a.server::<Sink>(to).cast(&request)).await.is_err(), "a cast waits as well");
     }
     gates.from_a.send_replace(true);
-    timeout(PATIENCE, a.send(to, &(taken, &Binary::from(Vec::new())))).await.unwrap().unwrap();
+    timeout(HEAVY_TIMEOUT, a.send(to, &(accepted, &Binary::from(Vec::new())))).await.unwrap().unwrap();
     let mut numbers = Vec::new();
-    for _ in 0..=taken + of_processes {
-        let message = next(&mut told).await;
+    for _ in 0..=accepted + from_processes {
+        let message = next(&mut rx).await;
         numbers.push(message.as_tuple().and_then(|tuple| tuple[0].as_i64()).expect("a number"));
     }
-    assert_eq!(numbers.iter().filter(|number| **number == -1).count() as i64, of_processes);
+    assert_eq!(numbers.iter().filter(|number| **number == -1).count() as i64, from_processes);
     numbers.retain(|number| *number != -1);
-    assert_eq!(numbers, (0..=taken).collect::<Vec<i64>>());
-    // What is behind the last, if anything, has come before an answer does.
+    assert_eq!(numbers, (0..=accepted).collect::<Vec<i64>>());
+    // Any further message would arrive before the reply to this ping.
     a.ping(b.name()).await.unwrap();
-    assert!(told.try_recv().is_err(), "nothing else came");
+    assert!(rx.try_recv().is_err(), "no other message arrived");
 }
 
 #[tokio::test]
-async fn an_exit_does_not_overtake_a_large_message_of_the_same_process() {
+async fn exit_does_not_overtake_a_large_message_from_the_same_process() {
     let (a, b, _gates) = apart().await;
-    let (pid, mut told) = listener(&b, "sink");
+    let (pid, mut rx) = listener(&b, "sink");
     a.send(&pid, &(1, Binary::from(vec![1; 9 << 20]))).await.unwrap();
-    // `exit` waits for nothing, and is in the name of the same process.
+    // `exit` does not wait for queue space, and has the same sender as the message.
     a.exit(&pid, atom("stop"));
-    let first = next(&mut told).await;
-    assert_eq!(first.as_tuple().unwrap()[0].as_i64(), Some(1), "the message was first");
-    let second = next(&mut told).await;
+    let first = next(&mut rx).await;
+    assert_eq!(first.as_tuple().unwrap()[0].as_i64(), Some(1), "the message arrives first");
+    let second = next(&mut rx).await;
     assert!(second.as_tuple().unwrap()[0].is_atom("EXIT"), "{second}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn small_calls_pass_beside_200_megabytes() {
-    // Without a proxy, whose buffers would count as well.
+async fn small_calls_stay_fast_during_a_200_mb_transfer() {
+    // Skip the proxy, whose buffers would add latency.
     let epmd = own_epmd();
     let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
     a.ping(b.name()).await.unwrap();
     let mut rounds = [Vec::new(), Vec::new()];
-    // What else runs on the machine may hold some rounds up, but not most.
+    // Other load on the machine can slow down some rounds, so use the median.
     for round in 1..=9 {
-        rounds[0].push(beside_200_megabytes(&a, &b).await);
-        rounds[1].push(beside_200_megabytes(&b, &a).await);
+        rounds[0].push(p99_during_large_transfer(&a, &b).await);
+        rounds[1].push(p99_during_large_transfer(&b, &a).await);
         rounds.iter_mut().for_each(|times| times.sort());
         if round >= 3 && rounds.iter().all(|times| times[round / 2] < Duration::from_millis(50)) {
             return;
         }
     }
-    panic!("of the calls, the 99th of a hundred took {rounds:?}");
+    panic!("p99 call latencies were {rounds:?}");
 }
 
-/// Calls while 200 MB are on the same way; gives the time that 99 of 100 did not exceed.
-async fn beside_200_megabytes(from: &Node, to: &Node) -> Duration {
-    let begin = Instant::now();
+/// Returns the p99 latency of small calls while 200 MB are sent over the same connection.
+async fn p99_during_large_transfer(from: &Node, to: &Node) -> Duration {
+    let start = Instant::now();
     let (node, peer, runtime) = (from.clone(), to.name().clone(), Handle::current());
-    // Writing so much down takes a while, in which a thread of the runtime would do nothing else.
+    // Encoding this much data would block a runtime thread.
     let big = std::thread::spawn(move || {
         let content = Binary::from(vec![1; 200 << 20]);
         let call = node.call::<usize>(&peer, ("Elixir.Test", "size"), (content,)).timeout(Duration::from_secs(60));
@@ -239,22 +240,26 @@ async fn beside_200_megabytes(from: &Node, to: &Node) -> Duration {
     });
     let mut times = Vec::new();
     while !big.is_finished() {
-        let begin = Instant::now();
+        let start = Instant::now();
         let call = from.call::<i64>(to.name(), ("Elixir.Test", "echo"), (7,));
-        assert_eq!(call.timeout(PATIENCE).await.unwrap(), 7);
-        times.push(begin.elapsed());
+        assert_eq!(call.timeout(HEAVY_TIMEOUT).await.unwrap(), 7);
+        times.push(start.elapsed());
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     assert_eq!(big.join().unwrap().unwrap(), 200 << 20);
     times.sort();
-    let (count, worst) = (times.len(), times[times.len() * 99 / 100]);
-    eprintln!("{count} calls beside 200 MB in {:?}: median {:?}, p99 {worst:?}", begin.elapsed(), times[count / 2]);
-    // With so few they went behind it, not beside.
-    if count > 20 { worst } else { Duration::MAX }
+    let (count, p99) = (times.len(), times[times.len() * 99 / 100]);
+    eprintln!(
+        "{count} calls during a 200 MB transfer of {:?}: median {:?}, p99 {p99:?}",
+        start.elapsed(),
+        times[count / 2]
+    );
+    // A low count means that the calls were stuck behind the transfer.
+    if count > 20 { p99 } else { Duration::MAX }
 }
 
 #[tokio::test]
-async fn answers_wait_for_a_caller_that_does_not_read() {
+async fn function_replies_wait_for_a_slow_reader() {
     let (a, b, gates) = apart().await;
     gates.from_b.send_replace(false);
     let calls: Vec<_> = (0..400)
@@ -262,53 +267,53 @@ async fn answers_wait_for_a_caller_that_does_not_read() {
             let (node, peer) = (a.clone(), b.name().clone());
             tokio::spawn(async move {
                 let call = node.call::<Binary>(&peer, ("Elixir.Test", "bytes"), (100_000usize,));
-                call.timeout(PATIENCE).await.map(|answer| answer.len())
+                call.timeout(HEAVY_TIMEOUT).await.map(|reply| reply.len())
             })
         })
         .collect();
-    // All have been called when this has arrived.
-    let (_, mut told) = listener(&b, "sink");
+    // Once this message arrives, all the calls have arrived too.
+    let (_, mut rx) = listener(&b, "sink");
     a.send(("sink", b.name()), &1).await.unwrap();
-    next(&mut told).await;
+    next(&mut rx).await;
     gates.from_b.send_replace(true);
     for call in calls {
-        assert_eq!(timeout(PATIENCE, call).await.unwrap().unwrap().unwrap(), 100_000);
+        assert_eq!(timeout(HEAVY_TIMEOUT, call).await.unwrap().unwrap().unwrap(), 100_000);
     }
     assert!(a.is_connected(b.name()));
 }
 
 #[tokio::test]
-async fn a_peer_that_lets_acknowledgements_pile_up_is_cut() {
+async fn peer_that_does_not_read_acknowledgements_is_disconnected() {
     let mut limits = Limits::default();
     limits.queue_reserve = 1 << 20;
     let (a, b, gates) = apart_with(|b| b.limits(limits)).await;
-    let (pid, _told) = listener(&b, "sink");
+    let (pid, _rx) = listener(&b, "sink");
     let mut events = b.events();
     b.exit(&pid, atom("kill"));
     gates.from_b.send_replace(false);
-    // Each of these is answered with a DOWN.
+    // Each monitor causes a DOWN in reply.
     a.spawn(|me| async move {
         for _ in 0..600_000 {
             me.monitor(&pid);
             tokio::task::coop::consume_budget().await;
         }
     });
-    let down = timeout(PATIENCE, async {
+    let down = timeout(HEAVY_TIMEOUT, async {
         loop {
             if let Some(NodeEvent::Down { reason, .. }) = events.next().await {
                 return reason;
             }
         }
     });
-    assert_eq!(down.await.expect("it is cut"), DownReason::Flooded);
+    assert_eq!(down.await.expect("the connection closes"), DownReason::Flooded);
 }
 
-/// Signals that may come from a node that has lost track, or has forgotten us: real nodes take them too.
+/// A peer with stale state can send these signals, and OTP nodes tolerate them too.
 #[tokio::test]
-async fn what_is_odd_but_harmless_keeps_the_connection() {
+async fn stale_signals_do_not_close_the_connection() {
     let (a, b, gates) = apart().await;
-    let (pid, mut told) = listener(&b, "sink");
-    let of_a = Term::from(Pid::new(a.name().to_atom(), 4_000_000, 0, a.creation()));
+    let (pid, mut rx) = listener(&b, "sink");
+    let pid_on_a = Term::from(Pid::new(a.name().to_atom(), 4_000_000, 0, a.creation()));
     let unknown = Term::from(Pid::new(b.name().to_atom(), 4_000_000, 0, b.creation()));
     let earlier = Creation::new(b.creation().get() - 1);
     let stale = Term::from(Pid::new(b.name().to_atom(), pid.id(), pid.serial(), earlier));
@@ -318,31 +323,31 @@ async fn what_is_odd_but_harmless_keeps_the_connection() {
     let (known, past) = (reference(b.creation()), reference(earlier));
     let nothing = Term::from(atom(""));
     let odd: Vec<(Term, bool)> = vec![
-        // Replies and ends that nobody waits for.
-        ((31, known.clone(), unknown.clone(), 2, of_a.clone()).into(), false),
+        // Unexpected replies and exits.
+        ((31, known.clone(), unknown.clone(), 2, pid_on_a.clone()).into(), false),
         ((31, past.clone(), stale.clone(), 0, atom("badopt")).into(), false),
-        ((28, of_a.clone(), unknown.clone(), known.clone()).into(), true),
+        ((28, pid_on_a.clone(), unknown.clone(), known.clone()).into(), true),
         ((28, atom("nobody"), stale.clone(), past.clone()).into(), true),
-        ((24, of_a.clone(), pid.clone()).into(), true),
-        // Messages to nobody.
-        ((33, of_a.clone(), known.clone()).into(), true),
-        ((33, of_a.clone(), past.clone()).into(), true),
-        ((22, of_a.clone(), unknown.clone()).into(), true),
-        ((22, of_a.clone(), stale.clone()).into(), true),
-        ((22, of_a.clone(), foreign.clone()).into(), true),
-        ((6, of_a.clone(), nothing, atom("nobody")).into(), true),
-        // Exit signals, group leaders and ends of ties that are not there.
-        ((26, of_a.clone(), unknown.clone()).into(), true),
-        ((26, of_a.clone(), stale.clone()).into(), true),
-        ((26, of_a.clone(), foreign).into(), true),
-        ((7, of_a.clone(), unknown.clone()).into(), false),
-        ((20, of_a.clone(), pid.clone(), known.clone()).into(), false),
-        ((20, of_a.clone(), stale.clone(), past.clone()).into(), false),
-        ((20, of_a.clone(), atom("nobody"), known).into(), false),
-        ((36, 7, of_a.clone(), pid.clone()).into(), false),
-        // Ties with those that are not there are answered.
-        ((19, of_a.clone(), stale, past).into(), false),
-        ((1, of_a.clone(), unknown).into(), false),
+        ((24, pid_on_a.clone(), pid.clone()).into(), true),
+        // Messages to processes that do not exist.
+        ((33, pid_on_a.clone(), known.clone()).into(), true),
+        ((33, pid_on_a.clone(), past.clone()).into(), true),
+        ((22, pid_on_a.clone(), unknown.clone()).into(), true),
+        ((22, pid_on_a.clone(), stale.clone()).into(), true),
+        ((22, pid_on_a.clone(), foreign.clone()).into(), true),
+        ((6, pid_on_a.clone(), nothing, atom("nobody")).into(), true),
+        // Exit signals and group leaders for unknown processes, and removals of unknown links and monitors.
+        ((26, pid_on_a.clone(), unknown.clone()).into(), true),
+        ((26, pid_on_a.clone(), stale.clone()).into(), true),
+        ((26, pid_on_a.clone(), foreign).into(), true),
+        ((7, pid_on_a.clone(), unknown.clone()).into(), false),
+        ((20, pid_on_a.clone(), pid.clone(), known.clone()).into(), false),
+        ((20, pid_on_a.clone(), stale.clone(), past.clone()).into(), false),
+        ((20, pid_on_a.clone(), atom("nobody"), known).into(), false),
+        ((36, 7, pid_on_a.clone(), pid.clone()).into(), false),
+        // Links and monitors on unknown processes, which get a reply.
+        ((19, pid_on_a.clone(), stale, past).into(), false),
+        ((1, pid_on_a.clone(), unknown).into(), false),
     ];
     let mut events = b.events();
     for (control, has_payload) in odd {
@@ -353,23 +358,23 @@ async fn what_is_odd_but_harmless_keeps_the_connection() {
         }
         gates.to_b.send([&(body.len() as u32).to_be_bytes()[..], &body].concat()).unwrap();
     }
-    // Behind them, over the same socket.
+    // A final message, sent after them on the same socket.
     gates
         .to_b
         .send({
             let mut body = vec![131, 68, 0];
-            beamline_term::codec::encode::term(&mut body, &(22, of_a, pid).into());
+            beamline_term::codec::encode::term(&mut body, &(22, pid_on_a, pid).into());
             beamline_term::codec::encode::term(&mut body, &Term::atom("last"));
             [&(body.len() as u32).to_be_bytes()[..], &body].concat()
         })
         .unwrap();
-    assert!(next(&mut told).await.is_atom("last"));
+    assert!(next(&mut rx).await.is_atom("last"));
     a.ping(b.name()).await.unwrap();
-    assert!(timeout(Duration::ZERO, events.next()).await.is_err(), "nobody has gone");
+    assert!(timeout(Duration::ZERO, events.next()).await.is_err(), "the connection stays open");
 }
 
 #[tokio::test]
-async fn what_breaks_the_protocol_ends_the_connection_and_is_named() {
+async fn protocol_violation_closes_the_connection_with_a_reason() {
     let pid = |node: &str| Term::from(Pid::new(Atom::new(node).unwrap(), 1, 0, Creation::new(7)));
     let message = |control: Term| {
         let mut body = vec![131, 68, 0];
@@ -378,34 +383,34 @@ async fn what_breaks_the_protocol_ends_the_connection_and_is_named() {
     };
     let (a, x) = (pid("a@127.0.0.1"), pid("x@127.0.0.1"));
     for (body, reason) in [
-        (message((1, x.clone(), a.clone()).into()), "process of another node"),
-        (message((24, x.clone(), a.clone(), 1).into()), "24 with 4 elements is unknown"),
-        (message((35, 0, a.clone(), a.clone()).into()), "it is 0"),
-        (message((4, a.clone(), a.clone()).into()), "4 with 3 elements is unknown"),
-        (message((22, a.clone(), a.clone()).into()), "without a payload"),
-        ([&[131, 70][..], &[0; 15], &[1, 7]].concat(), "has not begun"),
+        (message((1, x.clone(), a.clone()).into()), "belongs to another node"),
+        (message((24, x.clone(), a.clone(), 1).into()), "unknown control message 24 with 4 elements"),
+        (message((35, 0, a.clone(), a.clone()).into()), "invalid unlink ID (0)"),
+        (message((4, a.clone(), a.clone()).into()), "unknown control message 4 with 3 elements"),
+        (message((22, a.clone(), a.clone()).into()), "missing or unexpected payload"),
+        ([&[131, 70][..], &[0; 15], &[1, 7]].concat(), "belongs to an unknown message"),
         (vec![131, 77], "unknown header"),
     ] {
         let (_a, b, gates) = apart().await;
         let mut events = b.events();
         gates.to_b.send([&(body.len() as u32).to_be_bytes()[..], &body].concat()).unwrap();
-        let down = timeout(PATIENCE, events.next()).await.expect("it is closed");
-        let Some(NodeEvent::Down { reason: DownReason::Protocol(said), .. }) = down else { panic!("{down:?}") };
-        assert!(said.contains(reason), "{said}");
+        let down = timeout(HEAVY_TIMEOUT, events.next()).await.expect("the connection closes");
+        let Some(NodeEvent::Down { reason: DownReason::Protocol(text), .. }) = down else { panic!("{down:?}") };
+        assert!(text.contains(reason), "{text}");
     }
 }
 
 #[tokio::test]
-async fn ticks_keep_a_silent_connection_and_silence_ends_it() {
+async fn ticks_keep_an_idle_connection_open_and_silence_closes_it() {
     let epmd = own_epmd();
-    // Hidden, so that nobody else has a say in who is connected.
+    // Use hidden nodes so that `global` does not open or close connections.
     let quick = |name| node(name, &epmd).hidden(true).net_ticktime(Duration::from_millis(800));
     let (a, b) = (quick("a").start().await.unwrap(), quick("b").start().await.unwrap());
     a.connect(b.name()).await.unwrap();
     let mut events = a.events();
-    // Three times as long as a silent peer would live.
+    // Wait three times the tick time.
     assert!(timeout(Duration::from_millis(2400), events.next()).await.is_err(), "they stay connected");
-    // One that ticks an hour apart seems dead.
+    // A peer with a one-hour tick time appears to be dead.
     let c = node("c", &epmd).hidden(true).net_ticktime(Duration::from_secs(3600)).start().await.unwrap();
     a.connect(c.name()).await.unwrap();
     let down = async {
@@ -415,6 +420,6 @@ async fn ticks_keep_a_silent_connection_and_silence_ends_it() {
             }
         }
     };
-    let down = timeout(PATIENCE, down).await.expect("it is given up");
+    let down = timeout(HEAVY_TIMEOUT, down).await.expect("the connection times out");
     assert_eq!(down, (c.name().clone(), DownReason::NetTickTimeout));
 }

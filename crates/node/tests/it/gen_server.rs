@@ -1,4 +1,4 @@
-//! Servers, met as their callers meet them.
+//! Tests for `GenServer`, from the caller's point of view.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Ask {
+enum CounterCall {
     Get,
     Add(i64),
     Later,
@@ -24,12 +24,12 @@ enum Ask {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Tell {
+enum CounterCast {
     Add(i64),
     Stop(String),
 }
 
-/// A counter that tells the test what is done with it.
+/// A counter that reports its callbacks to the test.
 struct Counter {
     count: i64,
     waiting: Vec<Caller<i64>>,
@@ -39,72 +39,72 @@ struct Counter {
 
 impl Counter {
     fn new() -> (Counter, mpsc::UnboundedReceiver<String>) {
-        let (events, told) = mpsc::unbounded_channel();
-        (Counter { count: 0, waiting: Vec::new(), events, fails: false }, told)
+        let (events, rx) = mpsc::unbounded_channel();
+        (Counter { count: 0, waiting: Vec::new(), events, fails: false }, rx)
     }
 
-    fn tell(&self, what: impl Into<String>) {
-        let _ = self.events.send(what.into());
+    fn report(&self, event: impl Into<String>) {
+        let _ = self.events.send(event.into());
     }
 }
 
 impl GenServer for Counter {
-    type Call = Ask;
+    type Call = CounterCall;
     type Reply = i64;
-    type Cast = Tell;
+    type Cast = CounterCast;
     type Info = (beamline_term::Atom, i64);
 
     async fn init(&mut self, _: &mut Process) -> Next {
         if self.fails { Next::Stop(atom("bad_start").into()) } else { Next::Continue(atom("more").into()) }
     }
 
-    async fn call(&mut self, request: Ask, caller: Caller<i64>, me: &mut Process) -> Answer<i64> {
+    async fn call(&mut self, request: CounterCall, caller: Caller<i64>, me: &mut Process) -> Answer<i64> {
         match request {
-            Ask::Get => {}
-            Ask::Add(number) => self.count += number,
-            Ask::Later => {
+            CounterCall::Get => {}
+            CounterCall::Add(number) => self.count += number,
+            CounterCall::Later => {
                 self.waiting.push(caller);
                 return Answer::later();
             }
-            Ask::Release => {
+            CounterCall::Release => {
                 for caller in self.waiting.drain(..) {
                     caller.reply(&self.count).unwrap();
                 }
             }
-            Ask::Stop => return Answer::now(self.count).then(Next::stop()),
-            Ask::Panic => panic!("asked to"),
-            Ask::TrapExits => drop(me.trap_exit(true)),
-            Ask::Idle(millis) => return Answer::now(0).then(Next::Timeout(Duration::from_millis(millis))),
+            CounterCall::Stop => return Answer::now(self.count).then(Next::stop()),
+            CounterCall::Panic => panic!("asked to"),
+            CounterCall::TrapExits => drop(me.trap_exit(true)),
+            CounterCall::Idle(millis) => return Answer::now(0).then(Next::Timeout(Duration::from_millis(millis))),
         }
         self.count.into()
     }
 
-    async fn cast(&mut self, request: Tell, _: &mut Process) -> Next {
+    async fn cast(&mut self, request: CounterCast, _: &mut Process) -> Next {
         match request {
-            Tell::Add(number) => self.count += number,
-            Tell::Stop(reason) => return Next::Stop(Term::from(reason).into()),
+            CounterCast::Add(number) => self.count += number,
+            CounterCast::Stop(reason) => return Next::Stop(Term::from(reason).into()),
         }
         Next::Wait
     }
 
     async fn info(&mut self, (tag, number): (beamline_term::Atom, i64), _: &mut Process) -> Next {
-        self.tell(format!("info {tag} {number}"));
+        self.report(format!("info {tag} {number}"));
         Next::Wait
     }
 
     async fn timeout(&mut self, _: &mut Process) -> Next {
-        self.tell("timeout");
+        self.report("timeout");
         Next::Wait
     }
 
-    async fn resume(&mut self, what: Term, _: &mut Process) -> Next {
-        self.tell(format!("resume {what}"));
+    async fn resume(&mut self, argument: Term, _: &mut Process) -> Next {
+        self.report(format!("resume {argument}"));
         Next::Wait
     }
 
     async fn terminate(&mut self, reason: &Term, _: &mut Process) {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        self.tell(format!("terminate {reason}"));
+        self.report(format!("terminate {reason}"));
         assert_ne!(self.count, 13, "on purpose");
     }
 
@@ -113,189 +113,189 @@ impl GenServer for Counter {
     }
 }
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap()
 }
 
 #[tokio::test]
-async fn it_answers_now_and_later_and_stops_when_it_says_so() {
-    let node = alone().await;
-    let (state, mut told) = Counter::new();
+async fn replies_immediately_or_later_and_stops_on_request() {
+    let node = standalone_node().await;
+    let (state, mut rx) = Counter::new();
     let server = node.start_server(state).name("counter").await.unwrap();
     assert_eq!(node.whereis("counter"), server.pid().cloned());
-    assert_eq!(told.recv().await.unwrap(), "resume :more");
-    server.cast(&Tell::Add(2)).await.unwrap();
-    assert_eq!(server.call(&Ask::Add(3)).await.unwrap(), 5);
+    assert_eq!(rx.recv().await.unwrap(), "resume :more");
+    server.cast(&CounterCast::Add(2)).await.unwrap();
+    assert_eq!(server.call(&CounterCall::Add(3)).await.unwrap(), 5);
     let named = node.server::<Counter>("counter");
     let later = tokio::spawn({
         let named = named.clone();
-        async move { named.call(&Ask::Later).await }
+        async move { named.call(&CounterCall::Later).await }
     });
     until("the call has arrived", || node.process_info(server.pid().unwrap()).unwrap().ties == 1).await;
-    assert_eq!(named.call(&Ask::Release).await.unwrap(), 5);
+    assert_eq!(named.call(&CounterCall::Release).await.unwrap(), 5);
     assert_eq!(later.await.unwrap().unwrap(), 5);
     node.send("counter", &(atom("hello"), 1)).await.unwrap();
-    assert_eq!(told.recv().await.unwrap(), "info hello 1");
-    assert_eq!(named.call(&Ask::Stop).await.unwrap(), 5);
-    assert_eq!(told.try_recv().unwrap(), "terminate :normal", "the last answer comes behind it");
-    until("it ends", || node.whereis("counter").is_none()).await;
-    let gone = server.call(&Ask::Get).await.unwrap_err();
+    assert_eq!(rx.recv().await.unwrap(), "info hello 1");
+    assert_eq!(named.call(&CounterCall::Stop).await.unwrap(), 5);
+    assert_eq!(rx.try_recv().unwrap(), "terminate :normal", "terminate runs before the last reply");
+    until("the server exits", || node.whereis("counter").is_none()).await;
+    let gone = server.call(&CounterCall::Get).await.unwrap_err();
     assert!(matches!(&gone, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{gone}");
 }
 
 #[tokio::test]
-async fn the_last_answer_comes_also_if_the_end_fails() {
-    let node = alone().await;
+async fn last_reply_is_sent_even_if_terminate_panics() {
+    let node = standalone_node().await;
     let server = node.start_server(Counter::new().0).await.unwrap();
-    server.call(&Ask::Add(13)).await.unwrap();
-    assert_eq!(server.call(&Ask::Stop).await.unwrap(), 13);
+    server.call(&CounterCall::Add(13)).await.unwrap();
+    assert_eq!(server.call(&CounterCall::Stop).await.unwrap(), 13);
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_told_when_nothing_comes() {
-    let node = alone().await;
-    let (state, mut told) = Counter::new();
+async fn timeout_callback_runs_when_idle() {
+    let node = standalone_node().await;
+    let (state, mut rx) = Counter::new();
     let server = node.start_server(state).await.unwrap();
-    told.recv().await.unwrap();
-    server.call(&Ask::Idle(500)).await.unwrap();
-    let began = tokio::time::Instant::now();
-    assert_eq!(told.recv().await.unwrap(), "timeout");
-    assert_eq!(began.elapsed(), Duration::from_millis(500));
-    server.call(&Ask::Idle(500)).await.unwrap();
-    server.call(&Ask::Get).await.unwrap();
+    rx.recv().await.unwrap();
+    server.call(&CounterCall::Idle(500)).await.unwrap();
+    let started_at = tokio::time::Instant::now();
+    assert_eq!(rx.recv().await.unwrap(), "timeout");
+    assert_eq!(started_at.elapsed(), Duration::from_millis(500));
+    server.call(&CounterCall::Idle(500)).await.unwrap();
+    server.call(&CounterCall::Get).await.unwrap();
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert!(told.try_recv().is_err(), "a message ends the wait");
+    assert!(rx.try_recv().is_err(), "a message cancels the timeout");
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_waits_on_after_what_its_state_never_saw() {
-    let node = alone().await;
-    let (state, mut told) = Counter::new();
+async fn timeout_survives_system_and_invalid_messages() {
+    let node = standalone_node().await;
+    let (state, mut rx) = Counter::new();
     let server = node.start_server(state).await.unwrap();
-    told.recv().await.unwrap();
+    rx.recv().await.unwrap();
     let pid = server.pid().unwrap();
-    for what in ["system", "suspended", "nonsense", "nonsense call"] {
-        server.call(&Ask::Idle(500)).await.unwrap();
-        match what {
+    for case in ["system", "suspended", "nonsense", "nonsense call"] {
+        server.call(&CounterCall::Idle(500)).await.unwrap();
+        match case {
             "system" => drop(system(&node, pid, atom("get_state")).await),
             "suspended" => {
                 system(&node, pid, atom("suspend")).await;
                 tokio::time::sleep(Duration::from_secs(1)).await;
-                assert!(told.try_recv().is_err(), "it does nothing while it is suspended");
+                assert!(rx.try_recv().is_err(), "the timeout does not fire while suspended");
                 system(&node, pid, atom("resume")).await;
             }
-            "nonsense" => node.send(pid, what).await.unwrap(),
-            _ => drop(node.call_server::<Term>(pid, what).await.unwrap()),
+            "nonsense" => node.send(pid, case).await.unwrap(),
+            _ => drop(node.call_server::<Term>(pid, case).await.unwrap()),
         }
-        let event = timeout(DEADLINE, told.recv()).await;
-        assert_eq!(event, Ok(Some("timeout".to_owned())), "after {what}");
+        let event = timeout(DEADLINE, rx.recv()).await;
+        assert_eq!(event, Ok(Some("timeout".to_owned())), "after {case}");
     }
 }
 
 #[tokio::test]
-async fn callers_hear_how_it_ended() {
-    let node = alone().await;
+async fn callers_get_the_exit_reason() {
+    let node = standalone_node().await;
     let start = async || node.start_server(Counter::new().0).await.unwrap();
     let server = start().await;
-    let error = server.call(&Ask::Panic).await.unwrap_err();
+    let error = server.call(&CounterCall::Panic).await.unwrap_err();
     assert!(matches!(&error, CallError::Exited { reason, .. } if reason.to_string().contains("asked to")), "{error}");
     let server = start().await;
-    let waits = tokio::spawn({
+    let pending = tokio::spawn({
         let server = server.clone();
-        async move { server.call(&Ask::Later).await }
+        async move { server.call(&CounterCall::Later).await }
     });
     until("the call has arrived", || node.process_info(server.pid().unwrap()).unwrap().ties == 1).await;
-    server.cast(&Tell::Stop("enough".to_owned())).await.unwrap();
-    let error = waits.await.unwrap().unwrap_err();
+    server.cast(&CounterCast::Stop("enough".to_owned())).await.unwrap();
+    let error = pending.await.unwrap().unwrap_err();
     assert!(matches!(&error, CallError::Exited { reason, .. } if *reason == "enough".into()), "{error}");
     let down = start().await.stop(atom("shutdown")).await.unwrap();
     assert!(down.reason.is_atom("shutdown"));
 }
 
 #[tokio::test]
-async fn what_it_does_not_understand_does_not_end_it() {
-    let node = alone().await;
+async fn invalid_messages_do_not_crash_the_server() {
+    let node = standalone_node().await;
     let server = node.start_server(Counter::new().0).name("counter").await.unwrap();
-    let answer: Term = node.call_server(server.pid().unwrap(), atom("nonsense")).await.unwrap();
-    assert!(answer.to_string().starts_with("{:error, {:badarg, "), "{answer}");
+    let reply: Term = node.call_server(server.pid().unwrap(), atom("nonsense")).await.unwrap();
+    assert!(reply.to_string().starts_with("{:error, {:badarg, "), "{reply}");
     node.send("counter", "nonsense").await.unwrap();
     node.send("counter", &(atom("$gen_cast"), 1)).await.unwrap();
     node.send("counter", &(atom("$gen_call"), 1, 2)).await.unwrap();
-    assert_eq!(server.call(&Ask::Get).await.unwrap(), 0);
+    assert_eq!(server.call(&CounterCall::Get).await.unwrap(), 0);
 }
 
 #[tokio::test]
-async fn system_messages_are_answered() {
-    let node = alone().await;
-    let (state, mut told) = Counter::new();
+async fn handles_system_messages() {
+    let node = standalone_node().await;
+    let (state, mut rx) = Counter::new();
     let server = node.start_server(state).await.unwrap();
-    told.recv().await.unwrap();
+    rx.recv().await.unwrap();
     let pid = server.pid().unwrap();
     assert_eq!(system(&node, pid, atom("get_state")).await, (atom("ok"), 0).into());
     assert!(system(&node, pid, atom("get_status")).await.to_string().starts_with("{:status, "));
     assert_eq!(system(&node, pid, atom("suspend")).await, atom("ok").into());
-    server.cast(&Tell::Add(1)).await.unwrap();
+    server.cast(&CounterCast::Add(1)).await.unwrap();
     assert_eq!(system(&node, pid, atom("get_state")).await, (atom("ok"), 0).into());
-    let late = server.call(&Ask::Get).timeout(Duration::from_millis(30)).await;
+    let late = server.call(&CounterCall::Get).timeout(Duration::from_millis(30)).await;
     assert!(matches!(late, Err(CallError::Timeout { .. })));
     assert_eq!(system(&node, pid, atom("resume")).await, atom("ok").into());
-    assert_eq!(server.call(&Ask::Get).await.unwrap(), 1);
+    assert_eq!(server.call(&CounterCall::Get).await.unwrap(), 1);
     let unknown = system(&node, pid, Term::from((atom("replace_state"), 1))).await;
     assert_eq!(unknown.to_string(), "{:error, {:unknown_system_msg, {:replace_state, 1}}}");
     assert_eq!(system(&node, pid, Term::from((atom("terminate"), atom("shutdown")))).await, atom("ok").into());
-    assert_eq!(told.recv().await.unwrap(), "terminate :shutdown");
+    assert_eq!(rx.recv().await.unwrap(), "terminate :shutdown");
 }
 
 #[tokio::test]
-async fn who_starts_it_hears_why_it_did_not() {
-    let node = alone().await;
+async fn start_reports_init_and_name_errors() {
+    let node = standalone_node().await;
     for _ in 0..100 {
         let mut state = Counter::new().0;
         state.fails = true;
         let error = node.start_server(state).name("counter").await.unwrap_err();
-        assert_eq!(error, StartServerError::Init { reason: atom("bad_start").into() }, "its name is free again");
+        assert_eq!(error, StartServerError::Init { reason: atom("bad_start").into() }, "the name is free again");
     }
     node.start_server(Counter::new().0).name("counter").await.unwrap();
     let error = node.start_server(Counter::new().0).name("counter").await.unwrap_err();
     assert!(matches!(error, StartServerError::Name(_)), "{error}");
 }
 
-/// A server that is linked with the process that started it, and has begun.
-async fn of_a_parent(node: &Node) -> (Pid, Server<Counter>, mpsc::UnboundedReceiver<String>) {
-    let (state, mut told) = Counter::new();
-    let (tell, started) = tokio::sync::oneshot::channel();
+/// Starts a server that is linked to a parent process, and waits until it is running.
+async fn start_with_parent(node: &Node) -> (Pid, Server<Counter>, mpsc::UnboundedReceiver<String>) {
+    let (state, mut rx) = Counter::new();
+    let (tx, started) = tokio::sync::oneshot::channel();
     let parent = node.spawn(|mut me| async move {
         let server = me.start_server(state).await.unwrap();
-        let _ = tell.send(server);
+        let _ = tx.send(server);
         me.receive().await;
     });
     let server = started.await.unwrap();
-    told.recv().await.unwrap();
-    (parent, server, told)
+    rx.recv().await.unwrap();
+    (parent, server, rx)
 }
 
 #[tokio::test]
-async fn a_linked_server_ends_with_its_parent() {
-    let node = alone().await;
-    let (parent, server, mut told) = of_a_parent(&node).await;
+async fn linked_server_exits_with_its_parent() {
+    let node = standalone_node().await;
+    let (parent, server, mut rx) = start_with_parent(&node).await;
     node.exit(&parent, atom("oops"));
-    until("it ends too", || !node.is_alive(server.pid().unwrap())).await;
-    assert_eq!(told.recv().await, None, "without terminate, as it traps no exits");
+    until("the server exits", || !node.is_alive(server.pid().unwrap())).await;
+    assert_eq!(rx.recv().await, None, "terminate only runs if the server traps exits");
 }
 
 #[tokio::test]
-async fn a_suspended_server_stops_when_its_parent_says_so() {
-    let node = alone().await;
-    let (parent, server, mut told) = of_a_parent(&node).await;
-    server.call(&Ask::TrapExits).await.unwrap();
+async fn suspended_server_terminates_when_its_parent_exits() {
+    let node = standalone_node().await;
+    let (parent, server, mut rx) = start_with_parent(&node).await;
+    server.call(&CounterCall::TrapExits).await.unwrap();
     system(&node, server.pid().unwrap(), atom("suspend")).await;
     node.exit(&parent, atom("shutdown"));
-    let event = timeout(DEADLINE, told.recv()).await;
+    let event = timeout(DEADLINE, rx.recv()).await;
     assert_eq!(event, Ok(Some("terminate :shutdown".to_owned())));
 }
 
 #[tokio::test]
-async fn servers_of_other_nodes_are_called_cast_and_called_all_at_once() {
+async fn call_cast_and_multi_call_reach_remote_servers() {
     let epmd = own_epmd();
     let start = async |name: &str| {
         Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).start().await.unwrap()
@@ -304,8 +304,8 @@ async fn servers_of_other_nodes_are_called_cast_and_called_all_at_once() {
     a.start_server(Counter::new().0).name("counter").await.unwrap();
     b.start_server(Counter::new().0).name("counter").await.unwrap();
     let remote = a.server::<Counter>(("counter", b.name()));
-    remote.cast(&Tell::Add(4)).await.unwrap();
-    assert_eq!(remote.call(&Ask::Add(1)).await.unwrap(), 5);
+    remote.cast(&CounterCast::Add(4)).await.unwrap();
+    assert_eq!(remote.call(&CounterCall::Add(1)).await.unwrap(), 5);
     let nodes = [a.name().clone(), b.name().clone(), c.name().clone()];
     let mut outcome = a.multi_call::<i64>(&nodes, atom("counter"), atom("get")).await;
     outcome.replies.sort();
@@ -315,10 +315,10 @@ async fn servers_of_other_nodes_are_called_cast_and_called_all_at_once() {
 }
 
 #[tokio::test]
-async fn every_tag_comes_back_as_it_was() {
-    let node = alone().await;
+async fn reply_echoes_every_kind_of_tag() {
+    let node = standalone_node().await;
     let server = node.start_server(Counter::new().0).await.unwrap();
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (tx, rx) = tokio::sync::oneshot::channel();
     let pid = server.pid().unwrap().clone();
     node.spawn(|mut me| async move {
         let tags = |me: &Process| {
@@ -337,13 +337,13 @@ async fn every_tag_comes_back_as_it_was() {
             me.send(&pid, &Term::from((atom("$gen_call"), from, atom("get")))).await.unwrap();
             assert_eq!(me.receive().await.unwrap().term().unwrap(), (tag, 0).into());
         }
-        // An alias that has ended is not answered, whoever the caller is.
+        // A reply to an inactive alias is dropped, even though the caller's pid is known.
         let gone: Reference = me.alias(beamline_node::AliasKind::Explicit);
         me.unalias(&gone);
         let from = Term::from((me.pid().clone(), Term::improper([atom("alias").into()], gone.into())));
         me.send(&pid, &Term::from((atom("$gen_call"), from, atom("get")))).await.unwrap();
         assert!(me.receive_within(Duration::from_millis(50)).await.is_none());
-        let _ = tell.send(());
+        let _ = tx.send(());
     });
-    told.await.unwrap();
+    rx.await.unwrap();
 }

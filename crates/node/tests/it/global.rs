@@ -1,4 +1,4 @@
-//! `global` on nodes in one process, over real sockets: names, conflicts, and locks.
+//! Tests for `global` names, conflicts and locks, with in-process nodes connected over real sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,7 +35,7 @@ fn idle(node: &Node) -> Pid {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_everywhere_and_has_one_owner() {
+async fn name_has_one_owner_on_all_nodes() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let (first, second) = (idle(&nodes[0]), idle(&nodes[1]));
     nodes[0].global().register("it", &first).await.unwrap();
@@ -54,22 +54,22 @@ async fn a_name_is_everywhere_and_has_one_owner() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_goes_to_whom_the_name_belongs() {
+async fn send_reaches_the_owner_of_a_name() {
     let nodes = mesh(&["a", "b"]).await;
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (tx, rx) = tokio::sync::oneshot::channel();
     let pid = nodes[0].spawn(|mut me| async move {
         let message = me.receive().await.unwrap().term().unwrap();
-        tell.send(message).unwrap();
+        tx.send(message).unwrap();
     });
     nodes[0].global().register(atom("sink"), &pid).await.unwrap();
     assert_eq!(nodes[1].global().send(atom("sink"), &"hello").await.unwrap(), pid);
-    assert_eq!(told.await.unwrap(), Term::from("hello"));
-    until("the name goes with its process", || nodes[1].global().names().is_empty()).await;
+    assert_eq!(rx.await.unwrap(), Term::from("hello"));
+    until("the name is unregistered after the exit", || nodes[1].global().names().is_empty()).await;
     assert!(matches!(nodes[1].global().send(atom("sink"), &1).await, Err(GlobalSendError::NoName { .. })));
 }
 
-/// Two nodes that do not know each other have the same name; then they meet. Gives whom each thinks the owner, and both
-/// processes.
+/// Registers the same name on two separate nodes, then connects them. Returns the owner that each node sees, both
+/// processes and both nodes.
 async fn conflict(resolve: Resolve, export: impl Fn(&Node)) -> ([Option<Pid>; 2], [Pid; 2], [Node; 2]) {
     let epmd = own_epmd();
     let nodes = [start("a", &epmd).await, start("b", &epmd).await];
@@ -82,29 +82,29 @@ async fn conflict(resolve: Resolve, export: impl Fn(&Node)) -> ([Option<Pid>; 2]
     for node in &nodes {
         node.global().sync().await;
     }
-    let own = |node: &Node| node.global().whereis(&"it".into());
-    until("both agree", || own(&nodes[0]) == own(&nodes[1])).await;
-    ([own(&nodes[0]), own(&nodes[1])], pids, nodes)
+    let owner = |node: &Node| node.global().whereis(&"it".into());
+    until("both agree", || owner(&nodes[0]) == owner(&nodes[1])).await;
+    ([owner(&nodes[0]), owner(&nodes[1])], pids, nodes)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_with_one_name_one_stays() {
+async fn random_exit_keeps_one_process_and_kills_the_other() {
     let (owners, pids, nodes) = conflict(Resolve::RandomExit, |_| {}).await;
     assert_eq!(owners, [Some(pids[0].clone()), Some(pids[0].clone())]);
     let monitored = nodes[0].clone();
     let loser = pids[1].clone();
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (tx, rx) = tokio::sync::oneshot::channel();
     monitored.spawn(|mut me| async move {
         me.monitor(&loser);
-        tell.send(me.receive().await.unwrap().term().unwrap().to_string()).unwrap();
+        tx.send(me.receive().await.unwrap().term().unwrap().to_string()).unwrap();
     });
-    let down = told.await.unwrap();
+    let down = rx.await.unwrap();
     assert!(down.contains(":DOWN") && (down.contains(":noproc") || down.contains(":killed")), "{down}");
     assert!(nodes.iter().all(|node| node.global().names().len() == 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_loser_of_a_name_ends_also_on_a_node_that_is_not_connected_yet() {
+async fn conflict_loser_is_killed_on_a_node_that_is_not_connected_yet() {
     let epmd = own_epmd();
     let nodes = [start("a", &epmd).await, start("b", &epmd).await, start("c", &epmd).await];
     nodes[1].connect(nodes[2].name()).await.unwrap();
@@ -113,14 +113,14 @@ async fn the_loser_of_a_name_ends_also_on_a_node_that_is_not_connected_yet() {
     nodes[0].global().register("it", &winner).await.unwrap();
     nodes[2].global().register("it", &loser).await.unwrap();
     nodes[0].connect(nodes[1].name()).await.unwrap();
-    until("one of them is left", || !nodes[2].is_alive(&loser)).await;
+    until("the loser is killed", || !nodes[2].is_alive(&loser)).await;
     assert!(nodes[0].is_alive(&winner));
     let owners = || nodes.iter().all(|node| node.global().whereis(&"it".into()) == Some(winner.clone()));
-    until("all know the one", owners).await;
+    until("all nodes see the winner", owners).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_free_as_soon_as_its_process_is_told_to_end() {
+async fn name_is_free_immediately_after_a_kill() {
     let node = start("a", &own_epmd()).await;
     for _ in 0..200 {
         let pid = idle(&node);
@@ -130,7 +130,7 @@ async fn a_name_is_free_as_soon_as_its_process_is_told_to_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_function_of_the_program_decides() {
+async fn custom_function_resolves_a_conflict() {
     let greater = |node: &Node| {
         node.export(Module::new("Elixir.Names").function(
             "greater",
@@ -144,13 +144,13 @@ async fn a_function_of_the_program_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_may_keep_it() {
+async fn notify_all_unregisters_both_processes() {
     let (owners, _, _nodes) = conflict(Resolve::NotifyAll, |_| {}).await;
     assert_eq!(owners, [None, None]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_is_held_by_one_at_a_time() {
+async fn lock_is_mutually_exclusive() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let (inside, passed) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let mut tasks = Vec::new();
@@ -159,7 +159,7 @@ async fn a_lock_is_held_by_one_at_a_time() {
         let (inside, passed) = (Arc::clone(&inside), Arc::clone(&passed));
         tasks.push(tokio::spawn(async move {
             let work = async {
-                assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "alone");
+                assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "only one task holds the lock");
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 inside.fetch_sub(1, Ordering::SeqCst);
                 passed.fetch_add(1, Ordering::SeqCst);
@@ -174,12 +174,12 @@ async fn a_lock_is_held_by_one_at_a_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_that_is_dropped_or_given_up_is_free() {
+async fn dropped_or_cancelled_lock_is_released() {
     let nodes = mesh(&["a", "b"]).await;
     let held = nodes[0].global().lock("job").await.unwrap();
     assert_eq!(held.nodes().len(), 2);
     assert!(nodes[1].global().try_lock("job", 0).await.unwrap().is_none());
-    // Somebody waits for it, and then does not any more.
+    // Start waiting for the lock, then cancel the wait.
     let waiting = tokio::time::timeout(Duration::from_millis(50), nodes[1].global().lock("job")).await;
     assert!(waiting.is_err());
     drop(held);
@@ -189,7 +189,7 @@ async fn a_lock_that_is_dropped_or_given_up_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lock_of_a_node_that_ends_is_free() {
+async fn lock_is_released_when_its_node_stops() {
     let mut nodes = mesh(&["a", "b"]).await;
     let held = nodes[1].global().lock("job").await.unwrap();
     std::mem::forget(held);
@@ -198,11 +198,11 @@ async fn the_lock_of_a_node_that_ends_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn apply_opens_no_module_that_is_closed() {
+async fn apply_does_not_bypass_access_rules() {
     let nodes = mesh(&["a", "b"]).await;
     let secret = Module::new("Elixir.Secret").function("tell", || async { Ok(atom("secret")) });
     nodes[0].export(secret.access(Access::Local));
-    // One that is open does not open the other.
+    // Exporting a public function does not expose the module's local one.
     nodes[0].export(Module::new("Elixir.Secret").function("open", || async { Ok(atom("open")) }));
     let open: Atom = nodes[1].call(nodes[0].name(), ("Elixir.Secret", "open"), ()).await.unwrap();
     assert_eq!(open, "open");
@@ -214,7 +214,7 @@ async fn apply_opens_no_module_that_is_closed() {
 }
 
 #[tokio::test]
-async fn a_stopped_node_says_so() {
+async fn stopped_node_returns_stopped_errors() {
     let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap();
     let (global, pid) = (node.global(), node.spawn(|_| async {}));
     node.stop().await;

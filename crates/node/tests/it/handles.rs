@@ -1,4 +1,4 @@
-//! A node stops with the last handle of it, whatever it holds itself.
+//! Checks that a node stops when its last strong handle is dropped, even if its functions and processes refer to it.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use crate::common::{DEADLINE, own_epmd, until};
 use beamline_node::{Module, Node, NodeEvent, StopReason};
 use tokio::time::timeout;
 
-/// A function that needs its node, and something else.
-fn counting(node: &Node, held: &Arc<()>) -> Module {
+/// Returns a module whose function captures a weak node handle and `held`.
+fn capturing_module(node: &Node, held: &Arc<()>) -> Module {
     let (weak, held) = (node.weak(), Arc::clone(held));
     Module::new("Elixir.Handles").function("peers", move || {
         let (node, _held) = (weak.clone(), Arc::clone(&held));
@@ -17,11 +17,11 @@ fn counting(node: &Node, held: &Arc<()>) -> Module {
 }
 
 #[tokio::test]
-async fn a_node_that_is_dropped_is_gone_though_it_holds_itself() {
+async fn dropped_node_stops_despite_weak_handles() {
     let epmd = own_epmd();
     let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
     let (held, name, weak) = (Arc::new(()), b.name().clone(), b.weak());
-    b.export(counting(&b, &held));
+    b.export(capturing_module(&b, &held));
     b.spawn(|mut me| {
         let node = b.weak();
         async move { while me.receive().await.is_some_and(|_| node.port().is_some()) {} }
@@ -32,11 +32,11 @@ async fn a_node_that_is_dropped_is_gone_though_it_holds_itself() {
     drop((weak.clone(), b.clone()));
     a.ping(&name).await.unwrap();
     drop(b);
-    let event = timeout(DEADLINE, events.next()).await.expect("in time");
+    let event = timeout(DEADLINE, events.next()).await.expect("timed out");
     assert!(matches!(&event, Some(NodeEvent::Down { node, .. }) if *node == name), "{event:?}");
-    assert_eq!(timeout(DEADLINE, weak.stopped()).await.expect("it has stopped"), StopReason::Asked);
-    until("what its functions held is free", || Arc::strong_count(&held) == 1).await;
-    weak.export(counting(&weak, &held));
-    assert_eq!(Arc::strong_count(&held), 1, "nothing is kept for a node that has stopped");
+    assert_eq!(timeout(DEADLINE, weak.stopped()).await.expect("the node stops"), StopReason::Asked);
+    until("the function's captures are dropped", || Arc::strong_count(&held) == 1).await;
+    weak.export(capturing_module(&weak, &held));
+    assert_eq!(Arc::strong_count(&held), 1, "a stopped node keeps no exports");
     weak.connect(a.name()).await.unwrap_err();
 }

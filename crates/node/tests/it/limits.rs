@@ -1,5 +1,5 @@
-//! Each field of `Limits`, set low, holds. `setup_time` and `half_open` are tested in `connections`, `running_calls` and what
-//! else draws on `queue_reserve` in `answers`.
+//! Checks that each field of `Limits` is enforced. See `connections` for `setup_time` and `half_open`, and `replies`
+//! for `running_calls` and the other uses of `queue_reserve`.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use beamline_node::{CallError, DownReason, Epmd, Events, Limits, Listen, Module,
 use beamline_term::{Binary, Term, atom};
 use tokio::time::timeout;
 
-/// Two nodes that are connected by a pipe of 64 KiB; `b` has limits.
+/// Starts two nodes connected by a 64 KiB in-memory pipe. `limits` applies to `b`.
 async fn pair(limits: Limits) -> (Node, Node) {
     let network = Memory::new();
     let start = async |name: &str, port, limits: Limits| {
@@ -33,7 +33,7 @@ async fn pair(limits: Limits) -> (Node, Node) {
     (a, b)
 }
 
-fn with(set: impl FnOnce(&mut Limits)) -> Limits {
+fn limits_with(set: impl FnOnce(&mut Limits)) -> Limits {
     let mut limits = Limits::default();
     set(&mut limits);
     limits
@@ -41,31 +41,33 @@ fn with(set: impl FnOnce(&mut Limits)) -> Limits {
 
 async fn down(events: &mut Events) -> DownReason {
     loop {
-        if let Some(NodeEvent::Down { reason, .. }) = timeout(DEADLINE, events.next()).await.expect("it is cut") {
+        if let Some(NodeEvent::Down { reason, .. }) =
+            timeout(DEADLINE, events.next()).await.expect("the connection closes")
+        {
             return reason;
         }
     }
 }
 
 #[tokio::test]
-async fn a_queue_holds_queue_bytes() {
+async fn queue_bytes_limits_the_send_queue() {
     const QUEUE: usize = 10_000;
-    let (a, b) = pair(with(|limits| limits.queue_bytes = QUEUE)).await;
-    // As this runs on one thread, nobody reads while messages are sent without waiting.
-    let mut taken = 0;
+    let (a, b) = pair(limits_with(|limits| limits.queue_bytes = QUEUE)).await;
+    // The test runs on one thread, so the peer cannot read until a send has to wait.
+    let mut accepted = 0;
     let content = Binary::from(vec![7; 1000]);
-    while let Some(sent) = at_once(b.send(("nobody", a.name()), &content)) {
+    while let Some(sent) = poll_once(b.send(("nobody", a.name()), &content)) {
         sent.unwrap();
-        taken += 1000;
-        assert!(taken < 200_000, "{taken} bytes were taken");
+        accepted += 1000;
+        assert!(accepted < 200_000, "{accepted} bytes were accepted");
     }
-    assert!(taken >= QUEUE - 2000, "{taken} bytes were taken");
-    timeout(DEADLINE, b.send(("nobody", a.name()), &content)).await.expect("it waits, and then goes").unwrap();
+    assert!(accepted >= QUEUE - 2000, "{accepted} bytes were accepted");
+    timeout(DEADLINE, b.send(("nobody", a.name()), &content)).await.expect("the send completes after waiting").unwrap();
     assert!(b.is_connected(a.name()));
 }
 
-/// What a future gives that does not wait.
-fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
+/// Polls a future once, and returns its output if it is ready.
+fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     match std::pin::pin!(future).poll(&mut context) {
         std::task::Poll::Ready(value) => Some(value),
@@ -74,20 +76,21 @@ fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
 }
 
 #[tokio::test]
-async fn what_may_not_wait_has_queue_reserve() {
-    for (reserve, is_cut) in [(4096, true), (16 << 20, false)] {
-        let (a, b) = pair(with(|limits| limits.queue_reserve = reserve)).await;
+async fn queue_reserve_limits_signals_that_cannot_wait() {
+    for (reserve, disconnects) in [(4096, true), (16 << 20, false)] {
+        let (a, b) = pair(limits_with(|limits| limits.queue_reserve = reserve)).await;
         let peer = a.name().clone();
         let mut events = b.events();
         run(&b, |me| async move {
-            let far = me.whereis("rex").map(|own| beamline_term::Pid::new(peer.to_atom(), own.id(), 0, own.creation()));
-            // None of these waits, and nobody reads meanwhile.
+            let remote =
+                me.whereis("rex").map(|own| beamline_term::Pid::new(peer.to_atom(), own.id(), 0, own.creation()));
+            // These sends never yield, so the peer cannot read in between.
             for _ in 0..5000 {
-                me.send_exit(far.as_ref().unwrap(), atom("normal"));
+                me.send_exit(remote.as_ref().unwrap(), atom("normal"));
             }
         })
         .await;
-        if is_cut {
+        if disconnects {
             assert_eq!(down(&mut events).await, DownReason::Flooded);
         } else {
             b.ping(a.name()).await.unwrap();
@@ -95,23 +98,25 @@ async fn what_may_not_wait_has_queue_reserve() {
     }
 }
 
-/// Nobody has asked for the end of one that many watch to be told to all of them at a time.
+/// The exit of a heavily monitored process is not the peer's fault, so it must not flood the connection.
 #[tokio::test]
-async fn an_end_that_concerns_many_leaves_half_of_queue_reserve() {
-    for (many, size) in [(2000, 2000), (300, 100_000)] {
-        let (a, b) = pair(with(|limits| (limits.queue_reserve, limits.max_message) = (1 << 20, 10 << 20))).await;
+async fn exit_with_many_monitors_does_not_exhaust_queue_reserve() {
+    for (monitors, size) in [(2000, 2000), (300, 100_000)] {
+        let (a, b) = pair(limits_with(|limits| (limits.queue_reserve, limits.max_message) = (1 << 20, 10 << 20))).await;
         let watched = b.spawn(move |mut me| async move {
             me.receive().await;
             me.exit(Term::from(Binary::from(vec![7; size]))).await;
         });
         let node = b.clone();
         run(&a, async move |mut me| {
-            (0..many).for_each(|_| drop(me.monitor(&watched)));
-            until("all are set", || node.process_info(&watched).is_some_and(|info| info.monitored_by.len() == many))
-                .await;
+            (0..monitors).for_each(|_| drop(me.monitor(&watched)));
+            until("all monitors are set", || {
+                node.process_info(&watched).is_some_and(|info| info.monitored_by.len() == monitors)
+            })
+            .await;
             me.send(&watched, "end").await.unwrap();
-            for _ in 0..many {
-                let message = timeout(DEADLINE, me.receive()).await.expect("it is told").unwrap();
+            for _ in 0..monitors {
+                let message = timeout(DEADLINE, me.receive()).await.expect("the DOWN arrives").unwrap();
                 assert_eq!(message.as_down().unwrap().reason.as_binary().map(<[u8]>::len), Some(size));
             }
         })
@@ -121,82 +126,88 @@ async fn an_end_that_concerns_many_leaves_half_of_queue_reserve() {
 }
 
 #[tokio::test]
-async fn a_message_has_max_message() {
-    let (a, b) = pair(with(|limits| limits.max_message = 100_000)).await;
+async fn max_message_limits_incoming_messages() {
+    let (a, b) = pair(limits_with(|limits| limits.max_message = 100_000)).await;
     let mut events = b.events();
     a.send(("nobody", b.name()), &Binary::from(vec![7; 90_000])).await.unwrap();
     a.ping(b.name()).await.unwrap();
     a.send(("nobody", b.name()), &Binary::from(vec![7; 110_000])).await.unwrap();
-    let DownReason::Protocol(said) = down(&mut events).await else { panic!("another reason") };
-    assert!(said.contains("100000"), "{said}");
+    let DownReason::Protocol(text) = down(&mut events).await else { panic!("expected a protocol error") };
+    assert!(text.contains("100000"), "{text}");
 }
 
 #[tokio::test]
-async fn a_mailbox_has_mailbox_bytes() {
-    let (a, b) = pair(with(|limits| limits.mailbox_bytes = 10_000)).await;
-    let deaf = b.spawn(|_| std::future::pending());
+async fn mailbox_bytes_limits_a_mailbox() {
+    let (a, b) = pair(limits_with(|limits| limits.mailbox_bytes = 10_000)).await;
+    let stuck = b.spawn(|_| std::future::pending());
     let reason = run(&a, |mut me| async move {
-        let monitor = me.monitor(&deaf);
+        let monitor = me.monitor(&stuck);
         for _ in 0..9 {
-            me.send(&deaf, &Binary::from(vec![7; 1000])).await.unwrap();
+            me.send(&stuck, &Binary::from(vec![7; 1000])).await.unwrap();
         }
-        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "it has room for nine");
-        me.send(&deaf, &Binary::from(vec![7; 1000])).await.unwrap();
-        timeout(DEADLINE, me.receive_down(&monitor)).await.expect("it ends").unwrap().reason
+        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "nine messages fit");
+        me.send(&stuck, &Binary::from(vec![7; 1000])).await.unwrap();
+        timeout(DEADLINE, me.receive_down(&monitor)).await.expect("the process exits").unwrap().reason
     })
     .await;
     assert_eq!(reason, Term::atom("message_queue_limit"));
-    // The services take what the connection takes.
+    // Built-in services accept any message that the connection accepts.
     let rex = b.whereis("rex").unwrap();
     a.send(("rex", b.name()), &Binary::from(vec![7; 100_000])).await.unwrap();
     a.ping(b.name()).await.unwrap();
-    until("rex has it", || b.process_info(&rex).is_some_and(|info| info.handled > 0)).await;
+    until("rex handles the message", || b.process_info(&rex).is_some_and(|info| info.handled > 0)).await;
     assert_eq!(b.whereis("rex"), Some(rex));
 }
 
 #[tokio::test]
-async fn arguments_of_running_calls_have_running_bytes() {
-    let (a, b) = pair(with(|limits| limits.running_bytes = 10_000)).await;
+async fn running_bytes_limits_the_arguments_of_running_calls() {
+    let (a, b) = pair(limits_with(|limits| limits.running_bytes = 10_000)).await;
     let keep = |size| a.call::<()>(b.name(), ("Elixir.Test", "keep"), (Binary::from(vec![7; size]),));
     for size in [4000, 20_000] {
         let error = keep(size).timeout(Duration::from_millis(100)).await.unwrap_err();
-        assert!(matches!(error, CallError::Timeout { .. }), "it runs on: {error}");
+        assert!(matches!(error, CallError::Timeout { .. }), "the call should still be running: {error}");
     }
     let error = keep(1).await.unwrap_err();
     assert!(matches!(&error, CallError::Refused { reason, .. } if reason == "system_limit"), "{error}");
 }
 
 #[tokio::test]
-async fn a_connection_has_so_many_ties() {
-    let (a, b) = pair(with(|limits| limits.ties = 100)).await;
-    let far = run(&b, |me| async move { me.spawn(|_| std::future::pending()) }).await;
+async fn links_and_monitors_per_connection_are_limited() {
+    let (a, b) = pair(limits_with(|limits| limits.ties = 100)).await;
+    let remote = run(&b, |me| async move { me.spawn(|_| std::future::pending()) }).await;
     let mut events = b.events();
-    for (round, is_cut) in [(60, false), (60, true)] {
-        let watched = far.clone();
+    for (round, disconnects) in [(60, false), (60, true)] {
+        let watched = remote.clone();
         a.spawn(move |me| async move {
             for _ in 0..round {
                 me.monitor(&watched);
             }
             std::future::pending::<()>().await;
         });
-        if is_cut {
-            let DownReason::Protocol(said) = down(&mut events).await else { panic!("another reason") };
-            assert!(said.contains("links and monitors"), "{said}");
+        if disconnects {
+            let DownReason::Protocol(text) = down(&mut events).await else { panic!("expected a protocol error") };
+            assert!(text.contains("links and monitors"), "{text}");
         } else {
-            until("all are set", || b.process_info(&far).is_some_and(|info| info.monitored_by.len() == round)).await;
+            until("all monitors are set", || {
+                b.process_info(&remote).is_some_and(|info| info.monitored_by.len() == round)
+            })
+            .await;
             a.ping(b.name()).await.unwrap();
         }
     }
 }
 
 #[tokio::test]
-async fn a_call_has_call_timeout() {
-    let (a, b) = pair(with(|limits| limits.call_timeout = Duration::from_millis(100))).await;
-    let begin = Instant::now();
+async fn call_timeout_is_the_default_for_calls() {
+    let (a, b) = pair(limits_with(|limits| limits.call_timeout = Duration::from_millis(100))).await;
+    let start = Instant::now();
     let error = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).await.unwrap_err();
     assert!(matches!(error, CallError::Timeout { .. }), "{error}");
-    assert!(begin.elapsed() < Duration::from_secs(4), "less than the default of five");
+    assert!(start.elapsed() < Duration::from_secs(4), "shorter than the default of 5 s");
     let spawn = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).timeout(Duration::from_millis(300));
-    let begin = Instant::now();
-    assert!(spawn.await.is_err() && begin.elapsed() >= Duration::from_millis(300), "unless the call has its own");
+    let start = Instant::now();
+    assert!(
+        spawn.await.is_err() && start.elapsed() >= Duration::from_millis(300),
+        "an explicit timeout takes priority"
+    );
 }

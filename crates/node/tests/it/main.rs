@@ -1,18 +1,17 @@
-//! The tests of nodes over real sockets: one program, a module for each subject.
+//! Integration tests for nodes, built as one binary with a module for each topic.
 
-#![allow(clippy::unwrap_used, reason = "a test ends where a step fails")]
+#![allow(clippy::unwrap_used, reason = "tests should panic when a step fails")]
 
-mod answers;
 #[cfg(target_os = "linux")]
 mod churn;
 mod common;
 mod connections;
 mod dialing;
-mod discovered;
+mod discovery;
 mod drain;
-mod ends;
 mod environment;
 mod epmd;
+mod exits;
 mod flow;
 mod gen_server;
 mod global;
@@ -24,6 +23,7 @@ mod pg;
 mod processes;
 mod races;
 mod registration;
+mod replies;
 mod services;
 mod spans;
 mod supervisor;

@@ -1,4 +1,4 @@
-//! The figures of a node, as an exporter gets them.
+//! Tests for a node's metrics, as an exporter sees them.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -10,14 +10,15 @@ use metrics::{SharedString, Unit};
 use metrics_util::CompositeKey;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 
-/// What was recorded since the last look.
-struct Figures(Vec<(CompositeKey, Option<Unit>, Option<SharedString>, DebugValue)>);
+/// The metrics recorded since the previous snapshot.
+struct Snapshot(Vec<(CompositeKey, Option<Unit>, Option<SharedString>, DebugValue)>);
 
-impl Figures {
-    /// The one figure of this name that has these labels among its own; of a histogram, how many values it has.
+impl Snapshot {
+    /// Returns the value of the only metric with this name and these labels. For a histogram, returns the number of
+    /// samples.
     #[track_caller]
     fn get(&self, name: &str, labels: &[(&str, &str)]) -> f64 {
-        let mut all = self.0.iter().filter(|(key, ..)| is(key, name, labels));
+        let mut all = self.0.iter().filter(|(key, ..)| key_matches(key, name, labels));
         match (all.next().map(|(.., value)| value), all.next()) {
             (Some(DebugValue::Counter(count)), None) => *count as f64,
             (Some(DebugValue::Gauge(value)), None) => value.0,
@@ -30,11 +31,11 @@ impl Figures {
     }
 
     fn has(&self, name: &str, labels: &[(&str, &str)]) -> bool {
-        self.0.iter().any(|(key, ..)| is(key, name, labels))
+        self.0.iter().any(|(key, ..)| key_matches(key, name, labels))
     }
 }
 
-fn is(key: &CompositeKey, name: &str, labels: &[(&str, &str)]) -> bool {
+fn key_matches(key: &CompositeKey, name: &str, labels: &[(&str, &str)]) -> bool {
     let has = |&(label, value): &(&str, &str)| key.key().labels().any(|l| l.key() == label && l.value() == value);
     key.key().name() == name && labels.iter().all(has)
 }
@@ -43,7 +44,7 @@ fn is(key: &CompositeKey, name: &str, labels: &[(&str, &str)]) -> bool {
 async fn connections_calls_and_bytes_are_counted() {
     let recorder = DebuggingRecorder::new();
     let snapshotter = recorder.snapshotter();
-    // Of this thread, on which the test runs whole.
+    // A thread-local recorder is enough, because the whole test runs on this thread.
     let _recording = metrics::set_default_local_recorder(&recorder);
     let network = Memory::new();
     let start = async |name: &str, port, cookie: &str| {
@@ -62,8 +63,8 @@ async fn connections_calls_and_bytes_are_counted() {
         builder.listen(Listen::Ports(port, port)).resolver(resolver).start().await.unwrap()
     };
     let (a, b) = (start("a@m", 1, "secret").await, start("b@m", 2, "secret").await);
-    let stranger = start("c@m", 3, "other").await;
-    assert!(stranger.connect(a.name()).await.is_err());
+    let wrong_cookie = start("c@m", 3, "other").await;
+    assert!(wrong_cookie.connect(a.name()).await.is_err());
     for _ in 0..10 {
         a.call::<String>(b.name(), ("Elixir.Test", "hello"), ()).await.unwrap();
     }
@@ -71,8 +72,8 @@ async fn connections_calls_and_bytes_are_counted() {
     let late = a.call::<Term>(b.name(), ("Elixir.Test", "sleep"), ()).timeout(Duration::from_millis(20)).await;
     assert!(late.is_err());
 
-    let figures = || Figures(snapshotter.snapshot().into_vec());
-    let all = figures();
+    let snapshot = || Snapshot(snapshotter.snapshot().into_vec());
+    let all = snapshot();
     let get = |name, labels: &[(&str, &str)]| all.get(name, labels);
     assert_eq!(get("beamline_connections", &[("node", "a@m")]), 1.0);
     assert_eq!(get("beamline_half_open", &[("node", "b@m")]), 0.0);
@@ -91,23 +92,23 @@ async fn connections_calls_and_bytes_are_counted() {
     };
     let (bytes, frames) = flow("b@m", "a@m", "in");
     assert!(bytes > 500.0 && frames >= 12.0, "{bytes} bytes in {frames} frames");
-    assert!(flow("b@m", "a@m", "out").1 >= 24.0, "a reply and an end for each call");
+    assert!(flow("b@m", "a@m", "out").1 >= 24.0, "a spawn reply and a DOWN for each call");
     assert_eq!(get("beamline_queue_bytes", &[("node", "a@m"), ("peer", "b@m")]), 0.0);
 
     a.disconnect(b.name());
-    assert_eq!(figures().get("beamline_connections", &[("node", "a@m")]), -1.0, "one less than at the last look");
+    assert_eq!(snapshot().get("beamline_connections", &[("node", "a@m")]), -1.0, "one fewer than in the last snapshot");
 
-    // A caller that says nothing is half open until it goes.
+    // A client that sends nothing counts as half-open until it disconnects.
     let silent = network.connect(b.name(), (Ipv4Addr::LOCALHOST, 2).into()).await.unwrap();
-    let half_open = || figures().get("beamline_half_open", &[("node", "b@m")]);
+    let half_open = || snapshot().get("beamline_half_open", &[("node", "b@m")]);
     let mut open = 0.0;
-    until("a caller is half open", || {
+    until("the connection is half-open", || {
         open += half_open();
         open == 1.0
     })
     .await;
     drop(silent);
-    until("it is gone", || {
+    until("the connection closes", || {
         open += half_open();
         open == 0.0
     })
@@ -123,7 +124,7 @@ async fn connections_calls_and_bytes_are_counted() {
     for (node, peer, direction) in [("d@m", "hidden", "out"), ("b@m", "hidden", "in")] {
         let labels = [("node", node), ("peer", peer), ("direction", direction)];
         until("ticks are counted", || {
-            let all = figures();
+            let all = snapshot();
             all.has("beamline_ticks_total", &labels) && all.get("beamline_ticks_total", &labels) >= 1.0
         })
         .await;

@@ -1,4 +1,4 @@
-//! Process groups on nodes in one process, over real sockets.
+//! Tests for process groups, with in-process nodes connected over real sockets.
 
 use crate::common::{own_epmd, until};
 use beamline_node::{Change, Epmd, Node, NodeBuilder, PgError};
@@ -13,36 +13,36 @@ fn idle(node: &Node) -> Pid {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_are_known_everywhere_and_leave_with_their_process_or_node() {
+async fn members_are_replicated_and_leave_with_their_process_or_node() {
     let epmd = own_epmd();
     let (a, b) = (builder("a", &epmd).start().await.unwrap(), builder("b", &epmd).start().await.unwrap());
     let (pg_a, pg_b) = (a.pg("pg").unwrap(), b.pg("pg").unwrap());
     let early = idle(&a);
     pg_a.join("g", std::slice::from_ref(&early)).await;
     a.connect(b.name()).await.unwrap();
-    until("b knows the early one", || pg_b.members(&"g".into()).remote() == [early.clone()]).await;
+    until("b sees the existing member", || pg_b.members(&"g".into()).remote() == [early.clone()]).await;
 
     let (before, mut watch) = pg_b.watch("g");
     assert_eq!(before.iter().collect::<Vec<_>>(), [&early]);
     let late = idle(&b);
     pg_b.join("g", &[late.clone(), late.clone()]).await;
     assert_eq!(watch.next().await.unwrap(), Change { joined: vec![late.clone(), late.clone()], left: vec![] });
-    until("a knows both", || pg_a.members(&"g".into()).iter().count() == 3).await;
+    until("a sees both joins", || pg_a.members(&"g".into()).iter().count() == 3).await;
     assert_eq!(pg_a.local_groups(), ["g".into()]);
     assert!(pg_b.leave("g", std::slice::from_ref(&late)).await);
     assert!(!pg_b.leave("other", std::slice::from_ref(&late)).await);
-    until("one is left", || pg_a.members(&"g".into()).remote() == [late.clone()]).await;
+    until("one membership remains", || pg_a.members(&"g".into()).remote() == [late.clone()]).await;
 
     a.exit(&early, beamline_term::atom("kill"));
-    until("it left", || pg_b.members(&"g".into()).remote().is_empty()).await;
+    until("the killed process leaves", || pg_b.members(&"g".into()).remote().is_empty()).await;
     b.stop().await;
     until("b's members left", || pg_a.groups().is_empty()).await;
-    assert!(watch.next().await.is_some_and(|change| change.left.contains(&early)), "what was not read is summed up");
+    assert!(watch.next().await.is_some_and(|change| change.left.contains(&early)), "unread changes are merged");
     assert_eq!(watch.next().await, None, "the node has stopped");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hidden_node_takes_part() {
+async fn hidden_node_shares_groups() {
     let epmd = own_epmd();
     let a = builder("a", &epmd).start().await.unwrap();
     let h = builder("h", &epmd).hidden(true).start().await.unwrap();
@@ -51,17 +51,17 @@ async fn a_hidden_node_takes_part() {
     let (one, two) = (idle(&a), idle(&h));
     pg_a.join(1, std::slice::from_ref(&one)).await;
     pg_h.join(1, std::slice::from_ref(&two)).await;
-    until("the visible one sees it", || pg_a.members(&1.into()).remote() == [two.clone()]).await;
-    until("the hidden one sees it", || pg_h.members(&1.into()).remote() == [one.clone()]).await;
-    // Who starts its scope later finds the others too.
+    until("the visible node sees the remote member", || pg_a.members(&1.into()).remote() == [two.clone()]).await;
+    until("the hidden node sees the remote member", || pg_h.members(&1.into()).remote() == [one.clone()]).await;
+    // A scope that starts after connecting also finds the others.
     let b = builder("b", &epmd).start().await.unwrap();
     b.connect(a.name()).await.unwrap();
     let pg_b = b.pg("news").unwrap();
-    until("b sees a's", || pg_b.members(&1.into()).remote() == [one.clone()]).await;
+    until("b sees a's member", || pg_b.members(&1.into()).remote() == [one.clone()]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_is_taken_is_no_scope() {
+async fn scope_fails_to_start_if_its_name_is_taken() {
     let node = builder("a", &own_epmd()).start().await.unwrap();
     let pid = idle(&node);
     node.register("busy", &pid).unwrap();

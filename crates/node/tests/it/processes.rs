@@ -1,4 +1,4 @@
-//! Processes of two nodes over real sockets: links, monitors, exits, aliases, names, spawns, limits.
+//! Tests for processes on two nodes over real sockets: links, monitors, exits, aliases, names, spawns and limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,47 +30,47 @@ async fn pair() -> (Node, Node) {
     (start("a").start().await.unwrap(), start("b").start().await.unwrap())
 }
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).module(module()).start().await.unwrap()
 }
 
-/// A process that waits to be told to end.
+/// Spawns a process that discards messages until it is killed.
 fn idle(node: &Node) -> Pid {
     node.spawn(|mut me| async move { while me.receive().await.is_some() {} })
 }
 
-/// A process that tells all that it receives.
+/// Spawns a process that forwards its messages to a channel.
 fn listener(node: &Node, trap: bool) -> (Pid, tokio::sync::mpsc::UnboundedReceiver<Message>) {
-    let (tell, told) = tokio::sync::mpsc::unbounded_channel();
+    let (tx, rx) = tokio::sync::mpsc::unbounded_channel();
     let pid = node.spawn(move |mut me| async move {
         me.trap_exit(trap);
-        // So that it is known to trap.
-        let _ = tell.send(me.receive().await.unwrap());
+        // The first forwarded message shows the test that `trap_exit` is set.
+        let _ = tx.send(me.receive().await.unwrap());
         while let Some(message) = me.receive().await {
-            let _ = tell.send(message);
+            let _ = tx.send(message);
         }
     });
-    (pid, told)
+    (pid, rx)
 }
 
 async fn down_within(me: &mut Process, monitor: &Reference) -> Down {
     timeout(DEADLINE, me.receive_down(monitor)).await.expect("a DOWN").unwrap()
 }
 
-/// What a process is told that was linked with another one, and how it ends itself if it does not trap exits: by the reason
-/// with which that one ended.
+/// Links a process on `a` to one on `host`, then makes the second exit by running `exit_with`.
 ///
-/// One that has not ended after some time lives on.
+/// Returns `Ok(reason)` if the first process traps the exit, and `Err(reason)` if it exits too. If it is still running
+/// after `time`, the reason is `lives`.
 async fn linked_exit(
     a: &Node,
-    of: &Node,
+    host: &Node,
     trap: bool,
-    how: impl Fn(Process) + Send + 'static,
+    exit_with: impl Fn(Process) + Send + 'static,
     time: Duration,
 ) -> Result<Term, Term> {
-    let other = of.spawn(|mut me| async move {
+    let other = host.spawn(|mut me| async move {
         me.receive().await;
-        how(me);
+        exit_with(me);
         std::future::pending().await
     });
     run(a, move |mut me| async move {
@@ -88,7 +88,7 @@ async fn linked_exit(
         let down = me.receive_matching_within(time, |message| message.as_down().is_some());
         match down.await.and_then(|message| message.as_down()).map(|down| down.reason) {
             Some(reason) => match reason.as_tuple() {
-                Some([tag, heard]) if tag.is_atom("heard") => Ok(heard.clone()),
+                Some([tag, received]) if tag.is_atom("heard") => Ok(received.clone()),
                 _ => Err(reason),
             },
             None => {
@@ -102,71 +102,71 @@ async fn linked_exit(
 }
 
 #[tokio::test]
-async fn exit_signals_do_what_otp_says_here_and_there() {
+async fn link_exits_follow_otp_rules_locally_and_remotely() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
-    let a_while = Duration::from_millis(300);
+    let short_wait = Duration::from_millis(300);
     let exits = |reason: &'static str| move |me: Process| drop(tokio::spawn(me.exit(atom(reason))));
-    for of in [&a, &b] {
-        let heard = |reason: &'static str| Ok(Term::from(atom(reason)));
+    for host in [&a, &b] {
+        let received = |reason: &'static str| Ok(Term::from(atom(reason)));
         let dies = |reason: &'static str| Err(Term::from(atom(reason)));
-        assert_eq!(linked_exit(&a, of, true, exits("oops"), DEADLINE).await, heard("oops"));
-        assert_eq!(linked_exit(&a, of, false, exits("oops"), DEADLINE).await, dies("oops"));
-        assert_eq!(linked_exit(&a, of, true, exits("normal"), DEADLINE).await, heard("normal"));
-        assert_eq!(linked_exit(&a, of, false, exits("normal"), a_while).await, dies("lives"));
-        // `kill` over a link is a reason like any other.
-        assert_eq!(linked_exit(&a, of, true, exits("kill"), DEADLINE).await, heard("kill"));
+        assert_eq!(linked_exit(&a, host, true, exits("oops"), DEADLINE).await, received("oops"));
+        assert_eq!(linked_exit(&a, host, false, exits("oops"), DEADLINE).await, dies("oops"));
+        assert_eq!(linked_exit(&a, host, true, exits("normal"), DEADLINE).await, received("normal"));
+        assert_eq!(linked_exit(&a, host, false, exits("normal"), short_wait).await, dies("lives"));
+        // Over a link, `kill` is an ordinary reason.
+        assert_eq!(linked_exit(&a, host, true, exits("kill"), DEADLINE).await, received("kill"));
         let killed = |me: Process| me.send_exit(me.pid(), atom("kill"));
-        assert_eq!(linked_exit(&a, of, true, killed, DEADLINE).await, heard("killed"));
-        assert_eq!(linked_exit(&a, of, false, killed, DEADLINE).await, dies("killed"));
-        // A process may end itself with `normal`.
+        assert_eq!(linked_exit(&a, host, true, killed, DEADLINE).await, received("killed"));
+        assert_eq!(linked_exit(&a, host, false, killed, DEADLINE).await, dies("killed"));
+        // A process exits if it sends `normal` to itself.
         let itself = |me: Process| me.send_exit(me.pid(), atom("normal"));
-        assert_eq!(linked_exit(&a, of, true, itself, DEADLINE).await, heard("normal"));
+        assert_eq!(linked_exit(&a, host, true, itself, DEADLINE).await, received("normal"));
     }
 }
 
 #[tokio::test]
-async fn exit_2_ends_those_that_do_not_trap_and_kill_ends_all() {
+async fn exit_2_can_be_trapped_unless_the_reason_is_kill() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
-    for of in [&a, &b] {
-        let (trapping, mut told) = listener(of, true);
+    for host in [&a, &b] {
+        let (trapping, mut rx) = listener(host, true);
         a.send(&trapping, "ready").await.unwrap();
-        told.recv().await.unwrap();
+        rx.recv().await.unwrap();
         a.exit(&trapping, atom("normal"));
-        let exit: Exit = told.recv().await.unwrap().as_exit().unwrap();
+        let exit: Exit = rx.recv().await.unwrap().as_exit().unwrap();
         assert!(exit.reason.is_atom("normal"));
         a.exit(&trapping, atom("kill"));
-        until("it is killed", || !of.is_alive(&trapping)).await;
+        until("the process is killed", || !host.is_alive(&trapping)).await;
 
-        let plain = idle(of);
+        let plain = idle(host);
         a.exit(&plain, atom("normal"));
-        a.ping(of.name()).await.unwrap();
-        assert!(of.is_alive(&plain), "`normal` of others is nothing to it");
+        a.ping(host.name()).await.unwrap();
+        assert!(host.is_alive(&plain), "`normal` from another process is ignored");
         a.exit(&plain, atom("enough"));
-        until("it ends", || !of.is_alive(&plain)).await;
+        until("the process exits", || !host.is_alive(&plain)).await;
     }
 }
 
 #[tokio::test]
-async fn a_down_has_the_shape_of_what_was_watched() {
+async fn down_names_the_pid_or_name_that_was_monitored() {
     let (a, b) = pair().await;
     let peer = b.name().clone();
-    for of in [&a, &b] {
-        let (pid, named) = (idle(of), idle(of));
-        of.register("named", &named).unwrap();
-        let (peer, own) = (peer.clone(), of.name().clone());
-        let there = of.clone();
+    for host in [&a, &b] {
+        let (pid, named) = (idle(host), idle(host));
+        host.register("named", &named).unwrap();
+        let (peer, own) = (peer.clone(), host.name().clone());
+        let host_node = host.clone();
         run(&a, move |mut me| async move {
             let by_pid = me.monitor(&pid);
             let by_name = me.monitor((atom("named"), &own));
-            let nobody = me.monitor((atom("nobody"), &own));
-            let down = down_within(&mut me, &nobody).await;
+            let missing = me.monitor((atom("nobody"), &own));
+            let down = down_within(&mut me, &missing).await;
             assert_eq!(down.object, (atom("nobody"), own.to_atom()).into());
             assert!(down.reason.is_atom("noproc"));
-            // The name goes to another process; what is watched stays the one that had it.
+            // The monitor stays on the process even if it loses the name.
             if own != peer {
-                there.unregister("named");
+                host_node.unregister("named");
             }
             me.send_exit(&pid, atom("first"));
             me.send_exit(&named, atom("second"));
@@ -186,20 +186,20 @@ async fn a_down_has_the_shape_of_what_was_watched() {
 }
 
 #[tokio::test]
-async fn what_is_not_watched_any_more_is_not_told() {
+async fn no_signal_arrives_after_demonitor_and_unlink() {
     let (a, b) = pair().await;
-    for of in [a.clone(), b] {
-        let (pid, there) = (idle(&of), of.clone());
+    for host in [a.clone(), b] {
+        let (pid, host_node) = (idle(&host), host.clone());
         run(&a, move |mut me| async move {
             let monitor = me.monitor(&pid);
             me.demonitor(&monitor);
             me.link(&pid);
             me.unlink(&pid);
             me.send_exit(&pid, atom("oops"));
-            until("it ends", || !there.is_alive(&pid)).await;
+            until("the process exits", || !host_node.is_alive(&pid)).await;
             let last = me.monitor(&pid);
             down_within(&mut me, &last).await;
-            assert!(me.receive_within(Duration::ZERO).await.is_none(), "neither DOWN nor EXIT came before");
+            assert!(me.receive_within(Duration::ZERO).await.is_none(), "no earlier DOWN or EXIT arrived");
         })
         .await;
     }
@@ -208,11 +208,11 @@ async fn what_is_not_watched_any_more_is_not_told() {
 #[tokio::test]
 async fn signals_to_a_node_that_is_not_connected_keep_their_order() {
     let (a, b) = pair().await;
-    let (pid, mut told) = listener(&b, true);
+    let (pid, mut rx) = listener(&b, true);
     b.send(&pid, "ready").await.unwrap();
-    told.recv().await.unwrap();
+    rx.recv().await.unwrap();
     let watched = pid.clone();
-    let heard = a.spawn(|mut me| async move {
+    let sender = a.spawn(|mut me| async move {
         me.monitor(&watched);
         me.send_exit(&watched, Term::from(1));
         me.send_exit(&watched, Term::from(2));
@@ -220,70 +220,70 @@ async fn signals_to_a_node_that_is_not_connected_keep_their_order() {
         while me.receive().await.is_some_and(|message| message.as_down().is_none()) {}
     });
     for number in 1..=2 {
-        assert_eq!(told.recv().await.unwrap().as_exit().unwrap().reason, number.into());
+        assert_eq!(rx.recv().await.unwrap().as_exit().unwrap().reason, number.into());
     }
-    assert_eq!(told.recv().await.unwrap().decode::<i64>().unwrap(), 3);
+    assert_eq!(rx.recv().await.unwrap().decode::<i64>().unwrap(), 3);
     b.exit(&pid, atom("kill"));
-    until("the monitor, which was set first, has fired", || !a.is_alive(&heard)).await;
+    until("the monitor, which was set first, has fired", || !a.is_alive(&sender)).await;
 }
 
 #[tokio::test]
-async fn a_link_with_a_node_that_is_not_connected_tells_of_an_end_before_it_is() {
+async fn link_delivers_an_exit_that_happens_while_connecting() {
     let (a, b) = pair().await;
-    let (pid, mut told) = listener(&b, true);
+    let (pid, mut rx) = listener(&b, true);
     b.send(&pid, "ready").await.unwrap();
-    told.recv().await.unwrap();
+    rx.recv().await.unwrap();
     let linked = a.spawn(move |me| async move {
         me.monitor(&pid);
         me.link(&pid);
         me.exit("oops").await;
     });
-    let exit = timeout(DEADLINE, told.recv()).await.unwrap().unwrap().as_exit().unwrap();
+    let exit = timeout(DEADLINE, rx.recv()).await.unwrap().unwrap().as_exit().unwrap();
     assert_eq!(exit, Exit::new(linked, "oops"));
 }
 
 #[tokio::test]
-async fn what_cannot_be_reached_is_told_as_noconnection() {
+async fn unreachable_node_gives_noconnection() {
     let (a, b) = pair().await;
-    let nobody: NodeName = "nobody@127.0.0.1".parse().unwrap();
+    let missing: NodeName = "nobody@127.0.0.1".parse().unwrap();
     let gone = b.spawn(|_| async {});
-    let gone = Pid::new(nobody.to_atom(), gone.id(), gone.serial(), gone.creation());
+    let gone = Pid::new(missing.to_atom(), gone.id(), gone.serial(), gone.creation());
     run(&a, move |mut me| async move {
         me.trap_exit(true);
-        let (by_pid, by_name) = (me.monitor(&gone), me.monitor((atom("x"), &nobody)));
-        let taken_back = me.monitor(&gone);
+        let (by_pid, by_name) = (me.monitor(&gone), me.monitor((atom("x"), &missing)));
+        let removed = me.monitor(&gone);
         me.link(&gone);
-        // Which makes one link.
+        // Linking twice creates a single link.
         me.link(&gone);
-        me.demonitor(&taken_back);
+        me.demonitor(&removed);
         let down = down_within(&mut me, &by_pid).await;
         assert_eq!((down.object, down.reason), (gone.clone().into(), atom("noconnection").into()));
         let down = down_within(&mut me, &by_name).await;
-        assert_eq!((down.object, down.reason), ((atom("x"), nobody.to_atom()).into(), atom("noconnection").into()));
+        assert_eq!((down.object, down.reason), ((atom("x"), missing.to_atom()).into(), atom("noconnection").into()));
         let exit = timeout(DEADLINE, me.receive()).await.unwrap().unwrap().as_exit().unwrap();
         assert_eq!((exit.from, exit.reason), (gone.clone(), atom("noconnection").into()));
-        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "and nothing else");
+        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "no other message arrives");
         assert!(me.send(&gone, &1).await.is_err());
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_reply_takes_the_monitor_with_it_before_its_connection_is_made() {
+async fn reply_removes_a_monitor_that_is_waiting_for_a_connection() {
     let gone = Pid::new(atom("nobody@127.0.0.1"), 7, 0, beamline_term::Creation::new(9));
-    run(&alone().await, move |mut me| async move {
+    run(&standalone_node().await, move |mut me| async move {
         let answered = me.monitor_with(&gone, MonitorOptions::new().alias_until_reply());
         let last = me.monitor(&gone);
         me.send(&answered, &1).await.unwrap();
         assert_eq!(me.receive().await.unwrap().decode::<i64>().unwrap(), 1);
         let down = timeout(DEADLINE, me.receive()).await.unwrap().unwrap().as_down().unwrap();
-        assert_eq!(down.reference, last, "that of the other came first");
+        assert_eq!(down.reference, last, "the first monitor must not fire");
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_lost_connection_ends_every_tie_over_it_once() {
+async fn lost_connection_fires_each_link_and_monitor_once() {
     let (a, b) = pair().await;
     let (pid, other) = (idle(&b), idle(&b));
     let (node, peer) = (a.clone(), b.name().clone());
@@ -301,14 +301,14 @@ async fn a_lost_connection_ends_every_tie_over_it_once() {
         }
         let exit = timeout(DEADLINE, me.receive()).await.unwrap().unwrap().as_exit().unwrap();
         assert_eq!((exit.from, exit.reason), (linked, atom("noconnection").into()));
-        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "once");
+        assert!(me.receive_within(Duration::from_millis(50)).await.is_none(), "no duplicates");
         assert_eq!(node.process_info(me.pid()).unwrap().ties, 0);
         me.pid().clone()
     })
     .await;
-    until("the linked process of b ends", || !b.is_alive(&pid)).await;
-    assert_eq!(b.process_info(&other).unwrap().ties, 0, "nobody watches it any more");
-    // Over a new connection the old ties are not told again.
+    until("the linked process on b exits", || !b.is_alive(&pid)).await;
+    assert_eq!(b.process_info(&other).unwrap().ties, 0, "the monitors are removed");
+    // The old links and monitors do not fire again on a new connection.
     a.connect(b.name()).await.unwrap();
     assert!(!a.is_alive(&mine));
     b.exit(&other, atom("kill"));
@@ -316,10 +316,10 @@ async fn a_lost_connection_ends_every_tie_over_it_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn links_made_and_unmade_from_both_sides_leave_nothing() {
+async fn concurrent_remote_link_and_unlink_leave_no_state() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
-    let (tell, told) = oneshot::channel::<Pid>();
+    let (tx, rx) = oneshot::channel::<Pid>();
     let done = Arc::new(AtomicUsize::new(0));
 
     let churn = |me: &Process, peer: &Pid, seed: u32| {
@@ -331,7 +331,7 @@ async fn links_made_and_unmade_from_both_sides_leave_nothing() {
     };
     let one_done = Arc::clone(&done);
     let one = a.spawn(move |mut me| async move {
-        let peer = told.await.unwrap();
+        let peer = rx.await.unwrap();
         churn(&me, &peer, 1);
         me.unlink(&peer);
         one_done.fetch_add(1, Ordering::SeqCst);
@@ -340,7 +340,7 @@ async fn links_made_and_unmade_from_both_sides_leave_nothing() {
     let peer = one.clone();
     let two_done = Arc::clone(&done);
     let two = b.spawn(move |mut me| async move {
-        let _ = tell.send(me.pid().clone());
+        let _ = tx.send(me.pid().clone());
         churn(&me, &peer, 2);
         me.unlink(&peer);
         two_done.fetch_add(1, Ordering::SeqCst);
@@ -348,17 +348,17 @@ async fn links_made_and_unmade_from_both_sides_leave_nothing() {
     });
     let ties = |node: &Node, pid: &Pid| node.process_info(pid).unwrap().ties;
     until("both are done", || done.load(Ordering::SeqCst) == 2).await;
-    until("nothing is left", || ties(&a, &one) == 0 && ties(&b, &two) == 0).await;
-    // Neither hears of the other's end.
+    until("no links remain", || ties(&a, &one) == 0 && ties(&b, &two) == 0).await;
+    // The exit of one process no longer affects the other.
     a.exit(&one, atom("oops"));
-    until("it ends", || !a.is_alive(&one)).await;
+    until("the process exits", || !a.is_alive(&one)).await;
     a.ping(b.name()).await.unwrap();
     assert!(b.is_alive(&two));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn links_within_a_node_are_made_and_unmade_together() {
-    let node = alone().await;
+async fn local_link_and_unlink_update_both_ends_together() {
+    let node = standalone_node().await;
     for _ in 0..20 {
         let (one, two) = (idle(&node), idle(&node));
         let churn = |peer: Pid, own: Pid| {
@@ -389,8 +389,8 @@ async fn links_within_a_node_are_made_and_unmade_together() {
 }
 
 #[tokio::test]
-async fn a_panic_is_a_reason_with_its_message() {
-    let node = alone().await;
+async fn panic_message_becomes_the_exit_reason() {
+    let node = standalone_node().await;
     run(&node, |mut me| async move {
         let (_, monitor) = me.spawn_monitor(|me| async move { panic!("no more of {}", me.node_name()) });
         assert_eq!(down_within(&mut me, &monitor).await.reason.to_string(), "{:panic, \"no more of a@127.0.0.1\"}");
@@ -403,13 +403,13 @@ async fn a_panic_is_a_reason_with_its_message() {
 }
 
 #[tokio::test]
-async fn a_process_is_ended_in_the_midst_of_what_waits_for_it() {
+async fn kill_interrupts_a_process_with_queued_messages() {
     const MESSAGES: usize = 20_000;
-    let node = alone().await;
+    let node = standalone_node().await;
     let handled = Arc::new(AtomicUsize::new(0));
     let busy = node.spawn({
         let handled = Arc::clone(&handled);
-        // It has one message after the other, and nothing else to wait for.
+        // This process always has a message ready, so it never has to wait.
         move |mut me| async move {
             while me.receive().await.is_some() {
                 handled.fetch_add(1, Ordering::Relaxed);
@@ -434,8 +434,8 @@ async fn a_process_is_ended_in_the_midst_of_what_waits_for_it() {
 }
 
 #[tokio::test]
-async fn a_process_that_only_looks_into_its_mailbox_is_ended_too() {
-    let node = alone().await;
+async fn kill_interrupts_a_process_that_polls_its_mailbox() {
+    let node = standalone_node().await;
     let polling = node.spawn(|mut me| async move { while me.receive_within(Duration::ZERO).await.is_none() {} });
     run(&node, move |mut me| async move {
         let monitor = me.monitor(&polling);
@@ -446,8 +446,8 @@ async fn a_process_that_only_looks_into_its_mailbox_is_ended_too() {
 }
 
 #[tokio::test]
-async fn a_monitor_with_a_tag_of_its_own_is_awaited_and_flushed_as_others() {
-    let node = alone().await;
+async fn tagged_monitor_can_be_awaited_and_flushed() {
+    let node = standalone_node().await;
     let gone = node.spawn(|_| async {});
     run(&node, move |mut me| async move {
         let tagged = || MonitorOptions::new().tag(atom("GONE"));
@@ -461,8 +461,8 @@ async fn a_monitor_with_a_tag_of_its_own_is_awaited_and_flushed_as_others() {
 }
 
 #[tokio::test]
-async fn a_function_of_the_own_node_that_panics_does_not_end_its_caller() {
-    let node = alone().await;
+async fn panic_in_a_local_function_does_not_kill_the_caller() {
+    let node = standalone_node().await;
     node.export(Module::new("Elixir.Bad").function("panics", || async {
         assert!(std::hint::black_box(false), "on purpose");
         Ok(())
@@ -472,10 +472,10 @@ async fn a_function_of_the_own_node_that_panics_does_not_end_its_caller() {
 }
 
 #[tokio::test]
-async fn a_full_mailbox_ends_the_process_and_its_ties_hear_why() {
+async fn mailbox_overflow_exits_the_process_and_notifies_links_and_monitors() {
     let (a, b) = pair().await;
-    for of in [a.clone(), b.clone()] {
-        let slow = of.spawn(|me| async move {
+    for host in [a.clone(), b.clone()] {
+        let slow = host.spawn(|me| async move {
             me.set_mailbox_limit(10_000);
             std::future::pending::<()>().await;
             drop(me);
@@ -497,46 +497,46 @@ async fn a_full_mailbox_ends_the_process_and_its_ties_hear_why() {
 }
 
 #[tokio::test]
-async fn aliases_lead_to_their_process_until_they_end() {
+async fn aliases_deliver_until_they_are_deactivated() {
     let (a, b) = pair().await;
     let sender = b.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
-            let (alias, count, asker): (Reference, i64, Pid) = message.decode().unwrap();
+            let (alias, count, requester): (Reference, i64, Pid) = message.decode().unwrap();
             for number in 0..count {
                 me.send(&alias, &number).await.unwrap();
             }
-            me.send(&asker, "all").await.unwrap();
+            me.send(&requester, "all").await.unwrap();
         }
     });
     run(&a, move |mut me| async move {
-        let ask = async |me: &mut Process, alias: &Reference, count: i64| {
+        let request = async |me: &mut Process, alias: &Reference, count: i64| {
             me.send(&sender, &(alias.clone(), count, me.pid().clone())).await.unwrap();
-            let mut heard = 0;
+            let mut received = 0;
             while timeout(DEADLINE, me.receive()).await.unwrap().unwrap().decode::<i64>().is_ok() {
-                heard += 1;
+                received += 1;
             }
-            heard
+            received
         };
         let explicit = me.alias(AliasKind::Explicit);
-        assert_eq!(ask(&mut me, &explicit, 3).await, 3);
+        assert_eq!(request(&mut me, &explicit, 3).await, 3);
         assert!(me.unalias(&explicit) && !me.unalias(&explicit));
-        assert_eq!(ask(&mut me, &explicit, 3).await, 0);
+        assert_eq!(request(&mut me, &explicit, 3).await, 0);
         let once = me.alias(AliasKind::Reply);
-        assert_eq!(ask(&mut me, &once, 3).await, 1);
+        assert_eq!(request(&mut me, &once, 3).await, 1);
         let watched = me.monitor_with(&sender, MonitorOptions::new().alias_until_reply());
-        assert_eq!(ask(&mut me, &watched, 3).await, 1);
+        assert_eq!(request(&mut me, &watched, 3).await, 1);
         let until_down = me.monitor_with(&sender, MonitorOptions::new().alias_until_down());
-        assert_eq!(ask(&mut me, &until_down, 2).await, 2);
+        assert_eq!(request(&mut me, &until_down, 2).await, 2);
         me.send_exit(&sender, atom("kill"));
         down_within(&mut me, &until_down).await;
-        assert!(me.receive_within(Duration::ZERO).await.is_none(), "the monitor with the reply ended with it");
+        assert!(me.receive_within(Duration::ZERO).await.is_none(), "the reply removed its monitor");
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_process_has_one_name_and_it_goes_with_it() {
-    let node = alone().await;
+async fn process_has_at_most_one_name_until_it_exits() {
+    let node = standalone_node().await;
     let (pid, other) = (idle(&node), idle(&node));
     node.register("name", &pid).unwrap();
     assert_eq!(node.whereis("name"), Some(pid.clone()));
@@ -552,13 +552,13 @@ async fn a_process_has_one_name_and_it_goes_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_name_is_free_once_its_process_has_ended() {
-    let node = alone().await;
+async fn name_is_free_immediately_after_an_exit() {
+    let node = standalone_node().await;
     for _ in 0..500 {
         let (first, second) = (idle(&node), idle(&node));
         node.register("name", &first).unwrap();
         node.exit(&first, atom("kill"));
-        // Its task may not have been dropped yet.
+        // The process's task might not have been dropped yet.
         assert_eq!(node.process_info(&first), None);
         assert_eq!(node.whereis("name"), None);
         node.register("name", &second).unwrap();
@@ -567,7 +567,7 @@ async fn a_name_is_free_once_its_process_has_ended() {
 }
 
 #[tokio::test]
-async fn functions_are_spawned_on_nodes_with_links_and_monitors() {
+async fn spawn_on_supports_links_and_monitors() {
     let (a, b) = pair().await;
     for peer in [b.name().clone(), a.name().clone()] {
         run(&a, move |mut me| async move {
@@ -589,8 +589,8 @@ async fn functions_are_spawned_on_nodes_with_links_and_monitors() {
         })
         .await;
     }
-    let nobody: NodeName = "nobody@127.0.0.1".parse().unwrap();
-    let error = a.spawn_on(&nobody, ("m", "f"), ()).await.unwrap_err();
+    let missing: NodeName = "nobody@127.0.0.1".parse().unwrap();
+    let error = a.spawn_on(&missing, ("m", "f"), ()).await.unwrap_err();
     assert!(matches!(error, CallError::Connect(_)), "{error}");
 }
 
@@ -598,23 +598,23 @@ async fn functions_are_spawned_on_nodes_with_links_and_monitors() {
 async fn group_leaders_are_inherited_and_set() {
     let (a, b) = pair().await;
     let leader = idle(&a);
-    let there = b.clone();
+    let host_node = b.clone();
     run(&a, move |me| async move {
         me.set_group_leader(&leader, me.pid());
-        let spawned = me.spawn_on(there.name(), ("Elixir.Test", "sleep"), ()).await.unwrap().pid;
-        assert_eq!(there.process_info(&spawned).unwrap().group_leader, leader);
-        let (tell, told) = oneshot::channel();
-        me.spawn(|me| async move { drop(tell.send(me.group_leader())) });
-        assert_eq!(told.await.unwrap(), leader);
+        let spawned = me.spawn_on(host_node.name(), ("Elixir.Test", "sleep"), ()).await.unwrap().pid;
+        assert_eq!(host_node.process_info(&spawned).unwrap().group_leader, leader);
+        let (tx, rx) = oneshot::channel();
+        me.spawn(|me| async move { drop(tx.send(me.group_leader())) });
+        assert_eq!(rx.await.unwrap(), leader);
         let other = me.pid().clone();
         me.set_group_leader(&other, &spawned);
-        until("it is led by another", || there.process_info(&spawned).unwrap().group_leader == other).await;
+        until("the group leader changes", || host_node.process_info(&spawned).unwrap().group_leader == other).await;
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_process_calls_in_its_own_name() {
+async fn calls_from_a_process_carry_its_pid() {
     let (a, b) = pair().await;
     let server = b.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
@@ -641,17 +641,17 @@ async fn a_process_calls_in_its_own_name() {
         assert_eq!(me.call_server::<Pid>("local", atom("who")).await.unwrap(), *me.pid());
         assert_eq!(node.call_server::<Pid>((atom("local"), &own), atom("who")).await.unwrap().node(), own.as_atom());
         assert_eq!(me.call::<Atom>(&peer, ("Elixir.Test", "hello"), ()).await.unwrap(), "world");
-        let nobody = me.call_server::<Term>("nobody", 1).await.unwrap_err();
-        assert!(matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{nobody}");
+        let missing = me.call_server::<Term>("nobody", 1).await.unwrap_err();
+        assert!(matches!(&missing, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{missing}");
         let late = me.call_server::<Term>("user", 1).timeout(Duration::from_millis(20)).await.unwrap_err();
         assert!(matches!(late, CallError::Timeout { .. }), "{late}");
-        assert!(me.receive_within(Duration::ZERO).await.is_none(), "answers do not pass through the mailbox");
+        assert!(me.receive_within(Duration::ZERO).await.is_none(), "replies bypass the mailbox");
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_more_calls_than_the_limit_are_refused() {
+async fn long_calls_over_the_limit_are_refused() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
     let (mut running, mut refused) = (0, 0);
@@ -675,20 +675,20 @@ async fn long_more_calls_than_the_limit_are_refused() {
 }
 
 #[tokio::test]
-async fn the_processes_of_a_stopped_node_end() {
-    struct Tell(Option<oneshot::Sender<()>>);
-    impl Drop for Tell {
+async fn processes_exit_when_their_node_stops() {
+    struct DropGuard(Option<oneshot::Sender<()>>);
+    impl Drop for DropGuard {
         fn drop(&mut self) {
             let _ = self.0.take().unwrap().send(());
         }
     }
-    let node = alone().await;
-    let (tell, told) = oneshot::channel();
-    let tell = Tell(Some(tell));
+    let node = standalone_node().await;
+    let (tx, rx) = oneshot::channel();
+    let guard = DropGuard(Some(tx));
     node.spawn(|_| async move {
-        let _tell = tell;
+        let _guard = guard;
         std::future::pending::<()>().await;
     });
     drop(node);
-    timeout(DEADLINE, told).await.unwrap().unwrap();
+    timeout(DEADLINE, rx).await.unwrap().unwrap();
 }

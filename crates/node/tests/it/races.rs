@@ -1,11 +1,11 @@
-//! Ties that are made or taken away while the process at the other end, the connection or the node ends.
+//! Tests for links and monitors that change while a process exits, a connection closes or a node stops.
 
 use std::future::IntoFuture;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::gates::{PATIENCE, apart, apart_with};
+use crate::common::gates::{HEAVY_TIMEOUT, apart, apart_with};
 use crate::common::{DEADLINE, own_epmd, run, until};
 use beamline_node::{CallError, Epmd, Listen, Module, Node, NodeBuilder, NodeName, Request, Route};
 use beamline_term::{Binary, Creation, Pid, atom};
@@ -17,30 +17,30 @@ fn builder(name: &str, epmd: &Epmd) -> NodeBuilder {
     Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone())
 }
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap()
 }
 
-/// A process that waits to be told to end.
+/// Spawns a process that discards messages until it is killed.
 fn idle(node: &Node) -> Pid {
     node.spawn(|mut me| async move { while me.receive().await.is_some() {} })
 }
 
 #[tokio::test]
-async fn a_child_ends_with_a_parent_that_was_told_to_end_before_it_started_it() {
-    let node = alone().await;
+async fn child_spawned_by_an_exiting_parent_exits_too() {
+    let node = standalone_node().await;
     let child = run(&node, |me| async move {
-        // Acts at the next `.await`; until then the code goes on.
+        // The exit takes effect at the next `.await`, so the code below still runs.
         me.send_exit(me.pid(), atom("shutdown"));
         me.spawn_link(|mut me| async move { while me.receive().await.is_some() {} })
     });
     let child = child.await;
-    until("the child has ended too", || !node.is_alive(&child)).await;
+    until("the child exits", || !node.is_alive(&child)).await;
 }
 
 #[tokio::test]
-async fn who_is_about_to_end_leaves_no_monitor_behind() {
-    let node = alone().await;
+async fn exiting_process_leaves_no_monitor_behind() {
+    let node = standalone_node().await;
     let watched = idle(&node);
     let target = watched.clone();
     run(&node, |me| async move {
@@ -52,8 +52,8 @@ async fn who_is_about_to_end_leaves_no_monitor_behind() {
 }
 
 #[tokio::test]
-async fn linking_again_with_one_that_is_about_to_end_is_told_once() {
-    let node = alone().await;
+async fn relinking_to_an_exiting_process_delivers_one_exit() {
+    let node = standalone_node().await;
     let other = idle(&node);
     run(&node, move |mut me| async move {
         me.trap_exit(true);
@@ -68,7 +68,7 @@ async fn linking_again_with_one_that_is_about_to_end_is_told_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_taken_back_while_its_connection_is_lost_is_not_told_afterwards() {
+async fn no_signal_arrives_after_demonitor_and_unlink_during_a_disconnect() {
     let epmd = own_epmd();
     let (a, b) = (builder("a", &epmd).start().await.unwrap(), builder("b", &epmd).start().await.unwrap());
     let others: Vec<Pid> = (0..1000).map(|_| idle(&b)).collect();
@@ -84,100 +84,100 @@ async fn what_is_taken_back_while_its_connection_is_lost_is_not_told_afterwards(
             monitors.iter().for_each(|monitor| me.demonitor(monitor));
             others.iter().for_each(|other| me.unlink(other));
             while me.receive_within(Duration::ZERO).await.is_some() {}
-            // All have been told when this is done.
+            // All signals have been delivered once `disconnect` returns.
             lost.await.unwrap();
             assert!(me.receive_within(Duration::ZERO).await.is_none());
         })
         .await;
-        until("both know", || !b.is_connected(a.name())).await;
+        until("b sees the disconnect", || !b.is_connected(a.name())).await;
     }
 }
 
-/// `a` looks for `b`, and does not find it just when that is about to come by itself.
+/// `a` fails to resolve `b` just as `b` is connecting to `a`.
 #[tokio::test]
-async fn a_peer_that_comes_by_itself_is_told_all_though_it_was_not_found() {
-    let (look, mut looked) = mpsc::unbounded_channel();
-    let go_on = Arc::new(Semaphore::new(0));
-    let gate = Arc::clone(&go_on);
-    let nowhere = move |peer: NodeName| {
-        let _ = look.send(peer);
+async fn incoming_connection_works_after_a_concurrent_lookup_fails() {
+    let (lookup_tx, mut lookups) = mpsc::unbounded_channel();
+    let release = Arc::new(Semaphore::new(0));
+    let gate = Arc::clone(&release);
+    let failing_resolver = move |peer: NodeName| {
+        let _ = lookup_tx.send(peer);
         let gate = Arc::clone(&gate);
         async move {
             let _ = gate.acquire().await;
             Err(io::Error::other("there is no such node"))
         }
     };
-    let a = builder("a", &own_epmd()).resolver(nowhere).start().await.unwrap();
-    let way = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-    let (port, target) = (way.local_addr().unwrap().port(), a.port().unwrap());
-    let by_way = move |_: NodeName| std::future::ready(Ok(Route::port([127, 0, 0, 1].into(), port)));
-    let b = builder("b", &own_epmd()).resolver(by_way).start().await.unwrap();
+    let a = builder("a", &own_epmd()).resolver(failing_resolver).start().await.unwrap();
+    let proxy = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let (port, target) = (proxy.local_addr().unwrap().port(), a.port().unwrap());
+    let via_proxy = move |_: NodeName| std::future::ready(Ok(Route::port([127, 0, 0, 1].into(), port)));
+    let b = builder("b", &own_epmd()).resolver(via_proxy).start().await.unwrap();
 
     let server = a.spawn(|mut me| async move {
         me.monitor(Pid::new(atom("b@127.0.0.1"), 7, 0, Creation::new(9)));
         let request = me.receive_matching(|message| message.as_down().is_none()).await.unwrap();
         me.reply(&Request::from_term(request.term().unwrap()).unwrap(), 5);
     });
-    looked.recv().await.unwrap();
+    lookups.recv().await.unwrap();
     tokio::spawn(async move {
         let ((mut from_b, mut to_b), (mut from_a, mut to_a)) = (
-            way.accept().await.unwrap().0.into_split(),
+            proxy.accept().await.unwrap().0.into_split(),
             TcpStream::connect(("127.0.0.1", target)).await.unwrap().into_split(),
         );
         tokio::spawn(async move { tokio::io::copy(&mut from_b, &mut to_a).await });
         from_a.readable().await.unwrap();
-        go_on.close();
+        release.close();
         sleep(Duration::from_millis(50)).await;
         tokio::io::copy(&mut from_a, &mut to_b).await
     });
     b.connect(a.name()).await.unwrap();
 
-    let (watched, call) = (server.clone(), b.call_server::<i64>(&server, 1).timeout(PATIENCE));
-    let (tell, told) = oneshot::channel();
+    let (watched, call) = (server.clone(), b.call_server::<i64>(&server, 1).timeout(HEAVY_TIMEOUT));
+    let (tx, rx) = oneshot::channel();
     b.spawn(move |mut me| async move {
         let monitor = me.monitor(&watched);
-        let answer = call.await;
-        let _ = tell.send((answer, me.receive_down(&monitor).await));
+        let reply = call.await;
+        let _ = tx.send((reply, me.receive_down(&monitor).await));
     });
-    let (answer, down) = timeout(DEADLINE, told).await.expect("in time").unwrap();
-    assert_eq!(answer.unwrap(), 5);
+    let (reply, down) = timeout(DEADLINE, rx).await.expect("timed out").unwrap();
+    assert_eq!(reply.unwrap(), 5);
     assert!(down.unwrap().reason.is_atom("normal"));
 }
 
 #[tokio::test]
-async fn a_flush_does_not_wait_for_answers_to_leave() {
+async fn demonitor_flush_does_not_wait_for_pending_replies() {
     let (a, b, gates) = apart().await;
     let node = b.clone();
-    let (tell, told) = oneshot::channel();
+    let (tx, rx) = oneshot::channel();
     let server = b.spawn(|mut me| async move {
         let request = Request::from_term(me.receive().await.unwrap().term().unwrap()).unwrap();
         let (_, monitor) = me.spawn_monitor(|_| async {});
         let own = me.pid().clone();
         let waiting = || node.process_info(&own).unwrap().message_queue_len;
-        until("the DOWN is there", || waiting() == 1).await;
+        until("the DOWN arrives", || waiting() == 1).await;
         for _ in 0..4 {
             me.reply(&request, Binary::from(vec![7; 16 << 20]));
         }
         me.demonitor_flush(&monitor).await;
-        let _ = tell.send(waiting());
+        let _ = tx.send(waiting());
     });
     gates.from_b.send_replace(false);
-    tokio::spawn(a.call_server::<Binary>(&server, 1).timeout(PATIENCE).into_future());
-    assert_eq!(timeout(DEADLINE, told).await.expect("in time").unwrap(), 0);
+    tokio::spawn(a.call_server::<Binary>(&server, 1).timeout(HEAVY_TIMEOUT).into_future());
+    assert_eq!(timeout(DEADLINE, rx).await.expect("timed out").unwrap(), 0);
 }
 
 #[tokio::test]
-async fn who_waits_for_a_process_to_start_hears_that_the_own_node_stops() {
-    let (begin, mut begun) = mpsc::unbounded_channel();
+async fn pending_spawn_fails_when_the_local_node_stops() {
+    let (running_tx, mut running_rx) = mpsc::unbounded_channel();
     let module = Module::new("Elixir.Test").function("begin", move || {
-        let _ = begin.send(());
+        let _ = running_tx.send(());
         async { Ok(()) }
     });
     let (a, b, gates) = apart_with(|builder| builder.module(module)).await;
     gates.from_b.send_replace(false);
-    let started = tokio::spawn(a.spawn_on(b.name(), ("Elixir.Test", "begin"), ()).timeout(PATIENCE).into_future());
-    timeout(DEADLINE, begun.recv()).await.unwrap().unwrap();
+    let started = tokio::spawn(a.spawn_on(b.name(), ("Elixir.Test", "begin"), ()).timeout(HEAVY_TIMEOUT).into_future());
+    timeout(DEADLINE, running_rx.recv()).await.unwrap().unwrap();
     a.stop().await;
-    let error = timeout(DEADLINE, started).await.expect("at once").unwrap().unwrap_err();
+    let error = timeout(DEADLINE, started).await.expect("the spawn fails promptly").unwrap().unwrap_err();
     assert!(matches!(error, CallError::NodeDown { .. }), "{error}");
 }

@@ -1,19 +1,19 @@
-//! Registrations that last as long as their nodes: where there is a daemon, where there is none, and where one ends.
+//! Checks that a node stays registered whether epmd is already running, is missing, or stops.
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use crate::common::daemons::{have, names, node, on_loopback, ours, real_epmd, until};
+use crate::common::daemons::{embedded_epmd, has_program, names, node, on_loopback, real_epmd, until};
 use crate::common::free_port;
-use beamline_node::Node;
 use beamline_node::epmd::{Auto, Client, Daemon, Epmd, EpmdError, Registrant, Registration, Server, register};
+use beamline_node::{ErrorChain, Node};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
 };
 
 #[tokio::test]
-async fn a_node_registers_again_with_the_real_daemon() {
-    if !have("epmd") {
+async fn registers_again_after_otp_epmd_restarts() {
+    if !has_program("epmd") {
         return;
     }
     let port = free_port();
@@ -23,14 +23,14 @@ async fn a_node_registers_again_with_the_real_daemon() {
     drop(epmd);
     until("the loss is noticed", async || !registration.is_registered()).await;
     let _epmd = real_epmd(port, &[]).await;
-    until("it is back", async || registration.is_registered()).await;
+    until("the node registers again", async || registration.is_registered()).await;
     assert_eq!(names(port).await, ["a"]);
     assert_eq!(registration.creation(), creation);
 }
 
 #[tokio::test]
-async fn auto_starts_the_systems_daemon() {
-    if !have("epmd") {
+async fn auto_starts_the_system_epmd() {
+    if !has_program("epmd") {
         return;
     }
     let port = free_port();
@@ -40,12 +40,12 @@ async fn auto_starts_the_systems_daemon() {
     assert!(!registration.is_serving());
     assert_eq!(names(port).await, ["a"]);
     registration.unregister().await;
-    until("no nodes", async || names(port).await.is_empty()).await;
+    until("no nodes are registered", async || names(port).await.is_empty()).await;
     Client::local(port).kill().await.unwrap();
 }
 
 #[tokio::test]
-async fn auto_serves_where_there_is_no_daemon() {
+async fn auto_serves_epmd_if_the_program_is_missing() {
     let port = free_port();
     let mut auto = Auto::on_port(port);
     auto.daemon = Daemon::Program("/nonexistent/epmd".into());
@@ -53,13 +53,13 @@ async fn auto_serves_where_there_is_no_daemon() {
     assert!(registration.is_serving() && registration.is_registered());
     assert_eq!(names(port).await, ["a"]);
     registration.unregister().await;
-    until("the daemon has ended", async || names(port).await.is_empty()).await;
+    until("epmd has stopped", async || names(port).await.is_empty()).await;
 }
 
 #[tokio::test]
-async fn another_node_takes_over() {
+async fn another_node_takes_over_serving_epmd() {
     let port = free_port();
-    let epmd = ours(port);
+    let epmd = embedded_epmd(port);
     let mut nodes: Vec<Registration> = Vec::new();
     for (i, alive) in ["a", "b", "c", "d", "e"].into_iter().enumerate() {
         nodes.push(register(&epmd, &node(alive, i as u16 + 1)).await.unwrap());
@@ -78,11 +78,11 @@ async fn another_node_takes_over() {
 }
 
 #[tokio::test]
-async fn many_nodes_start_at_once() {
+async fn concurrent_starts_elect_one_epmd_server() {
     let port = free_port();
     let starts: Vec<_> = (1..=20)
         .map(|i| {
-            let epmd = ours(port);
+            let epmd = embedded_epmd(port);
             tokio::spawn(async move { register(&epmd, &node(&format!("n{i}"), i)).await })
         })
         .collect();
@@ -95,7 +95,7 @@ async fn many_nodes_start_at_once() {
 }
 
 #[tokio::test]
-async fn a_registration_that_does_not_matter() {
+async fn optional_registration_succeeds_without_epmd() {
     let port = free_port();
     let registration = register(&Epmd::IfRunning { port }, &node("a", 1)).await.unwrap();
     assert_eq!((registration.is_registered(), registration.creation()), (false, None));
@@ -106,33 +106,33 @@ async fn a_registration_that_does_not_matter() {
 }
 
 #[tokio::test]
-async fn a_stranger_on_the_port() {
-    let stranger = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let port = stranger.local_addr().unwrap().port();
+async fn reports_another_program_on_the_epmd_port() {
+    let other_program = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let port = other_program.local_addr().unwrap().port();
     let registrant = Registrant { deadline: Duration::from_millis(200), ..node("a", 1) };
-    for answer in ["HTTP/1.1 400 Bad Request\r\n\r\n", "", "silence"] {
-        let meet = async {
+    for reply in ["HTTP/1.1 400 Bad Request\r\n\r\n", "", "silence"] {
+        let serve = async {
             loop {
-                let (mut stream, _) = stranger.accept().await.unwrap();
-                let _ = match answer {
+                let (mut stream, _) = other_program.accept().await.unwrap();
+                let _ = match reply {
                     "silence" => stream.read_to_end(&mut Vec::new()).await.map(drop),
-                    answer => stream.write_all(answer.as_bytes()).await,
+                    reply => stream.write_all(reply.as_bytes()).await,
                 };
             }
         };
-        let epmd = ours(port);
+        let epmd = embedded_epmd(port);
         let registered = tokio::select! {
             registered = register(&epmd, &registrant) => registered,
-            () = meet => unreachable!("it meets all who come"),
+            () = serve => unreachable!("the server loops forever"),
         };
         let error = registered.unwrap_err();
-        match answer {
+        match reply {
             "" => assert!(matches!(error, EpmdError::Closed { .. }), "{error}"),
             "silence" => assert!(matches!(error, EpmdError::TimedOut { .. }), "{error}"),
             _ => {
                 assert!(matches!(error, EpmdError::NotEpmd { .. }), "{error}");
-                let text = error.to_string();
-                assert!(text.contains(&format!("port {port} of 127.0.0.1 is taken")), "{text}");
+                let text = ErrorChain(&error).to_string();
+                assert!(text.contains(&format!("port {port} on 127.0.0.1 is used by")), "{text}");
                 assert!(text.contains("ERL_EPMD_PORT"), "{text}");
             }
         }
@@ -140,19 +140,19 @@ async fn a_stranger_on_the_port() {
 }
 
 #[tokio::test]
-async fn a_daemon_that_ends_while_a_node_registers_is_replaced() {
-    let ending = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let (epmd, registrant) = (ours(ending.local_addr().unwrap().port()), node("a", 1));
-    let end = async move {
-        let (question, _) = ending.accept().await.unwrap();
-        drop(ending);
-        drop(question);
+async fn replaces_an_epmd_that_stops_during_registration() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let (epmd, registrant) = (embedded_epmd(listener.local_addr().unwrap().port()), node("a", 1));
+    let stop = async move {
+        let (connection, _) = listener.accept().await.unwrap();
+        drop(listener);
+        drop(connection);
     };
-    let (registered, ()) = tokio::join!(register(&epmd, &registrant), end);
+    let (registered, ()) = tokio::join!(register(&epmd, &registrant), stop);
     assert!(registered.unwrap().is_serving());
 }
 
-/// Starts and stops a node so often, and gives its creations.
+/// Starts and stops a node `times` times, and returns its creations.
 async fn restart(times: usize, epmd: &Epmd) -> Vec<u32> {
     let mut creations = Vec::new();
     for _ in 0..times {
@@ -164,10 +164,10 @@ async fn restart(times: usize, epmd: &Epmd) -> Vec<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_free_once_its_node_has_stopped() {
+async fn name_is_free_once_its_node_has_stopped() {
     let server = Server::bind(on_loopback(0)).await.unwrap();
     restart(50, &Epmd::External(Client::local(server.port()).address())).await;
-    if have("epmd") {
+    if has_program("epmd") {
         let port = free_port();
         let _epmd = real_epmd(port, &[]).await;
         restart(50, &Epmd::External(Client::local(port).address())).await;
@@ -175,8 +175,8 @@ async fn a_name_is_free_once_its_node_has_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_restarts_with_its_daemon_is_another_node() {
-    let mut creations = restart(5, &ours(free_port())).await;
+async fn node_restarted_with_its_embedded_epmd_gets_a_new_creation() {
+    let mut creations = restart(5, &embedded_epmd(free_port())).await;
     creations.sort_unstable();
     creations.dedup();
     assert_eq!(creations.len(), 5, "{creations:?}");

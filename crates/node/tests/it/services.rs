@@ -1,4 +1,4 @@
-//! The node's own services: they are there again when somebody has ended them, or the node stops and says why.
+//! Checks that a killed built-in service either restarts or stops the node with a reason.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ async fn pair() -> (Node, Node) {
     (a, b)
 }
 
-/// Ends a service as a member of the cluster can; gives its new pid.
+/// Kills a service from another node, and returns the pid that it had.
 async fn kill(from: &Node, node: &Node, service: &str) -> Pid {
     let pid = node.whereis(service).unwrap();
     let (killed, peer) = (pid.clone(), node.name().clone());
@@ -24,7 +24,7 @@ async fn kill(from: &Node, node: &Node, service: &str) -> Pid {
         let monitor = me.monitor(&killed);
         me.send_exit(&killed, atom("kill"));
         let down = timeout(DEADLINE, me.receive_down(&monitor)).await.unwrap().unwrap();
-        // A node that stops for it may be gone before it has told.
+        // A node that stops as a result may disconnect before it sends the DOWN.
         let is_gone = service == "global_name_server" && down.reason.is_atom("noconnection");
         assert!(down.reason.is_atom("killed") || is_gone, "{service} of {peer}: {}", down.reason);
     })
@@ -33,12 +33,12 @@ async fn kill(from: &Node, node: &Node, service: &str) -> Pid {
 }
 
 #[tokio::test]
-async fn a_service_without_state_is_started_anew() {
+async fn stateless_services_restart() {
     let (a, b) = pair().await;
     for service in ["rex", "net_kernel", "logger_proxy", "user", "rex"] {
         let before = kill(&a, &b, service).await;
-        until("it is there again", || b.whereis(service).is_some()).await;
-        // What we call on other nodes knows its group leader by pid.
+        until("the service restarts", || b.whereis(service).is_some()).await;
+        // `user` keeps its pid, because functions that we call on other nodes use it as their group leader.
         assert_eq!(b.whereis(service) == Some(before), service == "user");
     }
     a.ping(b.name()).await.unwrap();
@@ -54,55 +54,55 @@ async fn a_service_without_state_is_started_anew() {
 }
 
 #[tokio::test]
-async fn a_scope_of_pg_keeps_its_members() {
+async fn pg_scope_keeps_its_members_after_a_restart() {
     let (a, b) = pair().await;
     let group = Term::from("workers");
-    let (of_a, of_b) = (a.pg("pg").unwrap(), b.pg("pg").unwrap());
+    let (pg_a, pg_b) = (a.pg("pg").unwrap(), b.pg("pg").unwrap());
     let idle = |node: &Node| node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
-    let (there, here) = (idle(&a), idle(&b));
-    of_a.join("workers", std::slice::from_ref(&there)).await;
-    of_b.join("workers", &[here.clone(), here.clone()]).await;
-    let everybody = || [&of_a, &of_b].iter().all(|pg| pg.members(&group).iter().count() == 3);
-    until("all know all", everybody).await;
+    let (on_a, on_b) = (idle(&a), idle(&b));
+    pg_a.join("workers", std::slice::from_ref(&on_a)).await;
+    pg_b.join("workers", &[on_b.clone(), on_b.clone()]).await;
+    let is_synced = || [&pg_a, &pg_b].iter().all(|pg| pg.members(&group).iter().count() == 3);
+    until("both nodes see all members", is_synced).await;
     let before = kill(&a, &b, "pg").await;
-    until("it is there again", || b.whereis("pg").is_some_and(|pid| pid != before)).await;
-    until("all know all again", everybody).await;
-    assert!(of_b.leave("workers", std::slice::from_ref(&here)).await, "it hears its node");
-    b.exit(&here, atom("kill"));
-    until("and its members", || [&of_a, &of_b].iter().all(|pg| pg.members(&group).iter().eq([&there]))).await;
+    until("the service restarts", || b.whereis("pg").is_some_and(|pid| pid != before)).await;
+    until("both nodes see all members again", is_synced).await;
+    assert!(pg_b.leave("workers", std::slice::from_ref(&on_b)).await, "the restarted scope handles requests");
+    b.exit(&on_b, atom("kill"));
+    until("the killed member leaves", || [&pg_a, &pg_b].iter().all(|pg| pg.members(&group).iter().eq([&on_a]))).await;
 }
 
 #[tokio::test]
-async fn without_global_the_node_stops_and_says_why() {
+async fn node_stops_when_global_is_killed() {
     let (a, b) = pair().await;
     kill(&a, &b, "global_name_server").await;
-    let reason = timeout(DEADLINE, b.stopped()).await.expect("it stops");
+    let reason = timeout(DEADLINE, b.stopped()).await.expect("the node stops");
     let killed = Term::atom("killed");
     assert_eq!(reason, StopReason::ServiceLost { service: "global_name_server", reason: killed });
-    until("others see it go", || a.list().is_empty()).await;
+    until("a sees b go down", || a.list().is_empty()).await;
     let name = a.name().clone();
     a.clone().stop().await;
     assert_eq!(timeout(DEADLINE, a.stopped()).await.unwrap(), StopReason::Asked, "{name}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_is_ended_again_and_again_rests_longer() {
+async fn repeated_service_restarts_back_off() {
     let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap();
     node.pg("pg").unwrap();
     for service in ["rex", "pg"] {
-        let (began, mut ends) = (Instant::now(), 0);
-        while began.elapsed() < Duration::from_secs(30) {
+        let (started_at, mut kills) = (Instant::now(), 0);
+        while started_at.elapsed() < Duration::from_secs(30) {
             if let Some(pid) = node.whereis(service) {
                 node.exit(&pid, atom("kill"));
-                ends += 1;
+                kills += 1;
             }
             sleep(Duration::from_millis(1)).await;
         }
-        assert!((30..60).contains(&ends), "{service} ended {ends} times");
-        until("it is there again", || node.whereis(service).is_some()).await;
+        assert!((30..60).contains(&kills), "{service} was killed {kills} times");
+        until("the service restarts", || node.whereis(service).is_some()).await;
         sleep(Duration::from_secs(60)).await;
         node.exit(&node.whereis(service).unwrap(), atom("kill"));
         sleep(Duration::from_millis(5)).await;
-        assert!(node.whereis(service).is_some(), "after a quiet time {service} is there at once");
+        assert!(node.whereis(service).is_some(), "{service} restarts immediately after a quiet period");
     }
 }

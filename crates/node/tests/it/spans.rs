@@ -1,4 +1,4 @@
-//! The span of each connection, as a subscriber sees it.
+//! Tests for the tracing span of each connection.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,7 +14,7 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// The fields of each span of a connection.
+/// The fields of each connection span, by span ID.
 type Spans = Arc<Mutex<BTreeMap<u64, Fields>>>;
 
 #[derive(Clone, Debug, Default)]
@@ -26,9 +26,9 @@ impl Visit for Fields {
     }
 }
 
-struct Watching(Spans);
+struct SpanRecorder(Spans);
 
-impl<S: Subscriber> Layer<S> for Watching {
+impl<S: Subscriber> Layer<S> for SpanRecorder {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, _: Context<'_, S>) {
         if attributes.metadata().name() == "connection" {
             let mut fields = Fields::default();
@@ -47,8 +47,8 @@ impl<S: Subscriber> Layer<S> for Watching {
 #[tokio::test]
 async fn each_connection_has_a_span_with_its_fields() {
     let spans = Spans::default();
-    // Of this thread, on which the test runs whole.
-    let _watching = tracing_subscriber::registry().with(Watching(Arc::clone(&spans))).set_default();
+    // A thread-local subscriber is enough, because the whole test runs on this thread.
+    let _guard = tracing_subscriber::registry().with(SpanRecorder(Arc::clone(&spans))).set_default();
     let network = Memory::new();
     let start = async |name: &str, port, hidden| {
         let resolver = async |peer: NodeName| {
@@ -62,14 +62,14 @@ async fn each_connection_has_a_span_with_its_fields() {
     a.connect(b.name()).await.unwrap();
     a.ping(b.name()).await.unwrap();
     let spans = spans.lock().unwrap().clone();
-    let of = |direction: &str| {
+    let span_fields = |direction: &str| {
         let mut all = spans.values().filter(|fields| fields.0.get("direction").is_some_and(|found| found == direction));
         let (found, more) = (all.next().unwrap(), all.next());
-        assert!(more.is_none(), "one: {spans:?}");
+        assert!(more.is_none(), "expected one span: {spans:?}");
         let get = |field| found.0.get(field).cloned().unwrap_or_default();
         (get("node"), get("peer"), get("hidden"), get("address").is_empty())
     };
     let text = str::to_owned;
-    assert_eq!(of("\"out\""), (text("a@m"), text("b@m"), text("true"), true));
-    assert_eq!(of("\"in\""), (text("b@m"), text("a@m"), text("true"), false));
+    assert_eq!(span_fields("\"out\""), (text("a@m"), text("b@m"), text("true"), true));
+    assert_eq!(span_fields("\"in\""), (text("b@m"), text("a@m"), text("true"), false));
 }

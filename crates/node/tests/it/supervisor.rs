@@ -1,4 +1,4 @@
-//! Supervisors: each strategy, restart type and way to stop, as `supervisor`'s documentation has them.
+//! Checks each supervisor strategy, restart type and shutdown mode against OTP's `supervisor` documentation.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,17 +12,17 @@ use beamline_node::{
 use beamline_term::{Pid, Term, atom};
 use tokio::time::Instant;
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap()
 }
 
-/// What children did, in order.
+/// An ordered log of child starts and stops.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
-    fn add(&self, what: String) {
-        self.0.lock().unwrap().push(what);
+    fn add(&self, event: String) {
+        self.0.lock().unwrap().push(event);
     }
 
     fn take(&self) -> Vec<String> {
@@ -30,7 +30,7 @@ impl Log {
     }
 }
 
-/// A child that notes its start, and its stop by `shutdown`; it ends with the reason that it is sent.
+/// Returns a child that logs when it starts and when it is shut down. Any other message becomes its exit reason.
 fn child(id: &str, log: &Log) -> ChildSpec {
     let (id, log) = (id.to_owned(), log.clone());
     ChildSpec::process(id.clone(), move |me| work(me, id.clone(), log.clone()))
@@ -54,23 +54,23 @@ async fn pid_of(supervisor: &SupervisorHandle, id: &str) -> Option<Pid> {
     supervisor.which_children().await.unwrap().into_iter().find(|child| child.id == id)?.pid
 }
 
-/// Waits until the supervisor has done what an end of a child brings.
-async fn until_settled(node: &Node, ended: &Pid, supervisor: &SupervisorHandle) {
-    crate::common::until("the child ends", || !node.is_alive(ended)).await;
+/// Waits until the supervisor has handled a child's exit.
+async fn until_settled(node: &Node, exited: &Pid, supervisor: &SupervisorHandle) {
+    crate::common::until("the child exits", || !node.is_alive(exited)).await;
     for _ in 0..20 {
         tokio::task::yield_now().await;
         if !supervisor.is_alive() {
             return;
         }
-        // It answers after what it was told before.
+        // The supervisor replies after it has handled all earlier messages.
         let _ = supervisor.count_children().await;
     }
 }
 
 #[tokio::test]
-async fn each_strategy_restarts_whom_it_should_in_order() {
-    let node = alone().await;
-    // Who fails; what is stopped and started then.
+async fn each_strategy_restarts_the_right_children_in_order() {
+    let node = standalone_node().await;
+    // The strategy, the child that fails, and the expected stops and starts.
     let table: &[(Strategy, &str, &[&str])] = &[
         (Strategy::OneForOne, "a", &["+a"]),
         (Strategy::OneForOne, "b", &["+b"]),
@@ -80,7 +80,7 @@ async fn each_strategy_restarts_whom_it_should_in_order() {
         (Strategy::RestForOne, "b", &["-c", "+b", "+c"]),
         (Strategy::RestForOne, "c", &["+c"]),
     ];
-    for (strategy, fails, wanted) in table {
+    for (strategy, fails, expected) in table {
         let log = Log::default();
         let supervisor =
             Supervisor::new(*strategy).child(child("a", &log)).child(child("b", &log)).child(child("c", &log));
@@ -90,23 +90,23 @@ async fn each_strategy_restarts_whom_it_should_in_order() {
         let pid = pid_of(&supervisor, fails).await.unwrap();
         node.send(&pid, &atom("oops")).await.unwrap();
         until_settled(&node, &pid, &supervisor).await;
-        until_started(&log, wanted.len()).await;
-        assert_eq!(log.take(), *wanted, "{strategy:?} when {fails} fails");
+        until_started(&log, expected.len()).await;
+        assert_eq!(log.take(), *expected, "{strategy:?} when {fails} fails");
         supervisor.stop().await;
-        assert_eq!(log.take(), ["-c", "-b", "-a"], "the last one stops first");
+        assert_eq!(log.take(), ["-c", "-b", "-a"], "children stop in reverse order");
         assert!(!supervisor.is_alive());
     }
 }
 
 async fn until_started(log: &Log, count: usize) {
-    crate::common::until("the children have begun", || log.0.lock().unwrap().len() >= count).await;
+    crate::common::until("the children have started", || log.0.lock().unwrap().len() >= count).await;
 }
 
 #[tokio::test]
-async fn each_restart_type_restarts_after_what_it_should() {
-    let node = alone().await;
+async fn restart_depends_on_restart_type_and_exit_reason() {
+    let node = standalone_node().await;
     let shutdown: Term = (atom("shutdown"), 1).into();
-    // The type; the reason; whether it runs again, and whether the supervisor still knows it.
+    // The restart type, the exit reason, whether the child restarts, and whether its spec is kept.
     let table: Vec<(Restart, Term, bool, bool)> = vec![
         (Restart::Permanent, atom("normal").into(), true, true),
         (Restart::Permanent, atom("oops").into(), true, true),
@@ -134,8 +134,8 @@ async fn each_restart_type_restarts_after_what_it_should() {
 }
 
 #[tokio::test]
-async fn temporary_children_are_not_started_again_with_the_others() {
-    let node = alone().await;
+async fn temporary_children_are_not_restarted_with_their_siblings() {
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForAll)
         .child(child("a", &log))
@@ -155,8 +155,8 @@ async fn temporary_children_are_not_started_again_with_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_gives_up_when_too_much_is_restarted_in_too_short_a_time() {
-    let node = alone().await;
+async fn shuts_down_when_the_restart_intensity_is_exceeded() {
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForOne)
         .intensity(2, Duration::from_secs(5))
@@ -173,7 +173,7 @@ async fn it_gives_up_when_too_much_is_restarted_in_too_short_a_time() {
     for _ in 0..2 {
         fail().await;
         fail().await;
-        assert!(supervisor.is_alive(), "two are allowed");
+        assert!(supervisor.is_alive(), "two restarts are allowed");
         tokio::time::sleep(Duration::from_millis(5001)).await;
     }
     fail().await;
@@ -181,31 +181,31 @@ async fn it_gives_up_when_too_much_is_restarted_in_too_short_a_time() {
     log.take();
     let (reason, ()) = tokio::join!(supervisor.stopped(), fail());
     assert!(reason.is_atom("shutdown"), "{reason}");
-    assert_eq!(log.take().last().unwrap(), "-b", "having stopped the others");
+    assert_eq!(log.take().last().unwrap(), "-b", "the other child is stopped");
     assert_eq!(supervisor.which_children().await.unwrap_err(), SupervisorError::Ended);
 }
 
 #[tokio::test(start_paused = true)]
-async fn children_are_stopped_as_their_specification_says() {
-    let node = alone().await;
+async fn children_stop_according_to_their_shutdown_setting() {
+    let node = standalone_node().await;
     let stubborn = || {
         ChildSpec::process("x", |mut me| async move {
             me.trap_exit(true);
             while me.receive().await.is_some() {}
         })
     };
-    // How; how long it takes a child that does not stop by itself.
+    // The shutdown setting, and how long it takes to stop a child that ignores the exit signal.
     let table =
         [(Shutdown::BrutalKill, Duration::ZERO), (Shutdown::Timeout(Duration::from_secs(3)), Duration::from_secs(3))];
-    for (shutdown, wanted) in table {
+    for (shutdown, expected) in table {
         let spec = stubborn().shutdown(shutdown);
         let supervisor = Supervisor::new(Strategy::OneForOne).child(spec).start(&node).await.unwrap();
         let pid = pid_of(&supervisor, "x").await.unwrap();
         tokio::task::yield_now().await;
-        let began = Instant::now();
+        let started_at = Instant::now();
         supervisor.stop().await;
-        let took = began.elapsed();
-        assert!(took >= wanted && took < wanted + Duration::from_millis(100), "{shutdown:?} took {took:?}");
+        let took = started_at.elapsed();
+        assert!(took >= expected && took < expected + Duration::from_millis(100), "{shutdown:?} took {took:?}");
         assert!(!node.is_alive(&pid));
     }
     let slow = ChildSpec::process("x", |mut me| async move {
@@ -216,14 +216,14 @@ async fn children_are_stopped_as_their_specification_says() {
     let supervisor = Supervisor::new(Strategy::OneForOne).child(slow.shutdown(Shutdown::Infinity));
     let supervisor = supervisor.start(&node).await.unwrap();
     tokio::task::yield_now().await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     supervisor.stop().await;
-    assert!(began.elapsed() >= Duration::from_secs(1000));
+    assert!(started_at.elapsed() >= Duration::from_secs(1000));
 }
 
 #[tokio::test]
-async fn children_are_added_stopped_restarted_and_deleted_by_hand() {
-    let node = alone().await;
+async fn children_can_be_added_stopped_restarted_and_deleted() {
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForOne).start(&node).await.unwrap();
     let pid = supervisor.start_child(child("a", &log)).await.unwrap();
@@ -241,15 +241,15 @@ async fn children_are_added_stopped_restarted_and_deleted_by_hand() {
     supervisor.terminate_child("a").await.unwrap();
     supervisor.delete_child("a").await.unwrap();
     assert_eq!(supervisor.delete_child("a").await.unwrap_err(), SupervisorError::NotFound { id: "a".to_owned() });
-    // A temporary one is gone when it is stopped.
+    // A temporary child's spec is deleted when it stops.
     supervisor.start_child(child("t", &log).restart(Restart::Temporary)).await.unwrap();
     supervisor.terminate_child("t").await.unwrap();
     assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
 }
 
 #[tokio::test]
-async fn a_tree_ends_with_its_root_from_the_leaves_up() {
-    let node = alone().await;
+async fn tree_stops_from_the_leaves_up() {
+    let node = standalone_node().await;
     let log = Log::default();
     let inner = Supervisor::new(Strategy::OneForOne).child(child("b", &log)).child(child("c", &log));
     let root = Supervisor::new(Strategy::OneForOne).child(child("a", &log)).child(inner.as_child("inner"));
@@ -258,14 +258,14 @@ async fn a_tree_ends_with_its_root_from_the_leaves_up() {
     let counts = root.count_children().await.unwrap();
     assert_eq!((counts.specs, counts.active, counts.supervisors, counts.workers), (2, 2, 1, 1));
     log.take();
-    // The inner one gives up, and is started again by its own supervisor.
+    // Kill the inner supervisor, which the root then restarts.
     let inner = pid_of(&root, "inner").await.unwrap();
     node.exit(&inner, atom("kill"));
     until_settled(&node, &inner, &root).await;
     until_started(&log, 4).await;
-    let mut ended = log.take();
-    ended.sort();
-    assert_eq!(ended, ["+b", "+c", "-b", "-c"], "linked children end with a supervisor that is killed");
+    let mut events = log.take();
+    events.sort();
+    assert_eq!(events, ["+b", "+c", "-b", "-c"], "children exit when their supervisor is killed");
     root.stop().await;
     assert_eq!(log.take(), ["-c", "-b", "-a"]);
 }
@@ -285,7 +285,7 @@ impl GenServer for Idle {
 }
 
 #[tokio::test]
-async fn a_child_that_does_not_start_stops_those_before_it() {
+async fn failed_child_start_stops_the_earlier_children() {
     struct Fails;
     impl GenServer for Fails {
         type Call = ();
@@ -299,19 +299,20 @@ async fn a_child_that_does_not_start_stops_those_before_it() {
             ().into()
         }
     }
-    let node = alone().await;
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor =
         Supervisor::new(Strategy::OneForOne).child(child("a", &log)).child(ChildSpec::server("b", || Fails));
     let error = supervisor.start(&node).await.unwrap_err();
-    let wanted = SupervisorError::NotStarted { id: "b".to_owned(), reason: atom("bad_start").into() };
-    assert_eq!(error, wanted);
-    crate::common::until("the first is stopped", || log.0.lock().unwrap().last().is_none_or(|last| last == "-a")).await;
+    let expected = SupervisorError::NotStarted { id: "b".to_owned(), reason: atom("bad_start").into() };
+    assert_eq!(error, expected);
+    crate::common::until("the first child is stopped", || log.0.lock().unwrap().last().is_none_or(|last| last == "-a"))
+        .await;
 }
 
 #[tokio::test]
-async fn a_child_that_panics_before_it_runs_is_tried_again_and_harms_no_other() {
-    let node = alone().await;
+async fn panic_in_a_child_factory_is_retried_without_affecting_siblings() {
+    let node = standalone_node().await;
     let log = Log::default();
     let starts = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&starts);
@@ -324,7 +325,7 @@ async fn a_child_that_panics_before_it_runs_is_tried_again_and_harms_no_other() 
     let other = pid_of(&supervisor, "a").await;
     let pid = pid_of(&supervisor, "b").await.unwrap();
     node.exit(&pid, atom("kill"));
-    crate::common::until("it is tried a third time", || starts.load(Ordering::SeqCst) == 3).await;
+    crate::common::until("the third start is attempted", || starts.load(Ordering::SeqCst) == 3).await;
     assert!(pid_of(&supervisor, "b").await.is_some_and(|new| new != pid));
     assert_eq!(pid_of(&supervisor, "a").await, other);
     let error = supervisor.start_child(ChildSpec::server("c", || -> Idle { panic!("never") })).await.unwrap_err();
@@ -333,40 +334,40 @@ async fn a_child_that_panics_before_it_runs_is_tried_again_and_harms_no_other() 
 }
 
 #[tokio::test]
-async fn system_messages_are_answered_and_stop_it_with_its_children() {
-    let node = alone().await;
+async fn handles_system_messages() {
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForOne).child(child("a", &log)).start(&node).await.unwrap();
     until_started(&log, 1).await;
     let (pid, first) = (supervisor.pid(), pid_of(&supervisor, "a").await.unwrap());
     assert!(system(&node, pid, atom("get_status")).await.to_string().starts_with("{:status, "));
-    // While it is suspended nothing is started again.
+    // A suspended supervisor does not restart children.
     assert!(system(&node, pid, atom("suspend")).await.is_atom("ok"));
     node.send(&first, &atom("oops")).await.unwrap();
-    crate::common::until("the child ends", || !node.is_alive(&first)).await;
+    crate::common::until("the child exits", || !node.is_alive(&first)).await;
     assert!(system(&node, pid, atom("get_status")).await.to_string().contains(":suspended"));
     assert_eq!(log.take(), ["+a"]);
     assert!(system(&node, pid, atom("resume")).await.is_atom("ok"));
     until_started(&log, 1).await;
-    let end = Term::from((atom("terminate"), atom("normal")));
-    assert!(system(&node, pid, end).await.is_atom("ok"));
-    crate::common::until("it ends", || !supervisor.is_alive()).await;
+    let terminate = Term::from((atom("terminate"), atom("normal")));
+    assert!(system(&node, pid, terminate).await.is_atom("ok"));
+    crate::common::until("the supervisor exits", || !supervisor.is_alive()).await;
     assert_eq!(log.take(), ["+a", "-a"]);
 }
 
 #[tokio::test]
-async fn others_ask_it_as_they_ask_supervisors() {
-    let node = alone().await;
+async fn handles_otp_supervisor_calls() {
+    let node = standalone_node().await;
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForOne).child(child("a", &log)).start(&node).await.unwrap();
-    let ask = async |request: Term| node.call_server::<Term>(supervisor.pid(), request).await.unwrap();
+    let call = async |request: Term| node.call_server::<Term>(supervisor.pid(), request).await.unwrap();
     let pid = pid_of(&supervisor, "a").await.unwrap();
-    let wanted = Term::from(("a", pid, atom("worker"), Term::nil()));
-    assert_eq!(ask(atom("which_children").into()).await, Term::list([wanted]));
-    let counts = ask(atom("count_children").into()).await;
+    let expected = Term::from(("a", pid, atom("worker"), Term::nil()));
+    assert_eq!(call(atom("which_children").into()).await, Term::list([expected]));
+    let counts = call(atom("count_children").into()).await;
     assert_eq!(counts.to_string(), "[specs: 1, active: 1, supervisors: 0, workers: 1]");
-    assert!(ask((atom("terminate_child"), "a").into()).await.is_atom("ok"));
-    assert_eq!(ask((atom("terminate_child"), "b").into()).await, (atom("error"), atom("not_found")).into());
-    assert!(ask((atom("delete_child"), "a").into()).await.is_atom("ok"));
-    assert_eq!(ask((atom("start_child"), 1).into()).await, (atom("error"), atom("notsup")).into());
+    assert!(call((atom("terminate_child"), "a").into()).await.is_atom("ok"));
+    assert_eq!(call((atom("terminate_child"), "b").into()).await, (atom("error"), atom("not_found")).into());
+    assert!(call((atom("delete_child"), "a").into()).await.is_atom("ok"));
+    assert_eq!(call((atom("start_child"), 1).into()).await, (atom("error"), atom("notsup")).into());
 }

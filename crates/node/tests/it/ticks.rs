@@ -1,5 +1,5 @@
-//! Ticks: how often there is one, how long silence may last, and that those of many connections do not come at once. The clock
-//! is the test's own, so no machine is too slow.
+//! Tests for the tick interval, the tick timeout, and spreading ticks across connections. The clock is paused, so the
+//! results do not depend on the machine's speed.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use beamline_term::{Atom, Term};
 use tokio::time::{Instant, sleep, sleep_until};
 
 const TICK_TIME: Duration = Duration::from_secs(60);
-/// A node with this is silent to all others.
+/// A node with this tick time never sends a tick.
 const NEVER: Duration = Duration::MAX;
 
-/// A hidden node, so that nothing is said that a test does not say; its name is its port.
+/// Starts a node named after its port. It is hidden, so it sends no traffic other than the test's.
 async fn node(network: &Memory, port: u16, tick_time: Duration, intensity: u32) -> Node {
     let builder = Node::builder(format!("{port}@memory"))
         .cookie("secret")
@@ -25,7 +25,7 @@ async fn node(network: &Memory, port: u16, tick_time: Duration, intensity: u32) 
     builder.start().await.unwrap()
 }
 
-/// How many ticks have gone out to each peer.
+/// Returns the number of ticks sent to each peer.
 async fn ticks(node: &Node) -> Vec<u64> {
     type Infos = Vec<(Atom, Vec<(Atom, Term)>)>;
     let (_, infos): (Atom, Infos) = node.call(node.name(), ("net_kernel", "nodes_info"), ()).await.unwrap();
@@ -34,23 +34,23 @@ async fn ticks(node: &Node) -> Vec<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_peer_is_down_after_the_tick_time() {
+async fn silent_peer_is_down_after_the_tick_time() {
     for intensity in [4, 100] {
         let network = Memory::new();
-        let part = TICK_TIME / intensity;
+        let interval = TICK_TIME / intensity;
         let a = node(&network, 1, TICK_TIME, intensity).await;
         let mut events = a.events();
-        // The ticks of each connection begin at a moment of their own.
+        // Each connection ticks with a different phase.
         for port in 2..32 {
             let peer = node(&network, port, NEVER, 4).await;
             a.connect(peer.name()).await.unwrap();
-            // A word later on counts from then.
+            // Any traffic restarts the timeout.
             sleep(Duration::from_secs(20)).await;
             peer.ping(a.name()).await.unwrap();
-            let heard = Instant::now();
-            let silent = next_down(&mut events, peer.name()).await - heard;
-            let (least, most) = (TICK_TIME - part, TICK_TIME + part);
-            assert!(silent >= least && silent <= most + Duration::from_millis(10), "{intensity}: {silent:?}");
+            let last_received = Instant::now();
+            let silent = next_down(&mut events, peer.name()).await - last_received;
+            let (min, max) = (TICK_TIME - interval, TICK_TIME + interval);
+            assert!(silent >= min && silent <= max + Duration::from_millis(10), "{intensity}: {silent:?}");
         }
     }
 }
@@ -65,26 +65,26 @@ async fn next_down(events: &mut Events, peer: &NodeName) -> Instant {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_connection_ticks_in_each_part_and_lives() {
+async fn idle_connection_ticks_once_per_interval_and_stays_open() {
     for intensity in [4, 100] {
         let network = Memory::new();
         let (a, b) = (node(&network, 1, TICK_TIME, intensity).await, node(&network, 2, TICK_TIME, intensity).await);
         a.connect(b.name()).await.unwrap();
         let mut events = a.events();
-        let begun = Instant::now();
+        let start = Instant::now();
         sleep(10 * TICK_TIME).await;
-        assert_eq!(begun.elapsed().as_secs(), 600, "nothing but the clock has passed");
+        assert_eq!(start.elapsed().as_secs(), 600, "the clock advanced only by the sleep");
         let expected = u64::from(10 * intensity);
         for sent in [ticks(&a).await, ticks(&b).await].concat() {
-            // The first part has the handshake in it.
-            assert!((expected - 2..=expected + 1).contains(&sent), "{sent} ticks in {expected} parts");
+            // The first interval includes the handshake.
+            assert!((expected - 2..=expected + 1).contains(&sent), "{sent} ticks in {expected} intervals");
         }
         assert!(tokio::time::timeout(Duration::ZERO, events.next()).await.is_err(), "they stay connected");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_that_says_something_does_not_tick() {
+async fn busy_connection_does_not_tick() {
     let network = Memory::new();
     let (a, b) = (node(&network, 1, TICK_TIME, 4).await, node(&network, 2, NEVER, 4).await);
     a.connect(b.name()).await.unwrap();
@@ -97,30 +97,30 @@ async fn a_connection_that_says_something_does_not_tick() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_ticks_of_many_connections_are_spread() {
+async fn ticks_of_many_connections_are_spread_out() {
     const PEERS: u16 = 200;
     let network = Memory::new();
     let hub = node(&network, 1, TICK_TIME, 4).await;
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut peers = Vec::new();
     for port in 2..PEERS + 2 {
         let peer = node(&network, port, NEVER, 4).await;
         hub.connect(peer.name()).await.unwrap();
         peers.push(peer);
     }
-    assert!(begun.elapsed() < Duration::from_millis(100), "all connect at once");
-    // The second part, each quarter of it: a tick for each connection in all, and no quarter without its share.
-    let part = TICK_TIME / 4;
-    sleep_until(begun + 2 * part).await;
+    assert!(start.elapsed() < Duration::from_millis(100), "all connect at once");
+    // Over one interval, each connection ticks once, and each quarter of the interval gets a fair share of the ticks.
+    let interval = TICK_TIME / 4;
+    sleep_until(start + 2 * interval).await;
     let mut before: u64 = ticks(&hub).await.iter().sum();
     let mut sent = Vec::new();
     for quarter in 1..=4 {
-        sleep_until(begun + 2 * part + part / 4 * quarter).await;
+        sleep_until(start + 2 * interval + interval / 4 * quarter).await;
         let now = ticks(&hub).await.iter().sum();
         sent.push(now - before);
         before = now;
     }
     let total: u64 = sent.iter().sum();
-    assert!(total.abs_diff(u64::from(PEERS)) <= 2, "{total} ticks in one part");
+    assert!(total.abs_diff(u64::from(PEERS)) <= 2, "{total} ticks in one interval");
     assert!(sent.iter().all(|count| (20..=80).contains(count)), "{sent:?} ticks in each quarter");
 }

@@ -1,4 +1,4 @@
-//! Messages at a later time.
+//! Tests for timers, which send a message after a delay.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,14 @@ use beamline_node::{Listen, Node};
 use beamline_term::atom;
 use tokio::sync::oneshot;
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap()
 }
 
 #[tokio::test(start_paused = true)]
 async fn timers_send_once_and_can_be_cancelled() {
-    let node = alone().await;
-    let (tell, told) = oneshot::channel();
+    let node = standalone_node().await;
+    let (tx, rx) = oneshot::channel();
     node.spawn(|mut me| async move {
         let first = me.send_after(Duration::from_secs(2), me.pid(), "second");
         let cancelled = me.send_after(Duration::from_secs(1), me.pid(), "never");
@@ -27,14 +27,14 @@ async fn timers_send_once_and_can_be_cancelled() {
         assert_eq!(first.cancel(), None);
         assert!(me.send_after(Duration::MAX, me.pid(), "never").cancel().is_some());
         assert!(me.receive_within(Duration::from_secs(60)).await.is_none());
-        let _ = tell.send(());
+        let _ = tx.send(());
     });
-    told.await.unwrap();
+    rx.await.unwrap();
 }
 
 #[tokio::test]
-async fn a_timer_ends_with_the_process_that_it_is_for() {
-    let node = alone().await;
+async fn timer_is_cancelled_when_its_receiver_exits() {
+    let node = standalone_node().await;
     let pid = node.spawn(|mut me| async move { drop(me.receive().await) });
     let hour = Duration::from_secs(3600);
     let (timer, other) = {
@@ -44,22 +44,22 @@ async fn a_timer_ends_with_the_process_that_it_is_for() {
     };
     assert!(timer.remaining().is_some());
     node.send(&pid, "end").await.unwrap();
-    until("it is over", || timer.remaining().is_none()).await;
-    assert!(other.cancel().is_some(), "a name may be another's by then");
+    until("the timer is cancelled", || timer.remaining().is_none()).await;
+    assert!(other.cancel().is_some(), "a timer for a name stays active");
     let late = run(&node, move |me| async move { me.send_after(hour, &pid, "late") }).await;
-    assert!(late.remaining().is_none(), "nobody is there for it");
+    assert!(late.remaining().is_none(), "the receiver has already exited");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_timer_that_is_cancelled_while_it_fires_sends_or_says_that_it_does_not() {
+async fn cancel_racing_with_expiry_reports_the_true_outcome() {
     const TIMERS: usize = 500;
-    let node = alone().await;
+    let node = standalone_node().await;
     for _ in 0..100 {
         run(&node, |mut me| async move {
             let due = Instant::now() + Duration::from_millis(5);
             let left = || due.saturating_duration_since(Instant::now());
             let timers: Vec<_> = (0..TIMERS).map(|number| me.send_after(left(), me.pid(), &number)).collect();
-            // Not given up, so that the other thread sends while this one cancels.
+            // Spin instead of yielding, so that the other thread fires timers while this one cancels them.
             while due.elapsed() < Duration::from_micros(900) {
                 std::hint::spin_loop();
             }
@@ -67,27 +67,27 @@ async fn a_timer_that_is_cancelled_while_it_fires_sends_or_says_that_it_does_not
             for _ in cancelled..TIMERS {
                 me.receive().await.unwrap();
             }
-            assert!(me.receive_within(Duration::from_millis(2)).await.is_none(), "a cancelled one has sent");
+            assert!(me.receive_within(Duration::from_millis(2)).await.is_none(), "a cancelled timer fired");
         })
         .await;
     }
 }
 
 #[tokio::test]
-async fn a_timer_sends_to_another_node_only_in_the_name_of_the_living() {
+async fn timer_of_an_exited_process_sends_only_locally() {
     let epmd = own_epmd();
     let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
     a.connect(b.name()).await.unwrap();
-    let (far, mut far_told) = listener(&b, "far");
-    let (near, mut near_told) = listener(&a, "near");
-    let to = far.clone();
+    let (remote, mut remote_rx) = listener(&b, "far");
+    let (local, mut local_rx) = listener(&a, "near");
+    let to = remote.clone();
     let timers = run(&a, |me| async move {
         me.send_exit(me.pid(), atom("shutdown"));
-        [me.send_after(Duration::ZERO, &to, "late"), me.send_after(Duration::ZERO, &near, "late")]
+        [me.send_after(Duration::ZERO, &to, "late"), me.send_after(Duration::ZERO, &local, "late")]
     });
     let timers = timers.await;
-    until("both are over", || timers.iter().all(|timer| timer.remaining().is_none())).await;
-    assert_eq!(next(&mut near_told).await, "late".into());
-    a.send(&far, "later").await.unwrap();
-    assert_eq!(next(&mut far_told).await, "later".into());
+    until("both timers have finished", || timers.iter().all(|timer| timer.remaining().is_none())).await;
+    assert_eq!(next(&mut local_rx).await, "late".into());
+    a.send(&remote, "later").await.unwrap();
+    assert_eq!(next(&mut remote_rx).await, "later".into());
 }

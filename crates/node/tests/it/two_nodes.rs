@@ -1,4 +1,4 @@
-//! Two nodes in one process, over real sockets, with an epmd of their own.
+//! Tests with two in-process nodes, connected over real sockets through a private epmd.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ async fn pair() -> (Node, Node) {
 }
 
 #[tokio::test]
-async fn they_connect_list_each_other_and_ping() {
+async fn nodes_connect_list_each_other_and_ping() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
     a.ping(b.name()).await.unwrap();
@@ -44,16 +44,16 @@ async fn they_connect_list_each_other_and_ping() {
     b.ping(a.name()).await.unwrap();
 }
 
-/// A timeout of a second and more has no timer of its own.
+/// Timeouts of a second or more do not get a dedicated timer.
 #[tokio::test]
-async fn a_long_timeout_ends_in_time_whatever_was_called() {
+async fn coarse_timeout_fires_on_time_for_every_kind_of_call() {
     let (a, b) = pair().await;
     let time = Duration::from_millis(1200);
     let late = async |call: Call<Term>| {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let outcome = call.timeout(time).await;
         assert!(matches!(&outcome, Err(CallError::Timeout { after, .. }) if *after == time), "{outcome:?}");
-        let took = began.elapsed();
+        let took = started_at.elapsed();
         assert!(took >= time && took < time + Duration::from_secs(5), "{took:?}");
     };
     for _ in 0..2 {
@@ -67,7 +67,7 @@ async fn a_long_timeout_ends_in_time_whatever_was_called() {
 }
 
 #[tokio::test]
-async fn calls_bring_values_and_every_kind_of_failure() {
+async fn calls_return_values_and_every_kind_of_error() {
     let (a, b) = pair().await;
     let peer = b.name();
     let hello: Atom = a.call(peer, ("Elixir.Test", "hello"), ()).await.unwrap();
@@ -87,7 +87,7 @@ async fn calls_bring_values_and_every_kind_of_failure() {
 }
 
 #[tokio::test]
-async fn a_call_ends_when_the_node_does() {
+async fn call_fails_when_the_peer_stops() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
     let call = a.call::<Term>(b.name(), ("Elixir.Test", "sleep"), ()).timeout(Duration::from_secs(30));
@@ -99,7 +99,7 @@ async fn a_call_ends_when_the_node_does() {
 }
 
 #[tokio::test]
-async fn every_failed_connection_has_its_cause() {
+async fn connection_errors_report_their_cause() {
     let epmd = own_epmd();
     let a = node("a", &epmd).start().await.unwrap();
     let other = node("b", &epmd).cookie("other").start().await.unwrap();
@@ -136,7 +136,7 @@ async fn every_failed_connection_has_its_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn attempts_that_meet_make_one_connection() {
+async fn simultaneous_attempts_make_one_connection() {
     for _ in 0..50 {
         let (a, b) = pair().await;
         let (mut a_events, mut b_events) = (a.events(), b.events());
@@ -150,7 +150,7 @@ async fn attempts_that_meet_make_one_connection() {
         for (events, peer) in [(&mut a_events, &b), (&mut b_events, &a)] {
             assert_eq!(events.next().await, Some(NodeEvent::Up { node: peer.name().clone(), hidden: false }));
             let more = timeout(Duration::from_millis(10), events.next()).await;
-            assert!(more.is_err(), "one connection, and it stays: {more:?}");
+            assert!(more.is_err(), "expected one stable connection: {more:?}");
         }
         assert_eq!(a.call::<i64>(b.name(), ("Elixir.Test", "add"), (1, 1)).await.unwrap(), 2);
         assert_eq!(b.call::<i64>(a.name(), ("Elixir.Test", "add"), (1, 1)).await.unwrap(), 2);
@@ -159,7 +159,7 @@ async fn attempts_that_meet_make_one_connection() {
 }
 
 #[tokio::test]
-async fn events_tell_who_comes_and_goes() {
+async fn events_report_connects_and_disconnects() {
     let (a, b) = pair().await;
     let mut events = a.events();
     a.connect(b.name()).await.unwrap();
@@ -168,11 +168,11 @@ async fn events_tell_who_comes_and_goes() {
     assert!(!a.disconnect(b.name()));
     let down = NodeEvent::Down { node: b.name().clone(), hidden: false, reason: DownReason::Disconnect };
     assert_eq!(events.next().await, Some(down));
-    until("b sees it too", || b.list().is_empty()).await;
+    until("b sees the disconnect", || b.list().is_empty()).await;
 }
 
 #[tokio::test]
-async fn a_hidden_node_is_not_listed_but_can_call() {
+async fn hidden_node_is_not_listed_but_can_call() {
     let epmd = own_epmd();
     let a = node("a", &epmd).start().await.unwrap();
     let tool = node("tool", &epmd).listen(Listen::Off).start().await.unwrap();
@@ -203,26 +203,26 @@ async fn messages_monitors_and_links_cross_nodes() {
     let nobody = a.call_server::<i64>((atom("nobody"), b.name()), 1).await.unwrap_err();
     assert!(matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{nobody}");
 
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (tx, rx) = tokio::sync::oneshot::channel();
     let watched = counter.clone();
     let linked = a.spawn(|mut me| async move {
         me.monitor(&watched);
         let down: (Atom, Reference, Atom, Pid, Atom) = me.receive().await.unwrap().decode().unwrap();
-        let _ = tell.send(down);
+        let _ = tx.send(down);
         me.link(&watched);
         me.receive().await;
     });
     until("the monitor is set or has fired", || a.is_connected(b.name())).await;
     a.ping(b.name()).await.unwrap();
     a.exit(&counter, atom("kill"));
-    let (tag, _, _, pid, reason) = timeout(Duration::from_secs(60), told).await.unwrap().unwrap();
+    let (tag, _, _, pid, reason) = timeout(Duration::from_secs(60), rx).await.unwrap().unwrap();
     assert_eq!((tag.as_str(), &pid, reason.as_str()), ("DOWN", &counter, "killed"));
-    // It links with the dead, which ends it.
-    until("the linked process ends", || !a.is_alive(&linked)).await;
+    // Linking to the dead process makes this one exit.
+    until("the linked process exits", || !a.is_alive(&linked)).await;
 }
 
 #[tokio::test]
-async fn a_restarted_node_comes_back_as_another() {
+async fn restarted_node_has_a_new_creation() {
     let epmd = own_epmd();
     let a = node("a", &epmd).start().await.unwrap();
     let b = node("b", &epmd).start().await.unwrap();
@@ -238,7 +238,7 @@ async fn a_restarted_node_comes_back_as_another() {
 }
 
 #[tokio::test]
-async fn names_of_the_cluster_are_shared_and_vanish_with_their_process() {
+async fn global_names_are_shared_and_removed_when_their_process_exits() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
     let holder = a.spawn(|mut me| async move { while me.receive().await.is_some() {} });

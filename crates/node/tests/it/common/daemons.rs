@@ -1,4 +1,4 @@
-//! Daemons of epmd, ours and the real one, and what tests ask them.
+//! Helpers for running and querying epmd servers, both Beamline's and OTP's.
 
 use std::{
     io::Write,
@@ -9,18 +9,18 @@ use std::{
 use beamline_node::epmd::{Auto, Client, Daemon, Epmd, Name, Registrant, ServerOptions};
 use tokio::time::{Instant, sleep};
 
-/// A program that ends with the test.
-pub(crate) struct Running(pub(crate) Child);
+/// A child process that is killed when dropped.
+pub(crate) struct ChildGuard(pub(crate) Child);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Whether a test's program is there. If not, that is written down.
-pub(crate) fn have(program: &str) -> bool {
+/// Returns true if `program` is on the `PATH`, and records a skipped test otherwise.
+pub(crate) fn has_program(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
     if !found {
@@ -29,7 +29,7 @@ pub(crate) fn have(program: &str) -> bool {
     found
 }
 
-/// Writes down that a test needs what is not there: on stderr, and in `BEAMLINE_SKIP_LOG`.
+/// Reports a skipped test and its missing requirement on stderr and in `BEAMLINE_SKIP_LOG`.
 pub(crate) fn skip(needs: &str) {
     let test = std::thread::current().name().unwrap_or("epmd").to_owned();
     let line = format!("skipped: {test}: needs {needs}\n");
@@ -48,8 +48,8 @@ pub(crate) fn node(text: &str, port: u16) -> Registrant {
     Registrant::new(format!("{text}@127.0.0.1").parse().unwrap(), port)
 }
 
-/// An `Epmd::Auto` that never starts the system's daemon.
-pub(crate) fn ours(port: u16) -> Epmd {
+/// Returns an `Epmd::Auto` that never starts the system's epmd.
+pub(crate) fn embedded_epmd(port: u16) -> Epmd {
     let mut auto = Auto::on_port(port);
     auto.daemon = Daemon::Never;
     Epmd::Auto(auto)
@@ -65,7 +65,7 @@ pub(crate) fn on_loopback(port: u16) -> ServerOptions {
 pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !condition().await {
-        assert!(Instant::now() < deadline, "never came: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -79,9 +79,9 @@ pub(crate) async fn names(port: u16) -> Vec<String> {
     names
 }
 
-pub(crate) async fn real_epmd(port: u16, more: &[&str]) -> Running {
+pub(crate) async fn real_epmd(port: u16, more: &[&str]) -> ChildGuard {
     let epmd = Command::new("epmd").args(["-port", &port.to_string()]).args(more).stderr(Stdio::null()).spawn();
-    let epmd = Running(epmd.unwrap());
+    let epmd = ChildGuard(epmd.unwrap());
     until("epmd listens", async || Client::local(port).names().await.is_ok()).await;
     epmd
 }

@@ -1,4 +1,4 @@
-//! Two nodes over a real socket, with a proxy on the way that holds bytes back.
+//! Two nodes connected through a TCP proxy that can pause each direction.
 
 use std::net::Ipv4Addr;
 
@@ -11,8 +11,8 @@ use tokio::time::timeout;
 
 use super::own_epmd;
 
-/// How long a test waits for what needs much of the machine.
-pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+/// The timeout for resource-heavy steps.
+pub(crate) const HEAVY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 pub(crate) fn node(name: &str, epmd: &beamline_node::Epmd) -> NodeBuilder {
     let module = Module::new("Elixir.Test")
@@ -22,22 +22,22 @@ pub(crate) fn node(name: &str, epmd: &beamline_node::Epmd) -> NodeBuilder {
     Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).module(module)
 }
 
-/// Opens and shuts the two ways between two nodes, and says to `b` what `a` does not.
+/// Controls for the proxy. They pause or resume each direction, and inject bytes into the stream to `b`.
 pub(crate) struct Gates {
     pub(crate) from_a: watch::Sender<bool>,
     pub(crate) from_b: watch::Sender<bool>,
     pub(crate) to_b: mpsc::UnboundedSender<Vec<u8>>,
 }
 
-/// Two nodes that are connected through a proxy.
+/// Starts two nodes and connects them through a proxy.
 pub(crate) async fn apart() -> (Node, Node, Gates) {
     apart_with(|builder| builder).await
 }
 
-/// The same, with something set for `b`.
-pub(crate) async fn apart_with(b_is: impl FnOnce(NodeBuilder) -> NodeBuilder) -> (Node, Node, Gates) {
+/// Starts two nodes like [`apart`], with extra configuration for `b`.
+pub(crate) async fn apart_with(configure_b: impl FnOnce(NodeBuilder) -> NodeBuilder) -> (Node, Node, Gates) {
     let epmd = own_epmd();
-    let b = b_is(node("b", &epmd)).start().await.unwrap();
+    let b = configure_b(node("b", &epmd)).start().await.unwrap();
     let proxy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let port = proxy.local_addr().unwrap().port();
     let a = node("a", &epmd).peer_port(port).start().await.unwrap();
@@ -52,15 +52,15 @@ pub(crate) async fn apart_with(b_is: impl FnOnce(NodeBuilder) -> NodeBuilder) ->
         b.set_nodelay(true).unwrap();
         let ((a_read, a_write), (b_read, b_write)) = (a.into_split(), b.into_split());
         let (_keep, nothing) = mpsc::unbounded_channel();
-        tokio::join!(pass(a_read, b_write, from_a, inserted), pass(b_read, a_write, from_b, nothing));
+        tokio::join!(forward(a_read, b_write, from_a, inserted), forward(b_read, a_write, from_b, nothing));
     });
     a.connect(b.name()).await.unwrap();
-    // Until both have seen to the other's first signals.
+    // Wait until both nodes have handled each other's initial signals.
     b.ping(a.name()).await.unwrap();
     (a, b, gates)
 }
 
-async fn pass(
+async fn forward(
     mut from: tokio::net::tcp::OwnedReadHalf,
     mut to: tokio::net::tcp::OwnedWriteHalf,
     mut open: watch::Receiver<bool>,
@@ -81,19 +81,19 @@ async fn pass(
     }
 }
 
-/// A process that hands on what it gets.
+/// Spawns a registered process that forwards its messages to a channel.
 pub(crate) fn listener(node: &Node, name: &'static str) -> (Pid, mpsc::UnboundedReceiver<Term>) {
-    let (tell, told) = mpsc::unbounded_channel();
+    let (tx, rx) = mpsc::unbounded_channel();
     let pid = node.spawn(|mut me| async move {
         me.trap_exit(true);
         while let Some(message) = me.receive().await {
-            let _ = tell.send(message.term().unwrap());
+            let _ = tx.send(message.term().unwrap());
         }
     });
     node.register(name, &pid).unwrap();
-    (pid, told)
+    (pid, rx)
 }
 
-pub(crate) async fn next(told: &mut mpsc::UnboundedReceiver<Term>) -> Term {
-    timeout(PATIENCE, told.recv()).await.expect("in time").expect("the process lives")
+pub(crate) async fn next(rx: &mut mpsc::UnboundedReceiver<Term>) -> Term {
+    timeout(HEAVY_TIMEOUT, rx.recv()).await.expect("timed out").expect("the listener is alive")
 }

@@ -1,6 +1,6 @@
-//! What tests of nodes over real sockets share.
+//! Shared helpers for tests that run nodes over real sockets.
 
-#![allow(dead_code, reason = "each test program uses a part")]
+#![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
 pub(crate) mod daemons;
 pub(crate) mod gates;
@@ -14,10 +14,10 @@ use beamline_term::{Pid, Term, atom};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// How long a test waits for what should happen in far less.
+/// A generous timeout for steps that should be quick.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A free port below those that the system hands out, as the nodes themselves listen on such.
+/// Returns a free port below the ephemeral range, which the nodes themselves listen on.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let start = std::process::id().wrapping_mul(7919);
@@ -25,9 +25,9 @@ pub(crate) fn free_port() -> u16 {
     ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).unwrap()
 }
 
-/// An epmd port of the test's own; the first node that starts serves it.
+/// Returns epmd settings with a port that is private to the test. The first node to start serves epmd on it.
 pub(crate) fn own_epmd() -> Epmd {
-    daemons::ours(free_port())
+    daemons::embedded_epmd(free_port())
 }
 
 /// Waits for a condition, with a deadline.
@@ -37,33 +37,33 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    timeout(DEADLINE, wait).await.unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"));
+    timeout(DEADLINE, wait).await.unwrap_or_else(|_| panic!("timed out after {DEADLINE:?} waiting until {what}"));
 }
 
-/// Runs this in a process and gives its value.
+/// Runs `work` in a new process and returns its result.
 pub(crate) async fn run<T, F, Fut>(node: &Node, work: F) -> T
 where
     T: Send + 'static,
     F: FnOnce(Process) -> Fut,
     Fut: Future<Output = T> + Send + 'static,
 {
-    let (tell, told) = oneshot::channel();
+    let (tx, rx) = oneshot::channel();
     node.spawn(|me| {
         let work = work(me);
-        async move { drop(tell.send(work.await)) }
+        async move { drop(tx.send(work.await)) }
     });
-    timeout(DEADLINE, told).await.expect("in time").expect("the process does not end before")
+    timeout(DEADLINE, rx).await.expect("timed out").expect("the process returns a result")
 }
 
-/// What a process answers to a system message, as the module `sys` sends them.
+/// Sends a system message like the `sys` module does, and returns the reply.
 pub(crate) async fn system(node: &Node, pid: &Pid, request: impl Into<Term>) -> Term {
     let (pid, request) = (pid.clone(), request.into());
     run(node, |mut me| async move {
         let from = Term::from((me.pid().clone(), 7));
         me.send(&pid, &Term::from((atom("system"), from, request))).await.unwrap();
-        let (tag, answer): (i64, Term) = me.receive().await.unwrap().decode().unwrap();
+        let (tag, reply): (i64, Term) = me.receive().await.unwrap().decode().unwrap();
         assert_eq!(tag, 7);
-        answer
+        reply
     })
     .await
 }

@@ -1,5 +1,5 @@
-//! What discovery needs of a node: to restore lost connections without connecting to restarted nodes, to recognize itself, and to
-//! use the addresses that discovery has found.
+//! Tests for the node features that discovery relies on: reconnecting only to nodes that have not restarted, detecting
+//! a connection to itself, and using address hints.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,7 +12,7 @@ use beamline_node::transport::{BoxFuture, Memory};
 use beamline_node::{Cause, Creation, Epmd, Limits, Listen, Node, NodeName, Resolver, Route};
 use tokio::time::timeout;
 
-/// The port of a node is the number in its name, whatever its host.
+/// Resolves a node to the port number in its name, ignoring the host.
 async fn by_number(peer: NodeName) -> io::Result<Route> {
     let port = peer.alive().trim_start_matches('n').parse().map_err(io::Error::other)?;
     Ok(Route::port(Ipv4Addr::LOCALHOST.into(), port))
@@ -32,23 +32,23 @@ fn new_creation(result: Result<(), beamline_node::ConnectError>) -> Creation {
 }
 
 #[tokio::test]
-async fn reconnects_to_the_same_incarnation_and_leaves_a_restarted_node_alone() {
+async fn reconnect_accepts_the_same_incarnation_but_not_a_restarted_node() {
     let network = Memory::new();
     let (a, b) = (node(&network, 1).await, node(&network, 2).await);
     let peer = b.name().clone();
     a.reconnect(&peer, None).await.unwrap();
     a.disconnect(&peer);
-    until("both have lost it", || a.list().is_empty() && b.list().is_empty()).await;
+    until("both nodes see the disconnect", || a.list().is_empty() && b.list().is_empty()).await;
     a.reconnect(&peer, None).await.unwrap();
     b.stop().await;
-    until("it is lost", || a.list().is_empty()).await;
+    until("b is down", || a.list().is_empty()).await;
 
     let b = node(&network, 2).await;
     let mut events = b.events();
     let creation = new_creation(a.reconnect(&peer, None).await);
     assert_eq!(creation, b.creation());
     assert_eq!(new_creation(a.reconnect(&peer, Some(Creation::new(1))).await), creation);
-    // The first connection that it ever notices is this one.
+    // This is the first connection that the restarted node sees.
     a.reconnect(&peer, Some(creation)).await.unwrap();
     let up = timeout(DEADLINE, events.next()).await.unwrap();
     assert!(matches!(up, Some(beamline_node::NodeEvent::Up { .. })), "{up:?}");
@@ -56,53 +56,53 @@ async fn reconnects_to_the_same_incarnation_and_leaves_a_restarted_node_alone() 
 }
 
 #[tokio::test]
-async fn restarted_node_can_connect_by_itself_and_be_connected_on_request() {
+async fn restarted_node_can_connect_and_be_connected_explicitly() {
     let network = Memory::new();
     let (a, b) = (node(&network, 1).await, node(&network, 2).await);
     let peer = b.name().clone();
     a.connect(&peer).await.unwrap();
     b.stop().await;
-    until("it is lost", || a.list().is_empty()).await;
+    until("b is down", || a.list().is_empty()).await;
     let b = node(&network, 2).await;
-    // Who asks for the connection gets it, also while an attempt runs that would not take the new incarnation.
+    // An explicit connect succeeds, even during a reconnect attempt that rejects the new incarnation.
     let (restored, requested) = tokio::join!(a.reconnect(&peer, None), a.connect(&peer));
     new_creation(restored);
     requested.unwrap();
     b.stop().await;
-    until("it is lost", || a.list().is_empty()).await;
+    until("b is down", || a.list().is_empty()).await;
     let b = node(&network, 2).await;
     b.connect(a.name()).await.unwrap();
     a.disconnect(&peer);
-    until("both have lost it", || a.list().is_empty() && b.list().is_empty()).await;
+    until("both nodes see the disconnect", || a.list().is_empty() && b.list().is_empty()).await;
     a.reconnect(&peer, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn node_recognizes_itself_under_another_name() {
+async fn detects_itself_under_another_name() {
     let node = node(&Memory::new(), 1).await;
     let error = node.connect(&"n1@10.0.0.1".parse().unwrap()).await.unwrap_err();
     assert!(matches!(error.cause(), Cause::Itself), "{error}");
 }
 
-/// Looks up hosts, as Erlang does: after a number of failures the host has this address.
+/// A host resolver that fails `failures` times and then returns `address`.
 #[derive(Clone)]
 struct Dns {
     failures: u32,
     address: IpAddr,
-    asked: Arc<AtomicU32>,
+    lookups: Arc<AtomicU32>,
 }
 
 impl Dns {
     fn new(failures: u32, address: [u8; 4]) -> Dns {
-        Dns { failures, address: address.into(), asked: Arc::default() }
+        Dns { failures, address: address.into(), lookups: Arc::default() }
     }
 }
 
 impl Resolver for Dns {
     fn resolve<'a>(&'a self, _: &'a NodeName) -> BoxFuture<'a, io::Result<Route>> {
-        let is_known = self.asked.fetch_add(1, Ordering::Relaxed) >= self.failures;
-        let answer = if is_known { Ok(Route::host([self.address])) } else { Err(io::ErrorKind::NotFound.into()) };
-        Box::pin(std::future::ready(answer))
+        let is_known = self.lookups.fetch_add(1, Ordering::Relaxed) >= self.failures;
+        let result = if is_known { Ok(Route::host([self.address])) } else { Err(io::ErrorKind::NotFound.into()) };
+        Box::pin(std::future::ready(result))
     }
 
     fn resolves_hosts(&self) -> bool {
@@ -111,9 +111,9 @@ impl Resolver for Dns {
 }
 
 #[tokio::test]
-async fn dials_the_address_that_discovery_found_and_the_resolvers_if_it_is_wrong() {
+async fn tries_the_address_hint_then_falls_back_to_the_resolver() {
     let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
-    // It listens on 127.0.0.1 alone.
+    // This node only listens on 127.0.0.1.
     let b = start("b@localhost").start().await.unwrap();
     let dial = async |resolver: Dns, hint: Option<[u8; 4]>| {
         let a = start("a@localhost").resolver(resolver).peer_port(b.port().unwrap()).start().await.unwrap();
@@ -130,13 +130,13 @@ async fn dials_the_address_that_discovery_found_and_the_resolvers_if_it_is_wrong
 
 /// A restarted pod has a new address, which gossip reports before DNS does.
 #[tokio::test]
-async fn member_that_cannot_be_dialed_yet_is_dialed_where_discovery_finds_it() {
+async fn unresolvable_member_is_connected_once_a_hint_arrives() {
     let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
     let dns = Dns::new(u32::MAX, [127, 0, 0, 1]);
     let restarted = start("restarted@localhost").resolver(Dns::new(u32::MAX, [127, 0, 0, 1])).start().await.unwrap();
     let member = start("member@localhost").resolver(dns.clone()).peer_port(restarted.port().unwrap());
     let member = member.start().await.unwrap();
-    // Discovery reports addresses, but not yet theirs.
+    // Discovery is reporting addresses, but not for these nodes yet.
     let another = "another@localhost".parse().unwrap();
     member.add_address_hint(&another, Ipv4Addr::LOCALHOST.into());
     restarted.add_address_hint(&another, Ipv4Addr::LOCALHOST.into());
@@ -148,10 +148,10 @@ async fn member_that_cannot_be_dialed_yet_is_dialed_where_discovery_finds_it() {
     let first = first.start().await.unwrap();
     first.connect(member.name()).await.unwrap();
     first.connect(restarted.name()).await.unwrap();
-    until("the member has tried to connect", || dns.asked.load(Ordering::Relaxed) > 0).await;
+    until("the member has tried to connect", || dns.lookups.load(Ordering::Relaxed) > 0).await;
     member.add_address_hint(restarted.name(), Ipv4Addr::LOCALHOST.into());
-    until("it is connected", || member.is_connected(restarted.name())).await;
-    assert_eq!(first.list().len(), 2, "nobody was disconnected");
+    until("the member is connected", || member.is_connected(restarted.name())).await;
+    assert_eq!(first.list().len(), 2, "no node was disconnected");
 }
 
 #[tokio::test]
@@ -163,19 +163,19 @@ async fn waits_until_its_own_name_resolves_to_this_machine() {
     };
     let late = Dns::new(2, [127, 0, 0, 1]);
     let node = start("a@pod.example", &late, Duration::MAX).await.unwrap();
-    timeout(DEADLINE, node.wait_until_resolvable()).await.expect("it resolves at the third look-up");
-    assert_eq!(late.asked.load(Ordering::Relaxed), 3);
+    timeout(DEADLINE, node.wait_until_resolvable()).await.expect("the third lookup succeeds");
+    assert_eq!(late.lookups.load(Ordering::Relaxed), 3);
     node.wait_until_resolvable().await;
-    assert_eq!(late.asked.load(Ordering::Relaxed), 3, "it is known from then on");
+    assert_eq!(late.lookups.load(Ordering::Relaxed), 3, "the result is cached");
 
-    // An address for documentation, which no machine has.
+    // This address is reserved for documentation, so no machine has it.
     let other = Dns::new(0, [192, 0, 2, 1]);
     let node = start("a@pod.example", &other, Duration::from_millis(300)).await.unwrap();
-    timeout(DEADLINE, node.wait_until_resolvable()).await.expect("it does not wait for ever");
-    assert!(other.asked.load(Ordering::Relaxed) > 0);
+    timeout(DEADLINE, node.wait_until_resolvable()).await.expect("the wait is limited");
+    assert!(other.lookups.load(Ordering::Relaxed) > 0);
 
     let unused = Dns::new(u32::MAX, [127, 0, 0, 1]);
     let node = start("a@127.0.0.1", &unused, Duration::MAX).await.unwrap();
     node.wait_until_resolvable().await;
-    assert_eq!(unused.asked.load(Ordering::Relaxed), 0, "the name has an address in it");
+    assert_eq!(unused.lookups.load(Ordering::Relaxed), 0, "an IP address needs no lookup");
 }

@@ -1,5 +1,5 @@
-//! What users say and hear of the ends of processes: reasons as text, waiting for an end, starts that are given up, servers that
-//! watch who calls them, and such as would wait for themselves.
+//! Tests for process exits: string reasons, waiting for an exit, cancelled starts, servers that monitor their callers,
+//! and servers that call themselves.
 
 use std::collections::HashSet;
 use std::future::{IntoFuture, pending};
@@ -14,11 +14,11 @@ use beamline_term::{Atom, BigInt, Pid, Reference, Term, atom};
 use serde::Deserialize;
 use tokio::time::timeout;
 
-async fn alone() -> Node {
+async fn standalone_node() -> Node {
     Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap()
 }
 
-/// A server that counts the callers who live.
+/// A server that counts its live callers.
 struct Room {
     node: Node,
     members: HashSet<Reference>,
@@ -72,7 +72,7 @@ impl GenServer for Room {
     }
 }
 
-/// A server whose `init` does not end.
+/// A server whose `init` never returns.
 struct Stuck;
 
 impl GenServer for Stuck {
@@ -91,33 +91,33 @@ impl GenServer for Stuck {
 }
 
 #[tokio::test]
-async fn reasons_given_as_text_are_atoms() {
-    let node = alone().await;
-    let stubborn = node.spawn(|mut me| async move {
+async fn string_reasons_become_atoms() {
+    let node = standalone_node().await;
+    let trapping = node.spawn(|mut me| async move {
         me.trap_exit(true);
         while me.receive().await.is_some() {}
     });
-    node.exit(&stubborn, "kill");
-    assert!(!node.is_alive(&stubborn));
+    node.exit(&trapping, "kill");
+    assert!(!node.is_alive(&trapping));
     let server = node.start_server(Room::new(&node)).await.unwrap();
     assert!(server.stop("normal").await.unwrap().reason.is_atom("normal"));
 }
 
 #[tokio::test]
-async fn the_end_of_a_server_can_be_waited_for() {
-    let node = alone().await;
+async fn stopped_waits_for_the_server_to_exit() {
+    let node = standalone_node().await;
     let server = node.start_server(Room::new(&node)).await.unwrap();
     timeout(Duration::from_millis(5), server.stopped()).await.unwrap_err();
     let watchers = || node.process_info(server.pid().unwrap()).unwrap().monitored_by;
-    until("who waits no more watches no more", || watchers().is_empty()).await;
-    let (ended, _) = tokio::join!(server.stopped(), server.stop(("shutdown", 1)));
-    assert_eq!(ended.unwrap().reason, (atom("shutdown"), 1).into());
+    until("the cancelled wait removes its monitor", || watchers().is_empty()).await;
+    let (exited, _) = tokio::join!(server.stopped(), server.stop(("shutdown", 1)));
+    assert_eq!(exited.unwrap().reason, (atom("shutdown"), 1).into());
     assert!(server.stopped().await.unwrap().reason.is_atom("noproc"));
 }
 
 #[tokio::test]
-async fn a_server_watches_who_calls_it() {
-    let node = alone().await;
+async fn server_can_monitor_its_callers() {
+    let node = standalone_node().await;
     let (room, state) = (node.start_server(Room::new(&node)).await.unwrap(), Room::new(&node));
     let server = room.clone();
     let (count, started) = run(&node, async move |me| {
@@ -134,18 +134,18 @@ async fn a_server_watches_who_calls_it() {
 }
 
 #[tokio::test]
-async fn a_server_does_not_wait_for_itself() {
-    let node = alone().await;
+async fn server_calling_itself_gets_calling_self() {
+    let node = standalone_node().await;
     let server = node.start_server(Room::new(&node)).name("room").await.unwrap();
-    for way in ["call", "call by name", "stop", "wait"] {
-        assert_eq!(server.call(&atom(way)).await.unwrap(), atom("calling_self").into(), "{way}");
+    for request in ["call", "call by name", "stop", "wait"] {
+        assert_eq!(server.call(&atom(request)).await.unwrap(), atom("calling_self").into(), "{request}");
     }
-    assert_eq!(server.call(&atom("count")).await.unwrap(), 0.into(), "it runs on");
+    assert_eq!(server.call(&atom("count")).await.unwrap(), 0.into(), "the server is still running");
 }
 
 #[tokio::test]
-async fn a_start_that_is_given_up_leaves_nothing_behind() {
-    let node = alone().await;
+async fn cancelled_start_leaves_no_process_behind() {
+    let node = standalone_node().await;
     let soon = Duration::from_millis(5);
     for _ in 0..3 {
         timeout(soon, node.start_server(Stuck).name("db")).await.unwrap_err();
@@ -153,38 +153,38 @@ async fn a_start_that_is_given_up_leaves_nothing_behind() {
     }
     run(&node, async move |mut me| {
         timeout(soon, me.start_server(Stuck).name("db")).await.unwrap_err();
-        assert!(me.receive_within(soon).await.is_none(), "who gave it up lives on");
+        assert!(me.receive_within(soon).await.is_none(), "the parent survives");
     })
     .await;
     let supervisor = Supervisor::new(Strategy::OneForOne).child(ChildSpec::named_server("db", || Stuck));
     timeout(soon, supervisor.start(&node)).await.unwrap_err();
-    until("its child ends too", || node.whereis("db").is_none()).await;
+    until("the child exits", || node.whereis("db").is_none()).await;
     node.start_server(Room::new(&node)).name("db").await.unwrap();
 }
 
 #[tokio::test]
-async fn a_supervisor_whose_start_is_given_up_stops_what_has_started() {
-    let node = alone().await;
-    let (tell, told) = tokio::sync::oneshot::channel();
-    let tell = std::sync::Mutex::new(Some(tell));
+async fn cancelled_supervisor_start_stops_the_started_children() {
+    let node = standalone_node().await;
+    let (tx, rx) = tokio::sync::oneshot::channel();
+    let tx = std::sync::Mutex::new(Some(tx));
     let first = ChildSpec::process("first", move |mut me| {
-        let tell = tell.lock().unwrap().take().unwrap();
+        let tx = tx.lock().unwrap().take().unwrap();
         async move {
             me.trap_exit(true);
             let exit = me.receive().await.unwrap().as_exit().unwrap();
-            let _ = tell.send(exit.reason);
+            let _ = tx.send(exit.reason);
         }
     });
     let supervisor = Supervisor::new(Strategy::OneForOne).child(first).child(ChildSpec::server("stuck", || Stuck));
     timeout(Duration::from_millis(20), supervisor.start(&node)).await.unwrap_err();
-    assert!(timeout(crate::common::DEADLINE, told).await.unwrap().unwrap().is_atom("shutdown"));
+    assert!(timeout(crate::common::DEADLINE, rx).await.unwrap().unwrap().is_atom("shutdown"));
 }
 
 #[tokio::test]
-async fn a_server_that_begins_ends_with_its_parent_and_for_its_reason() {
-    let node = alone().await;
+async fn starting_server_exits_with_its_parents_reason() {
+    let node = standalone_node().await;
     let parent = node.spawn(|me| async move { drop(me.start_server(Stuck).name("stuck").await) });
-    until("it begins", || node.whereis("stuck").is_some()).await;
+    until("the server is starting", || node.whereis("stuck").is_some()).await;
     let stuck = node.whereis("stuck").unwrap();
     let reason = run(&node, async move |mut me| {
         let monitor = me.monitor(&stuck);
@@ -195,7 +195,7 @@ async fn a_server_that_begins_ends_with_its_parent_and_for_its_reason() {
     assert!(reason.is_atom("overload"), "{reason}");
 }
 
-/// A server that fails to begin.
+/// A server whose `init` panics.
 struct Failing;
 
 impl GenServer for Failing {
@@ -214,32 +214,32 @@ impl GenServer for Failing {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_starts_a_server_that_fails_hears_why() {
-    let node = alone().await;
+async fn failed_start_returns_the_exit_reason() {
+    let node = standalone_node().await;
     for _ in 0..20 {
         let error = node.start_server(Failing).name("db").await.unwrap_err();
         let panic: Term = (atom("panic"), "no place on a@127.0.0.1").into();
         assert_eq!(error, StartServerError::Init { reason: panic });
-        let end = async {
-            until("it begins", || node.whereis("db").is_some()).await;
+        let send_exit = async {
+            until("the server is starting", || node.whereis("db").is_some()).await;
             node.exit(&node.whereis("db").unwrap(), "overload");
         };
-        let (started, ()) = tokio::join!(node.start_server(Stuck).name("db").into_future(), end);
+        let (started, ()) = tokio::join!(node.start_server(Stuck).name("db").into_future(), send_exit);
         assert_eq!(started.unwrap_err(), StartServerError::Init { reason: atom("overload").into() });
     }
 }
 
-/// A peer can give any reason, also one that no decoder takes.
+/// A peer can send any reason, including one that cannot be decoded.
 #[tokio::test]
-async fn an_end_whose_reason_cannot_be_read_is_noticed_by_all() {
-    let node = alone().await;
-    let end = |pid: &Pid| node.exit(pid, Term::from(BigInt::from(1) << 530_000));
+async fn exit_with_an_undecodable_reason_is_still_handled() {
+    let node = standalone_node().await;
+    let send_exit = |pid: &Pid| node.exit(pid, Term::from(BigInt::from(1) << 530_000));
     let weak = node.weak();
     let child = ChildSpec::named_server("child", move || Room::new(&weak));
     let _supervisor = Supervisor::new(Strategy::OneForOne).child(child).start(&node).await.unwrap();
     let first = node.whereis("child").unwrap();
-    end(&first);
-    until("it is started again", || node.whereis("child").is_some_and(|child| child != first)).await;
+    send_exit(&first);
+    until("the child is restarted", || node.whereis("child").is_some_and(|child| child != first)).await;
 
     let room = node.start_server(Room::new(&node)).await.unwrap();
     let member = node.spawn(|_| pending());
@@ -249,13 +249,14 @@ async fn an_end_whose_reason_cannot_be_read_is_noticed_by_all() {
     let (pg, global) = (node.pg("pg").unwrap(), node.global());
     pg.join("group", std::slice::from_ref(&member)).await;
     global.register("name", &member).await.unwrap();
-    end(&member);
+    send_exit(&member);
     let left = async { while room.call(&atom("count")).await.unwrap() != 0.into() {} };
-    timeout(crate::common::DEADLINE, left).await.expect("a server hears of it");
-    until("it has left its group", || pg.groups().is_empty()).await;
-    until("its name is gone", || global.whereis(&"name".into()).is_none()).await;
+    timeout(crate::common::DEADLINE, left).await.expect("the server gets the DOWN");
+    until("the process leaves its group", || pg.groups().is_empty()).await;
+    until("the name is unregistered", || global.whereis(&"name".into()).is_none()).await;
 
-    let ended =
-        timeout(crate::common::DEADLINE, async { tokio::join!(room.stopped(), async { end(room.pid().unwrap()) }).0 });
-    assert!(ended.await.expect("who waits for it hears of it").unwrap().reason.is_atom("unknown"));
+    let exited = timeout(crate::common::DEADLINE, async {
+        tokio::join!(room.stopped(), async { send_exit(room.pid().unwrap()) }).0
+    });
+    assert!(exited.await.expect("`stopped` returns").unwrap().reason.is_atom("unknown"));
 }
