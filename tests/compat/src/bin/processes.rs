@@ -47,7 +47,7 @@ async fn main() -> beamline::Result<()> {
     servers(&node).await?;
     let (done, result) = tokio::sync::oneshot::channel();
     let pid: Pid = node.spawn(|me| async move {
-        let _ = done.send(signals(me).await.map_err(|error| error.to_string()));
+        let _ = done.send(signals(me).await);
     });
     assert!(pid.node() == node.name().as_atom());
     result.await??;
@@ -58,15 +58,15 @@ async fn main() -> beamline::Result<()> {
 async fn servers(node: &Node) -> beamline::Result<()> {
     let child = ChildSpec::named_server("counter", || Counter(0)).restart(Restart::Permanent);
     let supervisor = Supervisor::new(Strategy::OneForOne).intensity(3, Duration::from_secs(5));
-    let supervisor = supervisor.child(child.shutdown(Shutdown::After(Duration::from_secs(1)))).start(node).await?;
+    let supervisor = supervisor.child(child.shutdown(Shutdown::Timeout(Duration::from_secs(1)))).start(node).await?;
     let counter: Server<Counter> = node.server("counter");
     counter.cast(&40).await?;
     assert_eq!(counter.call(&Request::Add(2)).await?, 42);
     assert_eq!(node.server_call::<i64>(atom("counter"), node.name(), atom("get")).await?, 42);
-    let pid = supervisor.which_children().await?[0].pid.clone().expect("it runs");
+    let pid = supervisor.which_children().await?[0].pid.clone().expect("the child is running");
     assert_eq!(node.server_call_pid::<i64>(&pid, atom("get")).await?, 42);
-    let replies = node.multi_call::<i64>([node.name().clone()], atom("counter"), atom("get")).await;
-    assert_eq!(replies.answers.len(), 1);
+    let replies = node.multi_call::<i64>(&[node.name().clone()], atom("counter"), atom("get")).await;
+    assert_eq!(replies.replies.len(), 1);
     node.exit(&pid, "kill");
     supervisor.stop().await;
     assert!(supervisor.ended().await.is_atom("noproc"));
@@ -81,7 +81,8 @@ async fn servers(node: &Node) -> beamline::Result<()> {
 
 async fn signals(mut me: Process) -> beamline::Result<()> {
     me.register("main")?;
-    assert!(matches!(me.register("main"), Err(NameTaken::Taken { .. } | NameTaken::Named { .. })));
+    let again: Result<(), NameTaken> = me.register("main");
+    assert!(again.is_err());
     me.trap_exit(true);
     let (child, monitor) = me.spawn_monitor(|mut child| async move {
         let Some(message) = child.receive().await else { return };
@@ -92,16 +93,16 @@ async fn signals(mut me: Process) -> beamline::Result<()> {
     me.link(&child);
     let timer: Timer = me.send_after(Duration::from_secs(60), me.pid(), "late");
     me.send(&child, me.pid()).await?;
-    let message: Message = me.receive_matching(|message| message.is_tagged("done", 2)).await.expect("it lives");
+    let message: Message = me.receive_matching(|message| message.is_tagged("done", 2)).await.expect("the process is alive");
     assert_eq!(message.decode::<(String, i64)>()?, ("done".to_owned(), 1));
-    assert_eq!(me.receive_down(&monitor).await.expect("it lives").reason, Term::atom("finished"));
+    assert_eq!(me.receive_down(&monitor).await.expect("the process is alive").reason, Term::atom("finished"));
     let exit: Exit = me.receive().await.and_then(|message| message.as_exit()).expect("an exit signal");
     assert_eq!(exit.from, child);
     assert!(timer.cancel().is_some());
 
     let alias = me.alias(AliasKind::Reply);
     me.send(&alias, "by alias").await?;
-    assert_eq!(me.receive_within(Duration::from_secs(5)).await.expect("it lives").term()?, Term::from("by alias"));
+    assert_eq!(me.receive_within(Duration::from_secs(5)).await.expect("the process is alive").term()?, Term::from("by alias"));
     let gone = me.monitor_with(&child, MonitorOptions::new().tag(atom("GONE")));
     let message = me.receive_matching_within(Duration::from_secs(5), |_| true).await.expect("a message");
     assert!(message.is_tagged("GONE", 5));

@@ -1,4 +1,4 @@
-//! Two nodes that find each other, call each other, and are told what happens in their cluster.
+//! Two nodes discover each other, make calls and receive cluster events.
 
 use beamline::cluster::{
     ClusterEvent, ConfigError, Epmd, Gossip, PeerState, Reports, Running, StartFailure, Strategy, Topology,
@@ -33,13 +33,13 @@ fn functions() -> Module {
             if number % 2 == 0 { Ok(number / 2) } else { Err(Raise::error(atom("odd"))) }
         })
         .doc("Halves even numbers.")
-        .function_from("caller", 0, |origin: Origin, _: Vec<Term>| async move { Ok(origin.node) })
-        .access(Access::Everyone)
+        .function_from("caller", 0, |origin: Origin, _: Vec<Term>| async move { Ok(origin.node.into()) })
+        .access(Access::Everybody)
 }
 
 async fn start(name: &str) -> beamline::Result<Node> {
     let builder = Node::builder(name).cookie("secret").net_ticktime(Duration::from_secs(15)).module(functions());
-    Ok(builder.listen(Listen::Port(0)).start().await?)
+    Ok(builder.listen(Listen::Any).start().await?)
 }
 
 fn topologies() -> Result<Topologies, ConfigError> {
@@ -83,7 +83,7 @@ async fn main() -> beamline::Result<()> {
 
     a.ping(&node).await?;
     let lost: Result<(), ConnectError> = a.connect(&"nobody@127.0.0.1".parse()?).await;
-    println!("as it should be: {}", lost.unwrap_err());
+    println!("expected failure: {}", lost.unwrap_err());
     drop(cluster);
     assert!(a.part(&node).await && !a.is_connected(&node));
     let handle = b.weak();

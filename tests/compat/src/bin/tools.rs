@@ -1,4 +1,4 @@
-//! A program with the flags of a node, a remote shell and a dashboard, and a cluster for its tests.
+//! Command-line flags, the remote shell, the dashboard and a test cluster.
 
 use beamline::console::Shell;
 use beamline::flags::{NodeFlags, TopologyFlags};

@@ -1,4 +1,4 @@
-//! Runs every program of this package: old programs do not only compile, they also work.
+//! Checks that programs written against commit 12b1cd0 still run.
 
 use std::process::Command;
 
