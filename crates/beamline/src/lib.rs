@@ -1,37 +1,88 @@
-//! Erlang-style clustering for Rust.
+//! Join Erlang and Elixir clusters from Rust.
 //!
-//! A program names a node, gives it the cluster's cookie and its functions, and starts it; `use beamline::prelude::*`
-//! has what that takes. The parts are crates of their own, re-exported here: [`node`], [`cluster`], [`registry`],
-//! [`pubsub`], [`term`].
+//! A Beamline [`Node`] speaks the Erlang distribution protocol. It discovers its peers, calls their functions, exports
+//! its own, and shares names and process groups with them. Its peers can be Rust, Elixir or Erlang nodes.
+//!
+//! # Example
+//!
+//! This program exports `AppA.hello/0`, joins a cluster, and calls each node that connects. It needs `tokio` with the
+//! features `macros` and `rt-multi-thread`.
 //!
 //! ```no_run
 //! use beamline::prelude::*;
 //!
 //! #[tokio::main]
 //! async fn main() -> beamline::Result<()> {
-//!     let hello = Module::new("Elixir.AppA").function("hello", || async { Ok(atom("world")) });
-//!     let node = Node::builder("app_a@127.0.0.1").cookie("secret").module(hello).start().await?;
-//!     let _cluster = Cluster::from_env(&node).start().await?; // LIBCLUSTER_STRATEGY=gossip, or beamline.toml
-//!     let _entry = NodeRegistry::new(&node).register("first_1").await?;
-//!     node.stopped().await;
+//!     // In Elixir: :erpc.call(:"app_a@127.0.0.1", AppA, :hello, [])
+//!     let module = Module::new("Elixir.AppA").function("hello", || async { Ok(atom("world")) });
+//!     let node = Node::builder("app_a@127.0.0.1").cookie("secret").module(module).start().await?;
+//!     let mut events = node.events();
+//!
+//!     // Reads LIBCLUSTER_STRATEGY=gossip or beamline.toml. Discovery runs until `_cluster` is dropped.
+//!     let _cluster = Cluster::from_env(&node).start().await?;
+//!
+//!     while let Some(event) = events.next().await {
+//!         if let NodeEvent::Up { node: peer, hidden: false } = event {
+//!             let peers: Vec<Atom> = node.call(&peer, ("erlang", "nodes"), ()).await?;
+//!             println!("{peer} is connected to {peers:?}");
+//!         }
+//!     }
 //!     Ok(())
 //! }
 //! ```
 //!
-//! | feature | what it adds |
-//! | --- | --- |
-//! | `dns` | discovery by DNS; in a static program also the resolver of hosts |
-//! | `kubernetes` | discovery by the Kubernetes API |
-//! | `flags` | `beamline::flags`: `--name`, `--cookie`, `--erl` and the others of `iex`, for programs that are nodes |
-//! | `testing` | `beamline::testing`: clusters for tests, on Unix |
-//! | `shell`, `remsh` | `beamline::console`: a prompt at a node; `beamline::remsh`: the service that lets `iex --remsh` in |
-//! | `web` | `beamline::web`: the dashboard, notebooks, and figures for Prometheus |
-//! | `cli`, `tool` | the `beamline` program, whole or without the Kubernetes API and pages |
+//! # Common tasks
 //!
-//! None is on by default.
+//! | to | use |
+//! | --- | --- |
+//! | start a node | [`Node::builder`], or [`Node::from_env`] with an Elixir release's variables |
+//! | discover peers | [`Cluster`](cluster::Cluster) |
+//! | connect to a known node | [`Node::connect`] |
+//! | watch nodes connect and disconnect | [`Node::events`] |
+//! | export functions | [`Module`](node::Module) |
+//! | call a function on another node | [`Node::call`] |
+//! | call a `GenServer` | [`Node::call_server`], or a typed [`Server`](node::Server) |
+//! | write a `GenServer` | [`GenServer`](node::GenServer), [`Node::start_server`] |
+//! | send, receive, link and monitor | [`Node::spawn`], [`Process`](node::Process) |
+//! | restart processes that crash | [`Supervisor`](node::Supervisor) |
+//! | use cluster-wide names and locks | [`Node::global`] |
+//! | join a process group | [`Node::pg`] |
+//! | find the nodes that run a service | [`NodeRegistry`](registry::NodeRegistry) |
+//! | use Phoenix.PubSub topics | [`PubSub`](pubsub::PubSub) |
+//! | convert between Rust types and terms | [`term::serde`], [`term!`](term::term!) |
+//! | log an error with its causes | [`ErrorChain`](node::ErrorChain) |
+//! | shut down without losing calls | [`Node::drain`] |
+//!
+//! # Modules and features
+//!
+//! No Cargo feature is enabled by default.
+//!
+//! | module | feature | contents |
+//! | --- | --- | --- |
+//! | [`prelude`] | | the types that most programs need |
+//! | [`node`] | | nodes, calls, processes, servers, supervisors, `global` and `pg` |
+//! | [`cluster`] | | discovery, with libcluster's strategies |
+//! | [`registry`] | | service lookup by name, compatible with NodeRegistry |
+//! | [`pubsub`] | | topics, compatible with Phoenix.PubSub |
+//! | [`term`] | | Erlang terms and their encoding |
+//! | [`proto`] | | the wire protocol, without I/O |
+//! | `flags` | `flags` | `--name`, `--cookie` and other `iex` flags for your program |
+//! | `testing` | `testing` | local clusters for your tests (Unix only) |
+//! | `console` | `shell` | an interactive prompt |
+//! | `remsh` | `remsh` | the server side of `iex --remsh` |
+//! | `elixir` | `shell` or `remsh` | the Elixir evaluator that both use |
+//! | `web` | `web` | the dashboard, notebooks and Prometheus metrics |
+//! | `doctor`, `observe`, `livemd` | `web` | connection checks, cluster statistics and the Livebook file format |
+//!
+//! The feature `dns` adds DNS discovery and a host name resolver for static binaries. `kubernetes` adds discovery through
+//! the Kubernetes API. `cli` builds the `beamline` program, and `tool` builds a smaller version without the Kubernetes API,
+//! the observer and the web pages.
 
 use std::error::Error as StdError;
 use std::fmt;
+
+#[cfg(doc)]
+use beamline_node::Node;
 
 pub use beamline_cluster as cluster;
 #[cfg(feature = "shell")]
@@ -51,7 +102,7 @@ pub mod flags;
 #[cfg(all(feature = "testing", unix))]
 pub mod testing;
 
-/// What a program that uses Beamline mostly needs.
+/// The types that most programs need: `use beamline::prelude::*`.
 pub mod prelude {
     pub use std::time::Duration;
 
@@ -65,12 +116,12 @@ pub mod prelude {
     pub use beamline_term::{Atom, Pid, Term, atom};
 }
 
-/// The result of a program's `main`.
+/// A result type for a program's `main` function.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Any error, for a program's `main`: it prints what went wrong as a sentence, then what it came from.
+/// A catch-all error for a program's `main` function.
 ///
-/// Libraries return their own error types; this is where they end.
+/// Any error converts into it with `?`. It prints the message and its causes on one line.
 pub struct Error(Box<dyn StdError + Send + Sync>);
 
 impl<E: StdError + Send + Sync + 'static> From<E> for Error {
@@ -79,7 +130,7 @@ impl<E: StdError + Send + Sync + 'static> From<E> for Error {
     }
 }
 
-/// The error itself, where any will do.
+/// Unwraps the original error.
 impl From<Error> for Box<dyn StdError + Send + Sync> {
     fn from(error: Error) -> Self {
         error.0
@@ -92,7 +143,7 @@ impl fmt::Display for Error {
     }
 }
 
-/// The same, since this is what Rust prints of an error that `main` returns.
+/// Matches `Display`, because Rust uses `Debug` to print an error that `main` returns.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -104,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_of_main_is_a_sentence_with_its_cause() {
+    fn error_prints_its_cause_once() {
         #[derive(Debug, thiserror::Error)]
         #[error("no page")]
         struct NoPage(#[source] std::io::Error);
@@ -118,22 +169,19 @@ mod tests {
     }
 }
 
-/// The README's example must compile.
+// Compile the examples in the README and the manual as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]
 struct Readme;
 
-/// So must those of the page for Elixir's users.
 #[cfg(all(doctest, feature = "cli"))]
 #[doc = include_str!("../../../docs/elixir.md")]
 struct ForElixir;
 
-/// And that of the page on the dashboard.
 #[cfg(all(doctest, feature = "web"))]
 #[doc = include_str!("../../../docs/dashboard.md")]
 struct Dashboard;
 
-/// And those of the page on tests.
 #[cfg(all(doctest, feature = "testing", unix))]
 #[doc = include_str!("../../../docs/testing.md")]
 struct Testing;
