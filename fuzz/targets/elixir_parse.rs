@@ -2,7 +2,7 @@
 //! formatted code parses to the same expression.
 #![no_main]
 
-use beamline_elixir::complete::{Known, cursor};
+use beamline_elixir::complete::{NodeSymbols, cursor};
 use beamline_elixir::{Session, format, highlight, parse};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
@@ -10,7 +10,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let parts = highlight(&text);
     assert!(parts.windows(2).all(|pair| pair[0].0.end <= pair[1].0.start));
     assert!(cursor(&text).start <= text.len());
-    drop(Session::new().complete(&text, &Known::default()));
+    drop(Session::new().complete(&text, &NodeSymbols::default()));
     match parse(&text) {
         Ok(expression) => {
             drop(format(&expression));

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use beamline_proto::NodeName;
 use beamline_proto::control::{Control, SpawnOptions, SpawnRequest, Target};
-use beamline_proto::ties::Watch;
+use beamline_proto::links::Watch;
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
 use bytes::Bytes;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use beamline_node::{ErrorChain, NameTaken, Pg, Process};
+use beamline_node::{ErrorChain, LocalRegisterError, Pg, Process};
 use beamline_term::{Atom, Pid, atom};
 
 use crate::pubsub::PubSubState;
@@ -44,9 +44,9 @@ impl PubSubState {
     pub(crate) async fn start_worker(&self, group: &Atom, topics: Arc<CloseGuard>) -> Result<Pid, PubSubError> {
         let worker = self.node.spawn(|me| run_worker(me, topics));
         if let Err(error) = self.node.register(group.as_str(), &worker) {
-            self.node.exit(&worker, atom("kill"));
+            self.node.send_exit(&worker, atom("kill"));
             return Err(match error {
-                NameTaken::Taken { name, pid } => PubSubError::Taken { name, pid },
+                LocalRegisterError::Taken { name, pid } => PubSubError::Taken { name, pid },
                 _ => PubSubError::Stopped,
             });
         }

@@ -44,7 +44,7 @@ pub(crate) struct PubSubState {
 impl Drop for PubSubState {
     fn drop(&mut self) {
         for process in self.processes().iter() {
-            self.node.exit(process, atom("kill"));
+            self.node.send_exit(process, atom("kill"));
         }
     }
 }

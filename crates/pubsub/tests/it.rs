@@ -68,7 +68,7 @@ async fn restarts_killed_worker() {
     let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
     let mut remote_sub = remote.subscribe("t");
     let worker = b.whereis("Elixir.App.PubSub.Adapter").unwrap();
-    a.exit(&worker, beamline_term::atom("kill"));
+    a.send_exit(&worker, beamline_term::atom("kill"));
     let is_restarted = || b.whereis("Elixir.App.PubSub.Adapter").is_some_and(|pid| pid != worker);
     until("the worker has restarted", is_restarted).await;
     let group = beamline_term::atom("Elixir.App.PubSub.Adapter").into();

@@ -105,7 +105,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.node.exit(&self.holder, atom("kill"));
+        self.node.send_exit(&self.holder, atom("kill"));
     }
 }
 

@@ -253,7 +253,7 @@ fn auto_connect_with_once_matches_otp(otp: Otp) {
     let flags = "-start_epmd false -hidden -kernel dist_auto_connect once";
     let real = OnceNode::Beam(Beam::start_with(otp, &unique("once"), epmd.port(), COOKIE, flags));
     let builder = Node::builder(unique("rust")).hidden(true).epmd(EpmdConfig::on_port(epmd.port()));
-    let rust = OnceNode::Rust(start(&runtime, builder.auto_connect(AutoConnect::OnceNode)), &runtime);
+    let rust = OnceNode::Rust(start(&runtime, builder.auto_connect(AutoConnect::Once)), &runtime);
     for mut node in [real, rust] {
         let mut peer = Beam::start(otp, &unique("peer"), epmd.port(), COOKIE);
         let to_node = format!("(:{:?})", node.atom().trim_matches([':', '"']));

@@ -82,7 +82,7 @@ pub async fn tree(client: &NodeClient<'_>, application: &str) -> Result<Option<B
         Ok(Ok(result)) => Ok(Branch::of(&result?)),
         Ok(Err(_)) => Err(QueryError::Lost { node: peer, question: TREE_QUERY.to_owned() }),
         Err(_) => {
-            node.exit(&pid, atom("kill"));
+            node.send_exit(&pid, atom("kill"));
             Err(QueryError::Late { node: peer, question: TREE_QUERY.to_owned(), after: TREE_TIMEOUT })
         }
     }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_doctor::{Checked, Doctor, Finding, Options, Rung, Selection, State};
+use beamline_doctor::{Check, Doctor, Finding, Options, Selection, State};
 use beamline_node::NodeName;
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -76,7 +76,7 @@ impl DoctorRunner {
         let mut options = options;
         options.timeout = options.timeout.min(TIMEOUT);
         // The name is that of an existing check, so this cannot fail.
-        options.selection = Selection::new(&[], &[Rung::Config.name()]).unwrap_or_default();
+        options.selection = Selection::new(&[], &[Check::Config.name()]).unwrap_or_default();
         DoctorRunner { doctor: Doctor::new(options), permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
     }
 
@@ -90,8 +90,8 @@ impl DoctorRunner {
 }
 
 impl CheckResult {
-    fn of(checked: &Checked) -> CheckResult {
-        let secret = matches!(checked.rung, Rung::Cookie | Rung::Config);
+    fn of(checked: &beamline_doctor::CheckResult) -> CheckResult {
+        let secret = matches!(checked.rung, Check::Cookie | Check::Config);
         let facts = checked.facts.iter().filter(|_| !secret).take(MAX_ITEMS);
         CheckResult {
             rung: checked.rung.name(),

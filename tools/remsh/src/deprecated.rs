@@ -1,7 +1,7 @@
 //! The names of version 0.1, which forward to the current ones.
 
 use beamline_elixir::SyntaxError;
-use beamline_elixir::complete::{Known, Place};
+use beamline_elixir::complete::{NodeSymbols, Place};
 use beamline_node::{CallError, FunctionName, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Pid, Term};
@@ -40,7 +40,7 @@ pub fn continued(text: &str) -> String {
 
 #[doc(hidden)]
 #[deprecated(since = "0.2.0", note = "use `completion_names`")]
-pub async fn known(prompt: &Prompt, place: &Place) -> Known {
+pub async fn known(prompt: &Prompt, place: &Place) -> NodeSymbols {
     crate::completion_names(prompt, place).await
 }
 

@@ -139,7 +139,7 @@ fn describe(doc: &Documentation) -> String {
         loop {
             match evaluation.resume() {
                 Event::Done(Ok(value)) => {
-                    text.push_str(&format!("    {}\n", Inspect::new(&value.to_shown()).width(76)));
+                    text.push_str(&format!("    {}\n", Inspect::new(&value.to_printable_term()).width(76)));
                     break;
                 }
                 Event::Output(printed) => {

@@ -77,10 +77,10 @@ impl Prompt {
     pub fn new(node: &Node, scope: CallScope, limits: Limits) -> Prompt {
         let mut session = Session::new().with_limits(limits);
         for (name, arities, _) in HELPERS {
-            arities.iter().for_each(|arity| session.offer(name, *arity));
+            arities.iter().for_each(|arity| session.register_helper(name, *arity));
         }
         for (names, reason) in UNSUPPORTED {
-            names.iter().for_each(|name| session.refuse(name, reason));
+            names.iter().for_each(|name| session.mark_unsupported(name, reason));
         }
         Prompt { session, dispatcher: Dispatcher::new(node, scope), values: Vec::new(), counter: 1 }
     }
@@ -155,7 +155,8 @@ impl Prompt {
         let text = prepend_last_value(text);
         let (mut silent, mut offset) = (None, 0);
         let result = self.run(&text, output, &mut silent, &mut offset).await;
-        let is_helper_result = || result.as_ref().is_ok_and(|value| value.to_shown() == Term::from(DO_NOT_SHOW));
+        let is_helper_result =
+            || result.as_ref().is_ok_and(|value| value.to_printable_term() == Term::from(DO_NOT_SHOW));
         let silent = silent.filter(|outcome| *outcome != Outcome::Silent || is_helper_result());
         match (result, silent) {
             (Ok(_), Some(outcome)) => {
@@ -168,7 +169,7 @@ impl Prompt {
                 outcome
             }
             (Ok(value), None) => {
-                let shown = value.to_shown();
+                let shown = value.to_printable_term();
                 self.values.push((self.counter, value));
                 if self.values.len() > HISTORY_SIZE {
                     self.values.remove(0);
@@ -194,7 +195,7 @@ impl Prompt {
         let mut unread = String::new();
         loop {
             let event = evaluation.resume();
-            *offset = evaluation.place();
+            *offset = evaluation.source_offset();
             match event {
                 Event::Call(call) => {
                     // A helper only determines the outcome if no other call follows it.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex as StdMutex, PoisonError};
 use std::time::Duration;
 
 use beamline_elixir::Limits;
-use beamline_elixir::complete::{Known, Place, cursor};
+use beamline_elixir::complete::{CursorContext, NodeSymbols, cursor};
 use beamline_node::{ErrorChain, Message, Module, Node, Origin, Process, Raise};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Reference, Term, atom};
@@ -98,19 +98,21 @@ impl Remsh {
             let node = own.clone();
             async move { reject_erlang_shell(&node, origin) }
         };
-        node.export(Module::new("Elixir.IEx").function_from("start", 2, start()));
-        node.export(Module::new("iex").function_from("start", 2, start()));
-        node.export(Module::new("shell").function_from("start", 0, erl));
-        node.export(Module::new("edlin_expand").function_from("expand", 1, expand()).function_from(
+        node.export(Module::new("Elixir.IEx").function_with_origin("start", 2, start()));
+        node.export(Module::new("iex").function_with_origin("start", 2, start()));
+        node.export(Module::new("shell").function_with_origin("start", 0, erl));
+        node.export(Module::new("edlin_expand").function_with_origin("expand", 1, expand()).function_with_origin(
             "expand",
             2,
             expand(),
         ));
-        node.export(Module::new("Elixir.IEx.Autocomplete").function_from("expand", 1, expand()).function_from(
-            "expand",
-            2,
-            expand(),
-        ));
+        node.export(
+            Module::new("Elixir.IEx.Autocomplete").function_with_origin("expand", 1, expand()).function_with_origin(
+                "expand",
+                2,
+                expand(),
+            ),
+        );
         // The client calls this to look up the banner, and passes the default as an argument.
         node.export(
             Module::new("application")
@@ -294,22 +296,24 @@ async fn complete(prompt: &Prompt, before: &str) -> (String, Vec<String>) {
 }
 
 /// Fetches the module, function or node names from the target that could complete the word at the cursor.
-pub async fn completion_names(prompt: &Prompt, place: &Place) -> Known {
+pub async fn completion_names(prompt: &Prompt, place: &CursorContext) -> NodeSymbols {
     let dispatcher = prompt.dispatcher();
     match place {
-        Place::Module { .. } => Known { modules: dispatcher.modules().await, ..Known::default() },
-        Place::Function { module, prefix } => {
+        CursorContext::Module { .. } => NodeSymbols { modules: dispatcher.modules().await, ..NodeSymbols::default() },
+        CursorContext::Function { module, prefix } => {
             let functions = match Atom::new(module) {
                 Ok(module) => dispatcher.exports(&module).await,
                 Err(_) => Vec::new(),
             };
             let modules = if prefix.is_empty() { dispatcher.modules().await } else { Vec::new() };
-            Known { functions, modules, ..Known::default() }
+            NodeSymbols { functions, modules, ..NodeSymbols::default() }
         }
-        Place::Atom { .. } => {
-            Known { modules: dispatcher.modules().await, nodes: dispatcher.nodes().await, ..Known::default() }
-        }
-        _ => Known::default(),
+        CursorContext::Atom { .. } => NodeSymbols {
+            modules: dispatcher.modules().await,
+            nodes: dispatcher.nodes().await,
+            ..NodeSymbols::default()
+        },
+        _ => NodeSymbols::default(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use beamline::node::epmd::DEFAULT_PORT;
 use beamline_doctor::Options;
-use beamline_web::{Recording, Web};
+use beamline_web::{MetricsRecorder, Web};
 
 use super::arguments::DashboardArguments;
 use super::client::start_client;
@@ -26,7 +26,7 @@ async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
         .await
         .map_err(|error| fail(&error, error.exit_code()))?;
     // Start recording first, because the node registers its metrics when it starts.
-    let recording = Recording::begin().map_err(|error| fail(&error, Exit::Config))?;
+    let recording = MetricsRecorder::install().map_err(|error| fail(&error, Exit::Config))?;
     let mut doctor = Options::new(cookies(&arguments.client.cookie));
     (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.client.ports.peer_port);
     let node = start_client(arguments.client, &targets, "dashboard").await?;

@@ -146,7 +146,7 @@ fn local_name(arguments: &DoctorArguments) -> Result<Option<NodeName>, String> {
 /// Collects the cookies on this machine, in order of precedence.
 pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
     let (given, file) = (arguments.cookie.as_deref(), arguments.cookie_file.as_deref());
-    let mut found = cookie::survey(given, file, |name| std::env::var(name).ok()).into_iter();
+    let mut found = cookie::find_all(given, file, |name| std::env::var(name).ok()).into_iter();
     let mut cookies = Cookies::default();
     cookies.chosen = given.is_some() || file.is_some();
     match found.next() {

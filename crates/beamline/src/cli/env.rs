@@ -47,7 +47,7 @@ fn settings(
     let variable_source = |name: &str| variable(name).filter(|value| !value.is_empty()).map(|_| name.to_owned());
     let yes_no = |is_set: bool| if is_set { "yes" } else { "no" }.to_owned();
     let node = environment.node_name()?;
-    let (cookie, cookie_source) = match cookie::survey(None, None, &variable).into_iter().next() {
+    let (cookie, cookie_source) = match cookie::find_all(None, None, &variable).into_iter().next() {
         Some((place, Ok(_))) => {
             ("set, not shown".to_owned(), Some(place.trim_start_matches("the variable ").to_owned()))
         }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use beamline::node::ErrorChain;
-use beamline_console::{Form, Observer, View};
-use beamline_observe::trouble::Trouble;
+use beamline_console::{Observer, View, ViewFormat};
+use beamline_observe::error::QueryError;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
@@ -115,8 +115,8 @@ pub(crate) async fn run(arguments: ObserverArguments) -> Exit {
 
 async fn once(observer: &Observer, output: OutputFormat) -> Exit {
     let format = match output {
-        OutputFormat::Table => Form::Table,
-        OutputFormat::Json => Form::Json,
+        OutputFormat::Table => ViewFormat::Table,
+        OutputFormat::Json => ViewFormat::Json,
     };
     match observer.once(format).await {
         Ok(text) => {
@@ -129,10 +129,10 @@ async fn once(observer: &Observer, output: OutputFormat) -> Exit {
                 eprintln!("run: {advice}");
             }
             match error {
-                Trouble::Unreachable { code: "BL501", .. } => Exit::Cookie,
-                Trouble::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
-                Trouble::Unreachable { .. } | Trouble::Lost { .. } => Exit::Unreachable,
-                Trouble::Late { .. } => Exit::Timeout,
+                QueryError::Unreachable { code: "BL501", .. } => Exit::Cookie,
+                QueryError::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
+                QueryError::Unreachable { .. } | QueryError::Lost { .. } => Exit::Unreachable,
+                QueryError::Late { .. } => Exit::Timeout,
                 _ => Exit::Failure,
             }
         }

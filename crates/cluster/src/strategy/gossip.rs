@@ -277,7 +277,7 @@ impl Gossip {
     fn decode(&self, packet: &[u8]) -> Result<NodeName, Refused> {
         match &self.secret {
             Some(secret) => secret.decode(packet),
-            None => gossip::hear(packet),
+            None => gossip::decode_plain(packet),
         }
     }
 }

@@ -37,7 +37,7 @@ async fn caches_answers_for_at_most_30_seconds() {
     for _ in 0..2 {
         let answer = dns.addresses("tasks.app.", Some(Family::V4)).await.unwrap();
         let left = answer.expires - Instant::now();
-        assert!(left > Duration::from_secs(20) && left <= Dns::LONGEST, "{left:?}");
+        assert!(left > Duration::from_secs(20) && left <= Dns::MAX_TTL, "{left:?}");
     }
     assert_eq!(server.questions().len(), 1);
 }

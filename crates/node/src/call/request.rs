@@ -86,7 +86,7 @@ impl SentCall {
         let reply = match outcome {
             Outcome::Returned(value) => {
                 node.metrics.made.record(true, ElapsedSince(self.started));
-                return read(Decoder::of_slice(value.as_bytes()), peer);
+                return read(Decoder::from_slice(value.as_bytes()), peer);
             }
             outcome => into_result(outcome, node, peer, self.pending.number(), self.timeout),
         };

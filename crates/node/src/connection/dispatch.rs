@@ -5,7 +5,7 @@ use std::task::Waker;
 use std::time::Instant;
 
 use beamline_proto::control::{Control, Execute, Message, Target};
-use beamline_proto::frame::Answer;
+use beamline_proto::frame::Reply;
 use beamline_term::Reference;
 use beamline_term::codec::Decoder;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub(super) fn message(
 ) -> Result<(), &'static str> {
     let Message { control, payload } = message;
     let now = clock.take();
-    if let Some(from) = control.own_process()
+    if let Some(from) = control.required_sender()
         && from.node() != connection.peer.name.as_atom()
     {
         return Err(FOREIGN_SENDER);
@@ -108,7 +108,7 @@ pub(super) fn execute(
     execute: &Execute,
     clock: &mut Option<Instant>,
 ) -> Result<(), DownReason> {
-    if !execute.is_of(connection.peer.name.as_atom()) {
+    if !execute.is_from(connection.peer.name.as_atom()) {
         return Err(DownReason::Protocol(FOREIGN_SENDER.to_owned()));
     }
     let now = clock.take().unwrap_or_else(Instant::now);
@@ -123,19 +123,19 @@ const FOREIGN_SENDER: &str = "the sender of a signal belongs to another node";
 
 /// Completes a pending call without blocking, and adds its waker to `wakers`. Returns `false`, leaving the frame
 /// unread, if it is not the reply to a call.
-pub(super) fn reply(node: &Inner, reply: Answer<'_>, completer: &mut Completer<'_>, wakers: &mut Vec<Waker>) -> bool {
-    if !reply.is_end() {
+pub(super) fn reply(node: &Inner, reply: Reply<'_>, completer: &mut Completer<'_>, wakers: &mut Vec<Waker>) -> bool {
+    if !reply.is_exit() {
         // A call only needs the result, not the confirmation that its process was spawned.
         let can_skip = node.spawns.is_empty();
         if can_skip {
-            reply.pass();
+            reply.skip();
         }
         return can_skip;
     }
     let number = node.ids.number_in(reply.words);
-    let outcome = |accepts_inline| match reply.end() {
+    let outcome = |accepts_inline| match reply.exit_parts() {
         Some((reference, reason)) if accepts_inline && let Some(value) = InlineValue::returned(reference, reason) => {
-            reply.pass();
+            reply.skip();
             Outcome::Returned(value)
         }
         _ => Outcome::Down(reply.into_reason()),

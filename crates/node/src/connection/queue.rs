@@ -204,7 +204,7 @@ impl Queue {
         reason: impl FnOnce(&mut Vec<u8>),
         cost: Cost,
     ) -> Result<(), FrameError> {
-        frame::write_answer(&mut self.tail, self.flags, request, process, reason)?;
+        frame::write_reply(&mut self.tail, self.flags, request, process, reason)?;
         self.appended(2, cost);
         Ok(())
     }

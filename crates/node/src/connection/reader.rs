@@ -29,7 +29,7 @@ pub(super) async fn run(
 ) -> DownReason {
     let buffer_len = buffer.len();
     let frames = Reader::new(connection.peer.flags, node.settings.limits.max_message, buffer);
-    let mut frames = frames.of_node(node.ids.origin());
+    let mut frames = frames.for_node(node.ids.origin());
     let (mut bytes_read, mut bytes_since_yield) = (buffer_len, 0);
     let mut wakers = Vec::new();
     // This must be unconstrained. Otherwise it would not register its waker when the task's budget is exhausted.
@@ -99,7 +99,7 @@ fn handle_batch(
 ) -> Result<usize, DownReason> {
     let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, node.pending_calls.completer());
     while count + ticks < FRAMES_PER_YIELD {
-        if let Some(reply) = frames.next_answer()
+        if let Some(reply) = frames.next_reply()
             && dispatch::reply(node, reply, &mut completer, wakers)
         {
             count += 1;

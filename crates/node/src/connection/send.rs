@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use beamline_proto::control::{Control, Execute, Signal};
-use beamline_proto::frame::{FrameError, Payload, WHOLE};
+use beamline_proto::frame::{FrameError, MAX_UNFRAGMENTED, Payload};
 use beamline_term::Pid;
 use beamline_term::serde::{Error, to_rope};
 use bytes::Bytes;
@@ -81,7 +81,7 @@ impl Connection {
     /// Queues a message, waiting for capacity if necessary. It will be written unless the connection closes.
     pub(crate) async fn deliver(&self, control: &Control, payload: &Payload) -> Result<(), EnqueueError> {
         // A sender that never has to wait still yields after 128 small messages or 128 KiB.
-        for _ in 0..=payload.len().min(WHOLE) / 1024 {
+        for _ in 0..=payload.len().min(MAX_UNFRAGMENTED) / 1024 {
             tokio::task::coop::consume_budget().await;
         }
         let (size, is_large) = self.size_of(payload.len());
@@ -187,7 +187,7 @@ impl Connection {
     /// Returns the capacity that a payload of this size needs, and whether it counts as large. A message that exceeds
     /// the budget needs all of it, so it is accepted once the queue is empty.
     fn size_of(&self, payload: usize) -> (usize, bool) {
-        ((payload + CONTROL_SIZE).min(self.limits.queue_bytes).min(u32::MAX as usize), payload > WHOLE)
+        ((payload + CONTROL_SIZE).min(self.limits.queue_bytes).min(u32::MAX as usize), payload > MAX_UNFRAGMENTED)
     }
 
     /// Waits for and reserves capacity for a payload of this size.
@@ -247,7 +247,7 @@ impl Connection {
     pub(crate) fn send(&self, signal: &impl Signal, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
         self.push_urgent(|state| {
             let SendState { queue, set_aside, reserved, .. } = state;
-            queue.write(signal, payload, |size| charge(set_aside, reserved, size, size > WHOLE))
+            queue.write(signal, payload, |size| charge(set_aside, reserved, size, size > MAX_UNFRAGMENTED))
         })
     }
 
@@ -256,7 +256,7 @@ impl Connection {
         let payload = Payload::from(payload.clone());
         self.push_urgent(|state| {
             let SendState { queue, set_aside, reserved, .. } = state;
-            queue.push(control, &payload, |size| charge(set_aside, reserved, size, payload.len() > WHOLE))
+            queue.push(control, &payload, |size| charge(set_aside, reserved, size, payload.len() > MAX_UNFRAGMENTED))
         })
     }
 
@@ -264,7 +264,7 @@ impl Connection {
     /// leave that half free.
     pub(crate) fn is_reserve_low(&self, payload: usize) -> bool {
         let SendState { set_aside, reserved, .. } = &*self.lock();
-        let (drawn, set_aside, reserve) = match payload > WHOLE {
+        let (drawn, set_aside, reserve) = match payload > MAX_UNFRAGMENTED {
             true => (reserved.large_reserve, set_aside.large, self.limits.max_message),
             false => (reserved.reserve, set_aside.small, self.limits.queue_reserve),
         };

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use beamline_proto::epmd::{ConnectionId, DEFAULT_PORT, Registry, Request, RequestError, RequestParser, Then};
+use beamline_proto::epmd::{ConnectionId, DEFAULT_PORT, NextAction, Registry, Request, RequestError, RequestParser};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -249,7 +249,7 @@ impl Connection {
                 return;
             }
             let reply = state.registry.handle(self.id, request, rand::random());
-            if reply.as_ref().is_some_and(|reply| reply.then == Then::Registered)
+            if reply.as_ref().is_some_and(|reply| reply.then == NextAction::Registered)
                 && let Some(task) = state.pending.remove(&self.id)
             {
                 state.registered.insert(self.id, task);
@@ -261,21 +261,21 @@ impl Connection {
             return;
         }
         match reply.then {
-            Then::Registered => {
+            NextAction::Registered => {
                 // Any byte or EOF ends the registration. Release the name before closing, because the node may be
                 // waiting for the close.
                 let _ = stream.read_u8().await;
                 drop(self);
             }
-            Then::Linger => drop(timeout(idle, stream.read_u8()).await),
-            Then::Close => drop(stream.shutdown().await),
-            Then::CloseBoth(other) => {
+            NextAction::Linger => drop(timeout(idle, stream.read_u8()).await),
+            NextAction::Close => drop(stream.shutdown().await),
+            NextAction::CloseBoth(other) => {
                 if let Some(task) = self.shared.state().registered.remove(&other) {
                     task.abort();
                 }
                 drop(stream.shutdown().await);
             }
-            Then::Exit => {
+            NextAction::Exit => {
                 drop(stream.shutdown().await);
                 self.shared.kill.send_replace(true);
             }

@@ -18,7 +18,7 @@ pub(super) fn unwrap(mut arguments: Bytes) -> Result<(FunctionName, Bytes), Deco
     let mut name = FunctionName { module: atom("erlang"), function: atom("apply") };
     for _ in 0..MAX_DEPTH {
         let mut decoder = Decoder::new(&arguments);
-        if name.module != "erlang" || name.function != "apply" || !decoder.pass_bytes(LIST_OF_THREE) {
+        if name.module != "erlang" || name.function != "apply" || !decoder.skip_prefix(LIST_OF_THREE) {
             break;
         }
         name = FunctionName { module: decoder.atom()?, function: decoder.atom()? };

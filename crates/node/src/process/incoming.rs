@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::Watcher;
+use beamline_proto::links::Watcher;
 use beamline_term::codec::encode;
 use beamline_term::{Pid, Reference};
 use bytes::Bytes;
@@ -147,7 +147,7 @@ impl Inner {
             return;
         };
         let unwatched = process.with(|state| {
-            let through = state.links.through(alias)?;
+            let through = state.links.deliver_to_alias(alias)?;
             if through.spent {
                 self.processes.remove_alias(number);
                 // The monitor signal may still be pending.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::Watcher;
+use beamline_proto::links::Watcher;
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Pid, Reference, Term};
 use bytes::Bytes;

@@ -173,10 +173,10 @@ impl Message {
                 decoder.pid().ok()?;
             }
             5 => {
-                decoder.pass().ok()?;
+                decoder.discard().ok()?;
                 decoder.reference().ok()?;
                 decoder.atom().ok().filter(|kind| kind == "process")?;
-                decoder.pass().ok()?;
+                decoder.discard().ok()?;
             }
             _ => return None,
         }

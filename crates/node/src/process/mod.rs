@@ -37,7 +37,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use beamline_proto::NodeName;
-use beamline_proto::ties::Alias;
+use beamline_proto::links::Alias;
 use beamline_term::{Atom, Pid, Reference, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

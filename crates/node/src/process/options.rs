@@ -1,6 +1,6 @@
 //! Options for monitors and aliases.
 
-use beamline_proto::ties::Alias;
+use beamline_proto::links::Alias;
 use beamline_term::Term;
 
 /// The rule for when an alias is deactivated.

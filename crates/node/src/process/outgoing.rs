@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::{Alias, Watch, Watcher};
+use beamline_proto::links::{Alias, Watch, Watcher};
 use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 
@@ -53,14 +53,14 @@ impl Inner {
         }
         if let Some(other) = self.process(pid) {
             return ProcessState::with_both(sender, &other, |a, b| {
-                a.links.unlink_here(pid);
-                b.links.unlink_here(&sender.pid);
+                a.links.unlink_local(pid);
+                b.links.unlink_local(&sender.pid);
             });
         }
         sender.with(|state| {
             state.pending.unlink(pid);
             // A linked local process may have exited, with its signal still in transit.
-            state.links.unlink_here(pid);
+            state.links.unlink_local(pid);
             let id = self.ids.unlink_id();
             if let Some(ConnectionRef(connection)) = state.links.unlink(pid, id) {
                 let control = Control::UnlinkId { id, from: sender.pid.clone(), to: pid.clone() };

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use beamline_proto::NodeName;
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::Watch;
+use beamline_proto::links::Watch;
 use beamline_term::Atom;
 use beamline_term::codec::encode;
 use bytes::Bytes;

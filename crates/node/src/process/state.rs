@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use beamline_proto::NodeName;
 use beamline_proto::control::Target;
-use beamline_proto::ties::{Farewell, Ties};
+use beamline_proto::links::{ExitSignals, LinkTable};
 use beamline_term::{Atom, Pid, Reference};
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
@@ -92,7 +92,7 @@ pub struct ProcessInfo {
 /// under this lock, so that they are sent in the order of the changes.
 #[derive(Debug)]
 pub(crate) struct LockedState {
-    pub(crate) links: Ties<ConnectionRef>,
+    pub(crate) links: LinkTable<ConnectionRef>,
     pub(super) pending: PendingSignals,
     group_leader: Pid,
     trap_exit: bool,
@@ -107,7 +107,7 @@ pub(crate) struct LockedState {
 /// The data needed to clean up after a process has exited.
 pub(super) struct ExitedProcess {
     pub(super) reason: Bytes,
-    pub(super) signals: Farewell<ConnectionRef>,
+    pub(super) signals: ExitSignals<ConnectionRef>,
     pub(super) name: Option<Atom>,
     pub(super) exit_sender: Option<oneshot::Sender<Bytes>>,
 }
@@ -116,7 +116,7 @@ impl ProcessState {
     pub(crate) fn new(pid: Pid, number: u64, spawn_info: SpawnInfo, mailbox_bytes: usize) -> ProcessState {
         let SpawnInfo { parent, group_leader, entry_point } = spawn_info;
         let state = LockedState {
-            links: Ties::default(),
+            links: LinkTable::default(),
             pending: PendingSignals::default(),
             group_leader,
             trap_exit: false,
@@ -361,7 +361,7 @@ impl ProcessState {
         };
         self.mailbox.close();
         self.exited.notify_waiters();
-        ExitedProcess { reason, signals: links.end(), name, exit_sender }
+        ExitedProcess { reason, signals: links.into_exit_signals(), name, exit_sender }
     }
 
     /// Waits until the process has exited.

@@ -97,7 +97,7 @@ async fn string_reasons_become_atoms() {
         me.trap_exit(true);
         while me.receive().await.is_some() {}
     });
-    node.exit(&trapping, "kill");
+    node.send_exit(&trapping, "kill");
     assert!(!node.is_alive(&trapping));
     let server = node.start_server(Room::new(&node)).await.unwrap();
     assert!(server.stop("normal").await.unwrap().reason.is_atom("normal"));
@@ -222,7 +222,7 @@ async fn failed_start_returns_the_exit_reason() {
         assert_eq!(error, StartServerError::Init { reason: panic });
         let send_exit = async {
             until("the server is starting", || node.whereis("db").is_some()).await;
-            node.exit(&node.whereis("db").unwrap(), "overload");
+            node.send_exit(&node.whereis("db").unwrap(), "overload");
         };
         let (started, ()) = tokio::join!(node.start_server(Stuck).name("db").into_future(), send_exit);
         assert_eq!(started.unwrap_err(), StartServerError::Init { reason: atom("overload").into() });
@@ -233,7 +233,7 @@ async fn failed_start_returns_the_exit_reason() {
 #[tokio::test]
 async fn exit_with_an_undecodable_reason_is_still_handled() {
     let node = standalone_node().await;
-    let send_exit = |pid: &Pid| node.exit(pid, Term::from(BigInt::from(1) << 530_000));
+    let send_exit = |pid: &Pid| node.send_exit(pid, Term::from(BigInt::from(1) << 530_000));
     let weak = node.weak();
     let child = ChildSpec::named_server("child", move || Room::new(&weak));
     let _supervisor = Supervisor::new(Strategy::OneForOne).child(child).start(&node).await.unwrap();

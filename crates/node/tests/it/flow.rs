@@ -202,7 +202,7 @@ async fn exit_does_not_overtake_a_large_message_from_the_same_process() {
     let (pid, mut rx) = listener(&b, "sink");
     a.send(&pid, &(1, Binary::from(vec![1; 9 << 20]))).await.unwrap();
     // `exit` does not wait for queue space, and has the same sender as the message.
-    a.exit(&pid, atom("stop"));
+    a.send_exit(&pid, atom("stop"));
     let first = next(&mut rx).await;
     assert_eq!(first.as_tuple().unwrap()[0].as_i64(), Some(1), "the message arrives first");
     let second = next(&mut rx).await;
@@ -289,7 +289,7 @@ async fn peer_that_does_not_read_acknowledgements_is_disconnected() {
     let (a, b, gates) = apart_with(|b| b.limits(limits)).await;
     let (pid, _rx) = listener(&b, "sink");
     let mut events = b.events();
-    b.exit(&pid, atom("kill"));
+    b.send_exit(&pid, atom("kill"));
     gates.from_b.send_replace(false);
     // Each monitor causes a DOWN in reply.
     a.spawn(|me| async move {

@@ -278,7 +278,7 @@ async fn start_with_parent(node: &Node) -> (Pid, Server<Counter>, mpsc::Unbounde
 async fn linked_server_exits_with_its_parent() {
     let node = standalone_node().await;
     let (parent, server, mut rx) = start_with_parent(&node).await;
-    node.exit(&parent, atom("oops"));
+    node.send_exit(&parent, atom("oops"));
     until("the server exits", || !node.is_alive(server.pid().unwrap())).await;
     assert_eq!(rx.recv().await, None, "terminate only runs if the server traps exits");
 }
@@ -289,7 +289,7 @@ async fn suspended_server_terminates_when_its_parent_exits() {
     let (parent, server, mut rx) = start_with_parent(&node).await;
     server.call(&CounterCall::TrapExits).await.unwrap();
     system(&node, server.pid().unwrap(), atom("suspend")).await;
-    node.exit(&parent, atom("shutdown"));
+    node.send_exit(&parent, atom("shutdown"));
     let event = timeout(DEADLINE, rx.recv()).await;
     assert_eq!(event, Ok(Some("terminate :shutdown".to_owned())));
 }

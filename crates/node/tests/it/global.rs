@@ -125,7 +125,7 @@ async fn name_is_free_immediately_after_a_kill() {
     for _ in 0..200 {
         let pid = idle(&node);
         node.global().register("it", &pid).await.unwrap();
-        node.exit(&pid, atom("kill"));
+        node.send_exit(&pid, atom("kill"));
     }
 }
 

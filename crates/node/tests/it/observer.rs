@@ -59,7 +59,7 @@ async fn process_info_describes_a_process() {
     assert!(b.call::<Term>(a.name(), ("erlang", "process_info"), (pid.clone(), atom("secrets"))).await.is_err());
     let all = rpc(&b, &a, "erlang", "processes", vec![]).await;
     assert!(all.as_list().unwrap().iter().any(|other| other.as_pid() == Some(&pid)), "{all}");
-    a.exit(&pid, atom("kill"));
+    a.send_exit(&pid, atom("kill"));
     until("the process exits", || !a.is_alive(&pid)).await;
     let gone = rpc(&b, &a, "erlang", "process_info", vec![pid.into(), Term::atom("links")]).await;
     assert_eq!(gone, Term::atom("undefined"));

@@ -33,7 +33,7 @@ async fn members_are_replicated_and_leave_with_their_process_or_node() {
     assert!(!pg_b.leave("other", std::slice::from_ref(&late)).await);
     until("one membership remains", || pg_a.members(&"g".into()).remote() == [late.clone()]).await;
 
-    a.exit(&early, beamline_term::atom("kill"));
+    a.send_exit(&early, beamline_term::atom("kill"));
     until("the killed process leaves", || pg_b.members(&"g".into()).remote().is_empty()).await;
     b.stop().await;
     until("b's members left", || pg_a.groups().is_empty()).await;

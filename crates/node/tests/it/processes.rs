@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::common::{DEADLINE, own_epmd, run, until};
 use beamline_node::{
-    AliasKind, CallError, Down, Exit, Listen, Message, Module, MonitorOptions, NameTaken, Node, Process, Raise, Request,
+    AliasKind, CallError, Down, Exit, Listen, LocalRegisterError, Message, Module, MonitorOptions, Node, Process,
+    Raise, Request,
 };
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Reference, Term, atom};
@@ -133,17 +134,17 @@ async fn exit_2_can_be_trapped_unless_the_reason_is_kill() {
         let (trapping, mut rx) = listener(host, true);
         a.send(&trapping, "ready").await.unwrap();
         rx.recv().await.unwrap();
-        a.exit(&trapping, atom("normal"));
+        a.send_exit(&trapping, atom("normal"));
         let exit: Exit = rx.recv().await.unwrap().as_exit().unwrap();
         assert!(exit.reason.is_atom("normal"));
-        a.exit(&trapping, atom("kill"));
+        a.send_exit(&trapping, atom("kill"));
         until("the process is killed", || !host.is_alive(&trapping)).await;
 
         let plain = idle(host);
-        a.exit(&plain, atom("normal"));
+        a.send_exit(&plain, atom("normal"));
         a.ping(host.name()).await.unwrap();
         assert!(host.is_alive(&plain), "`normal` from another process is ignored");
-        a.exit(&plain, atom("enough"));
+        a.send_exit(&plain, atom("enough"));
         until("the process exits", || !host.is_alive(&plain)).await;
     }
 }
@@ -223,7 +224,7 @@ async fn signals_to_a_node_that_is_not_connected_keep_their_order() {
         assert_eq!(rx.recv().await.unwrap().as_exit().unwrap().reason, number.into());
     }
     assert_eq!(rx.recv().await.unwrap().decode::<i64>().unwrap(), 3);
-    b.exit(&pid, atom("kill"));
+    b.send_exit(&pid, atom("kill"));
     until("the monitor, which was set first, has fired", || !a.is_alive(&sender)).await;
 }
 
@@ -311,7 +312,7 @@ async fn lost_connection_fires_each_link_and_monitor_once() {
     // The old links and monitors do not fire again on a new connection.
     a.connect(b.name()).await.unwrap();
     assert!(!a.is_alive(&mine));
-    b.exit(&other, atom("kill"));
+    b.send_exit(&other, atom("kill"));
     a.ping(b.name()).await.unwrap();
 }
 
@@ -350,7 +351,7 @@ async fn concurrent_remote_link_and_unlink_leave_no_state() {
     until("both are done", || done.load(Ordering::SeqCst) == 2).await;
     until("no links remain", || ties(&a, &one) == 0 && ties(&b, &two) == 0).await;
     // The exit of one process no longer affects the other.
-    a.exit(&one, atom("oops"));
+    a.send_exit(&one, atom("oops"));
     until("the process exits", || !a.is_alive(&one)).await;
     a.ping(b.name()).await.unwrap();
     assert!(b.is_alive(&two));
@@ -383,7 +384,7 @@ async fn local_link_and_unlink_update_both_ends_together() {
         second.await.unwrap();
         for pid in [&one, &two] {
             assert_eq!(node.process_info(pid).unwrap().ties, 0);
-            node.exit(pid, atom("kill"));
+            node.send_exit(pid, atom("kill"));
         }
     }
 }
@@ -540,14 +541,14 @@ async fn process_has_at_most_one_name_until_it_exits() {
     let (pid, other) = (idle(&node), idle(&node));
     node.register("name", &pid).unwrap();
     assert_eq!(node.whereis("name"), Some(pid.clone()));
-    assert!(matches!(node.register("name", &other), Err(NameTaken::Taken { pid: taken, .. }) if taken == pid));
-    assert!(matches!(node.register("second", &pid), Err(NameTaken::HasName { name, .. }) if name == "name"));
+    assert!(matches!(node.register("name", &other), Err(LocalRegisterError::Taken { pid: taken, .. }) if taken == pid));
+    assert!(matches!(node.register("second", &pid), Err(LocalRegisterError::HasName { name, .. }) if name == "name"));
     assert_eq!(node.whereis("second"), None);
     assert!(node.unregister("name") && !node.unregister("name"));
     node.register("second", &pid).unwrap();
-    node.exit(&pid, atom("kill"));
+    node.send_exit(&pid, atom("kill"));
     until("the name is gone", || node.whereis("second").is_none()).await;
-    assert!(matches!(node.register("x", &pid), Err(NameTaken::NoProcess { .. })));
+    assert!(matches!(node.register("x", &pid), Err(LocalRegisterError::NoProcess { .. })));
     node.register("second", &other).unwrap();
 }
 
@@ -557,12 +558,12 @@ async fn name_is_free_immediately_after_an_exit() {
     for _ in 0..500 {
         let (first, second) = (idle(&node), idle(&node));
         node.register("name", &first).unwrap();
-        node.exit(&first, atom("kill"));
+        node.send_exit(&first, atom("kill"));
         // The process's task might not have been dropped yet.
         assert_eq!(node.process_info(&first), None);
         assert_eq!(node.whereis("name"), None);
         node.register("name", &second).unwrap();
-        node.exit(&second, atom("kill"));
+        node.send_exit(&second, atom("kill"));
     }
 }
 

@@ -57,7 +57,7 @@ async fn flush(from: &Node, to: &Node) {
     from.send(("sink", to.name()), &1).await.unwrap();
     next(&mut rx).await;
     to.unregister("sink");
-    to.exit(&pid, atom("kill"));
+    to.send_exit(&pid, atom("kill"));
 }
 
 async fn join_all<T>(tasks: Vec<JoinHandle<T>>) -> Vec<T> {
@@ -349,7 +349,7 @@ async fn signals_queued_for_an_unconnected_node_are_limited() {
 async fn send_queued_behind_a_connection_attempt_fails_when_the_node_stops() {
     let (a, _release, mut lookups) = node_with_blocked_resolver(Limits::default()).await;
     let ghost = pid_on("ghost");
-    a.exit(&ghost, "shutdown");
+    a.send_exit(&ghost, "shutdown");
     lookups.recv().await.unwrap();
     let node = a.clone();
     let mut sending = tokio::spawn(async move { node.send(&ghost, "late").await });

@@ -68,7 +68,7 @@ async fn pg_scope_keeps_its_members_after_a_restart() {
     until("the service restarts", || b.whereis("pg").is_some_and(|pid| pid != before)).await;
     until("both nodes see all members again", is_synced).await;
     assert!(pg_b.leave("workers", std::slice::from_ref(&on_b)).await, "the restarted scope handles requests");
-    b.exit(&on_b, atom("kill"));
+    b.send_exit(&on_b, atom("kill"));
     until("the killed member leaves", || [&pg_a, &pg_b].iter().all(|pg| pg.members(&group).iter().eq([&on_a]))).await;
 }
 
@@ -93,7 +93,7 @@ async fn repeated_service_restarts_back_off() {
         let (started_at, mut kills) = (Instant::now(), 0);
         while started_at.elapsed() < Duration::from_secs(30) {
             if let Some(pid) = node.whereis(service) {
-                node.exit(&pid, atom("kill"));
+                node.send_exit(&pid, atom("kill"));
                 kills += 1;
             }
             sleep(Duration::from_millis(1)).await;
@@ -101,7 +101,7 @@ async fn repeated_service_restarts_back_off() {
         assert!((30..60).contains(&kills), "{service} was killed {kills} times");
         until("the service restarts", || node.whereis(service).is_some()).await;
         sleep(Duration::from_secs(60)).await;
-        node.exit(&node.whereis(service).unwrap(), atom("kill"));
+        node.send_exit(&node.whereis(service).unwrap(), atom("kill"));
         sleep(Duration::from_millis(5)).await;
         assert!(node.whereis(service).is_some(), "{service} restarts immediately after a quiet period");
     }

@@ -260,7 +260,7 @@ async fn tree_stops_from_the_leaves_up() {
     log.take();
     // Kill the inner supervisor, which the root then restarts.
     let inner = pid_of(&root, "inner").await.unwrap();
-    node.exit(&inner, atom("kill"));
+    node.send_exit(&inner, atom("kill"));
     until_settled(&node, &inner, &root).await;
     until_started(&log, 4).await;
     let mut events = log.take();
@@ -324,7 +324,7 @@ async fn panic_in_a_child_factory_is_retried_without_affecting_siblings() {
     let supervisor = supervisor.child(child("a", &log)).child(fragile).start(&node).await.unwrap();
     let other = pid_of(&supervisor, "a").await;
     let pid = pid_of(&supervisor, "b").await.unwrap();
-    node.exit(&pid, atom("kill"));
+    node.send_exit(&pid, atom("kill"));
     crate::common::until("the third start is attempted", || starts.load(Ordering::SeqCst) == 3).await;
     assert!(pid_of(&supervisor, "b").await.is_some_and(|new| new != pid));
     assert_eq!(pid_of(&supervisor, "a").await, other);

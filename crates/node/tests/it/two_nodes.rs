@@ -214,7 +214,7 @@ async fn messages_monitors_and_links_cross_nodes() {
     });
     until("the monitor is set or has fired", || a.is_connected(b.name())).await;
     a.ping(b.name()).await.unwrap();
-    a.exit(&counter, atom("kill"));
+    a.send_exit(&counter, atom("kill"));
     let (tag, _, _, pid, reason) = timeout(Duration::from_secs(60), rx).await.unwrap().unwrap();
     assert_eq!((tag.as_str(), &pid, reason.as_str()), ("DOWN", &counter, "killed"));
     // Linking to the dead process makes this one exit.
@@ -247,6 +247,6 @@ async fn global_names_are_shared_and_removed_when_their_process_exits() {
     until("b knows the name", || b.global().whereis(&"here".into()) == Some(holder.clone())).await;
     let rival = b.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     assert!(b.global().register("here", &rival).await.is_err());
-    a.exit(&holder, atom("kill"));
+    a.send_exit(&holder, atom("kill"));
     until("the name is gone", || b.global().names().is_empty() && a.global().names().is_empty()).await;
 }

@@ -160,7 +160,7 @@ fn spawn_request(decoder: &mut Decoder<'_>, operation: i64, arity: usize) -> Res
 pub(super) fn options(decoder: &mut Decoder<'_>) -> Result<SpawnOptions, DecodeError> {
     let mut options = SpawnOptions::default();
     if decoder.peek_tag()? != tag::LIST {
-        decoder.pass()?;
+        decoder.discard()?;
         return Ok(options);
     }
     for _ in 0..decoder.list_header()? {
@@ -177,13 +177,13 @@ pub(super) fn options(decoder: &mut Decoder<'_>) -> Result<SpawnOptions, DecodeE
                 options.link |= name == "link";
                 options.monitor |= name == "monitor";
             }
-            _ => decoder.pass()?,
+            _ => decoder.discard()?,
         }
         for _ in 0..more {
-            decoder.pass()?;
+            decoder.discard()?;
         }
     }
-    decoder.pass()?;
+    decoder.discard()?;
     Ok(options)
 }
 

@@ -110,32 +110,32 @@ fn find_offsets(body: &Bytes) -> Option<Offsets> {
     // Offsets are 32 bits wide, so a larger body goes to the general decoder.
     u32::try_from(body.len()).ok()?;
     let mut decoder = Decoder::new(body);
-    if !decoder.pass_bytes(SPAWN_REQUEST) {
+    if !decoder.skip_prefix(SPAWN_REQUEST) {
         return None;
     }
-    decoder.pass_reference().ok()?;
+    decoder.skip_reference().ok()?;
     let from = decoder.position();
     if !body[from..].starts_with(PID) {
         return None;
     }
-    decoder.pass_pid().ok()?;
+    decoder.skip_pid().ok()?;
     let leader = decoder.position();
-    decoder.pass_pid().ok()?;
+    decoder.skip_pid().ok()?;
     let entry_point = decoder.position();
-    if !decoder.pass_bytes(ENTRY_POINT) {
+    if !decoder.skip_prefix(ENTRY_POINT) {
         return None;
     }
-    if !decoder.pass_bytes(MONITOR) {
+    if !decoder.skip_prefix(MONITOR) {
         let options = decode::options(&mut decoder).ok()?;
         if options.link || !options.monitor {
             return None;
         }
     }
-    if !decoder.pass_bytes(LIST_OF_FOUR) {
+    if !decoder.skip_prefix(LIST_OF_FOUR) {
         return None;
     }
     let tag = decoder.position();
-    decoder.pass_reference().ok()?;
+    decoder.skip_reference().ok()?;
     let module = decoder.position();
     let function = module + atom_length(&body[module..])?;
     let arguments = function + atom_length(body.get(function..)?)?;

@@ -93,7 +93,8 @@ async fn signals(mut me: Process) -> beamline::Result<()> {
     me.link(&child);
     let timer: Timer = me.send_after(Duration::from_secs(60), me.pid(), "late");
     me.send(&child, me.pid()).await?;
-    let message: Message = me.receive_matching(|message| message.is_tagged("done", 2)).await.expect("the process is alive");
+    let message: Message =
+        me.receive_matching(|message| message.is_tagged("done", 2)).await.expect("the process is alive");
     assert_eq!(message.decode::<(String, i64)>()?, ("done".to_owned(), 1));
     assert_eq!(me.receive_down(&monitor).await.expect("the process is alive").reason, Term::atom("finished"));
     let exit: Exit = me.receive().await.and_then(|message| message.as_exit()).expect("an exit signal");
@@ -102,7 +103,10 @@ async fn signals(mut me: Process) -> beamline::Result<()> {
 
     let alias = me.alias(AliasKind::Reply);
     me.send(&alias, "by alias").await?;
-    assert_eq!(me.receive_within(Duration::from_secs(5)).await.expect("the process is alive").term()?, Term::from("by alias"));
+    assert_eq!(
+        me.receive_within(Duration::from_secs(5)).await.expect("the process is alive").term()?,
+        Term::from("by alias")
+    );
     let gone = me.monitor_with(&child, MonitorOptions::new().tag(atom("GONE")));
     let message = me.receive_matching_within(Duration::from_secs(5), |_| true).await.expect("a message");
     assert!(message.is_tagged("GONE", 5));

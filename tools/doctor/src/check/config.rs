@@ -99,6 +99,6 @@ mod tests {
         let chosen = |options: &mut Options| (options.cookies.ignored, options.cookies.chosen) = (other(), true);
         assert_eq!(finding_codes(chosen), [""; 0]);
         assert_eq!(finding_codes(|options| options.wrong_topologies = Some("x".to_owned())), ["BL109"]);
-        assert_eq!(finding_codes(|options| options.topologies = Topologies::from_choice("nothing", None)), ["BL109"]);
+        assert_eq!(finding_codes(|options| options.topologies = Topologies::from_strategy("nothing", None)), ["BL109"]);
     }
 }

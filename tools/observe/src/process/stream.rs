@@ -33,7 +33,7 @@ pub(super) async fn collect(client: &NodeClient<'_>, top: TopProcesses) -> Resul
         Ok(Ok(result)) => result,
         Ok(Err(_)) => Err(QueryError::Lost { node: peer, question: QUERY.to_owned() }),
         Err(_) => {
-            node.exit(&pid, beamline_term::atom("kill"));
+            node.send_exit(&pid, beamline_term::atom("kill"));
             Err(QueryError::Late { node: peer, question: QUERY.to_owned(), after: TIMEOUT })
         }
     }
@@ -87,7 +87,7 @@ fn read_chunk(message: &Message, top: &mut TopProcesses) -> Result<(), DecodeErr
     if decoder.tuple_header()? != 3 || decoder.atom()? != "procs_info" {
         return Ok(());
     }
-    decoder.pass()?;
+    decoder.discard()?;
     let count = decoder.list_header()?;
     (0..count).try_for_each(|_| top.read(message.encoded(), &mut decoder))
 }

@@ -61,11 +61,11 @@ impl RawProcess {
     fn read(record: &Bytes) -> Result<RawProcess, DecodeError> {
         let mut decoder = Decoder::new(record);
         decoder.tuple_header()?;
-        decoder.pass()?;
+        decoder.discard()?;
         let pid = decoder.pid()?;
         let (memory, reductions) = (decoder.unsigned()?, decoder.unsigned()?);
         let name = decoder.skip()?;
-        decoder.pass()?;
+        decoder.discard()?;
         let current = decoder.skip()?;
         Ok(RawProcess { pid, memory, reductions, queue: decoder.unsigned()?, name, current })
     }
@@ -107,12 +107,12 @@ impl TopProcesses {
         let start = decoder.position();
         let arity = decoder.tuple_header()?;
         if arity != 8 {
-            return (0..arity).try_for_each(|_| decoder.pass());
+            return (0..arity).try_for_each(|_| decoder.discard());
         }
-        decoder.pass()?;
+        decoder.discard()?;
         let pid = decoder.pid()?;
         let (memory, reductions) = (decoder.unsigned()?, decoder.unsigned()?);
-        (0..3).try_for_each(|_| decoder.pass())?;
+        (0..3).try_for_each(|_| decoder.discard())?;
         let queue = decoder.unsigned()?;
         let number = match self.sort {
             Sort::Memory => Some(memory),

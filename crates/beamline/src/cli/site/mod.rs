@@ -96,11 +96,11 @@ impl<'a> SiteServer<'a> {
         }
         let origin = format!("http://{}:{}", host_of(address), address.port());
         let token_files = (!has_password).then(|| TokenFiles::write(&web, command, address.port())).flatten();
-        print(&web.entry(&origin));
+        print(&web.sign_in_url(&origin));
         let note = token_files.as_ref().map(TokenFiles::location_note).unwrap_or_default();
         eprintln!("the {command} is running{note}; press Ctrl-C to stop");
         if arguments.open {
-            open(&web.entry_once(&origin));
+            open(&web.single_use_url(&origin));
         }
         web.serve_until(listener, interrupted()).await.map_err(|error| fail(&error, Exit::Config))
     }

@@ -42,7 +42,7 @@ pub(super) fn load_or_create_token(path: &Path) -> Result<Token, FileError> {
         return Ok(token);
     }
     let text = read_private(path)?;
-    Token::kept(text.trim()).map_err(|source| FileError::Secret { place: path.display().to_string(), source })
+    Token::parse(text.trim()).map_err(|source| FileError::Secret { place: path.display().to_string(), source })
 }
 
 /// Reads a file, unless users other than its owner and group can access it.

@@ -1,7 +1,7 @@
 //! The actions of simulated processes and nodes, chosen by the seed.
 
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::{Alias, Ties, Watch};
+use beamline_proto::links::{Alias, LinkTable, Watch};
 use beamline_term::codec::encode;
 use beamline_term::{Creation, Pid, Reference};
 use bytes::Bytes;
@@ -139,7 +139,7 @@ impl World {
         let node = &mut self.nodes[side_of(pid)];
         node.named.take_if(|named| named == pid);
         self.exit_reasons.insert(pid.clone(), exit_reason.clone());
-        let mut cleanup = process.links.end();
+        let mut cleanup = process.links.into_exit_signals();
         // Sort, so that a seed always produces the same schedule.
         cleanup.links.sort();
         cleanup.watchers.sort_by(|(one, _), (two, _)| one.cmp(two));
@@ -176,7 +176,7 @@ impl World {
         let alias = self.reference(side);
         let node = &self.nodes[side];
         let pid = Pid::new(NODES[side].clone(), node.numbers, 0, node.creation);
-        let mut links = Ties::default();
+        let mut links = LinkTable::default();
         links.alias(alias.clone(), Alias::Explicit);
         let traps = self.random(3) > 0;
         let process = Process { links, traps, alias, linked: Default::default(), watching: Default::default() };

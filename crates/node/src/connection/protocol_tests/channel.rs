@@ -3,7 +3,7 @@
 use std::io::IoSlice;
 
 use beamline_proto::control::{Control, Message, Target};
-use beamline_proto::frame::{Frame, Reader, WHOLE};
+use beamline_proto::frame::{Frame, MAX_UNFRAGMENTED, Reader};
 use beamline_proto::handshake::{Acceptor, Initiator, Status};
 use beamline_term::{Creation, Pid};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -68,7 +68,7 @@ impl World {
         let Endpoint::Up(up) = &mut channel.endpoints[side] else { panic!("sent on a connection that is not up") };
         let taken = &mut up.taken;
         let cost = |size| {
-            let cost = Cost::of(size, size > WHOLE);
+            let cost = Cost::of(size, size > MAX_UNFRAGMENTED);
             *taken += cost;
             cost
         };

@@ -26,7 +26,7 @@ use std::panic::catch_unwind;
 
 use beamline_proto::control::Target;
 use beamline_proto::flags::Flags;
-use beamline_proto::ties::Ties;
+use beamline_proto::links::LinkTable;
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Creation, Pid, Reference, atom};
 use bytes::Bytes;
@@ -44,7 +44,7 @@ const NODES: [Atom; 2] = [atom("a@h"), atom("b@h")];
 const NAME: Atom = atom("server");
 
 struct Process {
-    links: Ties<ConnectionId>,
+    links: LinkTable<ConnectionId>,
     traps: bool,
     alias: Reference,
     /// The processes whose exit signal must arrive, unless either side unlinks.

@@ -1,7 +1,7 @@
 //! Handles incoming signals like `process::incoming`, and checks exit notifications.
 
 use beamline_proto::control::{Control, Target};
-use beamline_proto::ties::Watcher;
+use beamline_proto::links::Watcher;
 use beamline_term::{Pid, Reference};
 use bytes::Bytes;
 

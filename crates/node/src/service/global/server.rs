@@ -138,7 +138,7 @@ impl NameServer {
             Input::MonitorFailed(pid) => self.core.process_down(&pid, now),
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
-            Input::Disconnect(node) => self.core.part(&node, now),
+            Input::Disconnect(node) => self.core.disconnect_gracefully(&node, now),
             Input::CallReplied(id, outcome) => self.core.reply(id, outcome, now),
             Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
             Input::Request(request, sender) => {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use beamline_proto::control::{Control, ControlError, Down, Execute, Signal, SpawnRequest, Started};
-use beamline_proto::ties::Watcher;
+use beamline_proto::links::Watcher;
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{Atom, DecodeError, Pid, Reference};
 use bytes::Bytes;
@@ -85,7 +85,7 @@ pub(crate) fn execute(
     now: Instant,
 ) -> Result<Option<Instant>, ControlError> {
     let Some((module, function)) = execute.name().filter(|_| CallPermit::refusal(node, true).is_none()) else {
-        let (whole, payload) = execute.whole()?;
+        let (whole, payload) = execute.decode()?;
         return Ok(request(node, connection, whole, payload, now));
     };
     let (pid, leader) = (node.ids.pid(), || execute.group_leader());
@@ -101,7 +101,7 @@ pub(crate) fn execute(
     }
     let reason = exit.map(ExitReason::into_reason);
     let tag = Some(Bytes::copy_from_slice(execute.tag()));
-    let (whole, _) = execute.whole()?;
+    let (whole, _) = execute.decode()?;
     run_as_process(node, connection, *whole, Task { pid, call, size, started_at: now, tag, reason });
     Ok(finished_at)
 }

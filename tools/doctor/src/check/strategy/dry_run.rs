@@ -18,7 +18,7 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
     let local_name = local_name(context);
     #[cfg(feature = "kubernetes")]
     if let Some(kubernetes) = (topology.strategy() as &dyn std::any::Any).downcast_ref::<Kubernetes>() {
-        let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.ask(&local_name)).await;
+        let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.list_nodes(&local_name)).await;
         return match result {
             Ok(Ok(names)) => check_discovered(topology.name(), context, names),
             Ok(Err(error)) => kubernetes_finding(topology.name(), &error).into(),

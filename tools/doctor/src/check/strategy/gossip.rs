@@ -52,7 +52,7 @@ impl GossipListener {
         let mut tasks = JoinSet::new();
         let topologies = options.topologies.iter().filter_map(|topology| {
             let gossip = gossip_of(topology)?;
-            let log = match gossip.overhear() {
+            let log = match gossip.listen() {
                 Ok(heartbeats) => {
                     let log = Arc::new(HeartbeatLog::default());
                     let task_log = Arc::clone(&log);

@@ -9,7 +9,7 @@ mod job;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use beamline_console::{Completion, Context, Evaluator, Outlet};
+use beamline_console::{Completion, Context, Evaluator, GroupLeader};
 use beamline_node::{Cookie, Node};
 use beamline_proto::NodeName;
 use tokio::sync::watch;
@@ -73,7 +73,7 @@ struct CellData {
     output: Option<Arc<Output>>,
     /// The cell's I/O server. It lives as long as the cell, because spawned processes can print after the cell
     /// finishes.
-    outlet: Option<Arc<Outlet>>,
+    outlet: Option<Arc<GroupLeader>>,
     /// Pending input requests from the cell's processes.
     pending_inputs: Vec<PendingInput>,
     /// The visitor who last queued the cell, for the audit log.

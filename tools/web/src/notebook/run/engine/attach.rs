@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use beamline_console::{Evaluated, Evaluator, Lane, Language, Outlet, Style, Text};
+use beamline_console::{EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language};
 use beamline_node::{CallError, Cookie, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
@@ -79,10 +79,10 @@ impl SharedState {
 
 /// Connects to the node, then waits for the connection to close.
 async fn connect_and_monitor(node: &Node, target: &NodeName, shared: &Weak<SharedState>, generation: u64) {
-    let outlet = Outlet::new(node, Arc::new(NullDevice));
+    let outlet = GroupLeader::new(node, Arc::new(NullDevice));
     let variables = shared.upgrade().map(|shared| shared.lock().variables.clone()).unwrap_or_default();
     let connected = async {
-        let evaluator = Evaluator::start(node, target, Style::default(), &outlet, CONNECT_TIMEOUT).await;
+        let evaluator = Evaluator::start(node, target, EvalOptions::default(), &outlet, CONNECT_TIMEOUT).await;
         let evaluator = evaluator.map_err(|error| describe_error(&error))?;
         bind_variables(&evaluator, &outlet, &variables).await.map(|()| evaluator)
     };
@@ -117,7 +117,11 @@ fn describe_error(error: &CallError) -> String {
 }
 
 /// Binds the initial variables in the root context.
-async fn bind_variables(evaluator: &Evaluator, outlet: &Outlet, variables: &[(String, String)]) -> Result<(), String> {
+async fn bind_variables(
+    evaluator: &Evaluator,
+    outlet: &GroupLeader,
+    variables: &[(String, String)],
+) -> Result<(), String> {
     if variables.is_empty() {
         return Ok(());
     }
@@ -125,7 +129,7 @@ async fn bind_variables(evaluator: &Evaluator, outlet: &Outlet, variables: &[(St
         format!("{name} = {}\n", Inspect::new(&Term::from(value.as_str())).printable_limit(usize::MAX))
     };
     let code: String = variables.iter().map(bind).collect();
-    let text = Text {
+    let text = EvalRequest {
         code: &code,
         language: Language::Elixir,
         file: "notebook",

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use beamline_console::{Device, Reading};
+use beamline_console::{Device, ReadLineFuture};
 use tokio::time::Instant;
 
 use super::SharedState;
@@ -55,7 +55,7 @@ impl Device for CellDevice {
         self.append(text);
     }
 
-    fn read_line(self: Arc<Self>, prompt: String) -> Reading {
+    fn read_line(self: Arc<Self>, prompt: String) -> ReadLineFuture {
         Box::pin(request_input(self.shared.clone(), self.cell, prompt))
     }
 

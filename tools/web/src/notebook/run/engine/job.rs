@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_console::{Context, Evaluated, Evaluator, Lane, Outlet, Text};
+use beamline_console::{Context, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane};
 use beamline_elixir::{Highlight, highlight};
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
@@ -35,7 +35,7 @@ impl SharedState {
         let before = data.output.replace(Arc::new(Output::new(job.number)));
         data.revision = revision;
         let device = || CellDevice::new(Arc::downgrade(self), id);
-        let outlet = data.outlet.get_or_insert_with(|| Arc::new(Outlet::new(&self.node, Arc::new(device()))));
+        let outlet = data.outlet.get_or_insert_with(|| Arc::new(GroupLeader::new(&self.node, Arc::new(device()))));
         let (outlet, permit) = (Arc::clone(outlet), data.permit.clone());
         state.output_bytes =
             state.output_bytes.saturating_sub(before.map_or(0, |output| output.printed.retained().len()));
@@ -74,7 +74,7 @@ impl SharedState {
     }
 }
 
-async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outlet: &Outlet) -> Evaluated {
+async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outlet: &GroupLeader) -> Evaluated {
     if let Some(line) = mix_install_line(job) {
         let message = format!(
             "Cells run on {} and use the packages installed there, so Mix.install is not supported. Delete this cell \
@@ -87,7 +87,7 @@ async fn evaluate(evaluator: &Evaluator, job: &Job, root: Option<Context>, outle
         Language::Erlang => beamline_console::Language::Erlang,
         _ => beamline_console::Language::Elixir,
     };
-    let text = Text {
+    let text = EvalRequest {
         code: &job.cell.source,
         language,
         file: &format!("notebook#{}", job.cell.id.0),
