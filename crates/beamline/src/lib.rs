@@ -72,7 +72,8 @@
 //! | `remsh` | `remsh` | the server side of `iex --remsh` |
 //! | `elixir` | `shell` or `remsh` | the Elixir evaluator that both use |
 //! | `web` | `web` | the dashboard, notebooks and Prometheus metrics |
-//! | `doctor`, `observe`, `livemd` | `web` | connection checks, cluster statistics and the Livebook file format |
+//! | `doctor` | `doctor` or `web` | the checks of `beamline doctor` |
+//! | `observe`, `livemd` | `web` | cluster statistics and the Livebook file format |
 //!
 //! The feature `dns` adds DNS discovery and a host name resolver for static binaries. `kubernetes` adds discovery through
 //! the Kubernetes API. `cli` builds the `beamline` program, and `tool` builds a smaller version without the Kubernetes API,
@@ -87,7 +88,15 @@ use beamline_node::Node;
 pub use beamline_cluster as cluster;
 #[cfg(feature = "shell")]
 pub use beamline_console as console;
+#[cfg(feature = "doctor")]
+pub use beamline_doctor as doctor;
+#[cfg(any(feature = "remsh", feature = "shell"))]
+pub use beamline_elixir as elixir;
+#[cfg(feature = "web")]
+pub use beamline_livemd as livemd;
 pub use beamline_node as node;
+#[cfg(feature = "web")]
+pub use beamline_observe as observe;
 pub use beamline_proto as proto;
 pub use beamline_pubsub as pubsub;
 pub use beamline_registry as registry;
@@ -96,6 +105,7 @@ pub use beamline_remsh as remsh;
 pub use beamline_term as term;
 #[cfg(feature = "web")]
 pub use beamline_web as web;
+pub use bytes;
 
 #[cfg(feature = "flags")]
 pub mod flags;

@@ -4,8 +4,8 @@
 //! disconnects, so a draining peer keeps its connections until it stops:
 //!
 //! ```
-//! use beamline_cluster::Connector;
-//! use beamline_node::{ConnectError, Creation, Node, NodeName};
+//! use beamline::cluster::Connector;
+//! use beamline::node::{ConnectError, Creation, Node, NodeName};
 //!
 //! #[derive(Clone)]
 //! struct Draining(Node);

@@ -8,8 +8,8 @@
 //! strategy, or change how connections are made by implementing [`Connector`].
 //!
 //! ```no_run
-//! # async fn example(node: beamline_node::Node) -> Result<(), beamline_cluster::ClusterError> {
-//! use beamline_cluster::Cluster;
+//! # async fn example(node: beamline::node::Node) -> Result<(), beamline::cluster::ClusterError> {
+//! use beamline::cluster::Cluster;
 //!
 //! // Reads LIBCLUSTER_STRATEGY (for example `gossip`) or beamline.toml.
 //! let cluster = Cluster::from_env(&node).start().await?;

@@ -19,7 +19,7 @@ pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(30);
 ///
 /// ```
 /// use std::time::Duration;
-/// use beamline_cluster::{Epmd, Topology};
+/// use beamline::cluster::{Epmd, Topology};
 ///
 /// # fn example() -> Result<Topology, Box<dyn std::error::Error>> {
 /// let topology = Topology::new("fixed", Epmd::new(["app_a@10.0.0.1".parse()?]));

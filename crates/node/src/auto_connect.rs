@@ -7,7 +7,7 @@
 /// [`Cause`](crate::Cause) or with the reason `noconnection`.
 ///
 /// ```
-/// use beamline_node::{AutoConnect, Node};
+/// use beamline::node::{AutoConnect, Node};
 ///
 /// let builder = Node::builder("app_a@127.0.0.1").auto_connect(AutoConnect::Once);
 /// ```

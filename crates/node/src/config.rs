@@ -38,7 +38,7 @@ pub(crate) const TICK_INTENSITY: u32 = 4;
 /// node remembers the last 1000 released [guest](crate::Node::guest) names, and reuses them with a new creation.
 ///
 /// ```
-/// use beamline_node::{Limits, Node};
+/// use beamline::node::{Limits, Node};
 ///
 /// let mut limits = Limits::default();
 /// limits.max_message = 16 << 20;

@@ -115,7 +115,7 @@ impl Node {
     ///
     /// ```no_run
     /// # use std::time::Duration;
-    /// # async fn example(node: beamline_node::Node) -> std::io::Result<()> {
+    /// # async fn example(node: beamline::node::Node) -> std::io::Result<()> {
     /// tokio::signal::ctrl_c().await?;
     /// if !node.drain(Duration::from_secs(5)).await {
     ///     eprintln!("some calls did not finish");

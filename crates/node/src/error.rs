@@ -129,7 +129,7 @@ impl CallError {
     /// [draining](crate::Node::drain) node refuses calls with such an error.
     ///
     /// ```
-    /// # use beamline_node::{CallError, Node, NodeName};
+    /// # use beamline::node::{CallError, Node, NodeName};
     /// # async fn example(node: Node, peers: Vec<NodeName>) -> Result<i64, CallError> {
     /// let mut peers = peers.iter().cycle();
     /// loop {

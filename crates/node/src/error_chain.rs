@@ -12,7 +12,7 @@ use std::fmt;
 /// already includes, as the errors of some libraries do, is printed only once.
 ///
 /// ```
-/// use beamline_node::{ErrorChain, StartError};
+/// use beamline::node::{ErrorChain, StartError};
 ///
 /// let source = std::io::Error::other("address in use");
 /// let error = StartError::Listen { address: ([127, 0, 0, 1], 9000).into(), source };

@@ -1,8 +1,8 @@
 //! A Rust node that joins an Erlang or Elixir cluster.
 //!
 //! ```no_run
-//! use beamline_node::{Module, Node};
-//! use beamline_term::{Atom, atom};
+//! use beamline::node::{Module, Node};
+//! use beamline::term::{Atom, atom};
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let node = Node::builder("app_a@127.0.0.1")

@@ -84,7 +84,7 @@ impl Node {
     /// [stops](Node::stopped).
     ///
     /// ```no_run
-    /// # use beamline_node::Node;
+    /// # use beamline::node::Node;
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
     /// let host = "app_b@127.0.0.1".parse()?;
     /// let guest = Node::guest(&host).cookie("secret").start().await?;
@@ -107,7 +107,7 @@ impl Node {
     /// do through any handle.
     ///
     /// ```
-    /// # use beamline_node::{Module, Node};
+    /// # use beamline::node::{Module, Node};
     /// # fn example(node: &Node) {
     /// let weak = node.weak();
     /// node.export(Module::new("Elixir.AppA").function("peers", move || {
@@ -261,7 +261,7 @@ impl Node {
     /// make such calls on a separate thread, for example with [`tokio::task::spawn_blocking`].
     ///
     /// ```no_run
-    /// # async fn example(node: beamline_node::Node, peer: beamline_proto::NodeName) -> Result<(), beamline_node::CallError> {
+    /// # async fn example(node: beamline::node::Node, peer: beamline::proto::NodeName) -> Result<(), beamline::node::CallError> {
     /// let sum: i64 = node.call(&peer, ("Elixir.Kernel", "+"), (1, 2)).await?;
     /// # Ok(())
     /// # }
@@ -279,7 +279,7 @@ impl Node {
     /// or a name with its node.
     ///
     /// ```no_run
-    /// # use beamline_node::{CallError, Node, NodeName};
+    /// # use beamline::node::{CallError, Node, NodeName};
     /// # async fn example(node: Node, peer: NodeName) -> Result<(), CallError> {
     /// let count: i64 = node.call_server(("counter", &peer), "get").await?;
     /// # Ok(())

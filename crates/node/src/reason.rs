@@ -9,8 +9,8 @@ use beamline_term::{Atom, Term};
 /// wrap it in a [`Term`].
 ///
 /// ```
-/// use beamline_node::Reason;
-/// use beamline_term::{Term, atom};
+/// use beamline::node::Reason;
+/// use beamline::term::{Term, atom};
 ///
 /// assert_eq!(Reason::from("shutdown"), Reason::from(atom("shutdown")));
 /// assert_eq!(Term::from(Reason::from(("shutdown", "no disk"))).to_string(), r#"{:shutdown, "no disk"}"#);

@@ -109,7 +109,7 @@ impl Node {
     /// it from a [`Process`].
     ///
     /// ```no_run
-    /// # async fn example(node: beamline_node::Node, peer: beamline_proto::NodeName) -> Result<(), beamline_node::CallError> {
+    /// # async fn example(node: beamline::node::Node, peer: beamline::proto::NodeName) -> Result<(), beamline::node::CallError> {
     /// let worker = node.spawn_on(&peer, ("Elixir.Worker", "run"), (1,)).await?;
     /// println!("spawned {:?}", worker.pid);
     /// # Ok(())

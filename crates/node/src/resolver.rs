@@ -45,7 +45,7 @@ impl Route {
 ///
 /// ```
 /// use std::io;
-/// use beamline_node::{Node, NodeName, Route};
+/// use beamline::node::{Node, NodeName, Route};
 ///
 /// let builder = Node::builder("app_a@127.0.0.1").resolver(async |peer: NodeName| match peer.alive() {
 ///     "app_b" => Ok(Route::port([10, 0, 0, 2].into(), 9000)),

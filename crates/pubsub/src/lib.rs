@@ -8,9 +8,9 @@
 //! `{forward_to_local, Topic, Message, Dispatcher}` to each of them.
 //!
 //! ```no_run
-//! use beamline_pubsub::PubSub;
+//! use beamline::pubsub::PubSub;
 //!
-//! # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 //! // In Elixir: {Phoenix.PubSub, name: MyApp.PubSub}
 //! let pubsub = PubSub::new(&node, "MyApp.PubSub").await?;
 //! let mut orders = pubsub.subscribe("orders");

@@ -5,8 +5,8 @@
 //! process exits or the node stops. Lookups are local, because every node has a copy of the whole table.
 //!
 //! ```no_run
-//! use beamline_registry::{Choice, NodeRegistry};
-//! # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! use beamline::registry::{Choice, NodeRegistry};
+//! # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 //! let registry = NodeRegistry::new(&node);
 //! let _entry = registry.register("service_a_1").await?; // unregistered when dropped
 //!

@@ -17,7 +17,7 @@ impl Term {
     /// Chardata is a binary, or a list of characters, binaries and other such lists, nested to any depth.
     ///
     /// ```
-    /// use beamline_term::{Encoding, term};
+    /// use beamline::term::{Encoding, term};
     ///
     /// assert_eq!(term!([["a", 98], "c"]).chardata(Encoding::Unicode).as_deref(), Some("abc"));
     /// assert_eq!(term!([:a]).chardata(Encoding::Unicode), None);

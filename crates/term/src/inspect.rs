@@ -26,7 +26,7 @@ use document::Document;
 /// nested deeper than 128 levels are always shown as `...`.
 ///
 /// ```
-/// use beamline_term::{Inspect, term};
+/// use beamline::term::{Inspect, term};
 ///
 /// let hosts = term!(%{hosts: ["10.0.0.1", "10.0.0.2"], ports: [4369, 9000, 9001, 9002]});
 /// assert_eq!(hosts.to_string(), r#"%{hosts: ["10.0.0.1", "10.0.0.2"], ports: [4369, 9000, 9001, 9002]}"#);
@@ -104,7 +104,7 @@ impl<'a> Inspect<'a> {
     /// Matches the output of the given Elixir release.
     ///
     /// ```
-    /// use beamline_term::{Inspect, Term, inspect::Elixir};
+    /// use beamline::term::{Inspect, Term, inspect::Elixir};
     /// let path = Term::charlist("/etc");
     /// assert_eq!(Inspect::new(&path).to_string(), r#"~c"/etc""#);
     /// assert_eq!(Inspect::new(&path).like(Elixir::V1_14).to_string(), "'/etc'");
@@ -137,7 +137,7 @@ impl<'a> Inspect<'a> {
     /// Sets the format for binaries.
     ///
     /// ```
-    /// use beamline_term::{Inspect, Term, inspect::Binaries};
+    /// use beamline::term::{Inspect, Term, inspect::Binaries};
     /// let latin = Term::binary(b"caf\xe9".to_vec());
     /// assert_eq!(Inspect::new(&latin).to_string(), "<<99, 97, 102, 233>>");
     /// assert_eq!(Inspect::new(&latin).binaries(Binaries::Strings).to_string(), r#""caf\xE9""#);
@@ -156,7 +156,7 @@ impl<'a> Inspect<'a> {
     /// Sets whether structs are shown as structs (`true`, the default) or as plain maps.
     ///
     /// ```
-    /// use beamline_term::{Inspect, term};
+    /// use beamline::term::{Inspect, term};
     /// let range = term!(%Range{first: 1, last: 9, step: 1});
     /// assert_eq!(range.to_string(), "1..9");
     /// assert_eq!(Inspect::new(&range).structs(false).to_string(), "%{__struct__: Range, first: 1, last: 9, step: 1}");

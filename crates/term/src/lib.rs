@@ -9,8 +9,8 @@
 //! `:erlang.term_to_binary/1`. The [`term!`] macro builds terms from Elixir syntax.
 //!
 //! ```
-//! use beamline_term::{Term, term};
-//! use bytes::Bytes;
+//! use beamline::term::{Term, term};
+//! use beamline::bytes::Bytes;
 //!
 //! let bytes = Bytes::from_static(&[131, 104, 2, 119, 2, b'o', b'k', 97, 42]); // term_to_binary({ok, 42})
 //! let reply = Term::decode(&bytes)?;
@@ -21,7 +21,7 @@
 //!     assert!(status.is_atom("ok"));
 //!     assert_eq!(value.as_i64(), Some(42));
 //! }
-//! # Ok::<(), beamline_term::DecodeError>(())
+//! # Ok::<(), beamline::term::DecodeError>(())
 //! ```
 //!
 //! Rust's `==` is strict, like Erlang's `=:=` and Elixir's `===`. Use [`Term::loosely_equals`] to treat `1` and `1.0`
@@ -34,15 +34,15 @@
 //! can be a map with atom keys, a keyword list or an Elixir struct:
 //!
 //! ```
-//! use beamline_term::serde::{from_bytes, from_term, to_bytes, to_term};
-//! use beamline_term::term;
+//! use beamline::term::serde::{from_bytes, from_term, to_bytes, to_term};
+//! use beamline::term::term;
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Serialize, Deserialize, PartialEq, Debug)]
 //! #[serde(rename = "%MyApp.User")] // omit this line for a plain map
 //! struct User {
 //!     name: String,
-//!     #[serde(with = "beamline_term::serde::keyword")]
+//!     #[serde(with = "beamline::term::serde::keyword")]
 //!     options: Options,
 //! }
 //!
@@ -53,13 +53,13 @@
 //!
 //! let user = User { name: "Ada".into(), options: Options { timeout: 5000 } };
 //! assert_eq!(to_term(&user)?, term!(%MyApp.User{name: "Ada", options: [timeout: 5000]}));
-//! let bytes = bytes::Bytes::from(to_bytes(&user)?);
+//! let bytes = beamline::bytes::Bytes::from(to_bytes(&user)?);
 //! assert_eq!(from_bytes::<User>(&bytes)?, user);
 //!
 //! // Tuples, lists and enums need no attribute.
 //! let (status, id): (String, u64) = from_term(&term!({:ok, 7}))?;
 //! assert_eq!((status.as_str(), id), ("ok", 7));
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! # Printing
@@ -68,7 +68,7 @@
 //! [`print::Erlang`] for Erlang's `~p` and `~w` formats.
 //!
 //! ```
-//! use beamline_term::{Inspect, print::Erlang, term};
+//! use beamline::term::{Inspect, print::Erlang, term};
 //!
 //! let state = term!(%{name: "beamline", peers: [:a, :b, :c]});
 //! assert_eq!(state.to_string(), r#"%{name: "beamline", peers: [:a, :b, :c]}"#);
@@ -82,10 +82,10 @@
 //! is allocated. Use [`Limits`] to bound the resources that decoding can consume:
 //!
 //! ```
-//! use beamline_term::codec::Decoder;
-//! use beamline_term::{DecodeError, Limits, term};
+//! use beamline::term::codec::Decoder;
+//! use beamline::term::{DecodeError, Limits, term};
 //!
-//! let bytes = bytes::Bytes::from(term!([[[[:deep]]]]).encode());
+//! let bytes = beamline::bytes::Bytes::from(term!([[[[:deep]]]]).encode());
 //! let limits = Limits::default().with_depth(3).with_input_bytes(64 << 10).with_memory_bytes(1 << 20);
 //! let mut decoder = Decoder::with_limits(&bytes, limits);
 //! decoder.version()?;
@@ -99,10 +99,10 @@
 //! are shared instead of copied.
 //!
 //! ```
-//! use beamline_term::codec::{Rope, encode};
-//! use beamline_term::{Term, term};
+//! use beamline::term::codec::{Rope, encode};
+//! use beamline::term::{Term, term};
 //!
-//! let picture = bytes::Bytes::from(vec![7; 1 << 20]);
+//! let picture = beamline::bytes::Bytes::from(vec![7; 1 << 20]);
 //! let mut rope = Rope::new();
 //! encode::version(rope.buffer());
 //! rope.term(&term!({:picture, Term::binary(picture.clone())}));

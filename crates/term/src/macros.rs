@@ -17,7 +17,7 @@
 /// | a variable, a call, `(any + expression)` | a Rust value converted into a [`Term`](crate::Term) |
 ///
 /// ```
-/// use beamline_term::term;
+/// use beamline::term::term;
 /// let name = "beamline";
 /// let reply = term!({:ok, %{name: name, "tags" => [:a, :"b c"]}, [1 | :tail], (1 + 2), nil});
 /// assert_eq!(reply.to_string(), r#"{:ok, %{:name => "beamline", "tags" => [:a, :"b c"]}, [1 | :tail], 3, nil}"#);
@@ -26,7 +26,7 @@
 /// Keyword lists, as used for options:
 ///
 /// ```
-/// # use beamline_term::term;
+/// # use beamline::term::term;
 /// let timeout = 5000;
 /// let options = term!([:debug, name: {:local, Elixir.MyApp.Server}, timeout: timeout]);
 /// assert_eq!(options.to_string(), "[:debug, {:name, {:local, MyApp.Server}}, {:timeout, 5000}]");
@@ -36,7 +36,7 @@
 /// Structs and charlists:
 ///
 /// ```
-/// # use beamline_term::term;
+/// # use beamline::term::term;
 /// let user = term!(%MyApp.User{name: "Ada", home: ~c"/home/ada", admin?: false});
 /// assert_eq!(user.to_string(), r#"%MyApp.User{admin?: false, home: ~c"/home/ada", name: "Ada"}"#);
 /// assert_eq!(term!(%Range{first: 1, last: 3, step: 1}).to_string(), "1..3");
@@ -45,11 +45,11 @@
 /// Invalid syntax and values that cannot be converted are compile errors:
 ///
 /// ```compile_fail
-/// beamline_term::term!(%{name});
+/// beamline::term::term!(%{name});
 /// ```
 ///
 /// ```compile_fail
-/// beamline_term::term!({:error, std::time::Instant::now()});
+/// beamline::term::term!({:error, std::time::Instant::now()});
 /// ```
 #[macro_export]
 macro_rules! term {

@@ -27,7 +27,7 @@ impl Term {
     /// Rust's `==` on terms is strict, like Elixir's `===`.
     ///
     /// ```
-    /// use beamline_term::Term;
+    /// use beamline::term::Term;
     /// let (one, two) = (Term::list([1.into()]), Term::list([1.0.into()]));
     /// assert!(one.loosely_equals(&two));
     /// assert_ne!(one, two);

@@ -19,7 +19,7 @@ use tree::Tree;
 /// levels are shown as `...`.
 ///
 /// ```
-/// use beamline_term::{Term, atom, print::Erlang};
+/// use beamline::term::{Term, atom, print::Erlang};
 /// let term = Term::tuple([atom("Hello").into(), "x".into(), Term::charlist("abc")]);
 /// assert_eq!(Erlang::new(&term).to_string(), r#"{'Hello',<<"x">>,"abc"}"#);
 /// assert_eq!(Erlang::raw(&term).to_string(), "{'Hello',<<120>>,[97,98,99]}");

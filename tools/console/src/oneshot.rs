@@ -65,9 +65,9 @@ pub fn check(text: &str) -> Result<(), OneshotError> {
 /// An expression to evaluate once on one or more nodes.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 /// let timeout = std::time::Duration::from_secs(5);
-/// let expression = beamline_console::Oneshot::new("Node.list()");
+/// let expression = beamline::console::Oneshot::new("Node.list()");
 /// let nodes = expression.evaluate(&node, &"app_a@127.0.0.1".parse()?, timeout).await?;
 /// # Ok(())
 /// # }

@@ -6,7 +6,7 @@
 //!
 //! ```no_run
 //! # async fn example() {
-//! use beamline_doctor::{Cookies, Doctor, Options, CookieSource};
+//! use beamline::doctor::{Cookies, Doctor, Options, CookieSource};
 //!
 //! let cookie = CookieSource::new("the variable BEAMLINE_COOKIE", "secret".into());
 //! let doctor = Doctor::new(Options::new(Cookies::from(cookie)));

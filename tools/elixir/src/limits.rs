@@ -5,7 +5,7 @@
 /// An expression that exceeds a limit fails with an error that names it. Nothing else is affected.
 ///
 /// ```
-/// use beamline_elixir::Limits;
+/// use beamline::elixir::Limits;
 /// let limits = Limits { steps: 10_000, ..Limits::default() };
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -27,8 +27,8 @@ use crate::prompt::{InputStatus, Outcome, Prompt};
 /// expression is logged under the target `beamline::remsh`, with the client's pid, its node and a hash of the code.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node) {
-/// beamline_remsh::Remsh::new().sessions(2).serve(&node);
+/// # async fn example(node: beamline::node::Node) {
+/// beamline::remsh::Remsh::new().sessions(2).serve(&node);
 /// # }
 /// ```
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@
 //! Serve the site on a dedicated port:
 //!
 //! ```no_run
-//! # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
-//! use beamline_web::Web;
+//! # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! use beamline::web::Web;
 //!
 //! let listener = tokio::net::TcpListener::bind("127.0.0.1:4040").await?;
 //! let web = Web::new(&node);
@@ -20,9 +20,9 @@
 //! Or mount it in an axum application:
 //!
 //! ```
-//! # fn example(node: beamline_node::Node) -> axum::Router {
+//! # fn example(node: beamline::node::Node) -> axum::Router {
 //! # use axum::Router;
-//! # use beamline_web::Web;
+//! # use beamline::web::Web;
 //! Router::new().nest("/beamline", Web::new(&node).at("/beamline").router())
 //! # }
 //! ```

@@ -234,7 +234,7 @@ impl Topologies {
     /// Fails if the text is not a valid configuration.
     ///
     /// ```
-    /// use beamline_cluster::Topologies;
+    /// use beamline::cluster::Topologies;
     ///
     /// let text = "[topologies.lan]\nstrategy = \"gossip\"\nconfig.prot = 45892\n";
     /// let error = Topologies::from_toml(text, "beamline.toml").unwrap_err();

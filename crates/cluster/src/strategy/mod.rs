@@ -7,8 +7,8 @@
 //! ```
 //! use std::{io, path::PathBuf, time::Duration};
 //!
-//! use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topology};
-//! use beamline_node::NodeName;
+//! use beamline::cluster::{Reports, Running, StartFailure, Strategy, Topology};
+//! use beamline::node::NodeName;
 //!
 //! #[derive(Debug)]
 //! struct NamesFile(PathBuf);

@@ -98,8 +98,8 @@ impl<T> Answer<T> {
 /// A DNS client. Clones share the cache.
 ///
 /// ```no_run
-/// # async fn example() -> Result<(), beamline_node::dns::DnsError> {
-/// use beamline_node::dns::Dns;
+/// # async fn example() -> Result<(), beamline::node::dns::DnsError> {
+/// use beamline::node::dns::Dns;
 ///
 /// let answer = Dns::default().addresses("beam-cluster.default.svc.cluster.local", None).await?;
 /// println!("{:?}", answer.records);

@@ -17,7 +17,7 @@ use crate::resolver::{BoxFuture, Family, Resolver, Route};
 /// loopback, and any other name is looked up in DNS, for both families and with the search list. Nothing is cached.
 ///
 /// ```
-/// use beamline_node::{Node, dns::DnsResolver};
+/// use beamline::node::{Node, dns::DnsResolver};
 ///
 /// let builder = Node::builder("app-a1@app-a1.docker").resolver(DnsResolver::default());
 /// ```

@@ -34,7 +34,7 @@ pub use host_name::{long_host, short_host};
 /// The settings read from the environment variables of `erl` and `mix release`.
 ///
 /// ```
-/// use beamline_node::environment::Environment;
+/// use beamline::node::environment::Environment;
 ///
 /// let variables = |name: &str| match name {
 ///     "RELEASE_NODE" => Some("prices@10.0.0.7".to_owned()),
@@ -46,7 +46,7 @@ pub use host_name::{long_host, short_host};
 /// assert_eq!(environment.node_name()?.unwrap().as_str(), "prices@10.0.0.7");
 /// assert_eq!(environment.source("-kernel net_ticktime"), Some("ERL_AFLAGS"));
 /// assert_eq!(environment.ignored()[0].flag, "+sbwt");
-/// # Ok::<(), beamline_node::environment::EnvironmentError>(())
+/// # Ok::<(), beamline::node::environment::EnvironmentError>(())
 /// ```
 #[derive(Debug, Clone, Default)]
 pub struct Environment {
@@ -297,7 +297,7 @@ impl Node {
     /// usual meaning.
     ///
     /// ```no_run
-    /// # use beamline_node::Node;
+    /// # use beamline::node::Node;
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
     /// // RELEASE_NODE=prices RELEASE_COOKIE=secret ERL_AFLAGS="-kernel net_ticktime 15"
     /// let node = Node::from_env()?.start().await?;

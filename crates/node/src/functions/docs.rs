@@ -27,7 +27,7 @@ impl Module {
     /// The shell's `h` shows it, and `:code.get_doc(AppA)` returns it.
     ///
     /// ```
-    /// use beamline_node::Module;
+    /// use beamline::node::Module;
     ///
     /// let module = Module::new("Elixir.Sum")
     ///     .doc("Adds numbers.")

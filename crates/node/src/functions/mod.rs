@@ -81,8 +81,8 @@ impl Origin {
 /// A module of functions that a node exports.
 ///
 /// ```
-/// use beamline_node::{Module, Raise};
-/// use beamline_term::atom;
+/// use beamline::node::{Module, Raise};
+/// use beamline::term::atom;
 ///
 /// let module = Module::new("Elixir.Sum")
 ///     .function("add", |a: i64, b: i64| async move { Ok(a + b) })
@@ -180,7 +180,7 @@ impl Module {
     /// task.
     ///
     /// ```
-    /// # use beamline_node::{Module, Raise};
+    /// # use beamline::node::{Module, Raise};
     /// let module = Module::new("Elixir.Files").function("read", |path: String| async move {
     ///     let read = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await;
     ///     Ok(read.map_err(|error| Raise::runtime_error(error.to_string()))??)
@@ -206,8 +206,8 @@ impl Module {
     /// Adds a function that receives its caller's [`Origin`], and its `arity` arguments as untyped terms.
     ///
     /// ```
-    /// use beamline_node::{Module, Origin};
-    /// use beamline_term::Term;
+    /// use beamline::node::{Module, Origin};
+    /// use beamline::term::Term;
     ///
     /// let module = Module::new("caller").function_with_origin("node", 0, |origin: Origin, _: Vec<Term>| async move {
     ///     Ok(origin.node.into())

@@ -27,7 +27,7 @@ pub enum Kind {
 /// send or I/O error becomes an Elixir `RuntimeError` with the error's message.
 ///
 /// ```
-/// # use beamline_node::{Module, Node, NodeName};
+/// # use beamline::node::{Module, Node, NodeName};
 /// # fn example(node: &Node, peer: NodeName) {
 /// let weak = node.weak();
 /// node.export(Module::new("Elixir.AppA").function("total", move |order: i64| {

@@ -59,8 +59,8 @@ impl<S: GenServer> Server<S> {
     /// stay in order with the process's other messages to the server.
     ///
     /// ```
-    /// # use beamline_node::{GenServer, Process, Server};
-    /// # async fn example<S: GenServer<Cast = String>>(server: Server<S>, me: Process) -> Result<(), beamline_node::SendError> {
+    /// # use beamline::node::{GenServer, Process, Server};
+    /// # async fn example<S: GenServer<Cast = String>>(server: Server<S>, me: Process) -> Result<(), beamline::node::SendError> {
     /// let server = server.called_by(&me);
     /// server.cast(&"from me".to_owned()).await?;
     /// # Ok(())
@@ -224,8 +224,8 @@ impl Node {
     /// Returns a handle to a server that is already running, on this node or another.
     ///
     /// ```no_run
-    /// # use beamline_node::{GenServer, Node, Server};
-    /// # fn example<Counter: GenServer>(node: Node, peer: beamline_proto::NodeName) {
+    /// # use beamline::node::{GenServer, Node, Server};
+    /// # fn example<Counter: GenServer>(node: Node, peer: beamline::proto::NodeName) {
     /// let counter: Server<Counter> = node.server(("counter", &peer));
     /// # }
     /// ```

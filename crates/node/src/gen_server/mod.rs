@@ -31,7 +31,7 @@ use crate::reason::Reason;
 /// The callbacks of a server process, like Elixir's `GenServer`. The implementing type is the server's state.
 ///
 /// ```
-/// use beamline_node::{Answer, Caller, GenServer, Next, Process};
+/// use beamline::node::{Answer, Caller, GenServer, Next, Process};
 /// use serde::{Deserialize, Serialize};
 ///
 /// struct Counter(i64);
@@ -64,7 +64,7 @@ use crate::reason::Reason;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # use beamline_node::{Listen, Node};
+/// # use beamline::node::{Listen, Node};
 /// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
 /// let counter = node.start_server(Counter(0)).name("counter").await?;
 /// counter.cast(&1).await?;
@@ -77,10 +77,10 @@ use crate::reason::Reason;
 /// process: see [`Server::called_by`].
 ///
 /// ```
-/// # use beamline_node::{Answer, Caller, Down, GenServer, Next, Process};
+/// # use beamline::node::{Answer, Caller, Down, GenServer, Next, Process};
 /// # use std::collections::HashMap;
 /// /// The members of a chat room.
-/// struct Room(HashMap<beamline_term::Reference, String>);
+/// struct Room(HashMap<beamline::term::Reference, String>);
 ///
 /// impl GenServer for Room {
 ///     type Call = String;

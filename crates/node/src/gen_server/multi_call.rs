@@ -42,8 +42,8 @@ impl Node {
     /// Calls the server registered as `name` on all these nodes concurrently, like `GenServer.multi_call`.
     ///
     /// ```no_run
-    /// # async fn example(node: beamline_node::Node) {
-    /// let counts = node.multi_call::<i64>(&node.list(), beamline_term::atom("counter"), beamline_term::atom("get")).await;
+    /// # async fn example(node: beamline::node::Node) {
+    /// let counts = node.multi_call::<i64>(&node.list(), beamline::term::atom("counter"), beamline::term::atom("get")).await;
     /// for (peer, count) in &counts.replies {
     ///     println!("{peer}: {count}");
     /// }

@@ -9,7 +9,7 @@ impl Process {
     /// that started this process.
     ///
     /// ```
-    /// # async fn example(mut me: beamline_node::Process) {
+    /// # async fn example(mut me: beamline::node::Process) {
     /// if let Err(reason) = me.puts("hello").await {
     ///     eprintln!("cannot print: {reason}");
     /// }

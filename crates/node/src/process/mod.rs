@@ -74,7 +74,7 @@ const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
 /// The handle through which a process receives, sends, links and monitors.
 ///
 /// ```
-/// # use beamline_node::{Epmd, Listen, Node};
+/// # use beamline::node::{Epmd, Listen, Node};
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
@@ -149,7 +149,7 @@ impl Process {
     /// mailbox in order.
     ///
     /// ```
-    /// # async fn example(me: &mut beamline_node::Process) {
+    /// # async fn example(me: &mut beamline::node::Process) {
     /// let stop = me.receive_matching(|message| message.is_tagged("stop", 2)).await;
     /// # }
     /// ```
@@ -283,7 +283,7 @@ impl Process {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # async fn example(me: &mut beamline_node::Process) {
+    /// # async fn example(me: &mut beamline::node::Process) {
     /// let timer = me.send_after(Duration::from_millis(500), me.pid(), "tick");
     /// let left = timer.cancel(); // None if it has already fired
     /// # }
@@ -332,7 +332,7 @@ impl Process {
     /// `{'DOWN', reference, process, pid | {name, node}, reason}` message. See [`Message::as_down`].
     ///
     /// ```
-    /// # async fn example(mut me: beamline_node::Process, pid: beamline_term::Pid) {
+    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
     /// let monitor = me.monitor(&pid);
     /// if let Some(down) = me.receive_down(&monitor).await {
     ///     println!("{pid:?} exited: {}", down.reason);
@@ -367,7 +367,7 @@ impl Process {
     /// unreachable.
     ///
     /// ```
-    /// # async fn example(mut me: beamline_node::Process, pid: beamline_term::Pid) {
+    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
     /// me.trap_exit(true); // receive a message instead of exiting
     /// me.link(&pid);
     /// if let Some(exit) = me.receive().await.and_then(|message| message.as_exit()) {

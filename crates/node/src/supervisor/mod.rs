@@ -33,11 +33,11 @@ pub enum Strategy {
 ///
 /// ```
 /// use std::time::Duration;
-/// use beamline_node::{ChildSpec, Strategy, Supervisor};
+/// use beamline::node::{ChildSpec, Strategy, Supervisor};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # use beamline_node::{Listen, Node};
+/// # use beamline::node::{Listen, Node};
 /// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
 /// let supervisor = Supervisor::new(Strategy::OneForOne)
 ///     .intensity(3, Duration::from_secs(5))
@@ -60,7 +60,7 @@ pub enum Strategy {
 /// them, stop it too:
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node, supervisor: beamline_node::SupervisorHandle) {
+/// # async fn example(node: beamline::node::Node, supervisor: beamline::node::SupervisorHandle) {
 /// tokio::select! {
 ///     reason = supervisor.stopped() => eprintln!("the supervisor exited: {reason}"),
 ///     _ = tokio::signal::ctrl_c() => supervisor.stop().await,

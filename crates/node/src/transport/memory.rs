@@ -22,14 +22,14 @@ const BACKLOG: usize = 128;
 /// Use it to test clusters without sockets, epmd or port conflicts:
 ///
 /// ```
-/// use beamline_node::{transport::Memory, Epmd, Listen, Node, Route};
+/// use beamline::node::{transport::Memory, Epmd, Listen, Node, Route};
 ///
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let network = Memory::new();
 /// let node = |name: &str, port| {
 ///     let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone());
-///     builder.listen(Listen::Ports(port, port)).resolver(async |peer: beamline_node::NodeName| {
+///     builder.listen(Listen::Ports(port, port)).resolver(async |peer: beamline::node::NodeName| {
 ///         let port = if peer.alive() == "a" { 1 } else { 2 };
 ///         Ok(Route::port([127, 0, 0, 1].into(), port))
 ///     })

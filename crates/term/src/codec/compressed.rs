@@ -46,13 +46,13 @@ impl Term {
     /// between nodes.
     ///
     /// ```
-    /// use beamline_term::Term;
+    /// use beamline::term::Term;
     ///
     /// let term = Term::from("again and ".repeat(100));
-    /// let bytes = bytes::Bytes::from(term.encode_compressed());
+    /// let bytes = beamline::bytes::Bytes::from(term.encode_compressed());
     /// assert!(bytes.len() < 50);
     /// assert_eq!(Term::decode(&bytes)?, term);
-    /// # Ok::<(), beamline_term::DecodeError>(())
+    /// # Ok::<(), beamline::term::DecodeError>(())
     /// ```
     pub fn encode_compressed(&self) -> Vec<u8> {
         let plain = self.encode();

@@ -90,13 +90,13 @@ impl<'a> Decoder<'a> {
     /// Tag 82 is an index into these atoms. Without them, that tag is an error.
     ///
     /// ```
-    /// use beamline_term::{atom, codec::Decoder};
+    /// use beamline::term::{atom, codec::Decoder};
     ///
     /// let atoms = [atom("ok"), atom("error")];
-    /// let bytes = bytes::Bytes::from_static(&[82, 1]);
+    /// let bytes = beamline::bytes::Bytes::from_static(&[82, 1]);
     /// assert_eq!(Decoder::new(&bytes).with_atoms(&atoms).atom()?, "error");
     /// assert!(Decoder::new(&bytes).atom().is_err());
-    /// # Ok::<(), beamline_term::DecodeError>(())
+    /// # Ok::<(), beamline::term::DecodeError>(())
     /// ```
     #[must_use]
     pub fn with_atoms(self, atoms: &'a [Atom]) -> Decoder<'a> {

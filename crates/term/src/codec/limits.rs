@@ -6,10 +6,10 @@
 /// messages allow.
 ///
 /// ```
-/// use beamline_term::{Limits, codec::Decoder};
+/// use beamline::term::{Limits, codec::Decoder};
 ///
 /// let limits = Limits::default().with_depth(32).with_memory_bytes(1 << 20);
-/// let bytes = bytes::Bytes::from_static(&[108, 0, 0, 0, 1, 97, 7, 106]);
+/// let bytes = beamline::bytes::Bytes::from_static(&[108, 0, 0, 0, 1, 97, 7, 106]);
 /// assert!(Decoder::with_limits(&bytes, limits).term().is_ok());
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

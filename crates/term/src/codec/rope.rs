@@ -12,9 +12,9 @@ use crate::{Binary, Term};
 /// binary therefore costs no more than encoding a tiny one. Its bytes are only copied when the kernel takes them.
 ///
 /// ```
-/// use beamline_term::{Term, codec::{Rope, encode}};
+/// use beamline::term::{Term, codec::{Rope, encode}};
 ///
-/// let picture = bytes::Bytes::from(vec![7; 1 << 20]);
+/// let picture = beamline::bytes::Bytes::from(vec![7; 1 << 20]);
 /// let mut rope = Rope::new();
 /// encode::version(rope.buffer());
 /// rope.term(&Term::tuple([Term::atom("picture"), picture.clone().into()]));

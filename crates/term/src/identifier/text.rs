@@ -165,10 +165,10 @@ impl Pid {
     /// Accepts `#PID<0.100.0>`, `<0.100.0>`, `#PID<app_a@127.0.0.1.100.0>` and everything that [`FromStr`] accepts.
     ///
     /// ```
-    /// use beamline_term::{Creation, Origin, Pid, atom};
+    /// use beamline::term::{Creation, Origin, Pid, atom};
     /// let node = Origin::new(atom("app_a@127.0.0.1"), Creation::new(5));
     /// assert_eq!(Pid::parse_local("#PID<0.100.0>", &node)?, Pid::at(&node, 100, 0));
-    /// # Ok::<(), beamline_term::IdentifierError>(())
+    /// # Ok::<(), beamline::term::IdentifierError>(())
     /// ```
     ///
     /// # Errors

@@ -4,8 +4,8 @@
 //! [`write`](write()) and [`read`] omit it. [`to_term`] and [`from_term`] convert to and from a [`Term`].
 //!
 //! ```
-//! use beamline_term::serde::{from_bytes, to_bytes};
-//! use bytes::Bytes;
+//! use beamline::term::serde::{from_bytes, to_bytes};
+//! use beamline::bytes::Bytes;
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Serialize, Deserialize, PartialEq, Debug)]
@@ -17,7 +17,7 @@
 //! let user = User { name: "Ada".into(), age: 36 };
 //! let bytes = Bytes::from(to_bytes(&user)?); // %{name: "Ada", age: 36}
 //! assert_eq!(from_bytes::<User>(&bytes)?, user);
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! # Type mapping
@@ -64,9 +64,9 @@
 //! # Enums
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
+//! # use beamline::term::serde::{from_term, to_term};
 //! # use serde::{Deserialize, Serialize};
-//! use beamline_term::term;
+//! use beamline::term::term;
 //!
 //! #[derive(Serialize, Deserialize, PartialEq, Debug)]
 //! #[serde(rename_all = "snake_case")]
@@ -79,15 +79,15 @@
 //! assert_eq!(to_term(&Reply::Timeout)?, term!(:timeout));
 //! assert_eq!(to_term(&Reply::Ok(5))?, term!({:ok, 5}));
 //! assert_eq!(from_term::<Reply>(&term!({:moved, %{to: "b"}}))?, Reply::Moved { to: "b".into() });
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! `Result` maps to the usual Erlang and Elixir return values. `Ok(())` is a bare `:ok`, and `Err(())` is a bare
 //! `:error`:
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
-//! use beamline_term::{Atom, term};
+//! # use beamline::term::serde::{from_term, to_term};
+//! use beamline::term::{Atom, term};
 //!
 //! assert_eq!(to_term(&Ok::<i64, Atom>(5))?, term!({:ok, 5}));
 //! assert_eq!(to_term(&Ok::<(), Atom>(()))?, term!(:ok));
@@ -103,14 +103,14 @@
 //! # Keyword lists
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
+//! # use beamline::term::serde::{from_term, to_term};
 //! # use serde::{Deserialize, Serialize};
-//! use beamline_term::term;
+//! use beamline::term::term;
 //!
 //! #[derive(Serialize, Deserialize)]
 //! struct Start {
 //!     name: String,
-//!     #[serde(with = "beamline_term::serde::keyword")]
+//!     #[serde(with = "beamline::term::serde::keyword")]
 //!     options: Listen,
 //! }
 //!
@@ -125,7 +125,7 @@
 //! assert_eq!(to_term(&start)?.to_string(), r#"%{name: "web", options: [port: 80, active: true]}"#);
 //! let listen: Listen = from_term(&term!([{:port, 443}]))?;
 //! assert_eq!((listen.port, listen.active), (443, false));
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! # Elixir structs
@@ -138,9 +138,9 @@
 //! can be structs too, so an enum can represent one of several structs:
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
+//! # use beamline::term::serde::{from_term, to_term};
 //! # use serde::{Deserialize, Serialize};
-//! use beamline_term::term;
+//! use beamline::term::term;
 //!
 //! #[derive(Serialize, Deserialize, PartialEq, Debug)]
 //! #[serde(rename = "%MyApp.User")]
@@ -163,15 +163,15 @@
 //! assert_eq!(from_term::<Event>(&left)?, Event::Left { at: 5 });
 //! let error = from_term::<User>(&left).unwrap_err().to_string();
 //! assert!(error.starts_with("expected the struct MyApp.User, found the struct MyApp.Left"), "{error}");
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! The [`elixir`] module has types for the structs in Elixir's standard library:
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
+//! # use beamline::term::serde::{from_term, to_term};
 //! # use serde::{Deserialize, Serialize};
-//! use beamline_term::elixir::{Date, MapSet};
+//! use beamline::term::elixir::{Date, MapSet};
 //!
 //! #[derive(Serialize, Deserialize)]
 //! struct Holiday {
@@ -191,9 +191,9 @@
 //! `$rest` contains the key of another field.
 //!
 //! ```
-//! # use beamline_term::serde::{from_term, to_term};
+//! # use beamline::term::serde::{from_term, to_term};
 //! # use serde::{Deserialize, Serialize};
-//! use beamline_term::{Atom, Term, term};
+//! use beamline::term::{Atom, Term, term};
 //! use std::collections::BTreeMap;
 //!
 //! #[derive(Serialize, Deserialize)]
@@ -208,7 +208,7 @@
 //! let job: Job = from_term(&sent)?;
 //! assert_eq!(job.rest.len(), 2);
 //! assert_eq!(to_term(&job)?, sent);
-//! # Ok::<(), beamline_term::serde::Error>(())
+//! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
 //! `#[serde(flatten)]`, `#[serde(untagged)]` and `#[serde(tag = "...")]` also work. They make serde buffer the input in
@@ -231,9 +231,9 @@
 //! nothing otherwise.
 //!
 //! ```
-//! # use beamline_term::serde::from_term;
+//! # use beamline::term::serde::from_term;
 //! # use serde::Deserialize;
-//! use beamline_term::term;
+//! use beamline::term::term;
 //!
 //! #[derive(Deserialize, Debug)]
 //! struct Scores {

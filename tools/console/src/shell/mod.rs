@@ -28,8 +28,8 @@ use screen::Screen;
 /// A builder for an interactive Elixir shell.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node) -> Result<(), beamline_console::ShellError> {
-/// beamline_console::Shell::new().run(&node).await?; // until Ctrl-D
+/// # async fn example(node: beamline::node::Node) -> Result<(), beamline::console::ShellError> {
+/// beamline::console::Shell::new().run(&node).await?; // until Ctrl-D
 /// # Ok(())
 /// # }
 /// ```

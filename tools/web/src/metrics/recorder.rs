@@ -18,8 +18,8 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use beamline_node::Node;
-/// use beamline_web::{MetricsRecorder, Web};
+/// use beamline::node::Node;
+/// use beamline::web::{MetricsRecorder, Web};
 ///
 /// let recorder = MetricsRecorder::install()?;
 /// let node = Node::builder("app@127.0.0.1").cookie("secret").start().await?;

@@ -89,7 +89,7 @@ impl Global {
     /// the same node also exclude each other.
     ///
     /// ```no_run
-    /// # async fn example(node: beamline_node::Node) -> Result<(), beamline_node::LockError> {
+    /// # async fn example(node: beamline::node::Node) -> Result<(), beamline::node::LockError> {
     /// let lock = node.global().lock("migration").await?;
     /// // No other Rust task or Erlang process in the cluster holds this lock now.
     /// lock.release().await;

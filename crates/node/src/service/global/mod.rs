@@ -176,7 +176,7 @@ impl Resolve {
 /// local. A name is removed when its process exits or its node goes down.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 /// let worker = node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
 /// node.global().register("worker", &worker).await?;
 /// node.global().send("worker", &"a message").await?;

@@ -156,7 +156,7 @@ impl Default for PgName {
 /// only found after the two reconnect.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 /// let worker = node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
 /// let pg = node.pg("pg")?;
 /// pg.join("workers", &[worker]).await;

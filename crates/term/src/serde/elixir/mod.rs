@@ -4,8 +4,8 @@
 //! `MapSet.new/1`. Deserialization validates values like Elixir's constructors do, so 30 February is an error.
 //!
 //! ```
-//! use beamline_term::elixir::{Date, Range};
-//! use beamline_term::serde::to_term;
+//! use beamline::term::elixir::{Date, Range};
+//! use beamline::term::serde::to_term;
 //!
 //! let leap_day = Date::new(2024, 2, 29)?;
 //! assert_eq!(to_term(&leap_day)?.to_string(), "~D[2024-02-29]");

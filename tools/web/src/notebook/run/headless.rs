@@ -27,8 +27,8 @@ pub type Ran = CellReport;
 /// A builder for a single run of a notebook. Cells run in order, and branches run concurrently.
 ///
 /// ```no_run
-/// # async fn example(node: beamline_node::Node, text: &str) -> Result<(), beamline_web::headless::RunError> {
-/// use beamline_web::{headless::Run, livemd::Notebook};
+/// # async fn example(node: beamline::node::Node, text: &str) -> Result<(), beamline::web::headless::RunError> {
+/// use beamline::web::{headless::Run, livemd::Notebook};
 /// let report = Run::new(&node, Notebook::read(text)).run(|_| {}).await?;
 /// println!("{}", report.junit());
 /// # Ok(())
