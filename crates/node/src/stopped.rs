@@ -28,16 +28,21 @@ pub enum StopReason {
 
 /// A signal that lets a stream finish when its node stops.
 #[derive(Debug)]
-pub(crate) struct StopSignal(WatchStream<Option<StopReason>>);
+pub(crate) struct StopSignal {
+    reason: WatchStream<Option<StopReason>>,
+    has_stopped: bool,
+}
 
 impl StopSignal {
     pub(crate) fn new(reason: watch::Receiver<Option<StopReason>>) -> StopSignal {
-        StopSignal(WatchStream::new(reason))
+        StopSignal { reason: WatchStream::new(reason), has_stopped: false }
     }
 
     /// Returns `Ready` once the node has stopped.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        while let Some(None) = ready!(Pin::new(&mut self.0).poll_next(context)) {}
+        while !self.has_stopped {
+            self.has_stopped = ready!(Pin::new(&mut self.reason).poll_next(context)) != Some(None);
+        }
         Poll::Ready(())
     }
 }
@@ -49,5 +54,23 @@ impl fmt::Display for StopReason {
             StopReason::HostLost => f.write_str("the connection to its host closed"),
             StopReason::ServiceLost { service, reason } => write!(f, "its service {service} exited: {reason}"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    #[test]
+    fn signal_stays_ready_after_stop() {
+        let (reason, receiver) = watch::channel(None);
+        let mut signal = StopSignal::new(receiver);
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(signal.poll(context).is_pending());
+        reason.send_replace(Some(StopReason::Asked));
+        assert!(signal.poll(context).is_ready());
+        assert!(signal.poll(context).is_ready());
     }
 }
