@@ -82,7 +82,10 @@ impl Identity {
         };
         let number = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
         let observer = optional(observer)?;
-        let has_observer = observer.as_ref().and_then(Term::as_tuple).is_some_and(|pair| pair[0].is_atom("module"));
+        let has_observer = observer
+            .as_ref()
+            .and_then(Term::as_tuple)
+            .is_some_and(|pair| matches!(pair, [tag, ..] if tag.is_atom("module")));
         let unknown = || "?".to_owned();
         Ok(Identity {
             kind,

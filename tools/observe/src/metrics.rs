@@ -48,8 +48,7 @@ impl Memory {
 
     /// Returns the memory that belongs to no category.
     pub fn other(&self) -> u64 {
-        let classes = self.processes + self.binary + self.code + self.ets + self.atom;
-        self.total.saturating_sub(classes)
+        [self.processes, self.binary, self.code, self.ets, self.atom].into_iter().fold(self.total, u64::saturating_sub)
     }
 }
 

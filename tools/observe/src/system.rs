@@ -156,7 +156,8 @@ fn allocators(info: &Props) -> Vec<Allocator> {
 /// Returns the current size from `[{size, Current, _, _}]`.
 fn size(sizes: &Term) -> u64 {
     let list = sizes.as_list().into_iter().flat_map(|list| list.iter());
-    list.filter_map(|it| it.as_tuple().filter(|it| it[0].is_atom("size"))?.get(1)?.as_u64()).sum()
+    list.filter_map(|it| it.as_tuple().filter(|it| matches!(it, [tag, ..] if tag.is_atom("size")))?.get(1)?.as_u64())
+        .sum()
 }
 
 /// Returns the current and peak size from `{carriers_size, Current, Max, MaxEver}`, or from a pool's
@@ -164,7 +165,7 @@ fn size(sizes: &Term) -> u64 {
 fn carriers_size(carriers: Option<&Term>) -> Option<(u64, u64)> {
     let list = carriers?.as_list()?;
     list.iter().find_map(|it| {
-        let parts = it.as_tuple().filter(|it| it[0].is_atom("carriers_size"))?;
+        let parts = it.as_tuple().filter(|it| matches!(it, [tag, ..] if tag.is_atom("carriers_size")))?;
         let now = parts.get(1)?.as_u64()?;
         Some((now, parts.get(3).and_then(Term::as_u64).unwrap_or(now)))
     })
