@@ -57,6 +57,7 @@ fn document(location: &Location, sheet: &Sheet, rows: &[&Row]) -> String {
             let value = match (&cell.value, column.is_number) {
                 (Value::Number(number), true) if number.fract() == 0.0 => json!(*number as i64),
                 (Value::Number(number), true) => json!(number),
+                (Value::Id(id), _) => json!(id),
                 (_, true) => Json::Null,
                 (_, false) => json!(cell.text.trim()),
             };

@@ -29,6 +29,8 @@ pub(crate) enum Value {
     Number(f64),
     /// The cell's text is its value.
     Text,
+    /// A text that scripts match on. JSON has it in place of the displayed text.
+    Id(&'static str),
 }
 
 /// The emphasis of a cell. The text must carry the same information, because not everyone can see colours.

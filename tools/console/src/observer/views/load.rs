@@ -8,7 +8,7 @@ use beamline_observe::history::{History, Point, Series};
 use beamline_observe::state::Reachability;
 use beamline_observe::unit;
 
-use super::super::sheet::{Cell, Chart, Row, Sheet, plain_count};
+use super::super::sheet::{Cell, Chart, Row, Sheet, Value, plain_count};
 
 const COLUMNS: &[Header] = &[
     Header::text("figure", "Metric"),
@@ -67,7 +67,10 @@ fn sheet(history: &History) -> Sheet {
             let now = now.map_or_else(|| "-".to_owned(), |now| unit.text(now));
             sheet.charts.push(Chart { title, now, points: values, top });
         }
-        sheet.rows.push(Row::new(title, [Cell::text(title)].into_iter().chain(cells)));
+        // Version 1 of the JSON schema has another name for this row.
+        let id = if matches!(series, Series::MemoryTotal) { "Memory in all" } else { title };
+        let name = Cell { value: Value::Id(id), ..Cell::text(title) };
+        sheet.rows.push(Row::new(title, [name].into_iter().chain(cells)));
     }
     sheet
 }
