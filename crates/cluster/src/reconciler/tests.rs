@@ -515,7 +515,7 @@ fn alias_of_local_node_is_dialed_only_once() {
 }
 
 #[test]
-fn long_names_are_skipped_by_short_named_node() {
+fn short_named_node_skips_fully_qualified_peers() {
     let mut sim = Simulation::new(true);
     let nodes = BTreeSet::from([name("a@there"), name("b@10.0.0.1"), name("c@host.example")]);
     sim.apply_answer(&Answer { nodes, ..Answer::default() });

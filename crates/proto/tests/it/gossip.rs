@@ -81,7 +81,9 @@ fn secret_rejects_invalid_packets() {
 
 #[test]
 fn distinguishes_encrypted_packets_from_junk_without_a_secret() {
-    for (packet, _) in recorded("## B.") {
+    let packets = recorded("## C.");
+    assert!(!packets.is_empty());
+    for (packet, _) in packets {
         assert_eq!(gossip::decode_plain(&packet), Err(Refused::Encrypted));
     }
     let shortest = Secret::new(b"s").encode(&name("a@b"), [9; 16]);

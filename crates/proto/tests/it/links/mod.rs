@@ -262,8 +262,8 @@ fn run_seed(seed: u64) {
 
 #[test]
 fn signals_are_delivered_once_and_nothing_leaks() {
-    let count = std::env::var("TIES_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
-    let first = std::env::var("TIES_FIRST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
+    let count = std::env::var("LINKS_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
+    let first = std::env::var("LINKS_FIRST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let failed: Vec<u64> =
         (first..first + count).filter(|seed| std::panic::catch_unwind(|| run_seed(*seed)).is_err()).collect();
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
