@@ -46,11 +46,11 @@ pub(crate) fn packages() -> &'static [(&'static str, &'static str)] {
 
 /// Returns the environment variables that point tests to the available assets.
 pub(crate) fn variables() -> Vec<(&'static str, PathBuf)> {
-    let kube = Some(cache_path("kube")).filter(|cache_path| is_complete(cache_path));
-    let elixir = Some(cache_path("elixir")).filter(|cache_path| cache_path.is_dir());
+    let kube = Some(cache_path("kube")).filter(|path| is_complete(path));
+    let elixir = Some(cache_path("elixir")).filter(|path| path.is_dir());
     let paths =
         [(KUBE_VARIABLE, kube), (ELIXIR_VARIABLE, elixir), (KUBERNETES_VARIABLE, folder("kubernetes", "start.sh"))];
-    paths.into_iter().filter_map(|(variable, cache_path)| Some((variable, cache_path?))).collect()
+    paths.into_iter().filter_map(|(variable, path)| Some((variable, path?))).collect()
 }
 
 /// Unpacks and compiles the available assets, unless the cache is up to date.

@@ -14,6 +14,7 @@ mod run;
 mod suite;
 mod tidy;
 mod tools;
+mod wording;
 
 use std::process::ExitCode;
 
