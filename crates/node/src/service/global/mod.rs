@@ -275,7 +275,11 @@ impl Global {
     ///
     /// # Errors
     /// Fails if the name is not registered or the message cannot be sent.
-    pub async fn send(&self, name: impl Into<Term>, message: &impl Serialize) -> Result<Pid, GlobalSendError> {
+    pub async fn send(
+        &self,
+        name: impl Into<Term>,
+        message: &(impl Serialize + ?Sized),
+    ) -> Result<Pid, GlobalSendError> {
         let name = name.into();
         let Some(pid) = self.whereis(&name) else { return Err(GlobalSendError::NoName { name }) };
         let message = connection::payload(message).map_err(SendError::from)?;
