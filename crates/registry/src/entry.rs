@@ -114,7 +114,7 @@ impl Drop for Entry {
 #[non_exhaustive]
 pub enum RegistryError {
     /// A node has already registered the name.
-    #[error("the name {name} is taken by the node {node}; choose another name (POSTFIX) or stop that node")]
+    #[error("the name {name} is taken by the node {node}; choose another name or stop that node")]
     Taken {
         /// The requested name.
         name: Term,

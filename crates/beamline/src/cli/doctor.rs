@@ -69,7 +69,7 @@ async fn examine_with_retries(
         let status = match &found {
             Ok(examinations) => match Summary::of(examinations) {
                 summary if summary.exit_code() == 0 => None,
-                summary => Some(format!("{} errors", summary.errors)),
+                _ => Some("some checks have not passed yet".to_owned()),
             },
             Err(TargetError::Name(_)) => None,
             Err(_) => Some("no local nodes found yet".to_owned()),

@@ -135,6 +135,7 @@ fn environment(name: &str) -> Option<OsString> {
 }
 
 /// Returns the preset topology for a strategy. Most presets match the applications in `docs/article.md`.
+#[cfg_attr(not(feature = "dns"), expect(unused_variables))]
 fn preset(short: &str, variables: Variables<'_>) -> Option<Topology> {
     match short {
         #[cfg(feature = "dns")]

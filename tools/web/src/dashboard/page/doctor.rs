@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use beamline_doctor::render::evidence_heading;
 use beamline_node::NodeName;
 use futures_util::future::join_all;
 use maud::{Markup, html};
@@ -269,7 +270,7 @@ fn finding(found: &FindingSummary) -> Markup {
     html! {
         div.problem {
             p { strong { (found.code) } " " (found.weight) ": " (found.what) }
-            dl.facts { @for (label, text) in &found.evidence { dt { (label) } dd.mono { (text) } } }
+            dl.facts { @for (label, text) in &found.evidence { dt { (evidence_heading(label)) } dd.mono { (text) } } }
             @for fix in &found.fix { p { "Try: " code { (fix) } } }
             details { summary { "What " (found.code) " means" } p { (found.meaning) } }
         }
