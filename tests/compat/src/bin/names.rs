@@ -66,14 +66,14 @@ fn terms() -> beamline::Result<()> {
     assert_eq!(Term::decode(&written.encode().into())?, written);
     assert_eq!(Inspect::new(&term!([1, 2, 3])).limit(1).to_string(), "[1, ...]");
     assert_eq!(Erlang::new(&term!({:ok, "x"})).to_string(), r#"{ok,<<"x">>}"#);
-    let bytes = term!([[1]]).encode().into();
+    let bytes = term!([[[:deep]]]).encode().into();
     let mut decoder = Decoder::with_limits(&bytes, Limits::default().with_depth(1));
     decoder.version()?;
     assert!(decoder.term().is_err());
     let map = Map::new([(Term::from(1), Term::from(2))]);
     assert_eq!(map.len(), 1);
-    let reference: Reference = "#Reference<0.1.2.3>".parse()?;
-    assert_eq!(reference.to_string(), "#Reference<0.1.2.3>");
+    let reference: Reference = "#Reference<a@host/7.1.2.3>".parse()?;
+    assert_eq!(reference.node().as_str(), "a@host");
     assert_eq!(Atom::new("ok")?, atom("ok"));
     Ok(())
 }

@@ -87,7 +87,7 @@ async fn signals(mut me: Process) -> beamline::Result<()> {
     let (child, monitor) = me.spawn_monitor(|mut child| async move {
         let Some(message) = child.receive().await else { return };
         let from: Pid = message.decode().expect("a pid");
-        let _ = child.send(&from, &("done", 1)).await;
+        let _ = child.send(&from, &(atom("done"), 1)).await;
         child.exit("finished").await;
     });
     me.link(&child);
