@@ -241,7 +241,7 @@ fn signing_out_affects_all_open_pages() {
 const NOTEBOOK: &str = "# Everything\n\nText with `code`, a [link](https://example.com) and a picture: ![of a tree](tree.png)\n\n\
 ## One\n\n```elixir\nfor n <- 1..300, do: IO.puts(\"\\e[3#{rem(n, 8)}mline #{n}\\e[0m\")\n[%{name: \"a\", size: 1}, %{name: \"b\", size: 2}]\n```\n\n\
 ```elixir\nMap.new([{:a, \"text\"}, {2.5, nil}])\n```\n\n<!-- livebook:{\"branch_parent_index\":0} -->\n\n\
-## Two\n\n```elixir\nIO.gets(\"who? \") # asks\n```\n\n## Three\n\n```elixir\nraise \"no\"\n```\n\n```erlang\nok.\n```\n";
+## Two\n\n```elixir\nIO.gets(\"who? \") # input\n```\n\n## Three\n\n```elixir\nraise \"no\"\n```\n\n```erlang\nok.\n```\n";
 
 #[test]
 fn all_pages_are_accessible() {

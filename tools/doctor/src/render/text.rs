@@ -121,7 +121,7 @@ fn flush_passed(out: &mut String, passed: &mut Vec<&CheckResult>, style: TextSty
     passed.clear();
 }
 
-/// Returns the heading to display for a label in [`Finding::evidence`].
+/// Returns the heading to display for a label in the evidence of a [`Finding`].
 ///
 /// The labels themselves are stable identifiers, because programs read them from the JSON report.
 pub fn evidence_heading(label: &str) -> &str {
