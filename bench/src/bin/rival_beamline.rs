@@ -269,7 +269,7 @@ async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
         node.global().register(name.clone(), &pid).await?;
         latencies.push(start.elapsed().as_nanos() as u64);
         node.global().unregister(name).await;
-        node.exit(&pid, atom("kill"));
+        node.send_exit(&pid, atom("kill"));
     }
     Ok(Report::timed("calls", latencies, started.elapsed()))
 }
@@ -285,6 +285,6 @@ async fn lookups(node: &Node, count: u64) -> Result<Report, Error> {
     }
     let elapsed = started.elapsed();
     node.global().unregister(name).await;
-    node.exit(&pid, atom("kill"));
+    node.send_exit(&pid, atom("kill"));
     Ok(Report::Timed { word: "calls", count, elapsed, p50: 0, p99: 0 })
 }
