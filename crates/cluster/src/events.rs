@@ -1,6 +1,7 @@
 //! Discovery events that programs can subscribe to. The same information is written to the log.
 
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -88,6 +89,10 @@ impl ClusterEvents {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 }
+
+// The channel is unwind safe, but its stream wrapper hides that in a boxed future.
+impl UnwindSafe for ClusterEvents {}
+impl RefUnwindSafe for ClusterEvents {}
 
 impl Stream for ClusterEvents {
     type Item = ClusterEvent;

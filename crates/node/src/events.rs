@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -105,6 +106,10 @@ impl Events {
         self.next().await
     }
 }
+
+// The channel is unwind safe, but its stream wrapper hides that in a boxed future.
+impl UnwindSafe for Events {}
+impl RefUnwindSafe for Events {}
 
 impl Stream for Events {
     type Item = NodeEvent;

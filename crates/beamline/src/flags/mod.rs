@@ -23,17 +23,15 @@
 //! # Ok::<(), beamline::flags::FlagError>(())
 //! ```
 
-mod erl;
 mod topologies;
 
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-pub use beamline_node::environment::{CookieError, ErlFlagError, cookie, short_host};
+pub use beamline_node::environment::{CookieError, ErlFlagError, ErlFlags, cookie, short_host};
 use beamline_node::{Environment, EnvironmentError, Epmd, Node, NodeBuilder};
 use beamline_proto::{Cookie, NameError, NodeName};
 
-pub use erl::ErlFlags;
 pub use topologies::TopologyFlags;
 
 /// The command-line flags that configure a node.
@@ -123,9 +121,9 @@ impl NodeFlags {
     }
 
     /// Merges the `erl` flags. `--erl` takes precedence over the environment.
-    fn erl_flags(&self) -> Result<beamline_node::ErlFlags, FlagError> {
+    fn erl_flags(&self) -> Result<ErlFlags, FlagError> {
         let environment = Environment::read()?;
-        let explicit = beamline_node::ErlFlags::from(self.erl.clone().unwrap_or_default());
+        let explicit = self.erl.clone().unwrap_or_default();
         let mut flags = explicit.or(environment.flags().clone());
         flags.hidden |= self.hidden;
         flags.erl_epmd_port = self.peer_port.or(flags.erl_epmd_port);

@@ -16,6 +16,8 @@ mod command_line;
 pub mod cookie;
 mod erl_flags;
 mod host_name;
+#[cfg(feature = "clap")]
+mod value_parser;
 
 use std::io;
 use std::path::PathBuf;

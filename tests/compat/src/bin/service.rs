@@ -3,6 +3,7 @@
 use beamline::cluster::{
     ClusterEvent, ConfigError, Epmd, Gossip, PeerState, Reports, Running, StartFailure, Strategy, Topology,
 };
+use beamline::node::epmd;
 use beamline::node::{Access, ConnectError, Listen, Origin, StopReason};
 use beamline::prelude::{
     Atom, CallError, Cluster, Duration, Module, Node, NodeEvent, NodeName, NodeRegistry, NodeSet, Raise, Term,
@@ -37,9 +38,9 @@ fn functions() -> Module {
         .access(Access::Everybody)
 }
 
-async fn start(name: &str) -> beamline::Result<Node> {
+async fn start(name: &str, epmd: &epmd::Server) -> beamline::Result<Node> {
     let builder = Node::builder(name).cookie("secret").net_ticktime(Duration::from_secs(15)).module(functions());
-    Ok(builder.listen(Listen::Any).start().await?)
+    Ok(builder.epmd(epmd::Epmd::on_port(epmd.port())).listen(Listen::Any).start().await?)
 }
 
 fn topologies() -> Result<Topologies, ConfigError> {
@@ -53,7 +54,10 @@ async fn main() -> beamline::Result<()> {
     assert_eq!(read.iter().map(Topology::name).collect::<Vec<_>>(), ["lan"]);
     let _ = (Gossip::default(), Epmd::new(["a@127.0.0.1".parse::<NodeName>()?]));
 
-    let (a, b) = (start("compat_a@127.0.0.1").await?, start("compat_b@127.0.0.1").await?);
+    let mut options = epmd::ServerOptions::default();
+    (options.port, options.addresses) = (0, Some(vec![]));
+    let epmd = epmd::Server::bind(options).await?;
+    let (a, b) = (start("compat_a@127.0.0.1", &epmd).await?, start("compat_b@127.0.0.1", &epmd).await?);
     let mut nodes = a.events();
     let topology = Topology::new("ours", Fixed(vec![b.name().clone()])).prune(true).grace(Duration::ZERO);
     let builder = Cluster::of(&a, Topologies::new()).topology(topology);

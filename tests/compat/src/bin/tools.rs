@@ -1,7 +1,7 @@
 //! Command-line flags, the remote shell, the dashboard and a test cluster.
 
 use beamline::console::Shell;
-use beamline::flags::{NodeFlags, TopologyFlags};
+use beamline::flags::{ErlFlags, NodeFlags, TopologyFlags};
 use beamline::prelude::*;
 use beamline::remsh::Remsh;
 use beamline::testing::{Error, LocalCluster};
@@ -21,6 +21,8 @@ async fn main() -> beamline::Result<()> {
     let line = ["tools", "--name", "compat_t@127.0.0.1", "--cookie", "secret", "--peer-port", "4370"];
     let Arguments { node: flags, topologies } = Arguments::parse_from(line);
     assert!(topologies.config.is_none() && flags.node_name()?.alive() == "compat_t");
+    let ErlFlags { cookie, .. } = "-setcookie secret".parse()?;
+    assert!(cookie.is_some());
     let node: Node = flags.builder()?.hidden(true).start().await?;
     Remsh::new().sessions(2).serve(&node);
     let _ = Shell::new().timeout(Duration::from_secs(1)).history(None);
