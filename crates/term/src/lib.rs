@@ -111,6 +111,7 @@
 //! ```
 
 mod atom;
+mod big_integer;
 mod binary;
 mod chardata;
 mod clone;

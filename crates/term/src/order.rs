@@ -292,8 +292,8 @@ fn sign(number: &BigInt) -> Ordering {
 /// Compares an integer with a float without rounding either.
 fn compare_with_float(integer: &Term, float: f64) -> Ordering {
     let integer = match integer {
-        Term::Integer(number) => BigInt::from(*number),
-        Term::BigInteger(number) => number.as_ref().clone(),
+        Term::Integer(number) => &BigInt::from(*number),
+        Term::BigInteger(number) => number.as_ref(),
         _ => return Ordering::Equal,
     };
     let whole = float.trunc();

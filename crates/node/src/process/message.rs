@@ -5,14 +5,18 @@ use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, DecodeError, Pid, Reference, Term};
 use bytes::Bytes;
 use serde::de::{Deserialize, Deserializer, Error};
+use tracing::warn;
 
 use crate::reason::Reason;
 
 /// Payloads below this size are copied out of the read buffer.
 const COPY_THRESHOLD: usize = 16 << 10;
 
-/// The replacement for an exit reason that cannot be decoded.
-const UNKNOWN: &str = "unknown";
+/// Logs that an exit reason cannot be decoded, and returns its replacement.
+fn unknown_reason(error: &DecodeError) -> Term {
+    warn!("cannot decode an exit reason, so it is replaced with `unknown`: {error}");
+    Term::atom("unknown")
+}
 
 /// Prepares a received payload for long-term storage. A small one is copied, because it would otherwise keep the whole
 /// read buffer alive, and no limit accounts for that.
@@ -151,9 +155,11 @@ impl Message {
     /// `unknown`.
     ///
     /// # Errors
-    /// Fails if the peer sent an invalid term.
+    /// Fails if the peer sent an invalid term, or one that exceeds the decoder's limits. The failure is also logged.
     pub fn term(&self) -> Result<Term, DecodeError> {
-        self.decode_term().or_else(|error| self.without_reason().ok_or(error)?.decode_term())
+        let term = self.decode_term().or_else(|error| self.without_reason().ok_or(error)?.decode_term());
+        // Receivers usually skip such a message, and its sender is never notified.
+        term.inspect_err(|error| warn!(bytes = self.len(), "cannot decode a message: {error}"))
     }
 
     fn decode_term(&self) -> Result<Term, DecodeError> {
@@ -181,8 +187,8 @@ impl Message {
             _ => return None,
         }
         let mut out = self.payload.get(..decoder.position())?.to_vec();
-        encode::atom_str(&mut out, UNKNOWN);
-        self.decode_term().is_err().then(|| Message { payload: out.into() })
+        encode::term(&mut out, &unknown_reason(&self.decode_term().err()?));
+        Some(Message { payload: out.into() })
     }
 
     /// Deserializes the message.
@@ -215,7 +221,7 @@ impl Message {
         let reference = decoder.reference().ok().filter(is_wanted)?;
         decoder.skip().ok()?;
         let object = decoder.term().ok()?;
-        Some(Down { reference, object, reason: decoder.term().unwrap_or_else(|_| Term::atom(UNKNOWN)) })
+        Some(Down { reference, object, reason: decoder.term().unwrap_or_else(|error| unknown_reason(&error)) })
     }
 
     /// Decodes the message if it is an EXIT message. A reason that cannot be decoded becomes `unknown`.
@@ -267,7 +273,7 @@ pub(crate) fn reason(text: &'static str) -> Bytes {
 
 /// Decodes an exit reason.
 pub(crate) fn reason_term(reason: &Bytes) -> Term {
-    Decoder::new(reason).term().unwrap_or_else(|_| Term::atom(UNKNOWN))
+    Decoder::new(reason).term().unwrap_or_else(|error| unknown_reason(&error))
 }
 
 pub(super) fn is_atom(reason: &Bytes, text: &str) -> bool {
@@ -314,7 +320,7 @@ mod tests {
     fn replaces_undecodable_exit_reason() {
         let origin = Origin::new(atom("a@h"), Creation::new(1));
         let (pid, reference) = (Pid::at(&origin, 1, 2), Reference::at(&origin, &[1, 2, 3]).unwrap());
-        let long = encoded(&Term::from(BigInt::from(1) << 530_000));
+        let long = encoded(&Term::from(BigInt::from(1) << (8 * (4 << 20))));
         assert!(Decoder::new(&long).term().is_err());
         for reason in [long, Bytes::from_static(&[119, 1, 255])] {
             let exit = Message::exit(&pid, &reason);

@@ -233,7 +233,7 @@ async fn failed_start_returns_the_exit_reason() {
 #[tokio::test]
 async fn exit_with_an_undecodable_reason_is_still_handled() {
     let node = standalone_node().await;
-    let send_exit = |pid: &Pid| node.send_exit(pid, Term::from(BigInt::from(1) << 530_000));
+    let send_exit = |pid: &Pid| node.send_exit(pid, Term::from(BigInt::from(1) << (8 * (4 << 20))));
     let weak = node.weak();
     let child = ChildSpec::named_server("child", move || Room::new(&weak));
     let _supervisor = Supervisor::new(Strategy::OneForOne).child(child).start(&node).await.unwrap();

@@ -39,9 +39,10 @@ pub struct Limits {
     ///
     /// The decompressed data also counts towards the memory budget, and all other limits apply to it.
     pub inflated_bytes: usize,
-    /// The maximum size of an integer, in bytes. The default is 64 KiB, or about 157 000 digits.
+    /// The maximum size of an integer, in bytes. The default is 4 MiB, which covers every integer that OTP can create.
     ///
-    /// Printing or multiplying an integer takes time quadratic in its size.
+    /// Decoding takes linear time, but multiplying or converting to decimal is much slower. A [`Term`](crate::Term)
+    /// therefore prints an integer over 64 KiB in hexadecimal.
     pub integer_bytes: usize,
 }
 
@@ -52,7 +53,7 @@ impl Default for Limits {
             input_bytes: 1 << 30,
             memory_bytes: 512 << 20,
             inflated_bytes: 64 << 20,
-            integer_bytes: 64 << 10,
+            integer_bytes: 4 << 20,
         }
     }
 }

@@ -8,6 +8,7 @@ use super::document::{Document, Style};
 use super::structs::{self, StructFormat};
 use super::text::{self, is_ascii_printable, is_key, is_printable, write_atom};
 use super::{Binaries, Charlists, Elixir, Inspect};
+use crate::big_integer::IntegerLiteral;
 use crate::print::Erlang;
 use crate::{Atom, ExportFun, Fun, List, Map, Term, float, order};
 
@@ -58,7 +59,7 @@ impl<'a> Printer<'a> {
     fn value(&mut self, term: &Term) -> fmt::Result {
         match term {
             Term::Integer(number) => write!(self.document, "{number}"),
-            Term::BigInteger(number) => write!(self.document, "{number}"),
+            Term::BigInteger(number) => write!(self.document, "{}", IntegerLiteral::elixir(number)),
             Term::Float(number) => float::write_elixir(self.document, *number),
             Term::Atom(atom) => write_atom(self.document, atom.as_str(), self.options.elixir),
             Term::Binary(bytes) => self.binary(bytes),

@@ -3,6 +3,7 @@
 use std::fmt::{self, Write};
 
 use super::text::{is_printable, write_atom, write_quoted};
+use crate::big_integer::IntegerLiteral;
 use crate::identifier::EscapedNodeName;
 use crate::{List, Map, Record, Term, float, order};
 
@@ -260,7 +261,7 @@ fn string(bytes: &[u8]) -> Option<Tree> {
 fn write_leaf(out: &mut String, term: &Term) -> fmt::Result {
     match term {
         Term::Integer(number) => write!(out, "{number}"),
-        Term::BigInteger(number) => write!(out, "{number}"),
+        Term::BigInteger(number) => write!(out, "{}", IntegerLiteral::erlang(number)),
         Term::Float(number) => float::write(out, *number),
         Term::Atom(atom) => write_atom(out, atom.as_str()),
         Term::Pid(pid) => write!(out, "<{}.{}.{}>", EscapedNodeName(pid.node()), pid.id(), pid.serial()),

@@ -3,6 +3,7 @@
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use crate::Term;
+use crate::big_integer::IntegerLiteral;
 
 /// The maximum nesting depth. Like serde itself, this serializer recurses at each level.
 const MAX_DEPTH: u32 = 128;
@@ -24,7 +25,7 @@ impl Serialize for Readable<'_> {
             Term::Integer(number) => serializer.serialize_i64(*number),
             Term::BigInteger(number) => match u64::try_from(number.as_ref()) {
                 Ok(number) => serializer.serialize_u64(number),
-                Err(_) => serializer.collect_str(number),
+                Err(_) => serializer.collect_str(&IntegerLiteral::elixir(number)),
             },
             Term::Float(number) => serializer.serialize_f64(*number),
             Term::Atom(atom) => match atom.as_str() {
