@@ -11,7 +11,7 @@ use std::task::Poll;
 use beamline_proto::control::{Control, Target};
 use beamline_proto::links::Watcher;
 use beamline_term::codec::{Decoder, encode};
-use beamline_term::{Pid, Reference, Term};
+use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
@@ -224,6 +224,9 @@ impl Inner {
     pub(crate) fn process_exited(self: &Arc<Self>, process: &Arc<ProcessState>, fallback: &'static str) {
         self.processes.remove(process.number);
         let ExitedProcess { reason, signals, name, exit_sender } = process.finish(fallback);
+        if let Some(limit) = process.mailbox.exceeded_limit() {
+            log_overflow(process, name.as_ref(), limit);
+        }
         if let Some(name) = name {
             self.processes.unregister_from(&name, process);
         }
@@ -295,6 +298,18 @@ impl Inner {
             process.terminate(reason("killed"));
         }
     }
+}
+
+/// Logs the exit of a process whose mailbox overflowed.
+fn log_overflow(process: &ProcessState, name: Option<&Atom>, limit: usize) {
+    let (call, arity) = process.entry_point.initial_call();
+    tracing::error!(
+        pid = ?process.pid,
+        name = name.map(Atom::as_str),
+        function = format_args!("{}:{}/{arity}", call.module.as_str(), call.function.as_str()),
+        "process exited with message_queue_limit: its mailbox exceeded {limit} bytes; \
+         raise `Limits::mailbox_bytes` or call `Process::set_mailbox_limit`"
+    );
 }
 
 /// Runs a future, and converts a panic into an exit reason.

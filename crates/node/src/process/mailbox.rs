@@ -35,6 +35,11 @@ pub(crate) struct Mailbox {
     /// The size of both queues.
     bytes: AtomicUsize,
     limit: AtomicUsize,
+    /// The size of the one queued message that does not count towards the limit, or 0. Changed under the `incoming`
+    /// lock.
+    exempt: AtomicUsize,
+    /// Whether a message was rejected because of the limit.
+    overflowed: AtomicBool,
     /// The number of messages that the process has taken. Only the process writes this.
     handled: AtomicU64,
     /// Set under the `incoming` lock. A closed mailbox accepts and returns no messages.
@@ -95,6 +100,8 @@ impl Mailbox {
             incoming: Mutex::default(),
             bytes: AtomicUsize::new(0),
             limit: AtomicUsize::new(limit),
+            exempt: AtomicUsize::new(0),
+            overflowed: AtomicBool::new(false),
             handled: AtomicU64::new(0),
             closed: AtomicBool::new(false),
             arrived: Notify::new(),
@@ -112,8 +119,14 @@ impl Mailbox {
         if self.closed.load(Ordering::Relaxed) {
             return Ok(());
         }
-        if self.bytes.fetch_add(cost, Ordering::Relaxed) + cost > self.limit.load(Ordering::Relaxed) {
+        let limit = self.limit.load(Ordering::Relaxed);
+        let exempt = self.exempt_with(cost, limit);
+        if self.bytes.fetch_add(cost, Ordering::Relaxed) + cost > limit.saturating_add(exempt) {
+            self.overflowed.store(true, Ordering::Relaxed);
             return Err(Full);
+        }
+        if exempt == cost {
+            self.exempt.store(exempt, Ordering::Relaxed);
         }
         let number = incoming.next;
         incoming.next += 1;
@@ -125,6 +138,18 @@ impl Mailbox {
             self.arrived.notify_one();
         }
         Ok(())
+    }
+
+    /// Returns the exempt size once a message of `cost` is added. The limit is meant for a process that falls behind,
+    /// so one message of over half the limit is free and leaves room for the messages around it.
+    fn exempt_with(&self, cost: usize, limit: usize) -> usize {
+        let exempt = self.exempt.load(Ordering::Relaxed);
+        if cost > limit / 2 { exempt.max(cost) } else { exempt }
+    }
+
+    /// Returns the limit if a message has exceeded it.
+    pub(crate) fn exceeded_limit(&self) -> Option<usize> {
+        self.overflowed.load(Ordering::Relaxed).then(|| self.limit.load(Ordering::Relaxed))
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -145,7 +170,15 @@ impl Mailbox {
     }
 
     fn record_handled(&self, message: &Message) {
-        self.bytes.fetch_sub(message.len() + OVERHEAD, Ordering::Relaxed);
+        let cost = message.len() + OVERHEAD;
+        if cost == self.exempt.load(Ordering::Relaxed) {
+            // Senders must see both changes together. A larger message may have just taken over the exemption.
+            let _incoming = self.lock();
+            let _ = self.exempt.compare_exchange(cost, 0, Ordering::Relaxed, Ordering::Relaxed);
+            self.bytes.fetch_sub(cost, Ordering::Relaxed);
+        } else {
+            self.bytes.fetch_sub(cost, Ordering::Relaxed);
+        }
         // There is only one writer, so an atomic increment is not needed.
         self.handled.store(self.handled.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }

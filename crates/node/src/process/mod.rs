@@ -198,7 +198,8 @@ impl Process {
 
     /// Sets the size limit of the mailbox. If it is exceeded, the process exits with the reason `message_queue_limit`.
     ///
-    /// Each message counts as its encoded size plus about 50 bytes. Defaults to
+    /// Each message counts as its encoded size plus about 50 bytes. One message of over half the limit does not count,
+    /// so a process that keeps up can receive messages of any size. Defaults to
     /// [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), which is 64 MiB.
     pub fn set_mailbox_limit(&self, bytes: usize) {
         self.state.mailbox.set_limit(bytes);
