@@ -25,17 +25,23 @@ pub(crate) const TICK_INTENSITY: u32 = 4;
 /// | [`own_name`](Limits::own_name) | How long discovery waits at startup for the node's host name to resolve to this machine, so that peers can connect. | time | 10 s; zero disables the wait | The time that your DNS takes to publish a new host. |
 /// | [`half_open`](Limits::half_open) | Incoming connections that are still in the handshake. At the limit, the oldest is dropped. | connections | 256 | The number of peers that may connect within one round trip, for example when the whole cluster restarts. |
 /// | [`queue_bytes`](Limits::queue_bytes) | Data queued for one peer before senders are paused. Messages over 72 KiB have a separate budget of the same size. | bytes | 1 MiB, like OTP's `+zdbbl` | Bandwidth × round-trip time. A larger value only costs memory. |
-/// | [`queue_reserve`](Limits::queue_reserve) | Additional queued signals that cannot wait: acknowledgements, exit signals and ticks. Exceeding it closes the connection. Exit signals over 72 KiB and waiting replies are each limited by `max_message` instead. Also limits the signals that one process can queue for a node that is not connected. | bytes | 16 MiB | 120 bytes for each remote process that may monitor the same local process, because all are notified together. |
+/// | [`queue_reserve`](Limits::queue_reserve) | Additional queued signals that cannot wait: acknowledgements, exit signals and ticks. Exceeding it closes the connection. Exit signals over 72 KiB and waiting replies are each limited by `backlog_bytes` instead. Also limits the signals that one process can queue for a node that is not connected. | bytes | 16 MiB | 120 bytes for each remote process that may monitor the same local process, because all are notified together. |
 /// | [`max_message`](Limits::max_message) | One incoming message, including all its fragments. A larger one closes the connection. | bytes | 512 MiB | Your largest message, plus a margin. |
+/// | [`backlog_bytes`](Limits::backlog_bytes) | All incomplete fragmented messages from one peer together. It also limits, separately, the replies and the exit signals over 72 KiB that wait to be sent to one peer. Exceeding it closes the connection. | bytes | 8 × `max_message`, so 4 GiB | The number of a peer's processes that send large messages at the same time × the size of those messages. |
 /// | [`mailbox_bytes`](Limits::mailbox_bytes) | Messages queued for one process, not counting one message of over half the limit. If exceeded, the process exits with `message_queue_limit`, and an error is logged. | bytes | 64 MiB | The largest burst that a process must absorb. |
 /// | [`running_calls`](Limits::running_calls) | Concurrent calls from peers. Further calls fail with `system_limit`. | calls | 100 000 | Available memory ÷ memory per call. |
-/// | [`running_bytes`](Limits::running_bytes) | The total size of those calls' arguments. Further calls fail with `system_limit`. | bytes | 512 MiB | The memory available in addition to `max_message`. |
+/// | [`running_bytes`](Limits::running_bytes) | The total size of those calls' arguments. Further calls fail with `system_limit`. | bytes | 512 MiB | The memory available in addition to `backlog_bytes`. |
 /// | [`ties`](Limits::ties) | Links, monitors and calls in progress on one connection. A peer that adds a link or monitor beyond it is disconnected. | count | 1 000 000 | The number of a peer's processes that link to or monitor yours, plus a margin. Each takes about 200 bytes. |
 /// | [`call_timeout`](Limits::call_timeout) | A whole call, including the time to connect. [`Call::timeout`](crate::Call::timeout) overrides it. | time | 5 s, like OTP | The longest that your callers are willing to wait. |
 ///
 /// [`NodeBuilder::net_ticktime`](crate::NodeBuilder::net_ticktime) (60 s) also limits how long a peer can be silent.
 /// Two limits are fixed. A peer can have 16 384 incomplete fragmented messages, and one more closes the connection. The
 /// node remembers the last 1000 released [guest](crate::Node::guest) names, and reuses them with a new creation.
+///
+/// If a peer's message or call of over 72 KiB finds no room under `mailbox_bytes` or `running_bytes`, the node stops
+/// reading from that peer for up to 2 s, so that the receiver can catch up. If that is not enough, the limit applies,
+/// and the connection does not pause for the next 10 s. Reading does not pause for `backlog_bytes`, because only
+/// further reading can complete a message.
 ///
 /// ```
 /// use beamline::node::{Limits, Node};
@@ -60,6 +66,9 @@ pub struct Limits {
     pub queue_reserve: usize,
     /// The maximum size of an incoming message, in bytes.
     pub max_message: usize,
+    /// The maximum total size of one peer's incomplete messages, and of the replies waiting for it, in bytes. `None`
+    /// means 8 × `max_message`. A value below `max_message` counts as `max_message`.
+    pub backlog_bytes: Option<usize>,
     /// The maximum size of one process's mailbox, in bytes.
     pub mailbox_bytes: usize,
     /// The maximum number of concurrent calls from peers.
@@ -81,12 +90,20 @@ impl Default for Limits {
             queue_bytes: 1 << 20,
             queue_reserve: 16 << 20,
             max_message: 512 << 20,
+            backlog_bytes: None,
             mailbox_bytes: 64 << 20,
             running_calls: 100_000,
             running_bytes: 512 << 20,
             ties: 1_000_000,
             call_timeout: Duration::from_secs(5),
         }
+    }
+}
+
+impl Limits {
+    /// Returns the effective value of [`Limits::backlog_bytes`].
+    pub(crate) fn max_backlog(&self) -> usize {
+        self.backlog_bytes.unwrap_or(self.max_message.saturating_mul(8)).max(self.max_message)
     }
 }
 

@@ -15,7 +15,7 @@ use beamline_proto::handshake::Local;
 use beamline_term::{Creation, Origin, Pid};
 use tokio::sync::{OnceCell, broadcast, watch};
 use tokio::task::{AbortHandle, JoinHandle};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::cause::{Cause, ConnectError};
 use crate::config::Settings;
@@ -277,7 +277,19 @@ impl Inner {
     /// Announces a closed connection. Called before the peer can reconnect.
     pub(crate) fn notify_down(&self, connection: &Connection, reason: &DownReason) {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
-        info!(%node, hidden, %reason, "node down");
+        match reason {
+            DownReason::Protocol(_) => warn!(%node, hidden, %reason, "node down"),
+            DownReason::Flooded => warn!(
+                %node,
+                hidden,
+                %reason,
+                "node down: the signals waiting for it exceeded `Limits::queue_reserve` ({} bytes) or \
+                 `Limits::backlog_bytes` ({} bytes)",
+                self.settings.limits.queue_reserve,
+                self.settings.limits.max_backlog()
+            ),
+            _ => info!(%node, hidden, %reason, "node down"),
+        }
         if !hidden {
             self.global.node_down(&node, *reason == DownReason::Disconnect);
         }

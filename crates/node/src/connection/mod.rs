@@ -2,6 +2,7 @@
 //! [`reader`] and [`dispatch`].
 
 pub(crate) mod accept;
+mod backpressure;
 mod blocklist;
 mod budget;
 pub(crate) mod dial;

@@ -147,6 +147,15 @@ impl Mailbox {
         if cost > limit / 2 { exempt.max(cost) } else { exempt }
     }
 
+    /// Returns whether a message of `size` bytes would leave an eighth of the limit free for small messages. A closed
+    /// mailbox always has room, because it discards messages.
+    pub(crate) fn has_room_for(&self, size: usize) -> bool {
+        let (cost, limit) = (size + OVERHEAD, self.limit.load(Ordering::Relaxed));
+        let _incoming = self.lock();
+        let room = (limit - limit / 8).saturating_add(self.exempt_with(cost, limit));
+        self.closed.load(Ordering::Relaxed) || self.bytes() + cost <= room
+    }
+
     /// Returns the limit if a message has exceeded it.
     pub(crate) fn exceeded_limit(&self) -> Option<usize> {
         self.overflowed.load(Ordering::Relaxed).then(|| self.limit.load(Ordering::Relaxed))

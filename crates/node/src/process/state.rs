@@ -192,6 +192,11 @@ impl ProcessState {
         work(&mut a, &mut b)
     }
 
+    /// Returns whether a message of `size` bytes fits in the mailbox with room to spare.
+    pub(crate) fn has_room_for(&self, size: usize) -> bool {
+        self.mailbox.has_room_for(size)
+    }
+
     /// Puts a message in the mailbox without waiting.
     pub(crate) fn deliver(&self, message: Message) {
         if self.mailbox.push(message).is_err() {

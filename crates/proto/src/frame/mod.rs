@@ -48,10 +48,18 @@ impl Form {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
-    /// One message, or all partly received messages together, exceed the size limit.
+    /// One message exceeds the size limit, or all partly received messages do if they have no separate limit.
     #[error("a message of {size} bytes exceeds the limit of {limit} bytes")]
     TooLarge {
         /// The size in bytes, as far as it is known.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// The partly received messages together exceed the limit set by [`Reader::with_total_limit`].
+    #[error("incomplete messages of {size} bytes in total exceed the limit of {limit} bytes")]
+    TotalTooLarge {
+        /// The total size in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,

@@ -35,6 +35,8 @@ const PLAIN_HEADER: &[u8] = &[131, 68, 0];
 pub struct Reader {
     form: Form,
     limit: usize,
+    /// The limit for all partly received messages together, if it is separate.
+    total_limit: Option<usize>,
     pub(super) buffer: BytesMut,
     /// The size of the allocation that `buffer` is part of.
     allocation: usize,
@@ -72,6 +74,7 @@ impl Reader {
         Reader {
             form,
             limit,
+            total_limit: None,
             buffer,
             allocation,
             size: MIN_READ,
@@ -81,6 +84,13 @@ impl Reader {
             pool,
             reference_prefix: None,
         }
+    }
+
+    /// Sets a separate limit for all partly received messages together. The limit passed to [`Reader::new`] then
+    /// applies to each message.
+    #[must_use]
+    pub fn with_total_limit(self, bytes: usize) -> Reader {
+        Reader { total_limit: Some(bytes), ..self }
     }
 
     /// Enables the fast paths for the node whose references have the given origin.
@@ -199,8 +209,14 @@ impl Reader {
             return Ok(Some(Frame::Tick));
         }
         let size = length.saturating_add(self.reassembly.buffered());
-        if size > self.limit {
-            return Err(FrameError::TooLarge { size, limit: self.limit });
+        match self.total_limit {
+            None => check_size(size, self.limit)?,
+            Some(limit) => {
+                check_size(length, self.limit)?;
+                if size > limit {
+                    return Err(FrameError::TotalTooLarge { size, limit });
+                }
+            }
         }
         if self.buffer.len() - 4 < length {
             return if length < LARGE_FRAME || self.frame_fits() { Ok(None) } else { self.begin_large_frame(length) };
@@ -220,7 +236,9 @@ impl Reader {
         let body = if is_continued {
             self.buffer.advance(2);
             let (sequence, number) = (self.buffer.get_u64(), self.buffer.get_u64());
-            let mut memory = std::mem::take(self.reassembly.buffer_for(sequence, number)?);
+            let memory = self.reassembly.buffer_for(sequence, number)?;
+            check_size(memory.len().saturating_add(length - CONTINUATION_HEADER_LEN), self.limit)?;
+            let mut memory = std::mem::take(memory);
             let counted = memory.len();
             memory.extend_from_slice(&self.buffer);
             LargeFrame { sequence: Some(sequence), memory, counted, remaining: length - CONTINUATION_HEADER_LEN }
@@ -294,13 +312,19 @@ impl Reader {
                     expect_no_atoms(&mut body)?;
                     return Ok(part(self.reassembly.first(sequence, number, body)?));
                 }
-                self.reassembly.buffer_for(sequence, number)?.extend_from_slice(&body);
+                let memory = self.reassembly.buffer_for(sequence, number)?;
+                check_size(memory.len() + body.len(), self.limit)?;
+                memory.extend_from_slice(&body);
                 self.reassembly.add_buffered(body.len());
                 Ok(part(self.reassembly.finish_fragment(sequence, None, &mut self.pool)?))
             }
             _ => Err(FrameError::Form { what: "unknown header" }),
         }
     }
+}
+
+fn check_size(size: usize, limit: usize) -> Result<(), FrameError> {
+    if size > limit { Err(FrameError::TooLarge { size, limit }) } else { Ok(()) }
 }
 
 fn part(whole: Option<Message>) -> Frame {
