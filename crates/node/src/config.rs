@@ -112,6 +112,7 @@ pub(crate) struct Settings {
     pub(crate) hidden: bool,
     pub(crate) epmd: Epmd,
     pub(crate) peer_port: Option<u16>,
+    /// The tick time at startup. `Inner::ticks` has the current one.
     pub(crate) net_ticktime: Duration,
     pub(crate) net_tickintensity: u32,
     pub(crate) connect_all: bool,
@@ -121,11 +122,4 @@ pub(crate) struct Settings {
     pub(crate) resolver: Arc<dyn Resolver>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) limits: Limits,
-}
-
-impl Settings {
-    /// Returns the interval between ticks on an idle connection.
-    pub(crate) fn tick_interval(&self) -> Duration {
-        self.net_ticktime / self.net_tickintensity
-    }
 }

@@ -2,8 +2,8 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Instant;
 
@@ -36,6 +36,7 @@ use crate::process::{EntryPoint, ProcessState, ProcessTable, SpawnInfo};
 use crate::remote_spawn::PendingSpawns;
 use crate::service::{global, pg};
 use crate::stopped::StopReason;
+use crate::tick_time::TickState;
 
 /// The name, creation and port of a started node.
 pub(crate) struct NodeIdentity {
@@ -52,6 +53,7 @@ pub(crate) struct Inner {
     pub(crate) name: NodeName,
     pub(crate) cookies: Cookies,
     pub(crate) settings: Settings,
+    pub(crate) ticks: Mutex<TickState>,
     pub(crate) metrics: NodeMetrics,
     pub(crate) guests: GuestNames,
     /// The node that assigned our name, if this is a guest.
@@ -121,6 +123,7 @@ impl Inner {
             directory: Directory::default(),
             hints: AddressHints::default(),
             own_name: OnceCell::new(),
+            ticks: Mutex::new(TickState::new(&settings)),
             settings,
             processes: ProcessTable::default(),
             functions,

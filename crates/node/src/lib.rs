@@ -57,6 +57,7 @@ mod resolver;
 mod service;
 mod stopped;
 mod supervisor;
+mod tick_time;
 mod timer;
 pub mod transport;
 
@@ -88,6 +89,7 @@ pub use supervisor::{
     ChildCounts, ChildInfo, ChildSpec, ChildState, Restart, Shutdown, Strategy, Supervisor, SupervisorError,
     SupervisorHandle,
 };
+pub use tick_time::{TickTime, TickTimeChange};
 pub use timer::Timer;
 
 #[doc(hidden)]

@@ -1,18 +1,54 @@
 //! The `net_kernel` module: the tick time and connection statistics.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use beamline_term::{Term, atom};
 
 use super::{upgrade, with_node};
 use crate::connection::Connection;
-use crate::functions::Module;
+use crate::functions::{Module, Raise};
 use crate::inner::Inner;
+use crate::tick_time::{TickTime, TickTimeChange};
+
+/// The transition period of `set_net_ticktime/1` in seconds, the same as in OTP.
+const DEFAULT_TRANSITION: Term = Term::Integer(60);
 
 pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("net_kernel")
-        .function("get_net_ticktime", with_node!(node, |inner| Ok(inner.settings.net_ticktime.as_secs().max(1))))
+        .function("get_net_ticktime", with_node!(node, |inner| Ok(get_ticktime(&inner))))
+        .function(
+            "set_net_ticktime",
+            with_node!(node, |inner, time: Term| set_ticktime(&inner, &time, &DEFAULT_TRANSITION)),
+        )
+        .function(
+            "set_net_ticktime",
+            with_node!(node, |inner, time: Term, transition: Term| set_ticktime(&inner, &time, &transition)),
+        )
         .function("nodes_info", with_node!(node, |inner| Ok(nodes_info(&inner))))
+}
+
+fn get_ticktime(node: &Inner) -> Term {
+    match node.tick_time() {
+        TickTime::Stable(time) => seconds(time),
+        TickTime::ChangingTo(time) => (atom("ongoing_change_to"), seconds(time)).into(),
+    }
+}
+
+fn set_ticktime(node: &Arc<Inner>, time: &Term, transition: &Term) -> Result<Term, Raise> {
+    let (Some(time @ 1..), Some(transition)) = (time.as_u64(), transition.as_u64()) else {
+        return Err(Raise::error(atom("function_clause")));
+    };
+    Ok(match node.set_tick_time(Duration::from_secs(time), Duration::from_secs(transition)) {
+        TickTimeChange::Unchanged => atom("unchanged").into(),
+        TickTimeChange::Initiated => atom("change_initiated").into(),
+        TickTimeChange::Ongoing(time) => (atom("ongoing_change_to"), seconds(time)).into(),
+    })
+}
+
+/// Returns whole seconds, and never 0, because remote shells adopt the value.
+fn seconds(time: Duration) -> Term {
+    time.as_secs().max(1).into()
 }
 
 /// Returns `{ok, [{Node, [{owner, Pid}, {state, up}, ..]}]}`. `in` and `out` count frames, like in OTP. Byte counts are

@@ -41,6 +41,7 @@ use crate::config::Limits;
 use crate::events::DownReason;
 use crate::metrics::ConnectionMetrics;
 use crate::process::LinkedProcesses;
+use crate::tick_time::TickSchedule;
 
 /// A connection's socket addresses, and the Erlang port that represents it in tools.
 #[derive(Debug, Clone)]
@@ -64,6 +65,8 @@ pub(crate) struct Connection {
     wake: Notify,
     /// Whether any data has arrived since the last tick check.
     received: AtomicBool,
+    /// The latest schedule, if the tick time has changed since the connection started.
+    tick_schedule: watch::Sender<Option<TickSchedule>>,
     closed: watch::Sender<Option<DownReason>>,
     /// The processes that have links or monitors over this connection.
     pub(crate) linked_processes: LinkedProcesses,
@@ -96,6 +99,7 @@ impl Connection {
             large_done: Notify::new(),
             wake: Notify::new(),
             received: AtomicBool::new(true),
+            tick_schedule: watch::Sender::new(None),
             closed: watch::Sender::new(None),
             linked_processes: LinkedProcesses::default(),
         }
@@ -142,6 +146,12 @@ impl Connection {
             Ok(reason) => reason.clone().unwrap_or(DownReason::ConnectionClosed),
             Err(_) => DownReason::ConnectionClosed,
         }
+    }
+
+    /// Switches the writer task to another tick schedule.
+    pub(crate) fn set_tick_schedule(&self, schedule: TickSchedule) {
+        self.tick_schedule.send_replace(Some(schedule));
+        self.wake.notify_one();
     }
 
     /// Writes newly queued data or wakes the writer task, as `next` requires.

@@ -65,7 +65,7 @@ impl NewConnection {
         let span = Span::current();
         span.record("hidden", connection.is_hidden());
         let HandshakeStream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
-        let (tick_interval, intensity) = (node.settings.tick_interval(), node.settings.net_tickintensity);
+        let ticks = node.tick_schedule();
         let writer = Arc::clone(&connection);
         let write_task = async move {
             let sent = tokio::select! {
@@ -75,7 +75,7 @@ impl NewConnection {
             if sent.is_err() {
                 return writer.close(DownReason::ConnectionClosed);
             }
-            writer::run(writer, write, tick_interval, intensity).await;
+            writer::run(writer, write, ticks.interval, ticks.max_silent).await;
         };
         node.spawn(write_task.instrument(span.clone()));
         let task_node = Arc::clone(node);

@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::runtime::Handle;
-use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use super::Connection;
 use super::send_state::Sink;
 use crate::events::DownReason;
 
 /// Runs until the connection closes. Sends a tick after each `tick_interval` without other output, and closes the
-/// connection after `intensity` intervals without input.
+/// connection after `max_silent` intervals without input. [`Connection::set_tick_schedule`] changes both.
 pub(super) async fn run(
     connection: Arc<Connection>,
     socket: impl AsyncWrite + Send + 'static,
     tick_interval: Duration,
-    intensity: u32,
+    mut max_silent: u32,
 ) {
     connection.open(Box::pin(socket));
-    // Start at a random offset, so that many connections do not all tick together.
-    let first = Instant::now() + tick_interval.mul_f64(rand::random());
-    let mut ticker = interval_at(first, tick_interval);
-    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticker = start_ticker(tick_interval);
+    let mut schedules = connection.tick_schedule.subscribe();
+    // The tick time may have changed before this task started.
+    schedules.mark_changed();
     let (mut silent, max_yields) = (0, max_yields());
     let mut writing: Option<Box<Sink>> = None;
     loop {
@@ -34,7 +34,7 @@ pub(super) async fn run(
             biased;
             _ = ticker.tick() => {
                 silent = if connection.take_received() { 0 } else { silent + 1 };
-                match silent >= intensity {
+                match silent >= max_silent {
                     true => connection.close(DownReason::NetTickTimeout),
                     false => connection.tick(),
                 }
@@ -47,6 +47,14 @@ pub(super) async fn run(
         }
         if connection.is_closed() {
             break;
+        }
+        if schedules.has_changed().unwrap_or(false)
+            && let Some(schedule) = *schedules.borrow_and_update()
+        {
+            // Keep the share of the tick time that has passed. Silence that was normal must not become a timeout.
+            silent = (u64::from(silent) * u64::from(schedule.max_silent) / u64::from(max_silent)) as u32;
+            (ticker, max_silent) = (start_ticker(schedule.interval), schedule.max_silent);
+            connection.tick();
         }
         if writing.is_none() {
             // Let runnable senders go first, so that their signals join this write.
@@ -63,6 +71,13 @@ pub(super) async fn run(
         // Do not wait forever for a peer that is not reading.
         let _ = timeout(connection.limits.setup_time, sink.socket.shutdown()).await;
     }
+}
+
+/// Starts a timer at a random offset, so that many connections do not all tick together.
+fn start_ticker(interval: Duration) -> Interval {
+    let mut ticker = interval_at(Instant::now() + interval.mul_f64(rand::random()), interval);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticker
 }
 
 /// Returns how many times the writer yields before a write, as long as the queue keeps growing. With a single worker,

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use beamline_node::transport::Memory;
-use beamline_node::{DownReason, Epmd, Events, Listen, Node, NodeEvent, NodeName, Route};
+use beamline_node::{DownReason, Epmd, Events, Listen, Node, NodeEvent, NodeName, Route, TickTime, TickTimeChange};
 use beamline_term::{Atom, Term};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -123,4 +123,30 @@ async fn ticks_of_many_connections_are_spread_out() {
     let total: u64 = sent.iter().sum();
     assert!(total.abs_diff(u64::from(PEERS)) <= 2, "{total} ticks in one interval");
     assert!(sent.iter().all(|count| (20..=80).contains(count)), "{sent:?} ticks in each quarter");
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_stay_connected_while_they_change_the_tick_time_in_turn() {
+    let transition = 30 * TICK_TIME;
+    for time in [TICK_TIME / 10, TICK_TIME * 10] {
+        let network = Memory::new();
+        let (a, b) = (node(&network, 1, TICK_TIME, 4).await, node(&network, 2, TICK_TIME, 4).await);
+        assert_eq!(a.set_net_ticktime(TICK_TIME, transition), TickTimeChange::Unchanged);
+        a.connect(b.name()).await.unwrap();
+        for node in [&a, &b] {
+            assert_eq!(node.set_net_ticktime(time, transition), TickTimeChange::Initiated);
+            sleep(transition / 2).await;
+            assert_eq!(node.set_net_ticktime(NEVER, NEVER), TickTimeChange::Ongoing(time));
+            assert_eq!(node.net_ticktime(), TickTime::ChangingTo(time));
+        }
+        sleep(2 * transition).await;
+        assert_eq!(a.net_ticktime(), TickTime::Stable(time));
+        // Silence is now measured against the new time.
+        assert_eq!(b.set_net_ticktime(NEVER, Duration::ZERO), TickTimeChange::Initiated);
+        sleep(time / 3).await;
+        assert!(a.is_connected(b.name()));
+        sleep(time).await;
+        assert!(!a.is_connected(b.name()));
+        assert_eq!(a.set_net_ticktime(NEVER, NEVER), TickTimeChange::Initiated);
+    }
 }
