@@ -126,7 +126,15 @@ impl Children {
     async fn restart(&mut self, me: &mut Process, key: u64) -> Outcome {
         if !self.intensity.allows(Instant::now()) {
             let child = self.list.get(&key).map(|child| child.spec.id.as_str());
-            error!(supervisor = ?me.pid(), child, "too many restarts, shutting down the supervisor");
+            let Intensity { restarts, within, .. } = self.intensity;
+            let name = me.state.name().flatten();
+            error!(
+                supervisor = ?me.pid(),
+                name = name.as_ref().map(beamline_term::Atom::as_str),
+                child,
+                "too many restarts, shutting down the supervisor: \
+                 `Supervisor::intensity` allows {restarts} in {within:?}"
+            );
             return Outcome::GiveUp;
         }
         let keys = match self.strategy {
@@ -247,7 +255,11 @@ async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
         if me.receive_matching_within(time, down).await.is_some() {
             return;
         }
-        warn!(supervisor = ?me.pid(), child = spec.id, "child did not stop within {time:?}, killing it");
+        warn!(
+            supervisor = ?me.pid(),
+            child = spec.id,
+            "child did not stop within {time:?} (`ChildSpec::shutdown`), killing it"
+        );
     }
     me.send_exit(pid, beamline_term::atom("kill"));
     me.receive_down(&monitor).await;

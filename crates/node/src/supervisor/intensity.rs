@@ -8,8 +8,8 @@ use tokio::time::Instant;
 /// A limit on the number of restarts within a sliding window.
 #[derive(Debug)]
 pub(super) struct Intensity {
-    restarts: usize,
-    within: Duration,
+    pub(super) restarts: usize,
+    pub(super) within: Duration,
     history: VecDeque<Instant>,
 }
 
