@@ -2,13 +2,18 @@
 //! for `running_calls` and the other uses of `queue_reserve`.
 
 use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::common::{DEADLINE, run, until};
 use beamline_node::transport::Memory;
 use beamline_node::{CallError, DownReason, Epmd, Events, Limits, Listen, Module, Node, NodeEvent, NodeName, Route};
-use beamline_term::{Binary, Term, atom};
+use beamline_term::{BigInt, Binary, Term, atom};
 use tokio::time::timeout;
+use tracing::field::Field;
+use tracing_subscriber::Layer;
+use tracing_subscriber::layer::{Context, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// Starts two nodes connected by a 64 KiB in-memory pipe. `limits` applies to `b`.
 async fn pair(limits: Limits) -> (Node, Node) {
@@ -210,4 +215,75 @@ async fn call_timeout_is_the_default_for_calls() {
         spawn.await.is_err() && start.elapsed() >= Duration::from_millis(300),
         "an explicit timeout takes priority"
     );
+}
+
+#[tokio::test]
+async fn backlog_bytes_limits_incomplete_messages_together() {
+    for (backlog, count, fits) in [(None, 7, true), (None, 12, false), (Some(2 << 20), 4, false)] {
+        let (a, b) = pair(limits_with(|limits| (limits.max_message, limits.backlog_bytes) = (1 << 20, backlog))).await;
+        let (mut events, sink) = (
+            b.events(),
+            b.spawn(|me| async move {
+                me.trap_exit(true);
+                std::future::pending().await
+            }),
+        );
+        a.ping(b.name()).await.unwrap();
+        // Exit signals do not wait for the send queue, so their fragments interleave.
+        for sink in vec![sink.clone(); count] {
+            a.spawn(|me| async move { me.send_exit(&sink, Term::from(Binary::from(vec![7; 1_000_000]))) });
+        }
+        if fits {
+            until("all arrive", || b.process_info(&sink).is_some_and(|info| info.message_queue_len == count)).await;
+        } else {
+            assert!(down(&mut events).await.to_string().contains("backlog_bytes"));
+        }
+    }
+}
+
+/// Collects the fields of all log events.
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<String>>);
+
+impl Log {
+    fn contains(&self, text: &str) -> bool {
+        self.0.lock().unwrap().contains(text)
+    }
+}
+
+impl<S: tracing::Subscriber> Layer<S> for Log {
+    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+        event.record(&mut |field: &Field, value: &dyn std::fmt::Debug| {
+            self.0.lock().unwrap().extend([format!("{field}={value:?} ")]);
+        });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stuck_receivers_cause_one_pause_and_no_tick_timeout() {
+    let log = Log::default();
+    let _subscriber = tracing_subscriber::registry().with(log.clone()).set_default();
+    let (a, b) = pair(limits_with(|limits| limits.mailbox_bytes = 10_000)).await;
+    for node in [&a, &b] {
+        let _ = node.set_net_ticktime(Duration::from_millis(200), Duration::ZERO);
+    }
+    let started = tokio::time::Instant::now();
+    for name in ["first", "second"] {
+        b.register(name, &b.spawn(|_| std::future::pending())).unwrap();
+        for _ in 0..2 {
+            a.send((name, b.name()), &Binary::from(vec![7; 100_000])).await.unwrap();
+        }
+        until("the exit is logged", || log.contains(&format!("name={name:?}"))).await;
+    }
+    assert_eq!(started.elapsed().as_secs(), 2);
+    assert!(log.contains("exceeded 10000 bytes; raise `Limits::mailbox_bytes`") && !log.contains("node down"));
+}
+
+#[tokio::test]
+async fn message_that_a_service_cannot_decode_is_logged() {
+    let log = Log::default();
+    let _subscriber = tracing_subscriber::registry().with(log.clone()).set_default();
+    let (a, b) = pair(Limits::default()).await;
+    a.send(("net_kernel", b.name()), &Term::from(BigInt::from(1) << (8 * (4 << 20)))).await.unwrap();
+    until("the loss is logged", || log.contains("cannot decode a message")).await;
 }
