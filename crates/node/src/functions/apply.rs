@@ -1,36 +1,101 @@
-//! Unwraps calls to `erlang:apply/3`.
+//! Unwraps calls to functions that only call another function: `erlang:apply/2,3`, Elixir's `Kernel.apply/2,3`, and
+//! `proc_lib:init_p/3,5`, which `proc_lib:spawn` starts.
 //!
-//! It is not in the function table, so the target function sees the original caller and the same access rules as in a
-//! direct call. This runs in the connection's reader task, so the arguments stay encoded and the cost does not depend
-//! on their size.
+//! They are not in the function table, so the target function sees the original caller and the same access rules as in
+//! a direct call. An external fun (`&M.f/0`) is only a name. A closure is the peer's code and never runs. Unwrapping
+//! happens in the connection's reader task, so the target's arguments stay encoded.
 
 use beamline_term::codec::{Decoder, tag};
-use beamline_term::{DecodeError, atom};
+use beamline_term::{DecodeError, ExportFun, Term, atom};
 use bytes::{Buf, Bytes};
 
-use super::FunctionName;
+use super::{FunctionName, FunctionNameRef, Raise};
+use crate::process::Mfa;
 
-/// The maximum nesting of `apply` calls. Deeper calls fail, and real ones need at most two levels.
-const MAX_DEPTH: usize = 8;
+/// The maximum nesting of `apply` calls. Deeper calls fail with `undef`, and real ones need at most two levels.
+pub(super) const MAX_DEPTH: usize = 8;
 
-/// Returns the function and arguments that `erlang:apply/3` would call.
-pub(super) fn unwrap(mut arguments: Bytes) -> Result<(FunctionName, Bytes), DecodeError> {
-    let mut name = FunctionName { module: atom("erlang"), function: atom("apply") };
-    for _ in 0..MAX_DEPTH {
-        let mut decoder = Decoder::new(&arguments);
-        if name.module != "erlang" || name.function != "apply" || !decoder.skip_prefix(LIST_OF_THREE) {
-            break;
-        }
-        name = FunctionName { module: decoder.atom()?, function: decoder.atom()? };
-        let start = decoder.position();
-        arguments = last_element(arguments, start)?;
-    }
-    length(&arguments)?;
-    Ok((name, arguments))
+/// The explanation that the sender of a closure gets.
+pub(crate) const CLOSURE_ADVICE: &str = "cannot run an anonymous function: a Rust node does not run code from its \
+                                         peers; pass an exported function, such as &Module.function/0";
+
+/// The reason why a call has no target.
+pub(super) enum ApplyError {
+    Closure,
+    /// The encoded term that is not a function.
+    BadFun(Bytes),
+    /// The function and its encoded arguments.
+    BadArity(ExportFun, Bytes),
+    BadArgument,
 }
 
-/// The header of a list with three elements.
-const LIST_OF_THREE: &[u8] = &[tag::LIST, 0, 0, 0, 3];
+impl From<DecodeError> for ApplyError {
+    fn from(_: DecodeError) -> ApplyError {
+        ApplyError::BadArgument
+    }
+}
+
+impl ApplyError {
+    /// Builds the exception. This decodes the peer's terms, so it must not run in the reader task.
+    pub(super) fn into_raise(self) -> Raise {
+        let reason = match self {
+            ApplyError::Closure => Some(closure_reason()),
+            ApplyError::BadFun(term) => Decoder::new(&term).term().ok().map(|term| (atom("badfun"), term).into()),
+            ApplyError::BadArity(fun, list) => {
+                Decoder::new(&list).term().ok().map(|list| (atom("badarity"), (Term::from(fun), list)).into())
+            }
+            ApplyError::BadArgument => None,
+        };
+        let Some(reason) = reason else { return Raise::error(atom("badarg")) };
+        Raise::error(reason).with_frame(Mfa { module: "erlang", function: "apply", arity: 2 }, Bytes::new())
+    }
+}
+
+/// Returns the error reason for a call to a closure.
+pub(crate) fn closure_reason() -> Term {
+    (atom("notsup"), CLOSURE_ADVICE).into()
+}
+
+/// Returns the function and arguments that `named` would call, or `None` if it is not a form of `apply`.
+pub(super) fn unwrap(named: FunctionNameRef<'_>, list: &Bytes) -> Result<Option<(FunctionName, Bytes)>, ApplyError> {
+    // `init_p` takes the parent and its ancestors first.
+    let (skipped, remaining) = match (named.module, named.function, length(list)) {
+        ("erlang" | "Elixir.Kernel", "apply", Ok(arity @ (2 | 3))) => (0, arity),
+        ("proc_lib", "init_p", Ok(arity @ (3 | 5))) => (2, arity - 2),
+        _ => return Ok(None),
+    };
+    let mut decoder = Decoder::new(list);
+    decoder.list_header()?;
+    for _ in 0..skipped {
+        decoder.skip()?;
+    }
+    if remaining == 3 {
+        let name = FunctionName { module: decoder.atom()?, function: decoder.atom()? };
+        let arguments = last_element(list.clone(), decoder.position())?;
+        length(&arguments)?;
+        return Ok(Some((name, arguments)));
+    }
+    let fun = external_fun(&mut decoder)?;
+    let arguments = match remaining {
+        1 => Bytes::from_static(&[tag::NIL]),
+        _ => last_element(list.clone(), decoder.position())?,
+    };
+    if length(&arguments)? != usize::from(fun.arity) {
+        return Err(ApplyError::BadArity(fun, arguments));
+    }
+    Ok(Some((FunctionName { module: fun.module, function: fun.function }, arguments)))
+}
+
+fn external_fun(decoder: &mut Decoder<'_>) -> Result<ExportFun, ApplyError> {
+    match decoder.peek_tag()? {
+        tag::EXPORT => match &decoder.term()? {
+            Term::Export(fun) => Ok(ExportFun::clone(fun)),
+            _ => Err(ApplyError::BadArgument),
+        },
+        tag::NEW_FUN => Err(ApplyError::Closure),
+        _ => Err(ApplyError::BadFun(decoder.rest())),
+    }
+}
 
 /// Returns the last element of an encoded list, given the offset at which it starts.
 pub(crate) fn last_element(mut list: Bytes, start: usize) -> Result<Bytes, DecodeError> {
@@ -57,10 +122,9 @@ pub(super) fn length(list: &Bytes) -> Result<usize, DecodeError> {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use beamline_term::Term;
     use beamline_term::codec::encode;
 
-    use super::super::{FunctionTable, Module, Raise};
+    use super::super::{FunctionTable, Module};
     use super::*;
 
     /// Encodes `m:f(x)` wrapped in `depth` calls of `erlang:apply/3`.

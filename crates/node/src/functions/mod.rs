@@ -21,7 +21,7 @@ use bytes::Bytes;
 
 use crate::process::{EntryPoint, Mfa, detached};
 
-pub(crate) use apply::last_element;
+pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
 pub use closure::Function;
 pub(crate) use inline_score::InlineScore;
 pub use raise::{Kind, Raise};
@@ -145,11 +145,10 @@ impl RunningCall {
     pub(crate) fn entry_point(&self) -> EntryPoint {
         self.function.as_ref().map_or(EntryPoint::service("undefined"), |function| EntryPoint::Function(function.mfa))
     }
-}
 
-impl From<CallFuture> for RunningCall {
-    fn from(future: CallFuture) -> RunningCall {
-        RunningCall { future, function: None }
+    /// Creates a call that fails without running a function.
+    fn refused(raise: impl FnOnce() -> Raise + Send + 'static) -> RunningCall {
+        RunningCall { future: Box::pin(async { Err(raise()) }), function: None }
     }
 }
 
@@ -368,48 +367,39 @@ impl FunctionTable {
         caller_info: CallerInfo<'_>,
         local_node: &Atom,
     ) -> RunningCall {
-        if named.module != "erlang" || named.function != "apply" {
-            return self.start_named(named, arguments, caller_info, local_node);
-        }
-        match apply::unwrap(arguments) {
-            Ok((name, arguments)) => self.start_named((&name).into(), arguments, caller_info, local_node),
-            Err(_) => {
-                let future: CallFuture = Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) });
-                future.into()
-            }
-        }
+        self.start_nested(named, arguments, caller_info, local_node, 0)
     }
 
-    fn start_named(
+    /// Starts a call that was wrapped in `depth` calls of `apply`.
+    fn start_nested(
         &self,
         named: FunctionNameRef<'_>,
         arguments: Bytes,
         caller_info: CallerInfo<'_>,
         local_node: &Atom,
+        depth: usize,
     ) -> RunningCall {
         let caller = caller_info.node;
-        let undefined = |arguments: Bytes| -> RunningCall {
-            let future: CallFuture = match named.to_name() {
-                Some(name) => Box::pin(async move { Err(Raise::undefined(name, arguments)) }),
-                None => Box::pin(async { Err(Raise::error(beamline_term::atom("badarg"))) }),
-            };
-            future.into()
-        };
-        let arity = match apply::length(&arguments) {
-            Ok(arity) => arity,
-            Err(_) => return undefined(arguments),
-        };
         let modules = self.0.load();
-        let Some(module) = modules.get(named.module) else { return undefined(arguments) };
-        // Shorten the keys' lifetime, so that they can be compared with the borrowed name.
-        let functions: &HashMap<(&str, usize), _> = &module.functions;
-        let Some(Entry { function, access }) = functions.get(&(named.function, arity)) else {
-            return undefined(arguments);
+        let entry = modules.get(named.module).and_then(|module| {
+            // Shorten the keys' lifetime, so that they can be compared with the borrowed name.
+            let functions: &HashMap<(&str, usize), _> = &module.functions;
+            functions.get(&(named.function, apply::length(&arguments).ok()?))
+        });
+        let Some(Entry { function, access }) = entry else {
+            return match apply::unwrap(named, &arguments) {
+                Ok(Some((name, arguments))) if depth < apply::MAX_DEPTH => {
+                    self.start_nested((&name).into(), arguments, caller_info, local_node, depth + 1)
+                }
+                Ok(_) => match named.to_name() {
+                    Some(name) => RunningCall::refused(|| Raise::undefined(name, arguments)),
+                    None => RunningCall::refused(|| Raise::error(Term::atom("badarg"))),
+                },
+                Err(error) => RunningCall::refused(|| error.into_raise()),
+            };
         };
         if caller != local_node && !access.allows(caller) {
-            let raise = Raise::error(beamline_term::atom("access_denied"));
-            let future: CallFuture = Box::pin(async move { Err(raise) });
-            return future.into();
+            return RunningCall::refused(|| Raise::error(Term::atom("access_denied")));
         }
         // A slow function would keep the whole read buffer alive, so detach its arguments.
         let is_quick = function.inline_score().is_some_and(InlineScore::is_quick);

@@ -14,13 +14,15 @@ use beamline_proto::links::Watcher;
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{Atom, DecodeError, Pid, Reference};
 use bytes::Bytes;
+use tracing::warn;
 
 use self::exit_reason::ExitReason;
 use super::running::CallPermit;
 use crate::connection::Connection;
 use crate::drain::InFlightCall;
 use crate::functions::{
-    CallFuture, CallerInfo, ExportedFunction, FunctionName, FunctionNameRef, Raise, RunningCall, last_element,
+    CLOSURE_ADVICE, CallFuture, CallerInfo, ExportedFunction, FunctionName, FunctionNameRef, Raise, RunningCall,
+    closure_reason, last_element,
 };
 use crate::inner::Inner;
 use crate::process::{ConnectionRef, ProcessState, SpawnInfo, StartMode, panic_reason, reason};
@@ -70,10 +72,22 @@ pub(crate) fn request(
     let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let size = arguments.len();
     let mut call = node.functions.start((&function).into(), arguments, caller, node.name.as_atom());
+    if !is_awaited && call.function.is_none() {
+        call.future = Box::pin(log_refused_closure(call.future, caller.node.clone()));
+    }
     let (exit, finished_at) = try_inline(node, &mut call, size, now, tag.as_deref());
     let reason = exit.map(ExitReason::into_reason);
     run_as_process(node, connection, *request, Task { pid, call, size, started_at: now, tag, reason });
     finished_at
+}
+
+/// Logs that a closure was refused. Without a link or monitor, its sender never sees the reason.
+async fn log_refused_closure(call: CallFuture, peer: Atom) -> Result<Vec<u8>, Raise> {
+    call.await.inspect_err(|raise| {
+        if raise.reason == closure_reason() {
+            warn!(%peer, "{CLOSURE_ADVICE}");
+        }
+    })
 }
 
 /// The fast path of [`request`] for `erpc:execute_call/4`. If the function finishes inline, the request is never fully
@@ -290,7 +304,6 @@ fn parse_job(request: &SpawnRequest, payload: Bytes) -> Result<Job, DecodeError>
         expect_list(&mut decoder, 3)?;
         None
     } else {
-        // A peer's code never runs: a fun would need `erlang:apply/2`, which is not exported.
         let function = FunctionName { module: request.module.clone(), function: request.function.clone() };
         return Ok(Job { function, arguments: payload, tag: None });
     };
