@@ -1,9 +1,11 @@
 //! `logger_proxy`: receives the log events of processes that we started on other nodes.
+//!
+//! Each event is logged to the target `beamline::remote`, with its level and origin. Other metadata is left out.
 
 use std::fmt::{self, Display};
 
-use beamline_term::{Atom, Encoding, Term};
-use tracing::{error, info};
+use beamline_term::{Atom, Encoding, Map, Term};
+use tracing::{Level, event};
 
 use super::io_lib::{Formatted, Plain};
 use crate::process::Process;
@@ -12,16 +14,47 @@ pub(super) fn handle(_: &Process, message: Term) {
     if let Some([tag, level, rest @ ..]) = message.as_tuple()
         && tag.is_atom("log")
     {
-        log(level.as_atom(), &LogEvent(rest));
+        log(level.as_atom(), rest.last().and_then(Term::as_map), &LogEvent(rest));
     }
 }
 
 /// Logs the text. It is only formatted if the target is enabled.
-fn log(level: Option<&Atom>, text: &dyn Display) {
-    match level.map(Atom::as_str) {
-        Some("error" | "critical" | "alert" | "emergency") => error!(target: "beamline::remote", "{text}"),
-        _ => info!(target: "beamline::remote", "{text}"),
+fn log(level: Option<&Atom>, metadata: Option<&Map>, text: &dyn Display) {
+    let severity = level.map(Atom::as_str);
+    let get = |key| metadata?.get_atom(key);
+    let pid = get("pid").and_then(Term::as_pid);
+    // `tracing` needs the level as a constant.
+    macro_rules! log_at {
+        ($level:expr) => {
+            event!(
+                target: "beamline::remote",
+                $level,
+                severity = severity.map(display),
+                node = pid.map(|pid| display(pid.node())),
+                pid = pid.map(display),
+                mfa = get("mfa").and_then(function_name).map(display),
+                file = get("file").and_then(|file| file.chardata(Encoding::Unicode)),
+                line = get("line").and_then(Term::as_u64),
+                "{}",
+                text.to_string().trim_end()
+            )
+        };
     }
+    match severity {
+        Some("error" | "critical" | "alert" | "emergency") => log_at!(Level::ERROR),
+        Some("warning") => log_at!(Level::WARN),
+        Some("debug") => log_at!(Level::DEBUG),
+        _ => log_at!(Level::INFO),
+    }
+}
+
+/// Formats `{Module, Function, Arity}` in the module's language: `Shop.buy/1` or `shop:buy/1`.
+fn function_name(mfa: &Term) -> Option<String> {
+    let [Term::Atom(module), Term::Atom(function), Term::Integer(arity)] = mfa.as_tuple()? else { return None };
+    Some(match module.as_str().strip_prefix("Elixir.") {
+        Some(alias) => format!("{alias}.{function}/{arity}"),
+        None => format!("{module}:{function}/{arity}"),
+    })
 }
 
 /// A log event: a format with arguments, a string or a report. The metadata that follows is not shown.
@@ -29,15 +62,26 @@ struct LogEvent<'a>(&'a [Term]);
 
 impl Display for LogEvent<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            [format, arguments @ Term::List(_), _] => match format.chardata(Encoding::Unicode) {
-                Some(format) => Formatted { format: &format, arguments }.fmt(f),
-                None => write!(f, "{format} {arguments}"),
+        let (format, arguments) = match self.0 {
+            [format, arguments @ Term::List(_), _] => (format, arguments),
+            [event, ..] => match error_logger_format(event) {
+                Some(parts) => parts,
+                None => return Plain(event).fmt(f),
             },
-            [event, ..] => Plain(event).fmt(f),
-            [] => Ok(()),
+            [] => return Ok(()),
+        };
+        match format.chardata(Encoding::Unicode).or_else(|| format.as_atom().map(Atom::to_string)) {
+            Some(format) => Formatted { format: &format, arguments }.fmt(f),
+            None => write!(f, "{format} {arguments}"),
         }
     }
+}
+
+/// Returns the format and arguments that `error_logger` has wrapped in a report.
+fn error_logger_format(report: &Term) -> Option<(&Term, &Term)> {
+    let report = report.as_map()?;
+    report.get_atom("label")?.as_tuple()?.first().filter(|source| source.is_atom("error_logger"))?;
+    report.get_atom("format").zip(report.get_atom("args"))
 }
 
 #[cfg(test)]
@@ -50,13 +94,13 @@ mod tests {
     fn formats_event_only_if_target_is_enabled() {
         let event = [Term::from("log me"), term!(%{domain: [:elixir]})];
         let logged = LogCapture::run("beamline::remote", || {
-            log(Some(&atom("error")), &LogEvent(&event));
-            log(Some(&atom("notice")), &LogEvent(&event));
+            log(Some(&atom("error")), None, &LogEvent(&event));
+            log(Some(&atom("notice")), None, &LogEvent(&event));
         });
         assert_eq!(logged, ["ERROR log me", "INFO log me"]);
         LogCapture::run("another", || {
-            log(Some(&atom("error")), &PanicOnFormat);
-            log(Some(&atom("notice")), &PanicOnFormat);
+            log(Some(&atom("error")), None, &PanicOnFormat);
+            log(Some(&atom("notice")), None, &PanicOnFormat);
         });
     }
 
