@@ -1,4 +1,4 @@
-//! The `code` module: lists the exported modules and returns their documentation.
+//! The `code` module: lists the exported modules and returns their documentation. It refuses to load code.
 
 use std::sync::Weak;
 
@@ -10,6 +10,10 @@ use crate::inner::Inner;
 
 pub(super) fn module(node: &Weak<Inner>) -> Module {
     Module::new("code")
+        // IEx's `nl` calls this on every node. It handles an error result, but crashes on `undef`.
+        .function("load_binary", |_module: Term, _file: Term, _code: Term| async {
+            Ok((atom("error"), atom("notsup")))
+        })
         .function(
             "ensure_loaded",
             with_node!(node, |inner, module: Atom| Ok(if inner.functions.has_module(&module) {

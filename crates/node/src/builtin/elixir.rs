@@ -1,12 +1,12 @@
-//! Elixir's `Node` and `System` modules.
+//! Elixir's `Node`, `Process` and `System` modules.
 
 use std::sync::Weak;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use beamline_term::{Atom, Term, atom};
+use beamline_term::{Atom, Pid, Term, atom};
 
 use super::system_info::OTP_RELEASE;
-use super::{badarg, names, node_sets, upgrade, with_node};
+use super::{badarg, erlang, names, node_sets, process_info, upgrade, with_node};
 use crate::functions::{Module, Raise};
 use crate::inner::Inner;
 use crate::node::NodeSet;
@@ -29,6 +29,29 @@ pub(super) fn node(node: &Weak<Inner>) -> Module {
                 Err(Raise::runtime_error(message))
             }),
         )
+}
+
+pub(super) fn process(node: &Weak<Inner>) -> Module {
+    Module::new("Elixir.Process")
+        .function("alive?", with_node!(node, |inner, pid: Term| process_info::is_alive(&inner, &pid)))
+        .function("list", with_node!(node, |inner| Ok(erlang::processes(&inner))))
+        .function("registered", with_node!(node, |inner| Ok(inner.processes.names())))
+        .function("whereis", with_node!(node, |inner, name: Atom| Ok(inner.processes.whereis(&name))))
+        .function("info", with_node!(node, |inner, pid: Pid| process_info::default_items(&inner, &pid).map(or_nil)))
+        .function(
+            "info",
+            with_node!(node, |inner, pid: Pid, items: Term| {
+                let info = process_info::items(&inner, &pid, &items)?;
+                // Erlang returns a bare `[]` for a process without a name, but Elixir keeps the key.
+                let is_nameless = items.is_atom("registered_name") && info == Term::nil();
+                Ok(if is_nameless { (items, info).into() } else { or_nil(info) })
+            }),
+        )
+}
+
+/// Replaces Erlang's `undefined` with Elixir's `nil`.
+fn or_nil(value: Term) -> Term {
+    if value.is_atom("undefined") { Term::atom("nil") } else { value }
 }
 
 fn since_epoch() -> Duration {

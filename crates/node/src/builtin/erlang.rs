@@ -45,6 +45,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         .function("memory", with_node!(node, |inner, item: Term| memory::item(&inner, &item)))
         .function("statistics", statistics(node))
         .function("processes", with_node!(node, |inner| Ok(processes(&inner))))
+        .function("is_process_alive", with_node!(node, |inner, pid: Term| process_info::is_alive(&inner, &pid)))
         .function("process_info", with_node!(node, |inner, pid: Pid| process_info::default_items(&inner, &pid)))
         .function(
             "process_info",
@@ -65,6 +66,6 @@ fn statistics(node: &Weak<Inner>) -> impl Function<(Atom,)> {
 }
 
 /// Returns all pids, oldest first.
-fn processes(node: &Inner) -> Term {
+pub(super) fn processes(node: &Inner) -> Term {
     Term::list(node.processes.in_order().into_iter().map(|process| process.pid.clone().into()))
 }

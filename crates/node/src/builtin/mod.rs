@@ -25,7 +25,7 @@ use crate::node::NodeSet;
 
 /// Returns the modules that every node exports.
 pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
-    let elixir = [elixir::node(node), elixir::system()];
+    let elixir = [elixir::node(node), elixir::process(node), elixir::system()];
     let erlang = [erlang::module(node), net_kernel::module(node), code::module(node), global::module(node)];
     elixir.into_iter().chain(erlang).collect()
 }

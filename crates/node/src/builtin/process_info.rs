@@ -43,6 +43,12 @@ fn lookup(node: &Inner, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
     Ok(node.process(pid).and_then(|process| process.info()))
 }
 
+/// Implements `is_process_alive(Pid)`, which only accepts local pids.
+pub(super) fn is_alive(node: &Inner, pid: &Term) -> Result<bool, Raise> {
+    let pid = pid.as_pid().filter(|pid| pid.node() == node.name.as_atom()).ok_or_else(badarg)?;
+    Ok(node.process(pid).is_some_and(|process| process.is_alive()))
+}
+
 /// Implements `process_info(Pid)`: returns the default items, or `undefined` if the process has exited.
 pub(super) fn default_items(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
     let Some(info) = lookup(node, pid)? else { return Ok(Term::atom("undefined")) };
