@@ -11,7 +11,7 @@ use crate::run::{on_path, output, succeeds};
 const APT: &str = "apt-get";
 
 /// Each required program and the Debian package that provides it.
-const PACKAGES: [(&str, &str); 12] = [
+const PACKAGES: [(&str, &str); 13] = [
     ("erl", "erlang-base"),
     ("epmd", "erlang-base"),
     ("erlc", "erlang-dev"),
@@ -25,6 +25,15 @@ const PACKAGES: [(&str, &str); 12] = [
     ("chromedriver", "chromium-driver"),
     // For libFuzzer.
     ("g++", "g++"),
+    // For the Java node.
+    ("javac", "default-jdk-headless"),
+];
+
+/// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
+const LIBRARIES: [(&str, &str, &str); 3] = [
+    ("libei", "erlang-dev", "/usr/lib/libei.a"),
+    ("jinterface", "erlang-jinterface", "/usr/share/java/OtpErlang.jar"),
+    ("mnesia", "erlang-mnesia", "/usr/share/doc/erlang-mnesia"),
 ];
 
 /// Each Debian release and the name that tests use for its Erlang version.
@@ -64,11 +73,13 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// Returns whether a missing tool could have been installed. `tool` is the text after "needs" in the skip log, and
-/// starts with a program name, `otp27` or `otp29`.
+/// starts with the name of a program or library, `otp27` or `otp29`.
 pub(crate) fn installable(tool: &str) -> bool {
     let word = tool.split([' ', ',', ';', '(']).next().unwrap_or_default();
     let mut programs = PACKAGES.iter().chain(assets::packages());
-    programs.any(|(program, _)| *program == word) || CHROOTS.iter().any(|(_, name)| *name == word)
+    programs.any(|(program, _)| *program == word)
+        || LIBRARIES.iter().any(|(name, ..)| *name == word)
+        || CHROOTS.iter().any(|(_, name)| *name == word)
 }
 
 /// Installs missing tools. System packages require Debian and root.
@@ -110,6 +121,8 @@ fn missing_packages(quick: bool) -> Vec<&'static str> {
     let assets = if quick { &[] } else { assets::packages() };
     let all = PACKAGES.iter().chain(assets);
     let mut packages: Vec<_> = all.filter(|(program, _)| !on_path(program)).map(|(_, package)| *package).collect();
+    packages.extend(LIBRARIES.iter().filter(|(.., path)| !Path::new(path).exists()).map(|(_, package, _)| *package));
+    packages.sort_unstable();
     packages.dedup();
     packages
 }
@@ -210,6 +223,7 @@ mod tests {
     fn recognises_installable_tools() {
         assert!(installable("erl"));
         assert!(installable("otp29 (sid tree)"));
+        assert!(installable("jinterface"));
         assert!(!installable("docker"));
     }
 

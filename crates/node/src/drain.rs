@@ -236,6 +236,10 @@ async fn wait_until_received(node: &Node) {
                 while connection.queued() > 0 && !connection.is_closed() {
                     sleep(POLL_INTERVAL).await;
                 }
+                // A C node may have no `net_kernel`. Without a monitor, the ping would then wait for its timeout.
+                if !connection.peer.flags.supports_monitors() {
+                    return;
+                }
                 // There is nothing to wait for if the peer is down.
                 if connection.is_closed() || node.ping(&connection.peer.name).await.is_err() {
                     return;

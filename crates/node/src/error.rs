@@ -108,7 +108,8 @@ pub enum CallError {
     Refused {
         /// The node.
         node: NodeName,
-        /// The reason, such as `system_limit`.
+        /// The reason, such as `system_limit`. It is `notsup` if the node does not support function calls and spawn
+        /// requests, like C and Java nodes.
         reason: Atom,
     },
     /// The reply cannot be decoded into the expected type.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use beamline_proto::NodeName;
 use beamline_proto::control::{Control, SpawnOptions, SpawnRequest, Target};
+use beamline_proto::flags::Flags;
 use beamline_proto::links::Watch;
 use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
@@ -196,6 +197,7 @@ impl SpawnOn {
         let lost = || CallError::NodeDown { node: self.peer.clone() };
         self.node.wait_for_pending(&self.parent, self.peer.as_atom()).await;
         let connection = self.node.get_or_connect(&self.peer).await?;
+        require_spawn_support(&connection)?;
         let reservation = connection.reserve(arguments.len()).await.map_err(|Closed| lost())?;
         let bulk = connection.set_aside(reservation);
         let (reference, number) = self.node.ids.reference();
@@ -240,6 +242,14 @@ impl IntoFuture for SpawnOn {
             let outcome = deadline.enforce(Box::pin(self.run(&deadline))).await;
             outcome.unwrap_or_else(|| Err(deadline.timeout_error(&node, &peer)))
         })
+    }
+}
+
+/// Fails with `notsup`, like OTP, if the peer does not accept spawn requests. Function calls need them too.
+pub(crate) fn require_spawn_support(connection: &Connection) -> Result<(), CallError> {
+    match connection.peer.flags.contains(Flags::SPAWN) {
+        true => Ok(()),
+        false => Err(CallError::Refused { node: connection.peer.name.clone(), reason: Atom::from_static("notsup") }),
     }
 }
 

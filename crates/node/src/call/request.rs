@@ -26,6 +26,7 @@ use crate::inner::Inner;
 use crate::metrics::ElapsedSince;
 use crate::pending_calls::{NodeCalls, PendingCall};
 use crate::process::catch_panic_as_term;
+use crate::remote_spawn::require_spawn_support;
 
 /// A request that has not been sent yet.
 pub(super) struct Request {
@@ -227,6 +228,7 @@ impl Request {
         deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
+        require_spawn_support(&connection)?;
         let node = &*self.node;
         let mut pending = PendingCall::new(&*node.pending_calls, node, Some(&connection), deadline.sweep_deadline());
         let leader = self.leader().unwrap_or(&node.caller);

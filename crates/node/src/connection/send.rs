@@ -3,6 +3,9 @@
 //! Messages and calls wait for queue capacity in FIFO order. Acknowledgements and exit signals cannot wait, so they use
 //! a reserve. A peer that lets the reserve fill up is not reading the replies to its own requests, and is disconnected.
 //! Function results can be large, so their tasks wait for capacity before they exit.
+//!
+//! A signal that the peer does not [support](Signal::is_supported) is dropped here, as in OTP. A monitor then only fires
+//! when the connection closes.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -84,6 +87,9 @@ impl Connection {
         for _ in 0..=payload.len().min(MAX_UNFRAGMENTED) / 1024 {
             tokio::task::coop::consume_budget().await;
         }
+        if !control.is_supported(self.peer.flags) {
+            return Ok(());
+        }
         let (size, is_large) = self.size_of(payload.len());
         if let Some(sent) = self.push(control, payload, |state| state.take_budget(size, is_large)) {
             return sent;
@@ -136,13 +142,16 @@ impl Connection {
     }
 
     /// Like [`Connection::deliver`], but encodes a payload of `length` bytes in place. Returns `None`, with no effect,
-    /// if the payload is not small or would have to wait.
+    /// if the payload is not small or would have to wait, or if the peer does not support the signal.
     pub(crate) fn try_deliver(
         &self,
         signal: &impl Signal,
         length: usize,
         payload: impl FnOnce(&mut Vec<u8>),
     ) -> Option<()> {
+        if !signal.is_supported(self.peer.flags) {
+            return None;
+        }
         let mut state = self.lock();
         if length >= ZERO_COPY_THRESHOLD || state.closed || state.queue.blocks(signal) {
             return None;
@@ -245,6 +254,9 @@ impl Connection {
     /// Queues a signal that cannot wait, such as a reply, acknowledgement or exit signal. Closes the connection if too
     /// many of them accumulate.
     pub(crate) fn send(&self, signal: &impl Signal, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
+        if !signal.is_supported(self.peer.flags) {
+            return Ok(());
+        }
         self.push_urgent(|state| {
             let SendState { queue, set_aside, reserved, .. } = state;
             queue.write(signal, payload, |size| charge(set_aside, reserved, size, size > MAX_UNFRAGMENTED))
@@ -253,6 +265,9 @@ impl Connection {
 
     /// Like [`Connection::send`], with an already encoded payload.
     pub(crate) fn send_bytes(&self, control: &Control, payload: &Bytes) -> Result<(), FrameError> {
+        if !control.is_supported(self.peer.flags) {
+            return Ok(());
+        }
         let payload = Payload::from(payload.clone());
         self.push_urgent(|state| {
             let SendState { queue, set_aside, reserved, .. } = state;

@@ -92,6 +92,11 @@ impl CallRequest<'_> {
 }
 
 impl Signal for CallRequest<'_> {
+    #[inline]
+    fn is_supported(&self, flags: Flags) -> bool {
+        flags.contains(Flags::SPAWN)
+    }
+
     fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         let words = out.len() + self.caller.words;
         out.extend_from_slice(&self.caller.request);

@@ -11,6 +11,7 @@ mod execute;
 mod order;
 mod reply;
 mod signal;
+mod support;
 
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, DecodeError, Pid, Reference, Term};

@@ -14,9 +14,19 @@ pub trait Signal {
 
     /// Returns an owned copy of the signal.
     fn to_control(&self) -> Control;
+
+    /// Returns true if a peer with these flags can receive the signal. Otherwise it must not be sent.
+    fn is_supported(&self, flags: Flags) -> bool {
+        self.to_control().is_allowed_by(flags)
+    }
 }
 
 impl Signal for Control {
+    #[inline]
+    fn is_supported(&self, flags: Flags) -> bool {
+        self.is_allowed_by(flags)
+    }
+
     fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition {
         Control::encode(self, out, flags)
     }
@@ -53,6 +63,11 @@ impl<'a> From<&'a SpawnRequest> for Spawn<'a> {
 }
 
 impl Signal for Spawn<'_> {
+    #[inline]
+    fn is_supported(&self, flags: Flags) -> bool {
+        flags.contains(Flags::SPAWN)
+    }
+
     fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         encode::tuple_header(out, 6);
         encode::integer(out, 29);
@@ -94,6 +109,11 @@ pub struct Started<'a> {
 }
 
 impl Signal for Started<'_> {
+    #[inline]
+    fn is_supported(&self, _: Flags) -> bool {
+        true
+    }
+
     fn encode(&self, out: &mut Vec<u8>, _: Flags) -> PayloadPosition {
         spawn_reply(out, self.reference, self.to, self.flags, Ok(self.pid));
         PayloadPosition::Nowhere
@@ -117,6 +137,11 @@ pub struct Down<'a> {
 }
 
 impl Signal for Down<'_> {
+    #[inline]
+    fn is_supported(&self, _: Flags) -> bool {
+        true
+    }
+
     fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition {
         down(out, flags, |out| encode::pid(out, self.from), self.to, self.reference)
     }
