@@ -49,6 +49,7 @@ pub(crate) enum Identity {
 #[must_use = "a node does nothing until it is started"]
 pub struct NodeBuilder {
     identity: Identity,
+    guest_name: Option<NodeName>,
     cookie: Option<Cookie>,
     cookies: HashMap<NodeName, Cookie>,
     listen: Listen,
@@ -84,6 +85,7 @@ impl NodeBuilder {
         };
         NodeBuilder {
             identity,
+            guest_name: None,
             cookie: None,
             cookies: HashMap::new(),
             listen: Listen::Any,
@@ -107,6 +109,16 @@ impl NodeBuilder {
     /// An empty cookie is ignored, and the node's default cookie is used. On a running node, use [`Node::set_cookie`].
     pub fn cookie_for(mut self, peer: &NodeName, cookie: impl Into<Cookie>) -> NodeBuilder {
         self.cookies.insert(peer.clone(), cookie.into());
+        self
+    }
+
+    /// Sets the name of a [guest](Node::guest). Has no effect on other nodes.
+    ///
+    /// By default, the host assigns a name. If it cannot, like C and Java nodes, the guest picks a random one.
+    ///
+    /// The guest does not start if its host reports that a node with this name is already connected.
+    pub fn guest_name(mut self, name: NodeName) -> NodeBuilder {
+        self.guest_name = Some(name);
         self
     }
 
@@ -313,7 +325,8 @@ impl NodeBuilder {
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
-        let handshake = dial::as_guest(&self.settings, &host, cookies.get(&host)).instrument(span.clone());
+        let handshake = dial::as_guest(&self.settings, &host, self.guest_name.as_ref(), cookies.get(&host))
+            .instrument(span.clone());
         let (connection, (name, creation)) = handshake.await.map_err(failed)?;
         span.record("node", field::display(&name));
         let inner = self.run(NodeIdentity { name, creation, host: Some(host.clone()), port: None }, cookies);

@@ -117,7 +117,7 @@ pub enum Cause {
         /// A description of the peer's behaviour.
         what: String,
     },
-    /// The peer did not assign a name to this guest, because it is older than OTP 23.
+    /// The peer did not assign a name to this guest, and the guest could not connect again with a random name.
     NoNameGiven,
     /// The peer is not connected, and automatic connections are disabled ([`AutoConnect::Never`](crate::AutoConnect)).
     NotConnected,

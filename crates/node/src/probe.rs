@@ -25,11 +25,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use beamline_proto::flags::Flags;
-use beamline_proto::handshake::Local;
-use beamline_proto::{Cookie, Creation, NodeName};
+use beamline_proto::{Cookie, NodeName};
 
 use crate::cause::{Cause, Side};
-use crate::connection::handshake::{Failure, OutgoingHandshake, Response};
+use crate::connection::handshake::{Failure, GuestHandshake, OutgoingHandshake, Response};
 use crate::connection::stream::HandshakeStream;
 use crate::transport::Tcp;
 
@@ -63,22 +62,16 @@ impl<'a> Probe<'a> {
     /// # Errors
     /// Fails if the address is unreachable, the program there is not the expected node, or the node refuses the probe.
     pub async fn connect(self, cookie: Cookie) -> Result<Challenge, ProbeError> {
-        let stream = HandshakeStream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout).await?;
-        let local = self.local_name.map(|name| {
-            let creation = Creation::new(rand::random_range(4..=u32::MAX));
-            Local { name: name.clone(), flags: Flags::OFFERED, creation }
-        });
-        let mut handshake = OutgoingHandshake::start(stream, local, self.peer, cookie).await?;
-        match handshake.read_response().await? {
+        let open = || HandshakeStream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout);
+        let GuestHandshake { mut handshake, response, .. } =
+            GuestHandshake::start(open, self.peer, self.local_name, cookie).await?;
+        match response {
             Response::Challenge { reply } => {
                 let assigned_name = handshake.assigned.take().map(|(name, _)| name);
-                Ok(Challenge { handshake: Mutex::new(handshake), reply, assigned_name })
+                let flags = handshake.initiator.shared_flags().unwrap_or(Flags::NONE);
+                Ok(Challenge { handshake: Mutex::new(handshake), reply, assigned_name, flags })
             }
-            Response::Alive => {
-                // A probe never replaces an existing connection.
-                let _ = handshake.answer_alive(false).await;
-                Err(ProbeError::AlreadyConnected)
-            }
+            Response::Alive => Err(ProbeError::AlreadyConnected),
         }
     }
 }
@@ -89,12 +82,18 @@ pub struct Challenge {
     handshake: Mutex<OutgoingHandshake>,
     reply: Vec<u8>,
     assigned_name: Option<NodeName>,
+    flags: Flags,
 }
 
 impl Challenge {
-    /// Returns the name that the peer assigned, if the probe connected as a guest.
+    /// Returns the name that the peer assigned, if the probe connected as a guest and the peer assigns names.
     pub fn assigned_name(&self) -> Option<&NodeName> {
         self.assigned_name.as_ref()
+    }
+
+    /// Returns whether the peer supports function calls. C and Java nodes do not.
+    pub fn supports_calls(&self) -> bool {
+        self.flags.contains(Flags::SPAWN)
     }
 
     /// Finishes the handshake, in which both sides prove that they know the cookie, and closes the connection.

@@ -299,6 +299,8 @@ pub(crate) struct NotebookRunArguments {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
+    pub(crate) name: NameArguments,
+    #[command(flatten)]
     pub(crate) cookie: CookieArguments,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
@@ -403,12 +405,25 @@ pub(crate) enum ValueFormat {
 #[derive(Debug, Args)]
 pub(crate) struct ConnectArguments {
     #[command(flatten)]
+    pub(crate) name: NameArguments,
+    #[command(flatten)]
     pub(crate) cookie: CookieArguments,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     /// Total time limit for connecting and getting the reply, such as 500ms, 5s or 1m
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
     pub(crate) timeout: Duration,
+}
+
+/// The flags that name the node of a short-lived command.
+#[derive(Debug, Args)]
+pub(crate) struct NameArguments {
+    /// Connect as a hidden node with this name [default: a name that the target assigns, or a random one]
+    #[arg(long, value_name = "NAME@HOST")]
+    pub(crate) name: Option<String>,
+    /// Like --name, but with a short host name. The host defaults to this machine
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    pub(crate) sname: Option<String>,
 }
 
 /// The cookie flags. The fallbacks are BEAMLINE_COOKIE, RELEASE_COOKIE and ~/.erlang.cookie, in that order.
@@ -446,10 +461,10 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Returns the flags for a command's hidden, unnamed client node.
-pub(crate) fn tool_flags(cookie: &CookieArguments, ports: &PortArguments) -> NodeFlags {
+pub(crate) fn tool_flags(name: &NameArguments, cookie: &CookieArguments, ports: &PortArguments) -> NodeFlags {
     NodeFlags {
-        name: None,
-        sname: None,
+        name: name.name.clone(),
+        sname: name.sname.clone(),
         cookie: cookie.cookie.as_deref().map(Cookie::from),
         cookie_file: cookie.cookie_file.clone(),
         hidden: true,

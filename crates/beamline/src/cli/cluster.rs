@@ -24,6 +24,10 @@ pub(crate) async fn status(target: &TargetArguments) -> Exit {
                 eprintln!("{}", explain_missing_status(node, peer, timeout).await?);
                 exit = Exit::Failure;
             }
+            Err(CallError::Refused { reason, .. }) if reason == "notsup" => {
+                eprintln!("{}", not_beamline(peer));
+                exit = Exit::Failure;
+            }
             Err(error) => return Err(error),
         }
         Ok(())
@@ -36,8 +40,12 @@ pub(crate) async fn status(target: &TargetArguments) -> Exit {
 async fn explain_missing_status(node: &Node, peer: &NodeName, timeout: Duration) -> Result<String, CallError> {
     Ok(match Kind::of(node, peer, timeout).await? {
         Kind::Rust => format!("{peer} has no discovery status. Check that its program starts a `Cluster`."),
-        _ => format!("{peer} is not a Beamline node. `cluster status` only works for Rust nodes."),
+        _ => not_beamline(peer),
     })
+}
+
+fn not_beamline(peer: &NodeName) -> String {
+    format!("{peer} is not a Beamline node. `cluster status` only works for Rust nodes.")
 }
 
 /// Formats one topology: its last discovery result, any errors, then its peers.

@@ -1,6 +1,6 @@
 //! The `nodes` and `ping` commands, and the code shared by all commands that query one node.
 //!
-//! These commands connect as a guest, with a name that the target assigns, and disconnect after the reply.
+//! These commands connect as a guest and disconnect after the reply.
 
 use beamline::flags::short_host;
 use beamline::node::{CallError, Cause, ErrorChain, Limits, Node, StartError};
@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use super::arguments::{ConnectArguments, TargetArguments, tool_flags};
 use super::exit::{Exit, fail};
 use super::output::print;
-use super::start::report_call_error;
+use super::start::{guest_builder, report_call_error};
 use super::targets::{full_name, with_host};
 
 /// Runs `beamline nodes NODE`.
@@ -57,7 +57,7 @@ where
     let mut limits = Limits::default();
     // Let a slow connection step time out before the overall deadline, so that the error can name the step.
     limits.setup_time = limits.setup_time.min(connection.timeout * 4 / 5);
-    let builder = match tool_flags(&connection.cookie, &connection.ports).guest(&peer) {
+    let builder = match guest_builder(&tool_flags(&connection.name, &connection.cookie, &connection.ports), &peer) {
         Ok(builder) => builder.limits(limits),
         Err(error) => return fail(&error, Exit::Config),
     };
@@ -87,6 +87,9 @@ pub(super) fn format_call_error(error: &CallError) -> String {
         CallError::Raised { reason, .. } => reason,
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
             return format!("{}; run: beamline doctor {node}", ErrorChain(error));
+        }
+        CallError::Refused { node, reason } if *reason == "notsup" => {
+            return format!("{node} does not support function calls (notsup); it may be a C or Java node");
         }
         _ => return ErrorChain(error).to_string(),
     };

@@ -1,10 +1,18 @@
 //! Starts a command's node, reports failures, and waits for shutdown signals.
 
-use beamline::flags::FlagError;
-use beamline::node::{CallError, Node, NodeBuilder, StartError};
+use beamline::flags::{FlagError, NodeFlags};
+use beamline::node::{CallError, Node, NodeBuilder, NodeName, StartError};
 
 use super::exit::{Exit, fail};
 use super::remote::{call_exit_code, format_call_error};
+
+/// Configures a guest of `host`, with the name from `--name` or `--sname` if there is one.
+pub(crate) fn guest_builder(flags: &NodeFlags, host: &NodeName) -> Result<NodeBuilder, FlagError> {
+    let builder = flags.guest(host)?;
+    // Ignore a name from the environment, which usually belongs to the host.
+    let is_named = flags.name.is_some() || flags.sname.is_some();
+    Ok(if is_named { builder.guest_name(flags.node_name()?) } else { builder })
+}
 
 /// Starts the node. On failure, prints the error and returns the exit code.
 pub(crate) async fn start(builder: Result<NodeBuilder, FlagError>) -> Result<Node, Exit> {

@@ -11,7 +11,7 @@ use beamline_term::Creation;
 use tokio::time::timeout;
 use tracing::{Instrument, field, info_span};
 
-use super::handshake::{OutgoingHandshake, Response};
+use super::handshake::{GuestHandshake, OutgoingHandshake, Response};
 use super::route;
 use super::start::NewConnection;
 use super::stream::HandshakeStream;
@@ -171,10 +171,10 @@ async fn attempt_at(
     // If the peer's own attempt has succeeded by now, keep that connection.
     let is_stale = || node.connections.get(peer.as_atom()).is_none();
     let refuses = |creation| !intent.accepts_restarted(creation) && node.connections.has_restarted(peer, creation);
-    let handshake = run_handshake(stream, Some(node.local()), peer, node.cookies.get(peer), is_stale, refuses);
+    let handshake = run_handshake(stream, node.local(), peer, node.cookies.get(peer), is_stale, refuses);
     let completed = with_permit(&mut permit, EXPECTED_HANDSHAKE_TIME, handshake).await;
     match completed.inspect_err(|_| node.connections.handshake_failed(peer))? {
-        Some(CompletedHandshake { stream, peer, .. }) => {
+        Some(CompletedHandshake { stream, peer }) => {
             let replace = node.name > peer.name;
             NewConnection { peer, stream, last: Vec::new(), replace, guest: None }.start(node)
         }
@@ -195,24 +195,25 @@ async fn with_permit<T>(permit: &mut Option<DialPermit<'_>>, hold_for: Duration,
     }
 }
 
-/// Connects as a guest, and also returns the name that the host assigned.
+/// Connects as a guest, and also returns the guest's name and creation.
 pub(crate) async fn as_guest(
     settings: &Settings,
     host: &NodeName,
+    name: Option<&NodeName>,
     cookie: Cookie,
 ) -> Result<(NewConnection, (NodeName, Creation)), Cause> {
     let addresses = route::find(settings, &Directory::default(), host, || ()).await?;
-    let stream = route::open(settings, host, addresses, settings.limits.setup_time).await?;
-    // A guest's initiator rejects every status that does not assign a name.
-    let completed = run_handshake(stream, None, host, cookie, || true, |_| false).await?.ok_or(Cause::NoNameGiven)?;
-    Ok((NewConnection::dialed(completed.peer, completed.stream), completed.assigned.ok_or(Cause::NoNameGiven)?))
+    let open = || route::open(settings, host, addresses.clone(), settings.limits.setup_time);
+    let GuestHandshake { mut handshake, response, identity } = GuestHandshake::start(open, host, name, cookie).await?;
+    let Response::Challenge { reply } = response else { return Err(Cause::NameClash) };
+    handshake.answer_challenge(reply).await?;
+    let peer = handshake.read_ack().await?;
+    Ok((NewConnection::dialed(peer, handshake.stream), identity))
 }
 
 struct CompletedHandshake {
     stream: HandshakeStream,
     peer: Peer,
-    /// The name that the peer assigned, if we connected as a guest.
-    assigned: Option<(NodeName, Creation)>,
 }
 
 /// Runs the outgoing handshake. Returns `None` if there is already a working connection to the peer.
@@ -221,13 +222,13 @@ struct CompletedHandshake {
 /// connected.
 async fn run_handshake(
     stream: HandshakeStream,
-    local: Option<Local>,
+    local: Local,
     peer: &NodeName,
     cookie: Cookie,
     is_stale: impl Fn() -> bool,
     refuses: impl Fn(Creation) -> bool,
 ) -> Result<Option<CompletedHandshake>, Cause> {
-    let mut handshake = OutgoingHandshake::start(stream, local, peer, cookie).await?;
+    let mut handshake = OutgoingHandshake::start(stream, Some(local), peer, cookie).await?;
     let reply = loop {
         if let Response::Challenge { reply } = handshake.read_response().await? {
             break reply;
@@ -245,5 +246,5 @@ async fn run_handshake(
     }
     handshake.answer_challenge(reply).await?;
     let peer = handshake.read_ack().await?;
-    Ok(Some(CompletedHandshake { stream: handshake.stream, peer, assigned: handshake.assigned }))
+    Ok(Some(CompletedHandshake { stream: handshake.stream, peer }))
 }

@@ -58,6 +58,14 @@ impl Initiator {
         }
     }
 
+    /// Returns the flags that both nodes support, once the peer's challenge has arrived.
+    pub fn shared_flags(&self) -> Option<Flags> {
+        match &self.state {
+            State::Ack(peer) => Some(peer.flags),
+            _ => None,
+        }
+    }
+
     /// Returns true if the peer was also connecting to us, and abandoned its attempt in favour of this one.
     pub fn is_simultaneous(&self) -> bool {
         self.is_simultaneous

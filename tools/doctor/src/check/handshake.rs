@@ -15,6 +15,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
             let suffix = challenge
                 .assigned_name()
                 .map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
+            context.supports_calls = challenge.supports_calls();
             context.challenge = Some(challenge);
             Outcome::default().fact(format!("{} replied{suffix}", context.target))
         }
@@ -60,9 +61,7 @@ pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
         Cause::Flags { .. } => finding
             .fix("check the node's log; if it uses -kernel dist_auto_connect or net_kernel:allow/1, allow this node"),
         Cause::NameClash => name_clash(context),
-        Cause::NoNameGiven => finding
-            .fix(format!("beamline doctor {target} --name doctor@{}", target.host()))
-            .fix("upgrade the node, which is older than OTP 23 and not supported"),
+        Cause::NoNameGiven => finding.fix(format!("beamline doctor {target} --name doctor@{}", target.host())),
         Cause::TimedOut { .. } => finding
             .evidence("address", location)
             .fix("check that the node is not hung or paused")

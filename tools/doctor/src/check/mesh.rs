@@ -25,6 +25,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(400);
 type PeerLists = BTreeMap<NodeName, BTreeSet<NodeName>>;
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    if !context.supports_calls {
+        return Outcome::default()
+            .fact("not checked: like C and Java nodes, this node does not support function calls");
+    }
     let guest = match start_guest(context).await {
         Ok(Some(guest)) => guest,
         Ok(None) => return Outcome::empty(),

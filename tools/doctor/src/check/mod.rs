@@ -143,6 +143,8 @@ pub(crate) struct Context<'a> {
     pub(crate) address: Option<SocketAddr>,
     /// The handshake that the cookie check completes.
     pub(crate) challenge: Option<Challenge>,
+    /// Whether the handshake showed that the node supports function calls.
+    pub(crate) supports_calls: bool,
     /// The cookie that the node accepted.
     pub(crate) cookie: Option<Cookie>,
     pub(crate) guest: Option<Node>,
@@ -161,6 +163,7 @@ impl<'a> Context<'a> {
             registered: false,
             address: None,
             challenge: None,
+            supports_calls: false,
             cookie: None,
             guest: None,
             peer_count: 0,

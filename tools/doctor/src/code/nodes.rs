@@ -49,8 +49,8 @@ pub(super) const CODES: &[Code] = &[
         "BL506",
         Handshake,
         "the node does not support dynamic names",
-        "A guest asks the node to assign it a name, which nodes older than OTP 23 cannot do.",
-        "Upgrade the node.",
+        "The node did not assign a name to the guest, and a second connection with a random name failed.",
+        "Pass `--name` or `--sname`.",
     ),
     error(
         "BL507",

@@ -10,7 +10,7 @@ use crate::cli::arguments::{NotebookFormat, NotebookRunArguments, tool_flags};
 use crate::cli::client::random_cookie;
 use crate::cli::exit::{Exit, fail};
 use crate::cli::output::print;
-use crate::cli::start::{interrupted, start};
+use crate::cli::start::{guest_builder, interrupted, start};
 use crate::cli::targets::full_name;
 
 /// Runs the notebook. Progress goes to stderr, and the final report goes to stdout in the requested format.
@@ -55,9 +55,9 @@ fn read_failed(arguments: &NotebookRunArguments, error: &str) -> Exit {
 
 /// Starts a guest of the target node, or a standalone node if no target is given.
 async fn start_client(arguments: &NotebookRunArguments, target: Option<&NodeName>) -> Result<Node, Exit> {
-    let flags = tool_flags(&arguments.cookie, &arguments.ports);
+    let flags = tool_flags(&arguments.name, &arguments.cookie, &arguments.ports);
     start(match target {
-        Some(target) => flags.guest(target),
+        Some(target) => guest_builder(&flags, target),
         None => standalone_builder(flags),
     })
     .await
@@ -65,7 +65,9 @@ async fn start_client(arguments: &NotebookRunArguments, target: Option<&NodeName
 
 /// Configures a node that can connect to other nodes but does not accept connections.
 fn standalone_builder(mut flags: NodeFlags) -> Result<NodeBuilder, FlagError> {
-    flags.name = Some(format!("notebook-{:08x}@127.0.0.1", rand::random::<u32>()));
+    if flags.name.is_none() && flags.sname.is_none() {
+        flags.name = Some(format!("notebook-{:08x}@127.0.0.1", rand::random::<u32>()));
+    }
     // Without the user's cookie, the node cannot connect anywhere, so a random one will do.
     flags.cookie = Some(flags.find_cookie().unwrap_or_else(|_| random_cookie()));
     let epmd = Epmd::on_port(flags.epmd_port());

@@ -1,17 +1,20 @@
 //! The outgoing side of the handshake, one step at a time. Shared by [`dial`](super::dial) and [`probe`](crate::probe).
 
+mod guest;
+
 use std::net::IpAddr;
 
 use beamline_proto::handshake::{HandshakeError, Initiator, Local, Peer, Progress};
 use beamline_proto::{Cookie, Creation, NodeName};
 
+pub(crate) use self::guest::GuestHandshake;
 use super::stream::HandshakeStream;
 use crate::cause::{Cause, Side};
 
 /// A handshake that we initiated and that has not finished yet.
 pub(crate) struct OutgoingHandshake {
     pub(super) stream: HandshakeStream,
-    pub(super) initiator: Initiator,
+    pub(crate) initiator: Initiator,
     /// The name and creation that the peer assigned to us, if we connect as a guest.
     pub(crate) assigned: Option<(NodeName, Creation)>,
 }
@@ -32,6 +35,12 @@ pub(crate) enum Failure {
     Foreign { bytes: Vec<u8>, cause: Cause },
     /// Any other failure.
     Other(Cause),
+}
+
+impl From<Cause> for Failure {
+    fn from(cause: Cause) -> Failure {
+        Failure::Other(cause)
+    }
 }
 
 impl From<Failure> for Cause {
