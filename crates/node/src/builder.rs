@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_proto::{Cookie, Creation, NodeName};
-use tracing::{Instrument, field, info_span};
+use tracing::{Instrument, field, info_span, warn};
 
 use crate::auto_connect::AutoConnect;
 use crate::builtin;
-use crate::cause::ConnectError;
+use crate::cause::{Cause, ConnectError};
 use crate::config::{Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
 use crate::connection::{accept, dial};
 use crate::cookies::Cookies;
@@ -297,6 +297,11 @@ impl NodeBuilder {
     }
 
     async fn start_named(mut self, name: NodeName, cookies: Cookies) -> Result<Node, StartError> {
+        // This is not an error, because the name works in a cluster of Beamline nodes.
+        if let Some(character) = name.character_rejected_by_otp() {
+            let cause = Cause::NameRejected { character };
+            warn!(node = %name, "{cause} ({})", cause.code());
+        }
         let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
         self.settings.hidden |= listener.is_none();
         let port = listener.as_ref().map(|listener| listener.address().port());

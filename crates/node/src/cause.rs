@@ -135,6 +135,11 @@ pub enum Cause {
     Stopped,
     /// The node tried to connect to itself.
     Itself,
+    /// The peer rejected this node, whose name has a character that Erlang and Elixir nodes do not allow.
+    NameRejected {
+        /// The first such character.
+        character: char,
+    },
 }
 
 impl Cause {
@@ -153,7 +158,7 @@ impl Cause {
     /// | `BL306` | another program is on epmd's port | `BL507` | [`Step::Transport`] or [`Step::Handshake`] timed out |
     /// | `BL401` | [`PortRefused`](Cause::PortRefused) | `BL601` | [`NotConnected`](Cause::NotConnected) |
     /// | `BL402` | [`Step::Connecting`] timed out | `BL604` | [`Barred`](Cause::Barred) |
-    /// | `BL605` | [`Restarted`](Cause::Restarted) | | |
+    /// | `BL605` | [`Restarted`](Cause::Restarted) | `BL205` | [`NameRejected`](Cause::NameRejected) |
     pub fn code(&self) -> &'static str {
         let is_unroutable =
             |error: &io::Error| matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable);
@@ -162,6 +167,7 @@ impl Cause {
             Cause::Stopped => "BL102",
             Cause::NotResolvable { .. } => "BL201",
             Cause::NameKind { .. } => "BL202",
+            Cause::NameRejected { .. } => "BL205",
             Cause::EpmdUnreachable(EpmdError::Unreachable { source, .. }) if is_unroutable(source) => "BL405",
             Cause::EpmdUnreachable(EpmdError::NotEpmd { .. } | EpmdError::Closed { .. }) => "BL306",
             Cause::EpmdUnreachable(_) => "BL301",
@@ -185,6 +191,12 @@ impl Cause {
             Cause::Barred => "BL604",
             Cause::Restarted { .. } => "BL605",
         }
+    }
+
+    /// Returns the cause for a peer that rejects the name `local`. OTP sends the same status for a name that it does not
+    /// allow as for a clash.
+    pub(crate) fn for_rejected_name(local: &NodeName) -> Cause {
+        local.character_rejected_by_otp().map_or(Cause::NameClash, |character| Cause::NameRejected { character })
     }
 
     /// Formats the cause on one line, with its code and the command that diagnoses the connection to `peer`.
@@ -238,6 +250,11 @@ impl fmt::Display for Cause {
             Cause::TimedOut { step, after } => write!(f, "timed out after {after:?} while {step}"),
             Cause::NameClash => f.write_str(
                 "name clash: another node or connection already uses this node's name; use a different name",
+            ),
+            Cause::NameRejected { character } => write!(
+                f,
+                "Erlang and Elixir nodes reject this node because its name contains {character:?}; use only ASCII \
+                 letters, digits, '_' and '-' before the '@'"
             ),
             Cause::OtherName { found } => {
                 write!(f, "the node at that address is named {found}; use that name")

@@ -97,6 +97,13 @@ impl NodeName {
         &self.0
     }
 
+    /// Returns the first character before the `@` that OTP does not allow: anything but ASCII letters, digits, `_` and `-`.
+    ///
+    /// Beamline nodes accept such a name, but Erlang and Elixir nodes neither connect to it nor accept its connections.
+    pub fn character_rejected_by_otp(&self) -> Option<char> {
+        self.alive().chars().find(|character| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '-'))
+    }
+
     /// Returns true if this is what Erlang calls a long name: the host contains a dot, or a colon for IPv6.
     pub fn is_long(&self) -> bool {
         self.host().contains(['.', ':'])

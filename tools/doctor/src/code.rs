@@ -144,6 +144,7 @@ mod tests {
             timed_out(Step::Transport),
             timed_out(Step::Handshake),
             Cause::NameClash,
+            Cause::NameRejected { character: '.' },
             Cause::OtherName { found: "x".to_owned() },
             Cause::NameKind { found: name() },
             Cause::Flags { missing: Flags::NONE, side: Side::Ours },

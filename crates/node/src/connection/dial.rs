@@ -93,7 +93,7 @@ async fn dial(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Resu
             result => return result,
         }
     }
-    Err(Cause::NameClash)
+    Err(Cause::for_rejected_name(&node.name))
 }
 
 /// Waits for the peer's own attempt, which may still be in transit, and returns whether it succeeded.

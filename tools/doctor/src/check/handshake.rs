@@ -61,6 +61,7 @@ pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
         Cause::Flags { .. } => finding
             .fix("check the node's log; if it uses -kernel dist_auto_connect or net_kernel:allow/1, allow this node"),
         Cause::NameClash => name_clash(context),
+        Cause::NameRejected { .. } => finding.fix("choose another name for --name or --sname"),
         Cause::NoNameGiven => finding.fix(format!("beamline doctor {target} --name doctor@{}", target.host())),
         Cause::TimedOut { .. } => finding
             .evidence("address", location)

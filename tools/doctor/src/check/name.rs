@@ -1,9 +1,22 @@
 //! Checks that the local and remote node names are compatible.
 
 use super::{Context, Outcome};
-use crate::Finding;
+use crate::{Finding, Severity};
 
 pub(crate) fn run(context: &Context<'_>) -> Outcome {
+    let mut outcome = compare_names(context);
+    if let Some(character) = context.target.character_rejected_by_otp() {
+        let message = format!("Erlang and Elixir nodes reject the node because its name contains {character:?}");
+        let mut finding =
+            Finding::new("BL205", message).fix("use only ASCII letters, digits, '_' and '-' before the '@'");
+        // The name works in a cluster of Beamline nodes.
+        finding.weight = Severity::Warning;
+        outcome.findings.push(finding);
+    }
+    outcome
+}
+
+fn compare_names(context: &Context<'_>) -> Outcome {
     let target = context.target;
     let kind = |long: bool| if long { "long" } else { "short" };
     let Some(own) = &context.options.own else {

@@ -99,4 +99,12 @@ pub(super) const CODES: &[Code] = &[
          Local nodes can use that address, but other machines cannot.",
         "Map the host name to its network address in /etc/hosts.",
     ),
+    error(
+        "BL205",
+        Name,
+        "Erlang and Elixir nodes reject the name",
+        "OTP only allows ASCII letters, digits, `_` and `-` before the `@`. Beamline nodes accept other characters, \
+         so this is only a warning until a connection fails.",
+        "Rename the node, unless it only connects to Beamline nodes.",
+    ),
 ];

@@ -46,7 +46,10 @@ impl GuestHandshake {
                 random.parse().map_err(|_| Cause::NoNameGiven)?
             }
         };
-        GuestHandshake::send_name(stream, Some(name), peer, cookie).await
+        GuestHandshake::send_name(stream, Some(name.clone()), peer, cookie).await.map_err(|failure| match failure {
+            Failure::Other(Cause::NameClash) => Cause::for_rejected_name(&name).into(),
+            other => other,
+        })
     }
 
     /// Sends a name, or a request for one, and reads the response.
