@@ -320,9 +320,15 @@ fn spawns_with_link_or_monitor(otp: Otp) {
     pair.beam.eval("send(parent, :go)");
     assert_eq!(pair.beam.eval(down), ":gone");
 
+    pair.beam.eval("defmodule Idle do def run(_, _), do: Process.sleep(:infinity) end; :ok");
     let peer = pair.peer.clone();
     pair.run(move |mut me| async move {
         me.trap_exit(true);
+        // A list of small integers is encoded as a string.
+        let bytes = Term::list([Term::from(1), Term::from(2)]);
+        let idle = me.spawn_on(&peer, ("Elixir.Idle", "run"), bytes).await.expect("should start");
+        let info = me.call::<Term>(&peer, ("erlang", "process_info"), (idle.pid, atom("initial_call"))).await;
+        assert_eq!(info.expect("a reply").to_string(), "{:initial_call, {Idle, :run, 2}}");
         let Spawned { pid, monitor, .. } =
             me.spawn_monitor_on(&peer, ("erlang", "exit"), (atom("oops"),)).await.expect("should start");
         let down = me.receive_down(&monitor.expect("a monitor")).await.expect("a DOWN");
