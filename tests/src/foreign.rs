@@ -1,8 +1,8 @@
 //! Nodes that are built on OTP's C and Java libraries.
 //!
-//! Both reply to pings and to `gen_server` calls to the name `server`. The request `pid` returns the server's pid, `ref`
-//! returns a new reference, and others return `yes`. On the C node, `seen` returns the operation codes of the control
-//! messages that the connection has received. Both log `accepted NAME` and `closed` for each connection.
+//! Both reply to pings and to `gen_server` calls to the name `server`. The request `pid` returns the server's pid,
+//! `ref` returns a new reference, and others return `yes`. On the C node, `seen` returns the operation codes of the
+//! control messages that the connection has received. Both log `accepted NAME` and `closed` for each connection.
 
 use std::path::Path;
 use std::process::Command;

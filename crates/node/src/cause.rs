@@ -193,8 +193,8 @@ impl Cause {
         }
     }
 
-    /// Returns the cause for a peer that rejects the name `local`. OTP sends the same status for a name that it does not
-    /// allow as for a clash.
+    /// Returns the cause for a peer that rejects the name `local`. OTP sends the same status for a name that it does
+    /// not allow as for a clash.
     pub(crate) fn for_rejected_name(local: &NodeName) -> Cause {
         local.character_rejected_by_otp().map_or(Cause::NameClash, |character| Cause::NameRejected { character })
     }

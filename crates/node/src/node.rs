@@ -79,9 +79,9 @@ impl Node {
     /// Creates a builder for a guest: a node with a dynamic name, like `erl -sname undefined`. This suits tools that
     /// attach to a cluster.
     ///
-    /// On start, the guest connects to `host`, which assigns it a unique name. It is hidden, does not listen, needs no
-    /// local epmd, and can also connect to other nodes. When the connection to its host closes, it loses its name and
-    /// [stops](Node::stopped).
+    /// On start, the guest connects to `host`, which assigns it a unique name. If the host cannot, the guest picks a
+    /// random one; see [`NodeBuilder::guest_name`]. It is hidden, does not listen, needs no local epmd, and can also
+    /// connect to other nodes. When the connection to its host closes, it loses its name and [stops](Node::stopped).
     ///
     /// ```no_run
     /// # use beamline::node::Node;

@@ -97,7 +97,8 @@ impl NodeName {
         &self.0
     }
 
-    /// Returns the first character before the `@` that OTP does not allow: anything but ASCII letters, digits, `_` and `-`.
+    /// Returns the first character before the `@` that OTP does not allow: anything but ASCII letters, digits, `_` and
+    /// `-`.
     ///
     /// Beamline nodes accept such a name, but Erlang and Elixir nodes neither connect to it nor accept its connections.
     pub fn character_rejected_by_otp(&self) -> Option<char> {

@@ -47,8 +47,8 @@ pub(super) fn message(
             return Err(TOO_MANY_LINKS);
         }
         Control::Send { to, .. } => {
-            // A peer without aliases sends every reply to the caller's pid. From other peers, only replies to the node's
-            // own caller process are matched by the alias in their tag.
+            // A peer without aliases sends every reply to the caller's pid. From other peers, only replies to the
+            // node's own caller process are matched by the alias in their tag.
             if (to == node.caller || !connection.peer.flags.supports_aliases())
                 && let Some(alias) = tag_alias(&payload)
                 && node.pending_calls.complete(&node.ids, &alias, Outcome::Reply(payload.clone()))

@@ -4,8 +4,8 @@
 //! a reserve. A peer that lets the reserve fill up is not reading the replies to its own requests, and is disconnected.
 //! Function results can be large, so their tasks wait for capacity before they exit.
 //!
-//! A signal that the peer does not [support](Signal::is_supported) is dropped here, as in OTP. A monitor then only fires
-//! when the connection closes.
+//! A signal that the peer does not [support](Signal::is_supported) is dropped here, as in OTP. A monitor then only
+//! fires when the connection closes.
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -8,8 +8,8 @@ use crate::flags::Flags;
 impl Flags {
     /// Returns true if the peer can receive monitors.
     ///
-    /// Like OTP, this requires both monitor flags even for a monitor on a pid: libei offers [`Flags::DIST_MONITOR`], but
-    /// does not implement it.
+    /// Like OTP, this requires both monitor flags even for a monitor on a pid: libei offers [`Flags::DIST_MONITOR`],
+    /// but does not implement it.
     #[inline]
     pub const fn supports_monitors(self) -> bool {
         self.contains(Flags::DIST_MONITOR) && self.contains(Flags::DIST_MONITOR_NAME)
