@@ -1,6 +1,7 @@
 //! The registered processes that peers expect on every node.
 
 pub(crate) mod global;
+mod global_group;
 mod io;
 mod io_lib;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub(crate) fn start(node: &Arc<Inner>, inputs: global::Inputs) {
     service("rex", |me| Box::pin(rex::run(me))).supervise(node);
     service("logger_proxy", |me| Box::pin(serve(me, logger::handle))).supervise(node);
     global::start(node, inputs);
+    service("global_group", |me| Box::pin(serve(me, global_group::handle))).supervise(node);
 }
 
 /// Runs a service with a synchronous message handler. Messages that cannot be decoded are dropped.

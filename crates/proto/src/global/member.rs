@@ -87,6 +87,16 @@ impl Global {
         self.run_pending();
     }
 
+    /// Handles a connected node that shares no names with us, because it belongs to a global group.
+    ///
+    /// The node is not reported as lost, so other members stay connected to it.
+    pub fn exclude(&mut self, node: &NodeName, now: Duration) {
+        if self.up.contains(node) {
+            self.removing.insert(node.clone());
+        }
+        self.node_down(node, true, now);
+    }
+
     /// Handles a failed connection attempt.
     pub fn connect_failed(&mut self, node: &NodeName, now: Duration) {
         self.connect_failed_because(node, "unknown reason", now);

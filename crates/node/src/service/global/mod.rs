@@ -46,6 +46,8 @@ pub(crate) enum Input {
     ConnectedHidden(NodeName),
     /// A request to disconnect cleanly from a running node.
     Disconnect(NodeName),
+    /// The node belongs to a global group.
+    Exclude(NodeName, Mark),
     /// A process cannot be monitored, because its node is not connected.
     MonitorFailed(Pid),
     CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
@@ -101,6 +103,11 @@ impl Shared {
 
     pub(crate) fn disconnect_cleanly(&self, node: &NodeName) {
         self.notify(Input::Disconnect(node.clone()));
+    }
+
+    /// Stops sharing names and locks with a node that stays connected.
+    pub(crate) fn exclude(&self, node: &NodeName) {
+        self.notify(Input::Exclude(node.clone(), self.mark()));
     }
 
     pub(crate) fn node_down(&self, node: &NodeName, on_purpose: bool) {

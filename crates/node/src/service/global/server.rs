@@ -135,6 +135,10 @@ impl NameServer {
                 self.messages_before(mark);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
+            Input::Exclude(node, mark) => {
+                self.messages_before(mark);
+                self.core.exclude(&node, self.started.elapsed());
+            }
             Input::MonitorFailed(pid) => self.core.process_down(&pid, now),
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
