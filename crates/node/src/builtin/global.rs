@@ -1,15 +1,16 @@
 //! The `global` module: name lookups in this node's table, and conflict resolution for peers.
 
+use std::pin::pin;
 use std::sync::Weak;
 
 use beamline_proto::global::{Method, resolve};
-use beamline_term::codec::{Decoder, encode};
-use beamline_term::{Pid, Term};
+use beamline_term::codec::Decoder;
+use beamline_term::{Atom, Term};
 
 use super::{badarg, upgrade, with_node};
-use crate::functions::{FunctionName, Module, Raise};
+use crate::functions::{FunctionName, Module, Origin, Raise};
 use crate::inner::Inner;
-use crate::process::Message;
+use crate::process::{Message, catch_panic_as_term, encoded};
 use crate::service::global::Global;
 
 /// Builds the module.
@@ -28,37 +29,48 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
                 Ok(inner.global.whereis(&name).map_or_else(|| Term::atom("undefined"), Term::from))
             }),
         )
-        .function(
-            "resolve_it",
-            with_node!(node, |inner, method: Term, name: Term, first: Pid, second: Pid| {
-                let holder = inner.global.whereis(&name);
-                if holder.as_ref() != Some(&first) && holder.as_ref() != Some(&second) {
-                    return Err(badarg());
-                }
-                let method = Method::from_term(&method);
-                if let Method::Custom(Term::Export(fun)) = &method {
-                    let function = FunctionName { module: fun.module.clone(), function: fun.function.clone() };
-                    return inner.evaluate(&function, &[name, first.into(), second.into()]).await;
-                }
-                let resolution = resolve(&method, &name, &first, &second).ok_or_else(badarg)?;
-                if let Some(pid) = &resolution.kill {
-                    inner.kill(pid);
-                }
-                for (pid, message) in &resolution.notify {
-                    let _ = inner.send(pid.into(), Message::from_term(message)).await;
-                }
-                Ok(resolution.to_term())
-            }),
-        )
+        .function_with_origin("resolve_it", 4, {
+            let node = Weak::clone(node);
+            move |origin, arguments| resolve_it(Weak::clone(&node), origin, arguments)
+        })
+}
+
+async fn resolve_it(node: Weak<Inner>, origin: Origin, arguments: Vec<Term>) -> Result<Term, Raise> {
+    let node = upgrade(&node)?;
+    let [method, name, Term::Pid(first), Term::Pid(second)] = &arguments[..] else {
+        return Err(Raise::function_clause());
+    };
+    let holder = node.global.whereis(name);
+    if holder.as_ref() != Some(first) && holder.as_ref() != Some(second) {
+        return Err(badarg());
+    }
+    let method = Method::from_term(method);
+    if let Method::Custom(Term::Export(fun)) = &method {
+        let function = FunctionName { module: fun.module.clone(), function: fun.function.clone() };
+        let caller = if node.global.is_own_resolver(&function) { node.name.as_atom() } else { &origin.node };
+        return node.run_resolver(&function, &arguments[1..], caller).await;
+    }
+    let resolution = resolve(&method, name, first, second).ok_or_else(badarg)?;
+    if let Some(pid) = &resolution.kill {
+        node.kill(pid);
+    }
+    for (pid, message) in &resolution.notify {
+        let _ = node.send(pid.into(), Message::from_term(message)).await;
+    }
+    Ok(resolution.to_term())
 }
 
 impl Inner {
-    /// Calls a function in the local function table, with this node as the caller.
-    async fn evaluate(&self, function: &FunctionName, arguments: &[Term]) -> Result<Term, Raise> {
-        let mut list = Vec::new();
-        encode::term(&mut list, &Term::list(arguments.iter().cloned()));
-        let own = self.name.as_atom();
-        let value = self.functions.call(function, list.into(), own, own).await?;
+    /// Calls an exported function that resolves a name conflict, with the access rights of `caller`.
+    pub(crate) async fn run_resolver(
+        &self,
+        function: &FunctionName,
+        arguments: &[Term],
+        caller: &Atom,
+    ) -> Result<Term, Raise> {
+        let list = encoded(&Term::list(arguments.iter().cloned()));
+        let call = pin!(self.functions.call(function, list, caller, self.name.as_atom()));
+        let value = catch_panic_as_term(call).await.map_err(Raise::exit)??;
         Decoder::new(&value.into()).term().map_err(|error| Raise::runtime_error(error.to_string()))
     }
 }

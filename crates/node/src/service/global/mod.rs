@@ -72,19 +72,40 @@ pub(crate) struct Shared {
     changed: watch::Sender<()>,
     /// The name server process, once it has started.
     server: OnceLock<Arc<ProcessState>>,
+    /// The functions that this program has passed as [`Resolve::Function`].
+    resolvers: papaya::HashSet<FunctionName>,
 }
 
 impl Shared {
     pub(crate) fn new() -> (Shared, Inputs) {
         let (inputs, receiver) = mpsc::unbounded_channel();
         (
-            Shared { inputs, names: papaya::HashMap::new(), changed: watch::Sender::new(()), server: OnceLock::new() },
+            Shared {
+                inputs,
+                names: papaya::HashMap::new(),
+                changed: watch::Sender::new(()),
+                server: OnceLock::new(),
+                resolvers: papaya::HashSet::new(),
+            },
             receiver,
         )
     }
 
     pub(crate) fn whereis(&self, name: &Term) -> Option<Pid> {
         self.names.pin().get(name).cloned()
+    }
+
+    /// Returns whether this program has chosen the function to resolve conflicts.
+    pub(crate) fn is_own_resolver(&self, function: &FunctionName) -> bool {
+        self.resolvers.pin().contains(function)
+    }
+
+    /// Records a resolver that this program has chosen, and returns it as a method.
+    fn add_resolver(&self, resolve: &Resolve) -> Method {
+        if let Resolve::Function(function) = resolve {
+            self.resolvers.pin().insert(function.clone());
+        }
+        resolve.method()
     }
 
     /// Returns the current position in the name server's mailbox.
@@ -232,7 +253,7 @@ impl Global {
         if self.node.drain.has_started() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.request(Request::Register(name.clone(), pid.clone(), resolve.method())).await {
+        match self.request(Request::Register(name.clone(), pid.clone(), self.node.global.add_resolver(resolve))).await {
             Some(Completion::Done) => Ok(()),
             Some(Completion::Taken(pid)) => Err(RegisterError::Taken { name, pid }),
             Some(Completion::Named(name)) => Err(RegisterError::HasName { name }),
@@ -250,7 +271,8 @@ impl Global {
         if self.node.drain.has_started() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.request(Request::Reregister(name.clone(), pid.clone(), resolve.method())).await {
+        match self.request(Request::Reregister(name.clone(), pid.clone(), self.node.global.add_resolver(resolve))).await
+        {
             Some(Completion::Done) => Ok(()),
             None => Err(RegisterError::Stopped { name }),
             Some(_) => Err(RegisterError::Busy { name }),

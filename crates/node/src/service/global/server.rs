@@ -335,6 +335,18 @@ impl NameServer {
             return node.global.notify(Input::RpcReplied(id, Err(CallFailure::NodeDown)));
         }
         let name = FunctionName { module: module.clone(), function: function.clone() };
+        if *peer == node.name && !node.global.is_own_resolver(&name) {
+            // A peer chose this function, so it must not run with this node's access rights.
+            let arguments = arguments.to_vec();
+            self.node.spawn(async move {
+                let (unknown_peer, limit) = (atom(""), node.settings.limits.call_timeout);
+                let outcome = tokio::time::timeout(limit, node.run_resolver(&name, &arguments, &unknown_peer)).await;
+                let outcome =
+                    outcome.map_or(Err(CallFailure::Timeout), |result| result.map_err(|_| CallFailure::NoProcess));
+                node.global.notify(Input::RpcReplied(id, outcome));
+            });
+            return;
+        }
         let call = Call::<Term>::function(&node, peer, name, &Term::list(arguments.iter().cloned()));
         self.node.spawn(async move {
             let outcome = call.await.map_err(|error| failure(&error));
