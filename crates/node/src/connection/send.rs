@@ -305,7 +305,7 @@ impl Connection {
         drop(state);
         // A single signal can exceed the reserve if the reserve was empty.
         let is_flooded = now.reserve > self.limits.queue_reserve && before.reserve > 0
-            || now.large_reserve > self.limits.max_message && before.large_reserve > 0;
+            || now.large_reserve > self.limits.max_backlog() && before.large_reserve > 0;
         if is_flooded {
             self.close(DownReason::Flooded);
         }
@@ -378,7 +378,7 @@ pub(crate) type OwnedWaitingReply = WaitingReply<Arc<Connection>>;
 impl<C: Deref<Target = Connection>> WaitingReply<C> {
     pub(crate) fn new(connection: C, size: usize) -> WaitingReply<C> {
         let before = connection.waiting_reply_bytes.fetch_add(size, Ordering::Relaxed);
-        if before > 0 && before + size > connection.limits.max_message {
+        if before > 0 && before + size > connection.limits.max_backlog() {
             connection.close(DownReason::Flooded);
         }
         WaitingReply { connection, size }

@@ -4,7 +4,7 @@
 //! If the connection attempt fails, each pending link and monitor fires with `noconnection`.
 //!
 //! Signals to a node that is not connected are limited by `Limits::queue_reserve`. Further ones are treated as if the
-//! node were down. Replies that wait for capacity share the per-connection `Limits::max_message` with function results.
+//! node were down. Replies that wait for capacity share the connection's `Limits::backlog_bytes` with function results.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
