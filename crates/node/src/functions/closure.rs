@@ -36,6 +36,16 @@ fn plain_list(arguments: &Bytes) -> Cow<'_, Bytes> {
     Cow::Owned(Bytes::from(out))
 }
 
+/// Returns the error for an argument that cannot be deserialized. If the arguments cannot be decoded as terms, this
+/// also logs why: `function_clause` does not show the cause, and a cast has no caller to see it.
+#[cold]
+fn bad_argument(module: &str, function: &str, arguments: &Bytes) -> Raise {
+    if let Err(error) = Decoder::new(arguments).term() {
+        tracing::warn!(module, function, "cannot decode the arguments of a call: {error}");
+    }
+    Raise::function_clause()
+}
+
 macro_rules! function {
     ($arity:literal $($name:ident)*) => {
         impl<F, Fut, Out, $($name,)*> Function<($($name,)*)> for F
@@ -55,7 +65,8 @@ macro_rules! function {
                         let list = plain_list(&arguments);
                         let mut decoder = Decoder::new(&list);
                         decoder.list_header().map_err(|_| Raise::function_clause())?;
-                        $(let $name: $name = serde::read(&mut decoder).map_err(|_| Raise::function_clause())?;)*
+                        $(let $name: $name = serde::read(&mut decoder)
+                            .map_err(|_| bad_argument(module, function, &list))?;)*
                         // An improper list such as `[1 | x]` can only be detected at its tail.
                         if $arity > 0 && decoder.list_header() != Ok(0) {
                             return Err(Raise::error(atom("badarg")));
