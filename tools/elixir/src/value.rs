@@ -40,7 +40,7 @@ pub(crate) enum Data {
     Map(Map),
     Closure(Arc<Closure>),
     Export(Arc<ExportFun>),
-    /// An opaque term: a pid, port, reference, BEAM fun or record.
+    /// An opaque term: a pid, port, reference, BEAM fun, record or huge integer.
     Other(Arc<Term>),
 }
 
@@ -254,6 +254,9 @@ impl Value {
     pub(crate) fn size(&self) -> Size {
         let inline = Size { depth: 0, bytes: VALUE_SIZE };
         match &self.0 {
+            Data::Other(term) if let Term::BigInteger(number) = term.as_ref() => {
+                Size { depth: 0, bytes: VALUE_SIZE + number.bits() as usize / 8 }
+            }
             Data::Integer(_) | Data::Float(_) | Data::Export(_) | Data::Other(_) => inline,
             Data::Atom(atom) => Size { depth: 0, bytes: VALUE_SIZE + atom.as_str().len() },
             Data::Big(number) => Size { depth: 0, bytes: VALUE_SIZE + number.bits() as usize / 8 },
@@ -278,6 +281,7 @@ impl Value {
             Data::Map(_) => self.struct_name().unwrap_or("Map"),
             Data::Closure(_) | Data::Export(_) => "Function",
             Data::Other(term) => match term.as_ref() {
+                Term::BigInteger(_) => "Integer",
                 Term::Pid(_) => "PID",
                 Term::Port(_) => "Port",
                 Term::Reference(_) => "Reference",

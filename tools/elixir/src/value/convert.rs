@@ -69,6 +69,9 @@ fn placeholder_fun(arity: u8) -> Term {
     Term::decode(&bytes.into()).unwrap_or_else(|_| Term::atom("function"))
 }
 
+/// Integers over 64 KiB stay opaque, because one arithmetic operation on them could run for minutes.
+const MAX_IMPORTED_BITS: u64 = 1 << 19;
+
 /// The error returned when a term exceeds the nesting limit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TooDeep;
@@ -79,7 +82,7 @@ impl Heap {
         let child_depth = depth.checked_sub(1).ok_or(TooDeep);
         Ok(match term {
             Term::Integer(number) => Value(Data::Integer(*number)),
-            Term::BigInteger(number) => Value::big(number.as_ref().clone()),
+            Term::BigInteger(number) if number.bits() <= MAX_IMPORTED_BITS => Value::big(number.as_ref().clone()),
             Term::Float(number) => Value(Data::Float(*number)),
             Term::Atom(atom) => Value(Data::Atom(atom.clone())),
             Term::Binary(binary) => self.binary(binary.clone()),

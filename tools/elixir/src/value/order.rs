@@ -35,6 +35,7 @@ fn rank(value: &Value) -> u8 {
         Data::Integer(_) | Data::Big(_) | Data::Float(_) => 0,
         Data::Atom(_) => 1,
         Data::Other(term) => match term.as_ref() {
+            Term::BigInteger(_) => 0,
             Term::Reference(_) => 2,
             Term::Port(_) => 4,
             Term::Pid(_) => 5,
