@@ -12,7 +12,7 @@ use beamline_proto::NodeName;
 use beamline_proto::control::{Control, SpawnOptions, SpawnRequest, Target};
 use beamline_proto::flags::Flags;
 use beamline_proto::links::Watch;
-use beamline_term::codec::{Decoder, encode, tag};
+use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference};
 use bytes::Bytes;
 use serde::Serialize;
@@ -206,11 +206,7 @@ impl SpawnOn {
             Pending { parent: Arc::clone(&self.parent), line: ConnectionRef(Arc::clone(&connection)), reply_tx };
         self.node.spawns.insert(number, pending);
         let options = SpawnOptions { link: self.mode.links(), monitor: self.mode.monitors() };
-        let length = match *arguments {
-            // A list of small integers has a more compact encoding.
-            [tag::STRING, high, low, ..] => usize::from(u16::from_be_bytes([high, low])),
-            _ => Decoder::new(&arguments).list_header().unwrap_or(0),
-        };
+        let length = crate::functions::apply::length(&arguments).unwrap_or(0);
         let request = Control::SpawnRequest(Box::new(SpawnRequest {
             reference: reference.clone(),
             from: self.parent.pid.clone(),

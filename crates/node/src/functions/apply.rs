@@ -108,7 +108,7 @@ pub(crate) fn last_element(mut list: Bytes, start: usize) -> Result<Bytes, Decod
 }
 
 /// Returns the length of an encoded list, in any of its encodings.
-pub(super) fn length(list: &Bytes) -> Result<usize, DecodeError> {
+pub(crate) fn length(list: &Bytes) -> Result<usize, DecodeError> {
     match **list {
         // A list of bytes.
         [tag::STRING, high, low, ref bytes @ ..] if bytes.len() == usize::from(u16::from_be_bytes([high, low])) => {

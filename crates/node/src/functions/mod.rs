@@ -3,7 +3,7 @@
 //! Functions are identified by module, name and arity, like on any Erlang node. Arguments and results are passed as
 //! encoded terms, so a call from a peer is decoded directly into the closure's argument types.
 
-mod apply;
+pub(crate) mod apply;
 mod closure;
 mod docs;
 mod inline_score;
