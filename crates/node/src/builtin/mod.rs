@@ -1,8 +1,8 @@
 //! The functions that every node exports, one file per Erlang module.
 //!
 //! They are read-only: they never kill, write, connect or send. One exception is `net_kernel:set_net_ticktime`, which
-//! any member can call. The other is `global:resolve_it/4`, which resolves
-//! a name conflict between two processes. The opt-in functions are in [`observer`].
+//! any member can call. The other is `global:resolve_it/4`, which resolves a name conflict between two processes. The
+//! opt-in functions are in [`observer`].
 
 mod code;
 mod elixir;
