@@ -19,6 +19,7 @@ mod evaluator;
 mod foreign_nodes;
 mod funs;
 mod guest_names;
+mod healing;
 mod junk;
 mod kubernetes;
 mod large;

@@ -9,7 +9,7 @@ use beamline_term::{Pid, Term};
 
 use super::effect::{CallFailure, CallId, Effect, LockId, RequestId};
 use super::message::{self, Entry};
-use super::{Authority, Global};
+use super::{Authority, Global, MAX_WAITING};
 use crate::NodeName;
 
 /// The component that waits for the result of a multi-call.
@@ -45,6 +45,8 @@ pub(super) struct Calls {
     multi_calls: BTreeMap<u64, MultiCall>,
     pending: BTreeMap<CallId, (u64, NodeName)>,
     done: VecDeque<(Owner, bool)>,
+    /// The last [`MAX_WAITING`] lock requests whose connection closed before the reply.
+    unanswered: VecDeque<(NodeName, Pid, LockId)>,
 }
 
 impl Calls {
@@ -125,7 +127,13 @@ impl Global {
             match granted {
                 Some(true) => multi_call.granted.push(node.clone()),
                 Some(false) => multi_call.refused = true,
-                None => {}
+                None => {
+                    let unanswered = &mut self.calls.unanswered;
+                    unanswered.extend(multi_call.acquiring.clone().map(|(from, lock)| (node.clone(), from, lock)));
+                    if unanswered.len() > MAX_WAITING {
+                        unanswered.pop_front();
+                    }
+                }
             }
         }
         self.count_down(id);
@@ -152,6 +160,18 @@ impl Global {
         let lost = self.calls.pending.iter().filter(|(_, (_, target))| target == node).map(|(call, _)| *call);
         for call in lost.collect::<Vec<_>>() {
             self.finish_call(call, None);
+        }
+    }
+
+    /// Releases the locks that `node` may have granted after its previous connection closed.
+    ///
+    /// A paused BEAM node reads the request when it resumes. Monitoring the holder then opens a new connection, so the
+    /// loss of the old one does not release the lock.
+    pub(super) fn release_unanswered(&mut self, node: &NodeName) {
+        let (stale, others) = self.calls.unanswered.drain(..).partition(|(target, ..)| target == node);
+        self.calls.unanswered = others;
+        for (node, from, lock) in stale {
+            self.call_all(Owner::Detached, &from, &[node], &Command::Release(lock));
         }
     }
 

@@ -23,6 +23,10 @@ use super::session::{Peer, Session};
 use super::{GLOBAL, Global, MAX_NODES};
 use crate::NodeName;
 
+/// How long a session can keep our partition locked before it is restarted. A peer abandons a session without notice if
+/// it learns about us from another member. The time doubles with each stall, so that slow sessions finish eventually.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+
 #[derive(Debug, Default)]
 pub(super) struct Locker {
     state: State,
@@ -30,6 +34,10 @@ pub(super) struct Locker {
     invitations: VecDeque<(NodeName, Tag)>,
     next_try: Option<Duration>,
     failures: u32,
+    /// When the current session locked our partition.
+    locked_at: Duration,
+    /// The number of sessions that have stalled since one finished or a node went down.
+    pub(super) stalls: u32,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +92,14 @@ pub(super) fn global_lock(requester: Term) -> LockId {
 
 impl Global {
     pub(super) fn locker_deadline(&self) -> Option<Duration> {
-        self.locker.next_try.filter(|_| matches!(self.locker.state, State::Idle))
+        match &self.locker.state {
+            State::Idle => self.locker.next_try,
+            // Older peers cannot cancel a session.
+            State::Offered(hold) | State::Held(hold) if self.version_of(&hold.node) >= ACK_VERSION => {
+                Some(self.locker.locked_at + STALL_TIMEOUT * (1 << self.locker.stalls.min(10)))
+            }
+            _ => None,
+        }
     }
 
     /// Schedules an attempt if any session needs the lock.
@@ -123,6 +138,13 @@ impl Global {
     pub(super) fn tick_locker(&mut self) {
         if self.locker_deadline().is_none_or(|due| due > self.now) {
             return;
+        }
+        if let State::Offered(hold) | State::Held(hold) = &self.locker.state {
+            let node = hold.node.clone();
+            self.effects
+                .push_back(Effect::Warn(format!("global: the name exchange with {node} stalled and is restarted")));
+            self.locker.stalls += 1;
+            return self.restart_session(&node, true);
         }
         self.locker.next_try = None;
         let candidates = self.candidates();
@@ -219,6 +241,7 @@ impl Global {
             return self.abort_attempt(attempt);
         }
         self.locker.failures = 0;
+        self.locker.locked_at = self.now;
         let SessionLock { node, tag, .. } = &attempt.hold;
         self.send_lock_set(node, true);
         let invited = self.locker.invitations.iter().position(|(from, their_tag)| from == node && their_tag == tag);

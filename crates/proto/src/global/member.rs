@@ -68,6 +68,7 @@ impl Global {
         self.removing.remove(node);
         let dial = self.dialing.remove(node);
         self.set_deferred_monitors(node);
+        self.release_unanswered(node);
         if let Some(dial) = dial {
             self.effects.extend(dial.waiting);
         }
@@ -141,6 +142,8 @@ impl Global {
 
     fn handle_node_down(&mut self, node: &NodeName) {
         self.up.remove(node);
+        // Sessions may have stalled because this node was unreachable, and not because they are slow.
+        self.locker.stalls = 0;
         self.purge_node(node);
         self.forget(node, Departure::Lost);
         self.removing.remove(node);

@@ -238,7 +238,7 @@ fn info(elements: &[Term]) -> Option<(NodeName, Message)> {
     })
 }
 
-fn list<T>(term: &Term, read: impl Fn(&Term) -> Option<T>) -> Option<Vec<T>> {
+pub(super) fn list<T>(term: &Term, read: impl Fn(&Term) -> Option<T>) -> Option<Vec<T>> {
     term.as_list()?.iter().map(|element| read(&element)).collect()
 }
 
@@ -250,11 +250,11 @@ fn boolean(term: &Term) -> Option<bool> {
     }
 }
 
-fn node_of(term: &Term) -> Option<NodeName> {
+pub(super) fn node_of(term: &Term) -> Option<NodeName> {
     NodeName::from_atom(term.as_atom()?).ok()
 }
 
-fn node_of_pid(pid: &Pid) -> Option<NodeName> {
+pub(super) fn node_of_pid(pid: &Pid) -> Option<NodeName> {
     NodeName::from_atom(pid.node()).ok()
 }
 
@@ -268,7 +268,7 @@ fn entry(term: &Term) -> Option<Entry> {
     entry_of(name, pid, method)
 }
 
-fn entry_of(name: &Term, pid: &Term, method: &Term) -> Option<Entry> {
+pub(super) fn entry_of(name: &Term, pid: &Term, method: &Term) -> Option<Entry> {
     Some(Entry { name: name.clone(), pid: pid.as_pid()?.clone(), method: method.clone() })
 }
 
@@ -280,7 +280,7 @@ fn op(term: &Term) -> Option<Op> {
     }
 }
 
-fn member(term: &Term) -> Option<Member> {
+pub(super) fn member(term: &Term) -> Option<Member> {
     match term.as_tuple() {
         Some([node, version]) => Some((node_of(node)?, u32::try_from(version.as_u64()?).ok()?)),
         Some(_) => None,

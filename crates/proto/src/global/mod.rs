@@ -14,6 +14,7 @@
 //! | `member` | membership, syncing, and preventing overlapping partitions |
 //! | `loss_history` | deduplicating reports of lost connections |
 //! | `repair` | restoring names that a BEAM node dropped by mistake |
+//! | [`audit`] | comparing and repairing the state of all members |
 //!
 //! # Driving the state machine
 //! The driver is a process registered as `global_name_server`. It passes in:
@@ -34,6 +35,7 @@
 //!
 //! Call [`Global::prepare_shutdown`] before the node stops, so that its closing connections are not reported as lost.
 
+pub mod audit;
 mod call;
 mod claim;
 mod effect;
@@ -130,6 +132,8 @@ pub struct Global {
     locks: Locks,
     /// Whether the last holder of the `global` lock exited while holding it. Names sent under that lock are stale.
     lock_broken: bool,
+    /// The number of times that the `global` lock has become free.
+    lock_generation: i64,
     monitors: HashMap<Pid, Monitor>,
     calls: Calls,
     locker: Locker,
@@ -176,6 +180,7 @@ impl Global {
             names: Names::default(),
             locks: Locks::default(),
             lock_broken: false,
+            lock_generation: 0,
             monitors: HashMap::new(),
             calls: Calls::default(),
             locker: Locker::default(),
@@ -310,14 +315,15 @@ impl Global {
 
     /// Builds the reply to `global:info/0`. OTP returns its internal state, which callers cannot rely on, so we return
     /// a map.
-    fn info(&self) -> Term {
+    pub fn info(&self) -> Term {
         let pairs: [(Term, Term); 4] = [
             (Term::atom("node"), (&self.config.node).into()),
             (Term::atom("known"), self.known_terms(message::VERSION).into()),
             (Term::atom("synced"), self.synced.iter().map(Term::from).collect::<Vec<_>>().into()),
             (Term::atom("the_locker"), self.config.locker.clone().into()),
         ];
-        Term::map(pairs)
+        let snapshot = self.config.connect_all.then(|| (Term::atom("snapshot"), self.snapshot_term()));
+        Term::map(pairs.into_iter().chain(snapshot))
     }
 
     fn known_terms(&self, version: u32) -> Vec<Term> {
@@ -360,6 +366,7 @@ impl Global {
         let global = Term::Atom(GLOBAL);
         if lock.resource == global && !self.locks.is_set(&global) {
             self.lock_broken = died;
+            self.lock_generation += 1;
             self.lock_was_freed();
         }
     }

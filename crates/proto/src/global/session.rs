@@ -85,7 +85,7 @@ impl Global {
     ///
     /// If both sides restarted immediately, they would keep cancelling each other's new attempt forever. With the
     /// delay, one side starts first, and the other joins when it receives the `init_connect`.
-    fn restart_session(&mut self, node: &NodeName, notify_peer: bool) {
+    pub(super) fn restart_session(&mut self, node: &NodeName, notify_peer: bool) {
         self.end_session(node, notify_peer);
         let pause = self.random.within(MAX_RESTART_DELAY);
         self.restarts.insert(node.clone(), self.now + pause);
@@ -240,6 +240,7 @@ impl Global {
         }
         // Release the lock after the announcements, so that the next holder has seen them.
         self.end_session(node, false);
+        self.locker.stalls = 0;
         self.cancelled.remove(node);
         for member in self.add_known(nodes) {
             self.schedule_name_check(&member);
@@ -257,7 +258,7 @@ impl Global {
         nodes: Vec<Member>,
         requester: Option<&Term>,
     ) {
-        if !self.up.contains(sender) {
+        if !self.up.contains(sender) && *sender != self.config.node {
             return;
         }
         for node in self.add_known(nodes) {

@@ -673,3 +673,44 @@ fn node_hidden_from_one_member_stays_connected_to_the_others() {
     let sync = sim.request(&one, |core, id, now| core.sync(id, now));
     assert_eq!(sim.completed.get(&sync), Some(&Completion::Done));
 }
+
+/// Returns the requests of all pending `Call` effects.
+fn requests(core: &mut Global) -> Vec<String> {
+    let request = |effect| if let Effect::Call { request, .. } = effect { Some(request.to_string()) } else { None };
+    std::iter::from_fn(|| core.next_effect()).filter_map(request).collect()
+}
+
+#[test]
+fn releases_unanswered_lock_request_after_reconnecting() {
+    let mut sim = Simulation::new(7, 2);
+    sim.settle();
+    let (pid, peer, now) = (sim.spawn(&name(0)), name(1), sim.now);
+    let core = &mut sim.nodes.get_mut(&name(0)).expect("a running node").core;
+    let lock = LockId { resource: 1.into(), requester: 2.into() };
+    core.set_lock(RequestId(1000), pid, lock, vec![peer.clone()], None, now);
+    assert_eq!(requests(core), ["{:set_lock, {1, 2}}"]);
+    core.node_down(&peer, false, now);
+    core.node_up(&peer, now);
+    assert_eq!(requests(core), ["{:del_lock, {1, 2}}"]);
+}
+
+#[test]
+fn releases_lock_when_peer_abandons_the_session() {
+    let mut sim = Simulation::new(7, 2);
+    let (locker, peer) = (sim.spawn(&name(1)), name(1));
+    let core = &mut sim.nodes.get_mut(&name(0)).expect("a running node").core;
+    core.node_up(&peer, Duration::ZERO);
+    let init_connect = (atom("init_connect"), (8, 1), &peer, (atom("locker"), 0, 0, locker));
+    core.message(&(atom("$gen_cast"), init_connect).into(), Duration::ZERO);
+    // The peer grants the lock, but never answers the offer.
+    for (seconds, locks) in [(1, 1), (2, 1), (5, 0)] {
+        let now = Duration::from_secs(seconds);
+        core.tick(now);
+        while let Some(effect) = core.next_effect() {
+            if let Effect::Call { id, .. } = effect {
+                core.reply(id, Ok(true.into()), now);
+            }
+        }
+        assert_eq!(core.locks().count(), locks, "after {seconds} s");
+    }
+}

@@ -68,6 +68,10 @@ impl Lock {
         let _ = self.request_release().await;
     }
 
+    pub(super) fn id(&self) -> &LockId {
+        &self.lock
+    }
+
     fn request_release(&self) -> oneshot::Receiver<Completion> {
         let (sender, done) = oneshot::channel();
         let request = Request::DelLock { lock: self.lock.clone(), nodes: self.nodes.clone() };
@@ -126,10 +130,19 @@ impl Global {
     }
 
     async fn acquire(&self, resource: Term, retries: Option<u32>) -> Result<Option<Lock>, LockError> {
-        let requester = Term::Reference(self.node.ids.reference().0);
-        let lock = LockId { resource: resource.clone(), requester };
         let mut nodes = self.node.nodes(NodeSet::Visible);
         nodes.push(self.node.name.clone());
+        self.acquire_on(nodes, resource, retries).await
+    }
+
+    pub(super) async fn acquire_on(
+        &self,
+        nodes: Vec<NodeName>,
+        resource: Term,
+        retries: Option<u32>,
+    ) -> Result<Option<Lock>, LockError> {
+        let requester = Term::Reference(self.node.ids.reference().0);
+        let lock = LockId { resource: resource.clone(), requester };
         // Create the guard first, so that the lock is released if this future is dropped.
         let mut held = Lock { node: Arc::clone(&self.node), lock: lock.clone(), nodes: nodes.clone(), is_held: true };
         match self.request(Request::SetLock { lock, nodes, retries }).await {

@@ -3,6 +3,7 @@
 //! `beamline_proto::global` implements the protocol without I/O. [`server`] is the process that feeds it events and
 //! carries out its effects. Lookups read a lock-free table that the process maintains.
 
+mod audit;
 mod lock;
 mod server;
 #[cfg(test)]
@@ -53,6 +54,10 @@ pub(crate) enum Input {
     CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
     RpcReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
     Request(Request, oneshot::Sender<Completion>),
+    /// The audit asks for this node's state.
+    Info(oneshot::Sender<Term>),
+    /// The audit has a message for the name server of this node or a peer.
+    Repair(NodeName, Term),
 }
 
 /// A request from local code.

@@ -9,12 +9,12 @@ use beamline_proto::control::{Control, Target};
 use beamline_proto::global::{self, CallFailure, CallId, Completion, Config, Effect, RequestId};
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Reference, Term, atom};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
 use super::super::restart::stop_node_on_exit;
-use super::{Input, Inputs, Request};
+use super::{Input, Inputs, Request, audit};
 use crate::call::{Call, ServerCall};
 use crate::cause::{Cause, ConnectError};
 use crate::connection::table::ConnectIntent;
@@ -24,7 +24,7 @@ use crate::functions::FunctionName;
 use crate::inner::Inner;
 use crate::process::{Mark, Message, Process, encoded};
 
-const NAME: Atom = atom("global_name_server");
+pub(super) const NAME: Atom = atom("global_name_server");
 
 /// How long after losing a node we distrust reports that it is a member. Its loss may still be propagating.
 const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
@@ -65,6 +65,9 @@ pub(crate) fn start(node: &Arc<Inner>, inputs: Inputs) {
     // Names are exchanged when nodes connect, so a restarted name server could not recover them.
     stop_node_on_exit(node, &process, "global_name_server");
     let server = NameServer::new(node, me);
+    if node.settings.connect_all && !node.settings.hidden {
+        node.spawn(audit::run(Arc::clone(node), server.cluster_changed.subscribe()));
+    }
     node.run(process, server.run(inputs));
 }
 
@@ -76,6 +79,7 @@ struct NameServer {
     monitors: HashMap<Pid, Reference>,
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
+    cluster_changed: watch::Sender<()>,
 }
 
 impl NameServer {
@@ -99,6 +103,7 @@ impl NameServer {
             monitors: HashMap::new(),
             requests: HashMap::new(),
             next_request: 0,
+            cluster_changed: watch::Sender::new(()),
         }
     }
 
@@ -128,10 +133,12 @@ impl NameServer {
         let now = self.started.elapsed();
         match input {
             Input::NodeUp(node, mark) => {
+                self.cluster_changed.send_replace(());
                 self.messages_before(mark);
                 self.core.node_up(&node, self.started.elapsed());
             }
             Input::NodeDown(node, on_purpose, mark) => {
+                self.cluster_changed.send_replace(());
                 self.messages_before(mark);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
@@ -145,6 +152,9 @@ impl NameServer {
             Input::Disconnect(node) => self.core.disconnect_gracefully(&node, now),
             Input::CallReplied(id, outcome) => self.core.reply(id, outcome, now),
             Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
+            Input::Info(sender) => drop(sender.send(self.core.info())),
+            Input::Repair(node, message) if node == self.node.name => self.core.message(&message, now),
+            Input::Repair(node, message) => self.effect(Effect::Send { node, message }),
             Input::Request(request, sender) => {
                 let id = RequestId(self.next_request);
                 self.next_request += 1;
