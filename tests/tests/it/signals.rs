@@ -451,8 +451,14 @@ fn signals_to_stale_pids_keep_the_connection_open(otp: Otp) {
         me.monitor(&living);
         let is_exit = |exit: Exit| exit.from.creation() == earlier && exit.reason.is_atom("noproc");
         me.link(&old);
-        me.unlink(&old);
         assert!(me.receive().await.and_then(|message| message.as_exit()).is_some_and(is_exit));
+        let unlinked = old.clone();
+        let (_, monitor) = me.spawn_monitor(move |me| async move {
+            me.trap_exit(true);
+            me.link(&unlinked);
+            me.unlink(&unlinked);
+        });
+        me.receive_down(&monitor).await.expect("a DOWN");
         let ended = old.clone();
         let (_, monitor) = me.spawn_monitor(move |me| async move {
             me.trap_exit(true);

@@ -82,7 +82,15 @@ pub(super) fn message(
             node.handle_monitor(connection, from, to, reference);
         }
         Control::Demonitor { to, reference, .. } => node.handle_demonitor(connection, &to, &reference),
-        Control::MonitorExit { to, reference, .. } => node.handle_down(connection, &to, &reference, payload),
+        Control::MonitorExit { from, to, reference } => {
+            // A link to a pid of another incarnation is sent as a monitor.
+            if let Target::Pid(from) = from
+                && !connection.reaches(&from)
+            {
+                node.handle_linked_exit(connection, &from, &to, &payload);
+            }
+            node.handle_down(connection, &to, &reference, payload);
+        }
         Control::GroupLeader { from, to } => {
             if let Some(process) = node.process(&to) {
                 process.set_group_leader(from);

@@ -31,7 +31,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use beamline_proto::flags::Flags;
 use beamline_proto::handshake::Peer;
-use beamline_term::Port;
+use beamline_term::{Pid, Port};
 use tokio::sync::{Notify, watch};
 
 use self::queue::Cost;
@@ -116,6 +116,11 @@ impl Connection {
 
     pub(crate) fn is_hidden(&self) -> bool {
         !self.peer.flags.contains(Flags::PUBLISHED)
+    }
+
+    /// Returns whether a pid of the peer belongs to the incarnation at the other end.
+    pub(crate) fn reaches(&self, pid: &Pid) -> bool {
+        pid.creation() == self.peer.creation
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -236,6 +236,7 @@ impl Inner {
         }
         for (peer, line) in signals.links {
             match line {
+                Some(line) if !line.0.reaches(&peer) => {}
                 Some(line) => {
                     let control = Control::Exit { from: pid.clone(), to: peer };
                     self.send_or_defer_exit(process, &mut deferred, line, control, &reason);

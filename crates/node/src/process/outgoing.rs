@@ -62,9 +62,11 @@ impl Inner {
             // A linked local process may have exited, with its signal still in transit.
             state.links.unlink_local(pid);
             let id = self.ids.unlink_id();
-            if let Some(ConnectionRef(connection)) = state.links.unlink(pid, id) {
-                let control = Control::UnlinkId { id, from: sender.pid.clone(), to: pid.clone() };
-                let _ = connection.send(&control, |_| {});
+            let Some(line) = state.links.unlink(pid, id) else { return };
+            if line.0.reaches(pid) {
+                let _ = line.0.send(&Control::UnlinkId { id, from: sender.pid.clone(), to: pid.clone() }, |_| {});
+            } else {
+                state.links.unlink_acknowledged(pid, id, &line);
             }
         });
     }

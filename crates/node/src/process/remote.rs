@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use beamline_proto::NodeName;
-use beamline_proto::control::{Control, Target};
+use beamline_proto::control::{Control, Signal, Target};
 use beamline_proto::links::Watch;
 use beamline_term::Atom;
 use beamline_term::codec::encode;
@@ -149,7 +149,7 @@ impl Inner {
                 // The link was requested before the exit, so the other process must get an exit signal. A monitor would
                 // have no receiver.
                 if let OutgoingSignal::Link(to) = signal
-                    && to.creation() == connection.peer.creation
+                    && connection.reaches(&to)
                 {
                     let from = &sender.pid;
                     let _ = connection.send(&Control::Link { from: from.clone(), to: to.clone() }, |_| {});
@@ -164,16 +164,22 @@ impl Inner {
         let from = sender.pid.clone();
         let (control, payload) = match signal {
             OutgoingSignal::Link(pid) => {
-                // The pid is from an earlier incarnation of the peer. Do not send the link: BEAM nodes close the
-                // connection if an unlink or exit follows before they have replied.
-                if pid.creation() != connection.peer.creation {
-                    sender.deliver_exit_locked(state, &pid, &reason("noproc"));
+                if !state.links.link(&pid, Some(line.clone())) {
                     return Ok(());
                 }
-                if !state.links.link(&pid, Some(line)) {
-                    return Ok(());
+                if connection.reaches(&pid) {
+                    (Control::Link { from, to: pid }, None)
+                } else {
+                    // Either the pid is stale, or the peer has restarted and this connection is. Only a reply can show
+                    // which. Ask with a monitor, because BEAM nodes close the connection if a link to a stale pid is
+                    // followed by an unlink or exit.
+                    let (to, reference) = (Target::Pid(pid.clone()), self.ids.reference().0);
+                    let probe = Control::Monitor { from, to, reference };
+                    if !probe.is_supported(connection.peer.flags) && state.links.exited(&pid, Some(&line)) {
+                        sender.deliver_exit_locked(state, &pid, &reason("noproc"));
+                    }
+                    (probe, None)
                 }
-                (Control::Link { from, to: pid }, None)
             }
             OutgoingSignal::Monitor { reference, target, tag } => {
                 let node = connection.peer.name.to_atom();

@@ -27,6 +27,10 @@ use crate::NodeName;
 /// it learns about us from another member. The time doubles with each stall, so that slow sessions finish eventually.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How many releases without progress trigger an early retry. A failed attempt releases the lock too, so without a
+/// limit, waiting nodes would wake each other forever and starve BEAM nodes, which retry slowly.
+const MAX_FUTILE_RELEASES: u32 = 32;
+
 #[derive(Debug, Default)]
 pub(super) struct Locker {
     state: State,
@@ -38,6 +42,8 @@ pub(super) struct Locker {
     locked_at: Duration,
     /// The number of sessions that have stalled since one finished or a node went down.
     pub(super) stalls: u32,
+    /// The number of times that the lock was released since the names or members last changed.
+    pub(super) futile_releases: u32,
 }
 
 #[derive(Debug, Default)]
@@ -110,6 +116,10 @@ impl Global {
     }
 
     pub(super) fn lock_was_freed(&mut self) {
+        self.locker.futile_releases = self.locker.futile_releases.saturating_add(1);
+        if self.locker.futile_releases > MAX_FUTILE_RELEASES {
+            return;
+        }
         let soon = self.now + self.random.within(Duration::from_millis(10));
         if let Some(next) = &mut self.locker.next_try {
             *next = soon.min(*next);
@@ -240,7 +250,7 @@ impl Global {
         if attempt.is_cancelled {
             return self.abort_attempt(attempt);
         }
-        self.locker.failures = 0;
+
         self.locker.locked_at = self.now;
         let SessionLock { node, tag, .. } = &attempt.hold;
         self.send_lock_set(node, true);
@@ -257,6 +267,7 @@ impl Global {
 
     fn hold(&mut self, hold: SessionLock) {
         let (node, lock) = (hold.node.clone(), hold.lock.clone());
+        self.locker.failures = 0;
         self.locker.state = State::Held(hold);
         self.both_locked(&node, lock);
     }

@@ -65,6 +65,7 @@ impl Global {
             self.handle_node_down(node);
         }
         self.up.insert(node.clone());
+        self.reported.clear();
         self.removing.remove(node);
         let dial = self.dialing.remove(node);
         self.set_deferred_monitors(node);
@@ -144,6 +145,7 @@ impl Global {
         self.up.remove(node);
         // Sessions may have stalled because this node was unreachable, and not because they are slow.
         self.locker.stalls = 0;
+        self.locker.futile_releases = 0;
         self.purge_node(node);
         self.forget(node, Departure::Lost);
         self.removing.remove(node);
@@ -219,6 +221,8 @@ impl Global {
                 continue;
             }
             let known = self.known.entry(node.clone()).or_insert_with(|| {
+                self.reported.clear();
+                self.locker.futile_releases = 0;
                 added.push(node);
                 version
             });
@@ -351,6 +355,9 @@ impl Global {
         for node in nodes {
             self.send(&node, message::lost_connection(lost));
         }
+        if lost.other != self.config.node && self.reported.len() < MAX_NODES {
+            self.reported.insert(lost.other.clone());
+        }
     }
 
     /// Handles a `lost_connection` report: forwards it once, and disconnects from the lost node too.
@@ -360,6 +367,8 @@ impl Global {
         }
         match self.lost.record(&lost, self.now) {
             ReportStatus::Duplicate => return,
+            // Every member reports a crashed node. OTP forwards all those reports, which takes n³ messages.
+            ReportStatus::New if self.reported.contains(&lost.other) && !self.up.contains(&lost.other) => {}
             ReportStatus::New => self.multicast(&lost, &lost.node),
             // Forwarding could loop forever. The reporting node has already notified every member that it knows.
             ReportStatus::Untracked => {}

@@ -127,6 +127,8 @@ pub struct Global {
     cancelled: BTreeMap<NodeName, Option<Duration>>,
     mismatches: BTreeMap<NodeName, Mismatch>,
     lost: LossHistory,
+    /// The nodes whose loss we have passed on to every current member.
+    reported: BTreeSet<NodeName>,
     syncs: Vec<PendingSync>,
     names: Names,
     locks: Locks,
@@ -176,6 +178,7 @@ impl Global {
             cancelled: BTreeMap::new(),
             mismatches: BTreeMap::new(),
             lost: LossHistory::default(),
+            reported: BTreeSet::new(),
             syncs: Vec::new(),
             names: Names::default(),
             locks: Locks::default(),
@@ -397,6 +400,7 @@ impl Global {
             self.demonitor(previous);
         }
         if previous.as_ref() != Some(&pid) {
+            self.locker.futile_releases = 0;
             self.effects.push_back(Effect::Name { name, pid: Some(pid) });
         }
     }
@@ -404,6 +408,7 @@ impl Global {
     fn remove_name(&mut self, name: &Term) {
         if let Some(pid) = self.names.remove(name) {
             self.demonitor(&pid);
+            self.locker.futile_releases = 0;
             self.effects.push_back(Effect::Name { name: name.clone(), pid: None });
         }
     }

@@ -198,6 +198,7 @@ impl Global {
 
     fn change_names(&mut self, nodes: Vec<NodeName>) {
         self.registrar.tries = 0;
+        self.locker.futile_releases = 0;
         let from = self.config.name_server.clone();
         let (mut commands, mut completions) = (Vec::new(), Vec::new());
         let jobs = self.registrar.queue.len().min(MAX_BATCH);

@@ -28,7 +28,10 @@ use crate::process::encoded;
 /// The minimum pause before each round. A change of the cluster restarts it.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of rounds per change. Some clusters never merge completely, for example with `global_group`.
+/// How much longer the pause is after a round that found nothing.
+const RECHECK_FACTOR: u32 = 5;
+
+/// The number of rounds after which to give up. Some clusters never merge completely, for example with `global_group`.
 const MAX_ROUNDS: usize = 20;
 
 /// How long a node gets to reply.
@@ -42,17 +45,24 @@ pub(super) async fn run(node: Arc<Inner>, mut changes: watch::Receiver<()>) {
     let auditor = Auditor(node);
     while changes.changed().await.is_ok() {
         let (mut findings, mut pause) = (Findings::default(), INTERVAL);
-        for _ in 0..MAX_ROUNDS {
+        // A message between two other nodes can be stuck for the whole tick time, and do damage when it arrives.
+        let ticks = auditor.0.tick_schedule();
+        let settled = Instant::now() + ticks.interval * (ticks.max_silent + 1);
+        for round in 1.. {
             if timeout(pause, changes.changed()).await.is_ok() {
                 changes.mark_changed();
                 break;
             }
             let started = Instant::now();
-            if !auditor.is_responsible().await || auditor.round(&mut findings).await {
+            if !auditor.is_responsible().await {
                 break;
             }
-            // Large tables take longer to read. Leave the nodes alone for at least half of the time.
-            pause = INTERVAL.max(started.elapsed());
+            let is_consistent = auditor.round(&mut findings).await;
+            if started > settled && (is_consistent || round >= MAX_ROUNDS) {
+                break;
+            }
+            // Large tables take longer to read, so they are read less often.
+            pause = INTERVAL.max(started.elapsed()) * if is_consistent { RECHECK_FACTOR } else { 1 };
         }
     }
 }
