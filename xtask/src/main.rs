@@ -11,6 +11,7 @@ mod fuzz;
 mod image;
 mod report;
 mod run;
+mod simulate;
 mod suite;
 mod tidy;
 mod tools;
@@ -28,6 +29,7 @@ Usage: cargo xtask COMMAND
   test --quick    Run most of them (5 minutes on two cores, excluding the build)
   test --long     Run the tests that are too slow for every change
   bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)
+  simulate [SEED] Run clusters on a simulated network with random faults
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
   image           Build the images in deploy/ (requires a Docker engine)
   tidy            Check the project rules, such as crate layers and module comments
@@ -46,6 +48,7 @@ fn main() -> ExitCode {
         ("demo", rest) => demo::main(rest),
         ("test", rest) => suite::main(rest),
         ("bench", rest) => bench::main(rest),
+        ("simulate", rest) => simulate::main(rest),
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
         ("tidy", []) => tidy::main(),

@@ -311,7 +311,8 @@ impl NodeBuilder {
                 registrant.hidden = self.settings.hidden;
                 registrant.family = self.settings.family;
                 registrant.deadline = self.settings.limits.setup_time;
-                Some(epmd::register(&self.settings.epmd, &registrant).await?)
+                let transport = Arc::clone(&self.settings.transport);
+                Some(epmd::registration::register_over(transport, &self.settings.epmd, &registrant).await?)
             }
             None => None,
         };

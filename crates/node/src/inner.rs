@@ -120,7 +120,7 @@ impl Inner {
             caller,
             ids,
             connections: ConnectionTable::new(settings.auto_connect),
-            directory: Directory::default(),
+            directory: Directory::over(&settings.transport),
             hints: AddressHints::default(),
             own_name: OnceCell::new(),
             ticks: Mutex::new(TickState::new(&settings)),

@@ -31,14 +31,14 @@ const VERSION: i64 = 8;
 
 /// A handle to the OTP-like name server of one node.
 #[derive(Clone)]
-pub struct OtpGlobal {
+pub(crate) struct OtpGlobal {
     peer: Peer,
     changes: mpsc::UnboundedSender<(Change, oneshot::Sender<bool>)>,
 }
 
 impl OtpGlobal {
     /// Replaces the name server of a node that was built with `connect_all(false)` and has no connections yet.
-    pub fn start(node: &Node) -> OtpGlobal {
+    pub(crate) fn start(node: &Node) -> OtpGlobal {
         let peer = Peer { node: node.weak(), tables: Arc::default(), outbox: Outbox::new(node) };
         let (commands, inbox) = mpsc::unbounded_channel();
         let locker = node.spawn(|me| Locker::new(Client::new(&peer, me), inbox).run());
@@ -53,34 +53,24 @@ impl OtpGlobal {
     }
 
     /// Registers a name. Returns `false` if the name is taken, the process already has a name, or the node stops.
-    pub async fn register(&self, name: Term, pid: Pid) -> bool {
+    pub(crate) async fn register(&self, name: Term, pid: Pid) -> bool {
         self.change(Change::Register(name, pid)).await
     }
 
     /// Unregisters a name, unless it is missing from this node's table.
-    pub async fn unregister(&self, name: Term) {
+    pub(crate) async fn unregister(&self, name: Term) {
         if self.peer.whereis(&name).is_some() {
             self.change(Change::Unregister(name)).await;
         }
     }
 
     /// Returns this node's name table, sorted by name.
-    pub fn names(&self) -> Vec<(Term, Pid)> {
+    pub(crate) fn names(&self) -> Vec<(Term, Pid)> {
         self.peer.tables().entries().map(|entry| (entry.name.clone(), entry.pid.clone())).collect()
     }
 
-    /// Returns the resources that are locked on this node.
-    pub fn locks(&self) -> Vec<Term> {
-        self.peer.tables().resources()
-    }
-
-    /// Returns the other nodes that share names with this one. They are not necessarily connected.
-    pub fn known(&self) -> Vec<NodeName> {
-        self.peer.known().iter().filter_map(|node| NodeName::from_atom(node).ok()).collect()
-    }
-
     /// Tries once to lock `resource` on this node and all visible ones, and releases it after `hold`.
-    pub async fn try_trans(&self, resource: Term, hold: Duration) -> bool {
+    pub(crate) async fn try_trans(&self, resource: Term, hold: Duration) -> bool {
         let (done, result) = oneshot::channel();
         let peer = self.peer.clone();
         self.peer.node.spawn(|me| async move {

@@ -71,10 +71,6 @@ impl Tables {
         }
     }
 
-    pub(super) fn resources(&self) -> Vec<Term> {
-        self.locks.keys().cloned().collect()
-    }
-
     pub(super) fn global_lock(&self) -> Option<&Lock> {
         self.locks.get(&Term::atom("global"))
     }

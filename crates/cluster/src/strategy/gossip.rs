@@ -62,9 +62,6 @@ const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
 /// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
 const EARLY_HEARTBEAT_GAP: Duration = Duration::from_secs(1);
 
-/// The number of datagrams to read before yielding to other tasks.
-const BATCH: usize = 64;
-
 /// The `gossip` strategy. The fields match libcluster's keys. See the [module documentation](self) for details.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -267,6 +264,11 @@ impl Gossip {
         Ok(HeartbeatStream { socket: self.open()?, config: self.clone() })
     }
 
+    /// Runs the gossip protocol on another socket than UDP, such as a simulated one. Call it from [`Strategy::start`].
+    pub fn run_on(&self, socket: impl GossipSocket, reports: Reports) -> Running {
+        Box::pin(run(self.clone(), socket, reports))
+    }
+
     fn packet(&self, own: &NodeName) -> Vec<u8> {
         match &self.secret {
             Some(secret) => secret.encode(own, rand::random()),
@@ -316,14 +318,37 @@ impl Strategy for Gossip {
         for warning in self.warnings(reports.own_name()) {
             warn!("[libcluster:{}] {warning}", reports.topology());
         }
-        let socket = self.open()?;
-        Ok(Box::pin(run(self.clone(), socket, reports)))
+        Ok(self.run_on(Multicast { socket: self.open()?, config: self.clone() }, reports))
+    }
+}
+
+/// A datagram socket that reaches all nodes of a topology, for [`Gossip::run_on`].
+pub trait GossipSocket: Send + 'static {
+    /// Sends a datagram to all nodes.
+    fn send(&mut self, packet: &[u8]) -> impl Future<Output = io::Result<()>> + Send;
+
+    /// Waits for a datagram, and returns its length and source. The future must be cancel safe.
+    fn receive(&mut self, buffer: &mut [u8]) -> impl Future<Output = io::Result<(usize, SocketAddr)>> + Send;
+}
+
+struct Multicast {
+    socket: UdpSocket,
+    config: Gossip,
+}
+
+impl GossipSocket for Multicast {
+    async fn send(&mut self, packet: &[u8]) -> io::Result<()> {
+        self.config.rejoin(&self.socket);
+        self.socket.send_to(packet, (self.config.multicast_addr, self.config.port)).await.map(drop)
+    }
+
+    async fn receive(&mut self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.socket.recv_from(buffer).await
     }
 }
 
 /// Sends and receives heartbeats until cancelled.
-async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
-    let group = SocketAddrV4::new(config.multicast_addr, config.port);
+async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
     let topology = reports.topology().to_owned();
     let mut listener =
         Listener { config: &config, reports: &reports, plaintext_reported: false, secret_mismatch_reported: false };
@@ -334,26 +359,22 @@ async fn run(config: Gossip, socket: UdpSocket, reports: Reports) {
         tokio::select! {
             () = sleep_until(next) => {
                 trace!("[libcluster:{topology}] heartbeat");
-                config.rejoin(&socket);
-                if let Err(error) = socket.send_to(&config.packet(reports.own_name()), group).await {
+                if let Err(error) = socket.send(&config.packet(reports.own_name())).await {
                     debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
                 }
                 let now = Instant::now();
                 last = Some(now);
                 next = now + MAX_HEARTBEAT_INTERVAL.mul_f64(rand::random_range(0.0002..=1.0));
             }
-            readable = socket.readable() => {
-                let result = match readable {
-                    Ok(()) => listener.read(&socket, &mut packet).await,
-                    Err(error) => Err(error),
-                };
-                if let Err(error) = result {
+            received = socket.receive(&mut packet) => match received {
+                Ok((length, from)) => listener.handle(&packet[..length], from).await,
+                Err(error) => {
                     // An undeliverable earlier send shows up as a receive error. Sleep so that a persistent error
                     // cannot cause a busy loop.
                     debug!("[libcluster:{topology}] cannot receive heartbeats: {error}");
                     sleep(Duration::from_millis(10)).await;
                 }
-            }
+            },
             () = reports.unreachable() => {
                 // The peer we failed to dial may be able to dial us, so send the next heartbeat early.
                 let soonest = last.map_or_else(Instant::now, |last| last + EARLY_HEARTBEAT_GAP);
@@ -372,39 +393,28 @@ struct Listener<'a> {
 }
 
 impl Listener<'_> {
-    /// Reads up to one batch of pending datagrams.
-    async fn read(&mut self, socket: &UdpSocket, packet: &mut [u8]) -> io::Result<()> {
-        for _ in 0..BATCH {
-            let (length, from) = match socket.try_recv_from(packet) {
-                Ok(received) => received,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(error),
-            };
-            match self.config.decode(&packet[..length]) {
-                // An Elixir node without distribution also sends heartbeats, under a name that cannot be dialed.
-                Ok(node) if node == *self.reports.own_name() || node.as_str() == "nonode@nohost" => {}
-                Ok(node) => {
-                    trace!("[libcluster:{}] received heartbeat from {node}", self.reports.topology());
-                    self.reports.announce_at(node, from.ip());
-                }
-                Err(Refused::Plain) if !std::mem::replace(&mut self.plaintext_reported, true) => {
-                    let reason = format!("heartbeats without encryption from {from}; check that node's `secret`");
-                    self.reports.foreign(reason).await;
-                }
-                Err(Refused::Encrypted) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
-                    let reason = format!("traffic from {from} looks encrypted; check if that node has a `secret`");
-                    self.reports.foreign(reason).await;
-                }
-                Err(Refused::OtherSecret) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
-                    let reason = format!("decryption failed: {from} uses a different `secret` or is sending junk");
-                    self.reports.foreign(reason).await;
-                }
-                Err(_) => {}
+    async fn handle(&mut self, packet: &[u8], from: SocketAddr) {
+        match self.config.decode(packet) {
+            // An Elixir node without distribution also sends heartbeats, under a name that cannot be dialed.
+            Ok(node) if node == *self.reports.own_name() || node.as_str() == "nonode@nohost" => {}
+            Ok(node) => {
+                trace!("[libcluster:{}] received heartbeat from {node}", self.reports.topology());
+                self.reports.announce_at(node, from.ip());
             }
+            Err(Refused::Plain) if !std::mem::replace(&mut self.plaintext_reported, true) => {
+                let reason = format!("heartbeats without encryption from {from}; check that node's `secret`");
+                self.reports.foreign(reason).await;
+            }
+            Err(Refused::Encrypted) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
+                let reason = format!("traffic from {from} looks encrypted; check if that node has a `secret`");
+                self.reports.foreign(reason).await;
+            }
+            Err(Refused::OtherSecret) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
+                let reason = format!("decryption failed: {from} uses a different `secret` or is sending junk");
+                self.reports.foreign(reason).await;
+            }
+            Err(_) => {}
         }
-        // More datagrams are probably pending. Let other tasks run first.
-        tokio::task::yield_now().await;
-        Ok(())
     }
 }
 

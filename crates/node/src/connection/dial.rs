@@ -202,7 +202,7 @@ pub(crate) async fn as_guest(
     name: Option<&NodeName>,
     cookie: Cookie,
 ) -> Result<(NewConnection, (NodeName, Creation)), Cause> {
-    let addresses = route::find(settings, &Directory::default(), host, || ()).await?;
+    let addresses = route::find(settings, &Directory::over(&settings.transport), host, || ()).await?;
     let open = || route::open(settings, host, addresses.clone(), settings.limits.setup_time);
     let GuestHandshake { mut handshake, response, identity } = GuestHandshake::start(open, host, name, cookie).await?;
     let Response::Challenge { reply } = response else { return Err(Cause::NameClash) };

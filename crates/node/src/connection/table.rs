@@ -149,8 +149,11 @@ impl ConnectionTable {
         self.up.pin().get(name).cloned()
     }
 
+    /// Returns all connections, oldest first. The table's own order would differ between replays of a simulation.
     pub(crate) fn all(&self) -> Vec<Arc<Connection>> {
-        self.up.pin().values().cloned().collect()
+        let mut connections: Vec<_> = self.up.pin().values().cloned().collect();
+        connections.sort_unstable_by_key(|connection| connection.number());
+        connections
     }
 
     pub(crate) fn begin_dial(&self, name: &NodeName, intent: ConnectIntent) -> DialDecision {

@@ -3,16 +3,16 @@
 //! The protocol uses one connection per request. Each request has an overall timeout, 10 s by default, and the size of
 //! replies is limited.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{fmt, io, net::SocketAddr, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use beamline_proto::epmd::{Alive, Listed, Name, NodeInfo, Request, ResponseError, response};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     time::timeout,
 };
 
 use super::EpmdError;
+use crate::transport::{Channel, Tcp, Transport};
 
 /// The default request timeout, the same as in Erlang.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
@@ -25,12 +25,39 @@ const MAX_TEXT: usize = 4 << 20;
 pub struct Client {
     address: SocketAddr,
     deadline: Duration,
+    transport: EpmdTransport,
+}
+
+/// The transport for epmd requests. It keeps the public types that contain it `Debug` and unwind safe.
+#[derive(Clone)]
+pub(super) struct EpmdTransport(Arc<AssertUnwindSafe<Arc<dyn Transport>>>);
+
+impl EpmdTransport {
+    pub(super) fn new(transport: Arc<dyn Transport>) -> Self {
+        Self(Arc::new(AssertUnwindSafe(transport)))
+    }
+}
+
+impl Default for EpmdTransport {
+    fn default() -> Self {
+        Self::new(Arc::new(Tcp))
+    }
+}
+
+impl fmt::Debug for EpmdTransport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }
 
 impl Client {
     /// Creates a client for the epmd at `address`, with [`DEFAULT_DEADLINE`].
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, deadline: DEFAULT_DEADLINE }
+        Self::over(&EpmdTransport::default(), address)
+    }
+
+    pub(super) fn over(transport: &EpmdTransport, address: SocketAddr) -> Self {
+        Self { address, deadline: DEFAULT_DEADLINE, transport: transport.clone() }
     }
 
     /// Creates a client for the epmd on this port of the local host.
@@ -103,7 +130,7 @@ impl Client {
     }
 
     /// Registers a node for as long as the returned connection is open. The caller must not write to it.
-    pub(crate) async fn alive(&self, info: &NodeInfo) -> Result<(TcpStream, u32), EpmdError> {
+    pub(crate) async fn alive(&self, info: &NodeInfo) -> Result<(Channel, u32), EpmdError> {
         let (stream, reply) = self
             .with_timeout(async {
                 let mut stream = self.send_request(&Request::Alive2(info.clone())).await?;
@@ -131,23 +158,23 @@ impl Client {
             .unwrap_or(Err(EpmdError::TimedOut { address: self.address, after: self.deadline }))
     }
 
-    async fn send_request(&self, request: &Request) -> Result<TcpStream, EpmdError> {
-        let mut stream = TcpStream::connect(self.address).await.map_err(|error| self.unreachable(error))?;
-        stream.write_all(&request.encode()).await.map_err(|error| self.io_error(error))?;
+    async fn send_request(&self, request: &Request) -> Result<Channel, EpmdError> {
+        let mut stream = self.transport.0.connect_epmd(self.address).await.map_err(|error| self.unreachable(error))?;
+        stream.write.write_all(&request.encode()).await.map_err(|error| self.io_error(error))?;
         Ok(stream)
     }
 
     /// Reads until `decode` returns a complete reply.
     async fn read_reply<T>(
         &self,
-        stream: &mut TcpStream,
+        stream: &mut Channel,
         decode: impl Fn(&[u8]) -> Result<Option<T>, ResponseError>,
     ) -> Result<T, EpmdError> {
         // Larger than the longest reply, which is a node record with both strings at their maximum length.
         let mut buffer = [0; 4096];
         let mut filled = 0;
         loop {
-            let read = stream.read(&mut buffer[filled..]).await.map_err(|error| self.io_error(error))?;
+            let read = stream.read.read(&mut buffer[filled..]).await.map_err(|error| self.io_error(error))?;
             filled += read;
             if let Some(reply) = decode(&buffer[..filled]).map_err(|source| self.not_epmd(source))? {
                 return Ok(reply);
@@ -163,7 +190,7 @@ impl Client {
         self.with_timeout(async {
             let stream = self.send_request(request).await?;
             let mut text = Vec::new();
-            match stream.take(MAX_TEXT as u64).read_to_end(&mut text).await {
+            match stream.read.take(MAX_TEXT as u64).read_to_end(&mut text).await {
                 Ok(_) => Ok(text),
                 // A daemon that exits immediately may reset the connection after its reply.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionReset && !text.is_empty() => Ok(text),

@@ -14,7 +14,9 @@ use std::time::Duration;
 use beamline_proto::epmd::{Listed, Name};
 use tokio::time::timeout;
 
+use super::client::EpmdTransport;
 use super::{Client, EpmdError};
+use crate::transport::Transport;
 
 /// A client that looks up node ports on any number of hosts. It does not cache: a result is never older than its
 /// request.
@@ -22,6 +24,7 @@ use super::{Client, EpmdError};
 pub struct Directory {
     /// The epmds that have lookups in progress.
     queues: Mutex<HashMap<SocketAddr, Weak<EpmdQueue>>>,
+    transport: EpmdTransport,
 }
 
 /// The queue of lookups for one epmd.
@@ -48,6 +51,11 @@ impl Default for NamesReply {
 }
 
 impl Directory {
+    /// Creates a directory that reaches epmd through [`Transport::connect_epmd`].
+    pub(crate) fn over(transport: &Arc<dyn Transport>) -> Directory {
+        Directory { queues: Mutex::default(), transport: EpmdTransport::new(Arc::clone(transport)) }
+    }
+
     /// Looks up a node's port. Tries the host's epmd at each address in turn until one replies.
     ///
     /// # Errors
@@ -58,7 +66,7 @@ impl Directory {
             source: Arc::new(io::Error::new(io::ErrorKind::InvalidInput, "no address to query")),
         };
         for &address in addresses {
-            let client = Client::new(address).deadline(deadline);
+            let client = Client::over(&self.transport, address).deadline(deadline);
             let result = timeout(deadline, self.queue(address).port(&client, name)).await;
             match result.unwrap_or(Err(EpmdError::TimedOut { address, after: deadline })) {
                 // The next address may reach the same daemon, or the only one that is running.

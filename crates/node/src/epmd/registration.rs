@@ -13,6 +13,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::Path,
     process::Stdio,
+    sync::Arc,
     time::Duration,
 };
 
@@ -22,7 +23,6 @@ use beamline_proto::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     sync::watch,
     task::JoinHandle,
     time::{Instant, sleep, timeout},
@@ -31,6 +31,7 @@ use tracing::{debug, info, warn};
 
 use crate::error_chain::ErrorChain;
 use crate::resolver::Family;
+use crate::transport::{Channel, Tcp, Transport};
 
 use super::{Auto, Client, Daemon, Epmd, EpmdError, Server, ServerOptions, client};
 
@@ -112,7 +113,17 @@ impl Registration {
 
 /// Registers a node according to the `epmd` setting, and keeps it registered.
 pub async fn register(epmd: &Epmd, node: &Registrant) -> Result<Registration, EpmdError> {
+    register_over(Arc::new(Tcp), epmd, node).await
+}
+
+/// Like [`register`], but reaches epmd through [`Transport::connect_epmd`].
+pub(crate) async fn register_over(
+    transport: Arc<dyn Transport>,
+    epmd: &Epmd,
+    node: &Registrant,
+) -> Result<Registration, EpmdError> {
     let mut task = RegistrationTask {
+        transport: client::EpmdTransport::new(transport),
         epmd: epmd.clone(),
         deadline: node.deadline,
         family: node.family,
@@ -135,6 +146,7 @@ pub async fn register(epmd: &Epmd, node: &Registrant) -> Result<Registration, Ep
 }
 
 struct RegistrationTask {
+    transport: client::EpmdTransport,
     epmd: Epmd,
     deadline: Duration,
     info: NodeInfo,
@@ -156,15 +168,15 @@ impl RegistrationTask {
             Epmd::IfRunning { port } => self.local(*port),
             Epmd::None => self.local(super::DEFAULT_PORT),
         };
-        Client::new(address).deadline(self.deadline)
+        Client::over(&self.transport, address).deadline(self.deadline)
     }
 
-    async fn try_once(&self) -> Result<(TcpStream, u32), EpmdError> {
+    async fn try_once(&self) -> Result<(Channel, u32), EpmdError> {
         self.client().alive(&self.info).await
     }
 
     /// Registers for the first time. Starts a daemon if none is running and the settings allow it.
-    async fn register_first(&mut self) -> Result<(TcpStream, u32), EpmdError> {
+    async fn register_first(&mut self) -> Result<(Channel, u32), EpmdError> {
         let missing = match self.try_once().await {
             Err(error) if is_missing(&error) => error,
             result => return result,
@@ -186,7 +198,7 @@ impl RegistrationTask {
     }
 
     /// Registers with the running daemon, or starts serving epmd.
-    async fn serve_or_register(&mut self, auto: &Auto) -> Result<(TcpStream, u32), EpmdError> {
+    async fn serve_or_register(&mut self, auto: &Auto) -> Result<(Channel, u32), EpmdError> {
         let options = ServerOptions { port: auto.port, addresses: addresses(auto), ..ServerOptions::default() };
         // Another node can bind or release the port between these steps, so retry a few times.
         let mut last = None;
@@ -245,13 +257,13 @@ impl RegistrationTask {
     }
 
     /// Holds the registration, and restores it when it is lost, until the handle is dropped.
-    async fn run(mut self, mut stream: TcpStream, state: watch::Sender<State>) {
+    async fn run(mut self, mut stream: Channel, state: watch::Sender<State>) {
         let name = self.info.name.clone();
         loop {
             let since = Instant::now();
             tokio::select! {
                 // epmd sends nothing after the reply, so any result means that the connection has closed.
-                _ = stream.read_u8() => drop(stream),
+                _ = stream.read.read_u8() => drop(stream),
                 () = state.closed() => return unregister(stream).await,
             }
             state.send_modify(|state| state.registered = false);
@@ -271,7 +283,7 @@ impl RegistrationTask {
         }
     }
 
-    async fn reregister(&mut self) -> TcpStream {
+    async fn reregister(&mut self) -> Channel {
         // Drop our own daemon, which a client may have killed.
         self.server = None;
         loop {
@@ -296,10 +308,10 @@ fn addresses(auto: &Auto) -> Option<Vec<IpAddr>> {
 
 /// Closes a registration. epmd closes its side once the name is free, and rejects other nodes with that name until
 /// then.
-async fn unregister(mut stream: TcpStream) {
+async fn unregister(mut stream: Channel) {
     let end = async {
-        stream.shutdown().await?;
-        stream.read_u8().await
+        stream.write.shutdown().await?;
+        stream.read.read_u8().await
     };
     let _ = timeout(UNREGISTER_TIMEOUT, end).await;
 }

@@ -93,6 +93,11 @@ pub trait Transport: Send + Sync + 'static {
     /// Opens a channel to a node at this address. The implementation needs no timeout, because the caller applies one.
     fn connect<'a>(&'a self, node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>>;
 
+    /// Opens a channel to the epmd at this address. Defaults to plain TCP, which is all that Erlang's epmd supports.
+    fn connect_epmd(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Channel>> {
+        Box::pin(tcp::connect(address))
+    }
+
     /// Listens on this address. Port 0 selects a free port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
 }

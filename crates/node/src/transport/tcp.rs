@@ -14,7 +14,7 @@ pub struct Tcp;
 
 impl Transport for Tcp {
     fn connect<'a>(&'a self, _node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
-        Box::pin(async move { channel(dial(address).await?, address) })
+        Box::pin(connect(address))
     }
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
@@ -24,6 +24,10 @@ impl Transport for Tcp {
             Ok(Box::new(BoundListener { listener, address }) as Box<dyn Listener>)
         })
     }
+}
+
+pub(super) async fn connect(address: SocketAddr) -> io::Result<Channel> {
+    channel(dial(address).await?, address)
 }
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {

@@ -1,0 +1,165 @@
+//! The program that each machine runs: a node with discovery, a registry entry, a `pg` scope and a PubSub.
+
+use std::net::Ipv4Addr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use beamline_cluster::{Cluster, Topologies, Topology};
+use beamline_node::{DownReason, Epmd, Events, Limits, Module, Node, NodeEvent, Pg, epmd};
+use beamline_pubsub::PubSub;
+use beamline_registry::NodeRegistry;
+use beamline_term::{Pid, Term, atom};
+use tokio::time::sleep;
+
+use crate::ledger::Ledger;
+use crate::network::multicast::SimulatedGossip;
+use crate::network::{Host, Interface};
+use crate::otp::OtpGlobal;
+
+#[derive(Clone)]
+pub(crate) struct AppConfig {
+    pub(crate) global: GlobalMode,
+    pub(crate) discovery: Discovery,
+    pub(crate) tick_time: Duration,
+    pub(crate) limits: Limits,
+}
+
+/// The implementation of `global` that a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum GlobalMode {
+    Beamline,
+    Otp,
+    /// `connect_all(false)`.
+    Off,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Discovery {
+    Gossip,
+    List(Vec<Host>),
+}
+
+pub(crate) struct App {
+    pub(crate) host: Host,
+    pub(crate) node: Node,
+    pub(crate) pg: Pg,
+    pub(crate) pubsub: PubSub,
+    pub(crate) ledger: Ledger,
+    otp: Option<OtpGlobal>,
+    _cluster: Cluster,
+}
+
+impl App {
+    pub(crate) async fn start(interface: Interface, config: AppConfig, ledger: Ledger) -> Arc<App> {
+        let (host, node) = (interface.host, start_node(&interface, &config).await);
+        let otp = (config.global == GlobalMode::Otp).then(|| OtpGlobal::start(&node));
+        tokio::spawn(record_events(host, node.events(), ledger.clone()));
+        hold_registry_entry(host, &node, otp.clone(), ledger.clone());
+        let pg = node.pg("pg").expect("the scope's name is free");
+        let pubsub = PubSub::new(&node, "Sim.PubSub").await.expect("the PubSub's name is free");
+        let topology = match config.discovery {
+            Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
+            Discovery::List(hosts) => {
+                Topology::new("list", beamline_cluster::Epmd::new(hosts.into_iter().map(Host::node_name)))
+            }
+        };
+        let cluster = Cluster::builder(&node, Topologies::from_iter([topology])).start().await;
+        Arc::new(App { host, node, pg, pubsub, ledger, otp, _cluster: cluster.expect("the topology is valid") })
+    }
+
+    /// Stops the node without waiting for its cleanup.
+    pub(crate) fn kill(&self) {
+        let _ = pin!(self.node.clone().stop()).poll(&mut Context::from_waker(Waker::noop()));
+    }
+
+    pub(crate) async fn register(&self, name: Term, pid: &Pid) -> bool {
+        match &self.otp {
+            Some(otp) => otp.register(name, pid.clone()).await,
+            None => self.node.global().register(name, pid).await.is_ok(),
+        }
+    }
+
+    pub(crate) async fn unregister(&self, name: Term) {
+        match &self.otp {
+            Some(otp) => otp.unregister(name).await,
+            None => self.node.global().unregister(name).await,
+        }
+    }
+
+    pub(crate) fn names(&self) -> Vec<(Term, Pid)> {
+        self.otp.as_ref().map_or_else(|| self.node.global().names(), OtpGlobal::names)
+    }
+
+    /// Holds a lock on all connected nodes for some time. Returns `false` if any of them refuses.
+    pub(crate) async fn try_lock(&self, resource: Term, hold: Duration) -> bool {
+        if let Some(otp) = &self.otp {
+            return otp.try_trans(resource, hold).await;
+        }
+        let Ok(Some(lock)) = self.node.global().try_lock(resource, 0).await else { return false };
+        sleep(hold).await;
+        lock.release().await;
+        true
+    }
+}
+
+/// Starts the node. Like a service manager, it retries while epmd is down or still has the previous registration.
+async fn start_node(interface: &Interface, config: &AppConfig) -> Node {
+    loop {
+        let echo = |value: u64, millis: u64| async move {
+            if millis > 0 {
+                sleep(Duration::from_millis(millis)).await;
+            }
+            Ok(value)
+        };
+        let builder = Node::builder(interface.host.node_name().as_str())
+            .cookie("simulated")
+            .transport(interface.clone())
+            .epmd(Epmd::External((Ipv4Addr::LOCALHOST, epmd::DEFAULT_PORT).into()))
+            .net_ticktime(config.tick_time)
+            .limits(config.limits.clone())
+            .connect_all(config.global == GlobalMode::Beamline)
+            .module(Module::new("sim").function("echo", echo));
+        match builder.start().await {
+            Ok(node) => return node,
+            Err(_) => sleep(Duration::from_millis(200)).await,
+        }
+    }
+}
+
+/// Registers the node in NodeRegistry for as long as it runs.
+fn hold_registry_entry(host: Host, node: &Node, otp: Option<OtpGlobal>, ledger: Ledger) {
+    let registry = NodeRegistry::new(&node.weak());
+    // The creation makes the name unique, so that nothing may take it away.
+    let name = Term::from(format!("{host}_{}", node.creation().get()));
+    let key = Term::from((atom("node_registry"), name.clone()));
+    node.spawn(|me| async move {
+        let operation = ledger.begin(host, "the registration of the node");
+        let entry = match otp {
+            Some(otp) => {
+                assert!(otp.register(key.clone(), me.pid().clone()).await, "a unique name is free");
+                None
+            }
+            None => Some(registry.register(name).await.expect("a unique name is free")),
+        };
+        let life = ledger.track(entry.as_ref().map_or(me.pid(), |entry| entry.pid()));
+        life.update(|record| record.unique_name = Some(key));
+        drop(operation);
+        std::future::pending().await
+    });
+}
+
+async fn record_events(host: Host, mut events: Events, ledger: Ledger) {
+    while let Some(event) = events.next().await {
+        match event {
+            NodeEvent::Down { node, reason: reason @ (DownReason::Protocol(_) | DownReason::Flooded), .. } => {
+                ledger.fail(format!("{host} dropped the well-behaved peer {node}: {reason}"));
+            }
+            NodeEvent::Up { node, .. } | NodeEvent::Down { node, .. } => {
+                ledger.record_connection_change(host.node_name().to_atom(), node.to_atom());
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! A run with random faults. Each round has activity and faults, time to heal, and the checks.
+
+use std::hash::Hasher;
+use std::time::Duration;
+
+use beamline_node::Limits;
+use rand::seq::SliceRandom;
+use tokio::sync::watch;
+use tracing::info;
+
+use crate::app::{AppConfig, Discovery, GlobalMode};
+use crate::fault::Faults;
+use crate::network::Host;
+use crate::trace::now;
+use crate::workload::{self, Phase};
+use crate::world::World;
+use crate::{Violation, check, random_millis};
+
+const TICK_TIME: Duration = Duration::from_secs(4);
+
+/// How long names and groups may differ after the last fault or change of connections.
+const REPAIR_LIMIT: Duration = Duration::from_secs(10);
+
+/// How long anything else may take: reconnecting, finishing pending operations, and freeing tasks.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// How long the cluster must stay consistent. Half-open connections time out within this time.
+const STABLE_TIME: Duration = Duration::from_secs(6);
+
+/// How much more memory an idle connection may keep after the faults, in buffers and in `global`'s loss history.
+const GROWTH_PER_CONNECTION: usize = 1 << 20;
+
+/// Runs rounds until `duration` has passed, and returns a summary. `heap` returns the number of allocated bytes.
+pub fn run(nodes: Option<u16>, otp: Option<u16>, duration: Duration, heap: fn() -> usize) -> Result<String, Violation> {
+    let nodes = nodes.unwrap_or(rand::random_range(3..=7));
+    let otp = otp.unwrap_or(if rand::random_ratio(1, 3) { 0 } else { rand::random_range(1..nodes) }).min(nodes);
+    let mut world = World::start(random_configs(nodes, otp));
+    world.run_until(PATIENCE, |world| check::full_mesh(world).and(check::names(world)))?;
+    world.run_for(STABLE_TIME)?;
+    let idle_tasks = world.task_counts();
+    let heap_limit = heap() + usize::from(nodes) * usize::from(nodes - 1) * GROWTH_PER_CONNECTION;
+    let mut slowest = Duration::ZERO;
+    loop {
+        let phase = watch::Sender::new(Phase::Faults);
+        inject_faults(&mut world, &phase)?;
+        phase.send_replace(Phase::Healing);
+        slowest = slowest.max(heal(&mut world)?);
+        drop(phase);
+        world.run_until(PATIENCE, |world| world.ledger.all_finished().and(check::no_leftovers(world, &idle_tasks)))?;
+        world.run_until(Duration::from_secs(1), |world| check::names(world).and(check::groups(world)))?;
+        check::locks(&mut world)?;
+        check::broadcasts(&mut world)?;
+        world.ledger.forget_exited();
+        if heap() > heap_limit {
+            return Err(format!("the idle nodes use {} bytes, and the limit is {heap_limit}", heap()));
+        }
+        if now() >= duration {
+            break;
+        }
+    }
+    let traffic = world.network.traffic();
+    world.shut_down()?;
+    Ok(format!(
+        "{nodes} nodes ({otp} like OTP), {:.0?} simulated, healed in {:.1} s, {} messages, digest {:016x}",
+        now(),
+        slowest.as_secs_f64(),
+        traffic.messages,
+        traffic.digest.finish()
+    ))
+}
+
+fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
+    let mut modes: Vec<_> = (0..nodes).map(|n| if n < otp { GlobalMode::Otp } else { GlobalMode::Beamline }).collect();
+    modes.shuffle(&mut rand::rng());
+    let discovery = if rand::random() { Discovery::Gossip } else { Discovery::List((0..nodes).map(Host).collect()) };
+    let mut limits = Limits::default();
+    // A small send queue makes senders wait.
+    limits.queue_bytes = 1 << rand::random_range(12..=20);
+    info!("nodes: {modes:?}, discovery: {discovery:?}, send queue: {} bytes", limits.queue_bytes);
+    let config =
+        |global| AppConfig { global, discovery: discovery.clone(), tick_time: TICK_TIME, limits: limits.clone() };
+    modes.into_iter().map(config).collect()
+}
+
+fn inject_faults(world: &mut World, phase: &watch::Sender<Phase>) -> Result<(), Violation> {
+    let (mut faults, end) = (Faults::default(), now() + random_millis(2_000..=20_000));
+    // Activity reconnects nodes and changes names, which can hide damage, so some rounds have little of it.
+    let steps_per_action = if rand::random_ratio(1, 4) { 30 } else { 3 };
+    let (steps_per_fault, steps_per_aftershock) = (rand::random_range(50..400), rand::random_range(4..40));
+    while now() < end {
+        let step_started = now();
+        if rand::random_ratio(1, steps_per_action) {
+            let host = Host(rand::random_range(0..world.hosts().len() as u16));
+            world.spawn(host, |app| workload::act(app, phase.subscribe()));
+        }
+        world.run_for(random_millis(1..=20))?;
+        faults.expire(world, now());
+        // The protocols are most vulnerable while they recover from the previous fault.
+        let is_recovering = world.ledger.last_connection_change() + Duration::from_millis(20) >= step_started;
+        if rand::random_ratio(1, if is_recovering { steps_per_aftershock } else { steps_per_fault }) {
+            faults.inject_random(world, TICK_TIME);
+        }
+    }
+    faults.expire(world, Duration::MAX);
+    // One last fault hits the cluster while it merges.
+    world.run_for(random_millis(1..=600))?;
+    faults.inject_random(world, TICK_TIME);
+    world.run_for(if rand::random() { random_millis(1..=100) } else { random_millis(3_000..=6_000) })?;
+    faults.expire(world, Duration::MAX);
+    info!("all faults have ended");
+    Ok(())
+}
+
+/// Waits until the cluster is consistent and stays so. Returns how long it took to become consistent.
+fn heal(world: &mut World) -> Result<Duration, Violation> {
+    let started = now();
+    let mut last_failure = started;
+    while now() < last_failure + STABLE_TIME {
+        world.run_for(Duration::from_millis(250))?;
+        let mesh = check::full_mesh(world);
+        // A registration that is in progress makes the tables differ for a moment.
+        let agree = |world: &World| check::names(world).and(check::groups(world));
+        let tables = world.run_until(Duration::from_millis(200), agree);
+        let is_overdue = mesh.is_ok() && now() > started.max(world.ledger.last_connection_change()) + REPAIR_LIMIT;
+        if let Err(violation) = mesh.and(tables) {
+            if is_overdue || now() > started + PATIENCE {
+                return Err(format!("{violation}, {:?} after the last fault", now() - started));
+            }
+            last_failure = now();
+        }
+    }
+    Ok(last_failure - started)
+}

@@ -1,0 +1,100 @@
+//! The checks on the whole cluster, which must pass once the faults have ended.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use beamline_term::{Pid, Term};
+use tokio::time::{sleep, timeout};
+
+use crate::Violation;
+use crate::network::Host;
+use crate::workload::{KEYS, key};
+use crate::world::World;
+
+pub(crate) fn full_mesh(world: &World) -> Result<(), Violation> {
+    match world.apps()?.into_iter().find(|app| app.node.list().len() + 1 != world.hosts().len()) {
+        Some(app) => Err(format!("the mesh is incomplete: {} has {} peers", app.host, app.node.list().len())),
+        None => Ok(()),
+    }
+}
+
+/// Checks that all nodes have the same global names, that their owners are alive, and that none was lost.
+pub(crate) fn names(world: &World) -> Result<(), Violation> {
+    let live = world.ledger.live_processes();
+    let mut owners: BTreeMap<Term, Pid> = world.apps()?[0].names().into_iter().collect();
+    owners.retain(|_, pid| live.contains_key(pid));
+    owners.extend(live.into_iter().filter_map(|(pid, record)| Some((record.unique_name?, pid))));
+    for app in world.apps()? {
+        let table: BTreeMap<Term, Pid> = app.names().into_iter().collect();
+        if let Some(name) = owners.keys().chain(table.keys()).find(|name| table.get(name) != owners.get(name)) {
+            let (found, expected) = (table.get(name), owners.get(name));
+            return Err(format!("the names differ: {} has {name} as {found:?} instead of {expected:?}", app.host));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that every node lists exactly the live members of each group.
+pub(crate) fn groups(world: &World) -> Result<(), Violation> {
+    let live = world.ledger.live_processes();
+    for group in (0..KEYS).map(|number| key("group", number)) {
+        let expected: Vec<&Pid> = live.keys().filter(|pid| live[pid].group.as_ref() == Some(&group)).collect();
+        for app in world.apps()? {
+            let members = app.pg.members(&group);
+            let mut found: Vec<&Pid> = members.iter().collect();
+            found.sort();
+            if found != expected {
+                return Err(format!("the groups differ: {} has {group} as {found:?}, not {expected:?}", app.host));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that every lock can be acquired on all nodes.
+pub(crate) fn locks(world: &mut World) -> Result<(), Violation> {
+    let operation = world.ledger.begin(Host(0), "the check of the locks");
+    world.spawn(Host(0), |app| async move {
+        for resource in (0..KEYS).map(|number| key("lock", number)).chain([Term::atom("global")]) {
+            if !app.try_lock(resource.clone(), Duration::ZERO).await {
+                app.ledger.fail(format!("the lock {resource} was never released"));
+            }
+        }
+        drop(operation);
+    });
+    world.run_until(Duration::from_secs(2), |world| world.ledger.all_finished()).map(drop)
+}
+
+/// Checks that a broadcast from each node reaches a subscriber on every node exactly once.
+pub(crate) fn broadcasts(world: &mut World) -> Result<(), Violation> {
+    for host in world.hosts() {
+        let (operation, everyone) = (world.ledger.begin(host, "the check of the PubSub"), world.hosts());
+        world.spawn(host, |app| async move {
+            let (mut subscription, mut senders) = (app.pubsub.subscribe("check"), Vec::new());
+            sleep(Duration::from_millis(50)).await;
+            app.pubsub.broadcast("check", &host.0).await.expect("a number can be broadcast");
+            while let Ok(Some(broadcast)) = timeout(Duration::from_millis(200), subscription.next()).await {
+                senders.extend(broadcast.decode().map(Host));
+            }
+            senders.sort();
+            if !senders.iter().copied().eq(everyone) {
+                app.ledger.fail(format!("a subscriber on {host} received broadcasts from {senders:?}"));
+            }
+            drop(operation);
+        });
+    }
+    world.run_until(Duration::from_secs(2), |world| world.ledger.all_finished()).map(drop)
+}
+
+/// Checks that an idle cluster has no more tasks than before the faults, and no stray sockets.
+pub(crate) fn no_leftovers(world: &World, idle_tasks: &[usize]) -> Result<(), Violation> {
+    let (tasks, connections, nodes) = (world.task_counts(), world.network.open_connections(), world.hosts().len());
+    if tasks.iter().zip(idle_tasks).any(|(now, before)| now > before) {
+        return Err(format!("tasks are left: the nodes have {tasks:?} instead of {idle_tasks:?}"));
+    }
+    // Each node is connected to the others and to its epmd.
+    match nodes * (nodes + 1) / 2 {
+        expected if expected == connections => Ok(()),
+        expected => Err(format!("{connections} connections are open instead of {expected}")),
+    }
+}

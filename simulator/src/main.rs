@@ -1,0 +1,90 @@
+//! Runs one simulation. `cargo xtask simulate` starts this program once per seed.
+//!
+//! Linking `mad_turmoil` replaces the C library's `getrandom` and freezes `clock_gettime`, so this program cannot
+//! measure real time.
+
+use std::alloc::System;
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use cap::Cap;
+use clap::Parser;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use simulator::{Violation, chaos, scale, trace};
+
+#[global_allocator]
+static HEAP: Cap<System> = Cap::new(System, usize::MAX);
+
+/// The memory that libraries may keep in statics after a run. A leaked node is several times larger.
+const STATIC_BYTES: usize = 8 << 10;
+
+/// Run Beamline nodes on a simulated network, inject faults, and check the result
+#[derive(Parser)]
+struct Arguments {
+    /// The seed for every random choice
+    seed: u64,
+    /// The number of nodes [default: 3 to 7]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(2..))]
+    nodes: Option<u16>,
+    /// How many of the nodes follow OTP's `global` [default: random]
+    #[arg(long)]
+    otp: Option<u16>,
+    /// Repeat rounds of faults for this many simulated hours [default: one round]
+    #[arg(long, value_parser = hours)]
+    hours: Option<Duration>,
+    /// Measure a cluster of this shape instead of injecting faults
+    #[arg(long, requires = "nodes")]
+    scale: Option<scale::Shape>,
+    /// Print the faults and the nodes' logs
+    #[arg(long)]
+    trace: bool,
+    /// Also print every message between nodes
+    #[arg(long)]
+    wire: bool,
+}
+
+fn hours(text: &str) -> Result<Duration, &'static str> {
+    let duration = text.parse().ok().and_then(|hours: f64| Duration::try_from_secs_f64(hours * 3600.0).ok());
+    duration.ok_or("expected a number of hours, such as 0.5")
+}
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    let seed = arguments.seed;
+    if arguments.trace || arguments.wire {
+        trace::print(arguments.wire);
+    }
+    // Nodes catch the panics of their processes, which would hide them from the checks.
+    std::panic::set_hook(Box::new(move |panic| {
+        // This must not panic again if stdout is closed.
+        let _ = writeln!(std::io::stdout(), "seed {seed} failed: {panic}");
+        std::process::exit(1);
+    }));
+    mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
+    match run(arguments) {
+        Ok(summary) => {
+            println!("seed {seed} passed: {summary}");
+            ExitCode::SUCCESS
+        }
+        Err(violation) => {
+            println!("seed {seed} failed: {violation}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(Arguments { nodes, otp, hours, scale, .. }: Arguments) -> Result<String, Violation> {
+    let before = HEAP.allocated();
+    // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
+    let simulation = std::thread::spawn(move || match scale.zip(nodes) {
+        Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
+        None => chaos::run(nodes, otp, hours.unwrap_or_default(), || HEAP.allocated()),
+    });
+    let summary = simulation.join().map_err(|_| "the simulation panicked")??;
+    match HEAP.allocated().saturating_sub(before) {
+        0..=STATIC_BYTES => Ok(summary),
+        leaked => Err(format!("{leaked} bytes are still allocated after all nodes have stopped")),
+    }
+}

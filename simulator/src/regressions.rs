@@ -1,0 +1,103 @@
+//! Scripted versions of the faults that random runs have found. Unlike a seed, a script survives changes to the code.
+
+use std::time::Duration;
+
+use beamline_node::Limits;
+use beamline_term::{Term, atom, term};
+use tokio::sync::oneshot;
+
+use crate::Violation;
+use crate::app::GlobalMode::{Beamline, Otp};
+use crate::app::{AppConfig, Discovery, GlobalMode};
+use crate::check;
+use crate::network::{Conditions, Host};
+use crate::world::World;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn cluster(modes: &[GlobalMode]) -> Result<World, Violation> {
+    let discovery = || Discovery::List((0..modes.len() as u16).map(Host).collect());
+    let config =
+        |&global| AppConfig { global, discovery: discovery(), tick_time: 60 * SECOND, limits: Limits::default() };
+    let mut world = World::start(modes.iter().map(config).collect());
+    world.run_until(60 * SECOND, |world| {
+        check::full_mesh(world).and(world.ledger.all_finished()).and(check::names(world))
+    })?;
+    world.run_for(3 * SECOND)?;
+    Ok(world)
+}
+
+/// Sends a request to one node's name server, bypassing the rest of the cluster.
+fn tamper(world: &mut World, host: Host, request: Term) -> Result<(), Violation> {
+    world.spawn(host, |app| async move {
+        app.node.call_server::<Term>(atom("global_name_server"), request).await.expect("the name server replies");
+    });
+    world.run_for(SECOND / 10)
+}
+
+fn messages_during(world: &mut World, duration: Duration) -> Result<u64, Violation> {
+    let before = world.network.traffic().messages;
+    world.run_for(duration)?;
+    Ok(world.network.traffic().messages - before)
+}
+
+#[test]
+fn link_over_a_stale_connection_does_not_report_a_live_process_as_dead() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline; 2])?;
+    world.network.sever(|route| route == (Host(1), Host(0)));
+    world.network.set_conditions(Conditions { blocked: [(Host(1), Host(0))].into(), ..Conditions::default() });
+    world.set_running(Host(1), false);
+    world.set_running(Host(1), true);
+    world.run_for(SECOND)?;
+    let restarted = world.apps()?[1].node.spawn(|_| std::future::pending());
+    let (sender, mut exit) = oneshot::channel();
+    world.apps()?[0].node.spawn(|mut me| async move {
+        me.trap_exit(true);
+        me.link(&restarted);
+        drop(sender.send(me.receive().await.and_then(|message| Some(message.as_exit()?.reason))));
+    });
+    world.run_for(SECOND)?;
+    world.network.set_conditions(Conditions::default());
+    world.run_for(SECOND)?;
+    assert_eq!(exit.try_recv(), Ok(Some(Term::atom("noconnection"))));
+    Ok(())
+}
+
+#[test]
+fn name_that_is_lost_after_a_clean_audit_is_restored() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline, Otp, Otp])?;
+    let (name, _) = world.apps()?[1].names().remove(0);
+    tamper(&mut world, Host(1), term!({:unregister, name}))?;
+    assert!(check::names(&world).is_err());
+    world.run_until(10 * SECOND, check::names).map(drop)
+}
+
+#[test]
+fn lock_that_its_holder_lacks_on_the_boss_is_released() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline, Otp, Otp])?;
+    tamper(&mut world, Host(1), term!({:set_lock, {:global, :sleeper}}))?;
+    world.run_for(10 * SECOND)?;
+    check::locks(&mut world)
+}
+
+#[test]
+fn blocked_merge_backs_off() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline; 4])?;
+    tamper(&mut world, Host(3), term!({:set_lock, {:global, :slow}}))?;
+    world.set_running(Host(0), false);
+    world.set_running(Host(0), true);
+    world.run_for(5 * SECOND)?;
+    assert!(check::names(&world).is_err(), "the lock blocks the merge");
+    let messages = messages_during(&mut world, 10 * SECOND)?;
+    assert!(messages < 1500, "{messages} messages");
+    Ok(())
+}
+
+#[test]
+fn crash_costs_each_node_a_linear_number_of_messages() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline; 16])?;
+    world.set_running(Host(8), false);
+    let per_node = messages_during(&mut world, SECOND / 2)? / 16;
+    assert!(per_node < 3 * 16, "{per_node} messages");
+    Ok(())
+}

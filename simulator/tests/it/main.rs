@@ -1,0 +1,54 @@
+//! Runs the simulator with fixed seeds, and checks that a seed replays exactly.
+
+use std::process::Command;
+
+/// Runs a simulation, and returns its output as an error if it failed.
+fn simulate(arguments: &str) -> Result<String, String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output();
+    let output = output.expect("the simulator starts");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    if output.status.success() { Ok(text) } else { Err(format!("cargo xtask simulate {arguments}: {text}")) }
+}
+
+#[test]
+fn fixed_seeds_pass() -> Result<(), String> {
+    (1..=40).try_for_each(|seed| simulate(&seed.to_string()).map(drop))
+}
+
+/// `src/regressions.rs` has a script for each of these faults.
+#[test]
+fn seeds_that_found_faults_pass() -> Result<(), String> {
+    // A link over a stale connection gave `noproc` for a live process.
+    simulate("61")?;
+    // An OTP registrar kept a partial lock, and our retries starved it.
+    simulate("89")?;
+    // A delayed message between two OTP nodes removed a name after the audit.
+    simulate("336 --nodes 6 --otp 5").map(drop)
+}
+
+#[test]
+fn same_seed_gives_the_same_trace() -> Result<(), String> {
+    let [first, again, other] = [7, 7, 8].map(|seed| simulate(&format!("{seed} --nodes 4 --otp 2 --wire")));
+    let first = first?;
+    assert!(first.contains("fault begins") && first.contains(":set_lock"));
+    assert!(first == again?, "the replay differs");
+    assert_ne!(first.lines().count(), other?.lines().count());
+    assert!(first.ends_with(&simulate("7 --nodes 4 --otp 2")?), "tracing changes the run");
+    Ok(())
+}
+
+/// This shows that the faults do damage and that the checks notice it.
+#[test]
+fn otp_peers_alone_lose_names() {
+    let mut failures = (1..200).filter_map(|seed| simulate(&format!("{seed} --nodes 6 --otp 6")).err());
+    assert!(failures.any(|failure| failure.contains("the names differ")));
+}
+
+#[test]
+fn measures_each_shape() -> Result<(), String> {
+    for (shape, nodes, connections) in [("mesh", 5, 15), ("plain-mesh", 5, 15), ("sparse", 20, 180)] {
+        let report = simulate(&format!("1 --scale {shape} --nodes {nodes}"))?;
+        assert!(report.ends_with(&format!("({connections} connections)\n")), "{report}");
+    }
+    Ok(())
+}
