@@ -112,7 +112,7 @@ pub(crate) struct Settings {
     pub(crate) hidden: bool,
     pub(crate) epmd: Epmd,
     pub(crate) peer_port: Option<u16>,
-    /// The tick time at startup. `Inner::ticks` has the current one.
+    /// The tick time at startup. `Connections::tick_time` returns the current one.
     pub(crate) net_ticktime: Duration,
     pub(crate) net_tickintensity: u32,
     pub(crate) connect_all: bool,

@@ -16,72 +16,68 @@
 //! # }
 //! ```
 //!
-//! When a peer calls a function, `connection::reader` reads the frames, `connection::dispatch` routes each signal, and
-//! `service::spawn` runs the `erpc` request against the exported [`Module`]s and queues the reply. This crate does not
+//! When a peer calls a function, `connection::reader` reads the frames, `node::dispatch` routes each signal, and
+//! `call::serve` runs the `erpc` request against the exported [`Module`]s and queues the reply. This crate does not
 //! discover peers, serve HTTP or evaluate code.
 
+mod actor;
 mod auto_connect;
-mod builder;
 mod builtin;
 mod call;
 mod cause;
 mod config;
 mod connection;
-mod cookies;
-mod deadline;
-mod deprecated;
+mod context;
 mod destination;
 #[cfg(feature = "dns")]
 pub mod dns;
-mod drain;
 pub mod environment;
 pub mod epmd;
 mod erpc;
 mod error;
 mod error_chain;
 mod events;
+mod function_name;
 mod functions;
-mod gen_server;
+mod host_resolver;
 mod ids;
-mod inner;
 pub mod metrics;
 mod node;
-mod own_name;
-mod pending_calls;
 pub mod probe;
 mod process;
 mod reason;
-mod remote_spawn;
 mod request;
 mod resolver;
 mod service;
 mod stopped;
 mod supervisor;
-mod tick_time;
-mod timer;
 pub mod transport;
 
+pub use actor::gen_server::{
+    Answer, Caller, GenServer, MultiCall, Next, Replies, Server, StartServer, StartServerError,
+};
+pub use actor::{Process, Timer};
 pub use auto_connect::AutoConnect;
 pub use beamline_proto::pg::Members;
 pub use beamline_proto::{Cookie, Creation, NodeName};
-pub use builder::{Listen, NodeBuilder};
-pub use call::Call;
+pub use call::{Call, SpawnOn, Spawned};
 pub use cause::{Cause, ConnectError, Side, Step};
 pub use config::Limits;
+pub use connection::{NodeSet, TickTime, TickTimeChange};
 pub use destination::Destination;
 pub use environment::{Environment, EnvironmentError, ErlFlags};
 pub use epmd::Epmd;
 pub use error::{CallError, SendError, StartError};
 pub use error_chain::ErrorChain;
 pub use events::{DownReason, Events, NodeEvent};
-pub use functions::{Access, Function, FunctionName, Kind, Module, Origin, Raise};
-pub use gen_server::{Answer, Caller, GenServer, MultiCall, Next, Replies, Server, StartServer, StartServerError};
-pub use node::{Node, NodeSet};
-pub use process::{AliasKind, Down, Exit, LocalRegisterError, Mark, Message, MonitorOptions, Process, ProcessInfo};
+pub use function_name::FunctionName;
+pub use functions::{Access, Function, Kind, Module, Origin, Raise};
+pub use host_resolver::HostResolver;
+pub use node::{Listen, Node, NodeBuilder};
+pub use process::{AliasKind, Down, Exit, LocalRegisterError, Mark, Message, MonitorOptions, ProcessInfo};
 pub use reason::Reason;
-pub use remote_spawn::{SpawnOn, Spawned};
 pub use request::Request;
-pub use resolver::{Family, HostResolver, Resolver, Route, SystemResolver};
+pub use resolver::{Family, Resolver, Route, SystemResolver};
 pub use service::global::{Global, GlobalSendError, Lock, LockError, NameChanges, RegisterError, Resolve};
 pub use service::pg::{Change, GroupWatch, Pg, PgError, PgName};
 pub use stopped::StopReason;
@@ -89,8 +85,6 @@ pub use supervisor::{
     ChildCounts, ChildInfo, ChildSpec, ChildState, Restart, Shutdown, Strategy, Supervisor, SupervisorError,
     SupervisorHandle,
 };
-pub use tick_time::{TickTime, TickTimeChange};
-pub use timer::Timer;
 
 #[doc(hidden)]
 #[deprecated(since = "0.2.0", note = "use `LocalRegisterError`")]

@@ -4,11 +4,11 @@ use std::sync::Weak;
 
 use beamline_term::{Atom, Term, atom};
 
-use super::{upgrade, with_node};
+use super::with_weak;
+use crate::call::Calls;
 use crate::functions::Module;
-use crate::inner::Inner;
 
-pub(super) fn module(node: &Weak<Inner>) -> Module {
+pub(super) fn module(calls: &Weak<Calls>) -> Module {
     Module::new("code")
         // IEx's `nl` calls this on every node. It handles an error result, but crashes on `undef`.
         .function("load_binary", |_module: Term, _file: Term, _code: Term| async {
@@ -16,7 +16,7 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         })
         .function(
             "ensure_loaded",
-            with_node!(node, |inner, module: Atom| Ok(if inner.functions.has_module(&module) {
+            with_weak!(calls, |calls, module: Atom| Ok(if calls.functions().has_module(&module) {
                 (atom("module"), module)
             } else {
                 (atom("error"), atom("nofile"))
@@ -24,14 +24,14 @@ pub(super) fn module(node: &Weak<Inner>) -> Module {
         )
         .function(
             "all_loaded",
-            with_node!(node, |inner| {
-                let modules = inner.functions.modules().into_iter();
+            with_weak!(calls, |calls| {
+                let modules = calls.functions().modules().into_iter();
                 Ok(Term::list(modules.map(|module| (module, atom("preloaded")).into())))
             }),
         )
         .function(
             "get_doc",
-            with_node!(node, |inner, module: Atom| Ok(match inner.functions.docs(&module) {
+            with_weak!(calls, |calls, module: Atom| Ok(match calls.functions().docs(&module) {
                 Some(docs) => Term::from((atom("ok"), docs)),
                 None => (atom("error"), atom("missing")).into(),
             })),

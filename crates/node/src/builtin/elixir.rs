@@ -6,42 +6,47 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use beamline_term::{Atom, Pid, Term, atom};
 
 use super::system_info::OTP_RELEASE;
-use super::{badarg, erlang, names, node_sets, process_info, upgrade, with_node};
+use super::{badarg, erlang, names, node_sets, process_info, with_weak};
+use crate::connection::NodeSet;
 use crate::functions::{Module, Raise};
-use crate::inner::Inner;
-use crate::node::NodeSet;
+use crate::process::Processes;
 
-pub(super) fn node(node: &Weak<Inner>) -> Module {
+pub(super) fn node(processes: &Weak<Processes>) -> Module {
     Module::new("Elixir.Node")
-        .function("self", with_node!(node, |inner| Ok(inner.name.to_atom())))
-        .function("list", with_node!(node, |inner| Ok(names(&inner, NodeSet::Visible))))
-        .function("list", with_node!(node, |inner, kinds: Term| node_sets(&inner, &kinds)))
+        .function("self", with_weak!(processes, |processes| Ok(processes.context().name().to_atom())))
+        .function("list", with_weak!(processes, |processes| Ok(names(&processes, NodeSet::Visible))))
+        .function("list", with_weak!(processes, |processes, kinds: Term| node_sets(&processes, &kinds)))
         .function("alive?", || async { Ok(true) })
         .function(
             "ping",
             // Only checks existing connections, because a peer is not allowed to make us connect.
-            with_node!(node, |inner, name: Atom| {
-                if name == *inner.name.as_atom() || inner.connections.get(&name).is_some() {
+            with_weak!(processes, |processes, name: Atom| {
+                if name == *processes.context().name().as_atom() || processes.connections().get(&name).is_some() {
                     return Ok(atom("pong"));
                 }
-                let message =
-                    format!("{} is not connected to {name}, and a remote call cannot make it connect", inner.name);
+                let message = format!(
+                    "{} is not connected to {name}, and a remote call cannot make it connect",
+                    processes.context().name()
+                );
                 Err(Raise::runtime_error(message))
             }),
         )
 }
 
-pub(super) fn process(node: &Weak<Inner>) -> Module {
+pub(super) fn process(processes: &Weak<Processes>) -> Module {
     Module::new("Elixir.Process")
-        .function("alive?", with_node!(node, |inner, pid: Term| process_info::is_alive(&inner, &pid)))
-        .function("list", with_node!(node, |inner| Ok(erlang::processes(&inner))))
-        .function("registered", with_node!(node, |inner| Ok(inner.processes.names())))
-        .function("whereis", with_node!(node, |inner, name: Atom| Ok(inner.processes.whereis(&name))))
-        .function("info", with_node!(node, |inner, pid: Pid| process_info::default_items(&inner, &pid).map(or_nil)))
+        .function("alive?", with_weak!(processes, |processes, pid: Term| process_info::is_alive(&processes, &pid)))
+        .function("list", with_weak!(processes, |processes| Ok(erlang::pids(&processes))))
+        .function("registered", with_weak!(processes, |processes| Ok(processes.table().names())))
+        .function("whereis", with_weak!(processes, |processes, name: Atom| Ok(processes.table().whereis(&name))))
         .function(
             "info",
-            with_node!(node, |inner, pid: Pid, items: Term| {
-                let info = process_info::items(&inner, &pid, &items)?;
+            with_weak!(processes, |processes, pid: Pid| process_info::default_items(&processes, &pid).map(or_nil)),
+        )
+        .function(
+            "info",
+            with_weak!(processes, |processes, pid: Pid, items: Term| {
+                let info = process_info::items(&processes, &pid, &items)?;
                 // Erlang returns a bare `[]` for a process without a name, but Elixir keeps the key.
                 let is_nameless = items.is_atom("registered_name") && info == Term::nil();
                 Ok(if is_nameless { (items, info).into() } else { or_nil(info) })

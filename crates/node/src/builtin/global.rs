@@ -7,70 +7,69 @@ use beamline_proto::global::{Method, resolve};
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, Term};
 
-use super::{badarg, upgrade, with_node};
-use crate::functions::{FunctionName, Module, Origin, Raise};
-use crate::inner::Inner;
+use super::{badarg, upgrade, with_weak};
+use crate::function_name::FunctionName;
+use crate::functions::{Module, Origin, Raise};
 use crate::process::{Message, catch_panic_as_term, encoded};
-use crate::service::global::Global;
+use crate::service::global::NameRegistry;
 
 /// Builds the module.
 ///
 /// A peer calls `resolve_it` when two processes claim a name and one of them is ours. The call is only accepted if our
 /// table maps the name to one of the two.
-pub(super) fn module(node: &Weak<Inner>) -> Module {
+pub(super) fn module(registry: &Weak<NameRegistry>) -> Module {
     Module::new("global")
         .function(
             "registered_names",
-            with_node!(node, |inner| Ok(Term::list(Global::new(&inner).names().into_iter().map(|(name, _)| name)))),
+            with_weak!(registry, |registry| Ok(Term::list(registry.names().into_iter().map(|(name, _)| name)))),
         )
         .function(
             "whereis_name",
-            with_node!(node, |inner, name: Term| {
-                Ok(inner.global.whereis(&name).map_or_else(|| Term::atom("undefined"), Term::from))
+            with_weak!(registry, |registry, name: Term| {
+                Ok(registry.whereis(&name).map_or_else(|| Term::atom("undefined"), Term::from))
             }),
         )
         .function_with_origin("resolve_it", 4, {
-            let node = Weak::clone(node);
-            move |origin, arguments| resolve_it(Weak::clone(&node), origin, arguments)
+            let registry = Weak::clone(registry);
+            move |origin, arguments| resolve_it(Weak::clone(&registry), origin, arguments)
         })
 }
 
-async fn resolve_it(node: Weak<Inner>, origin: Origin, arguments: Vec<Term>) -> Result<Term, Raise> {
-    let node = upgrade(&node)?;
+async fn resolve_it(registry: Weak<NameRegistry>, origin: Origin, arguments: Vec<Term>) -> Result<Term, Raise> {
+    let registry = upgrade(&registry)?;
     let [method, name, Term::Pid(first), Term::Pid(second)] = &arguments[..] else {
         return Err(Raise::function_clause());
     };
-    let holder = node.global.whereis(name);
+    let holder = registry.whereis(name);
     if holder.as_ref() != Some(first) && holder.as_ref() != Some(second) {
         return Err(badarg());
     }
     let method = Method::from_term(method);
     if let Method::Custom(Term::Export(fun)) = &method {
         let function = FunctionName { module: fun.module.clone(), function: fun.function.clone() };
-        let caller = if node.global.is_own_resolver(&function) { node.name.as_atom() } else { &origin.node };
-        return node.run_resolver(&function, &arguments[1..], caller).await;
+        let caller =
+            if registry.is_own_resolver(&function) { registry.context().name().as_atom() } else { &origin.node };
+        return run_resolver(&registry, &function, &arguments[1..], caller).await;
     }
     let resolution = resolve(&method, name, first, second).ok_or_else(badarg)?;
     if let Some(pid) = &resolution.kill {
-        node.kill(pid);
+        registry.processes().kill(pid);
     }
     for (pid, message) in &resolution.notify {
-        let _ = node.send(pid.into(), Message::from_term(message)).await;
+        let _ = registry.processes().send(pid.into(), Message::from_term(message)).await;
     }
     Ok(resolution.to_term())
 }
 
-impl Inner {
-    /// Calls an exported function that resolves a name conflict, with the access rights of `caller`.
-    pub(crate) async fn run_resolver(
-        &self,
-        function: &FunctionName,
-        arguments: &[Term],
-        caller: &Atom,
-    ) -> Result<Term, Raise> {
-        let list = encoded(&Term::list(arguments.iter().cloned()));
-        let call = pin!(self.functions.call(function, list, caller, self.name.as_atom()));
-        let value = catch_panic_as_term(call).await.map_err(Raise::exit)??;
-        Decoder::new(&value.into()).term().map_err(|error| Raise::runtime_error(error.to_string()))
-    }
+/// Calls an exported function that resolves a name conflict, with the access rights of `caller`.
+async fn run_resolver(
+    registry: &NameRegistry,
+    function: &FunctionName,
+    arguments: &[Term],
+    caller: &Atom,
+) -> Result<Term, Raise> {
+    let list = encoded(&Term::list(arguments.iter().cloned()));
+    let call = pin!(registry.calls().functions().call(function, list, caller, registry.context().name().as_atom()));
+    let value = catch_panic_as_term(call).await.map_err(Raise::exit)??;
+    Decoder::new(&value.into()).term().map_err(|error| Raise::runtime_error(error.to_string()))
 }

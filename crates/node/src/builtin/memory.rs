@@ -8,7 +8,7 @@ use beamline_term::{Atom, Term, atom};
 
 use super::badarg;
 use crate::functions::Raise;
-use crate::inner::Inner;
+use crate::process::Processes;
 
 /// Memory use, in bytes.
 #[derive(Debug, Clone, Copy)]
@@ -20,9 +20,9 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn measure(node: &Inner) -> Memory {
-        let processes = node.processes.memory() as u64;
-        let binary = node.connections.all().iter().map(|connection| connection.queued() as u64).sum();
+    pub(super) fn measure(processes: &Processes) -> Memory {
+        let binary = processes.connections().all().iter().map(|connection| connection.queued() as u64).sum();
+        let processes = processes.table().memory() as u64;
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let size = |name| parse_size(&status, name);
         let resident = size("VmRSS:");
@@ -64,13 +64,13 @@ fn parse_size(status: &str, name: &str) -> Option<u64> {
 }
 
 /// Implements `memory()`.
-pub(super) fn all(node: &Inner) -> Term {
-    Term::list(Memory::measure(node).to_list())
+pub(super) fn all(processes: &Processes) -> Term {
+    Term::list(Memory::measure(processes).to_list())
 }
 
 /// Implements `memory(Class | Classes)`.
-pub(super) fn item(node: &Inner, item: &Term) -> Result<Term, Raise> {
-    let memory = Memory::measure(node);
+pub(super) fn item(processes: &Processes, item: &Term) -> Result<Term, Raise> {
+    let memory = Memory::measure(processes);
     let one =
         |item: &Term| item.as_atom().and_then(|name| Some((name.clone(), memory.class(name)?))).ok_or_else(badarg);
     match item.as_list() {

@@ -20,46 +20,56 @@ use std::sync::{Arc, Weak};
 
 use beamline_term::{Atom, Term, atom};
 
+use crate::call::Calls;
+use crate::connection::NodeSet;
 use crate::functions::{Module, Raise};
-use crate::inner::Inner;
-use crate::node::NodeSet;
+use crate::process::Processes;
+use crate::service::Services;
 
 /// Returns the modules that every node exports.
-pub(crate) fn modules(node: &Weak<Inner>) -> Vec<Module> {
-    let elixir = [elixir::node(node), elixir::process(node), elixir::system()];
-    let erlang = [erlang::module(node), net_kernel::module(node), code::module(node), global::module(node)];
+pub(crate) fn modules(calls: &Arc<Calls>, services: &Services) -> Vec<Module> {
+    // The node owns its functions, so strong references would form a cycle.
+    let (processes, calls) = (&Arc::downgrade(calls.processes()), &Arc::downgrade(calls));
+    let registry = &Arc::downgrade(services.global());
+    let elixir = [elixir::node(processes), elixir::process(processes), elixir::system()];
+    let erlang = [
+        erlang::module(processes, calls),
+        net_kernel::module(processes),
+        code::module(calls),
+        global::module(registry),
+    ];
     elixir.into_iter().chain(erlang).collect()
 }
 
-fn upgrade(node: &Weak<Inner>) -> Result<Arc<Inner>, Raise> {
-    node.upgrade().ok_or_else(|| Raise::exit(atom("shutdown")))
+fn upgrade<T>(weak: &Weak<T>) -> Result<Arc<T>, Raise> {
+    weak.upgrade().ok_or_else(|| Raise::exit(atom("shutdown")))
 }
 
 fn badarg() -> Raise {
     Raise::error(atom("badarg"))
 }
 
-/// Builds a closure that holds the node weakly: `with_node!(node, |inner, argument: Type| expression)`.
-macro_rules! with_node {
-    ($node:expr, |$inner:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
-        let node = Weak::clone($node);
+/// Builds a closure that holds a part of the node weakly: `with_weak!(calls, |calls, argument: Type| expression)`.
+macro_rules! with_weak {
+    ($weak:expr, |$strong:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
+        let weak = Weak::clone($weak);
         move |$($name: $type),*| {
-            let node = Weak::clone(&node);
+            let weak = Weak::clone(&weak);
             async move {
-                let $inner = upgrade(&node)?;
+                let $strong = $crate::builtin::upgrade(&weak)?;
                 $body
             }
         }
     }};
 }
-use with_node;
+use with_weak;
 
-fn names(node: &Inner, set: NodeSet) -> Term {
-    Term::list(node.nodes(set).iter().map(Term::from))
+fn names(processes: &Processes, set: NodeSet) -> Term {
+    Term::list(processes.connections().nodes(set).iter().map(Term::from))
 }
 
 /// Returns the nodes selected by `visible`, `hidden`, `connected`, `this`, `known`, or a list of these.
-fn node_sets(node: &Inner, kinds: &Term) -> Result<Term, Raise> {
+fn node_sets(processes: &Processes, kinds: &Term) -> Result<Term, Raise> {
     let mut found = std::collections::BTreeSet::new();
     let mut add = |kind: &Term| {
         let set = match kind.as_atom().map(Atom::as_str) {
@@ -70,7 +80,7 @@ fn node_sets(node: &Inner, kinds: &Term) -> Result<Term, Raise> {
             Some("known") => NodeSet::Known,
             _ => return Err(badarg()),
         };
-        found.extend(node.nodes(set));
+        found.extend(processes.connections().nodes(set));
         Ok(())
     };
     match kinds.as_list() {

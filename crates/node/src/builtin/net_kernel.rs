@@ -5,41 +5,44 @@ use std::time::Duration;
 
 use beamline_term::{Term, atom};
 
-use super::{upgrade, with_node};
-use crate::connection::Connection;
+use super::with_weak;
+use crate::connection::{Connection, TickTime, TickTimeChange};
 use crate::functions::{Module, Raise};
-use crate::inner::Inner;
-use crate::tick_time::{TickTime, TickTimeChange};
+use crate::process::Processes;
 
 /// The transition period of `set_net_ticktime/1` in seconds, the same as in OTP.
 const DEFAULT_TRANSITION: Term = Term::Integer(60);
 
-pub(super) fn module(node: &Weak<Inner>) -> Module {
+pub(super) fn module(processes: &Weak<Processes>) -> Module {
     Module::new("net_kernel")
-        .function("get_net_ticktime", with_node!(node, |inner| Ok(get_ticktime(&inner))))
+        .function("get_net_ticktime", with_weak!(processes, |processes| Ok(get_ticktime(&processes))))
         .function(
             "set_net_ticktime",
-            with_node!(node, |inner, time: Term| set_ticktime(&inner, &time, &DEFAULT_TRANSITION)),
+            with_weak!(processes, |processes, time: Term| set_ticktime(&processes, &time, &DEFAULT_TRANSITION)),
         )
         .function(
             "set_net_ticktime",
-            with_node!(node, |inner, time: Term, transition: Term| set_ticktime(&inner, &time, &transition)),
+            with_weak!(processes, |processes, time: Term, transition: Term| set_ticktime(
+                &processes,
+                &time,
+                &transition
+            )),
         )
-        .function("nodes_info", with_node!(node, |inner| Ok(nodes_info(&inner))))
+        .function("nodes_info", with_weak!(processes, |processes| Ok(nodes_info(&processes))))
 }
 
-fn get_ticktime(node: &Inner) -> Term {
-    match node.tick_time() {
+fn get_ticktime(processes: &Processes) -> Term {
+    match processes.connections().tick_time() {
         TickTime::Stable(time) => seconds(time),
         TickTime::ChangingTo(time) => (atom("ongoing_change_to"), seconds(time)).into(),
     }
 }
 
-fn set_ticktime(node: &Arc<Inner>, time: &Term, transition: &Term) -> Result<Term, Raise> {
+fn set_ticktime(processes: &Arc<Processes>, time: &Term, transition: &Term) -> Result<Term, Raise> {
     let (Some(time @ 1..), Some(transition)) = (time.as_u64(), transition.as_u64()) else {
         return Err(Raise::error(atom("function_clause")));
     };
-    Ok(match node.set_tick_time(Duration::from_secs(time), Duration::from_secs(transition)) {
+    Ok(match processes.connections().set_tick_time(Duration::from_secs(time), Duration::from_secs(transition)) {
         TickTimeChange::Unchanged => atom("unchanged").into(),
         TickTimeChange::Initiated => atom("change_initiated").into(),
         TickTimeChange::Ongoing(time) => (atom("ongoing_change_to"), seconds(time)).into(),
@@ -53,14 +56,15 @@ fn seconds(time: Duration) -> Term {
 
 /// Returns `{ok, [{Node, [{owner, Pid}, {state, up}, ..]}]}`. `in` and `out` count frames, like in OTP. Byte counts are
 /// additional items.
-fn nodes_info(node: &Inner) -> Term {
-    let mut connections = node.connections.all();
+fn nodes_info(processes: &Processes) -> Term {
+    let mut connections = processes.connections().all();
     connections.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));
-    let infos = connections.iter().map(|connection| (connection.peer.name.to_atom(), info(node, connection)).into());
+    let infos =
+        connections.iter().map(|connection| (connection.peer.name.to_atom(), info(processes, connection)).into());
     (atom("ok"), Term::list(infos)).into()
 }
 
-fn info(node: &Inner, connection: &Connection) -> Term {
+fn info(processes: &Processes, connection: &Connection) -> Term {
     let kind = if connection.is_hidden() { "hidden" } else { "normal" };
     let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
     let counts = [
@@ -71,10 +75,10 @@ fn info(node: &Inner, connection: &Connection) -> Term {
         ("in_ticks", read.ticks),
         ("out_ticks", written.ticks),
         ("queue_bytes", connection.queued() as u64),
-        ("queue_limit", 2 * node.settings.limits.queue_bytes as u64),
+        ("queue_limit", 2 * processes.context().limits().queue_bytes as u64),
     ];
     let mut info: Vec<Term> = vec![
-        (atom("owner"), node.caller.clone()).into(),
+        (atom("owner"), processes.caller().clone()).into(),
         (atom("state"), atom("up")).into(),
         (atom("address"), Term::charlist(&connection.addresses.remote.to_string())).into(),
         (atom("type"), atom(kind)).into(),

@@ -8,41 +8,43 @@ use beamline_term::{Atom, Term, atom};
 use super::badarg;
 use crate::connection::Connection;
 use crate::functions::Raise;
-use crate::inner::Inner;
+use crate::process::Processes;
 
 /// Returns the connections, oldest first.
-fn connections(node: &Inner) -> Vec<Arc<Connection>> {
-    let mut connections = node.connections.all();
+fn connections(processes: &Processes) -> Vec<Arc<Connection>> {
+    let mut connections = processes.connections().all();
     connections.sort_by_key(|connection| connection.addresses.port.id());
     connections
 }
 
 /// Implements `ports()`.
-pub(super) fn all(node: &Inner) -> Term {
-    Term::list(connections(node).iter().map(|connection| connection.addresses.port.clone().into()))
+pub(super) fn all(processes: &Processes) -> Term {
+    Term::list(connections(processes).iter().map(|connection| connection.addresses.port.clone().into()))
 }
 
 /// Implements `port_info(Port)`: returns a list of items, or `undefined`.
-pub(super) fn info(node: &Inner, port: &Term) -> Result<Term, Raise> {
-    Ok(find(node, port)?.map_or_else(
+pub(super) fn info(processes: &Processes, port: &Term) -> Result<Term, Raise> {
+    Ok(find(processes, port)?.map_or_else(
         || Term::atom("undefined"),
-        |connection| Term::list(items(node, &connection).into_iter().map(|(item, value)| (atom(item), value).into())),
+        |connection| {
+            Term::list(items(processes, &connection).into_iter().map(|(item, value)| (atom(item), value).into()))
+        },
     ))
 }
 
 /// Implements `port_info(Port, Item)`: returns `{Item, Value}` or `undefined`.
-pub(super) fn item(node: &Inner, port: &Term, item: &Atom) -> Result<Term, Raise> {
-    let Some(connection) = find(node, port)? else { return Ok(Term::atom("undefined")) };
-    let all = items(node, &connection).into_iter().chain(extra(&connection));
+pub(super) fn item(processes: &Processes, port: &Term, item: &Atom) -> Result<Term, Raise> {
+    let Some(connection) = find(processes, port)? else { return Ok(Term::atom("undefined")) };
+    let all = items(processes, &connection).into_iter().chain(extra(&connection));
     all.into_iter().find(|(name, _)| *item == **name).map(|found| (atom(found.0), found.1).into()).ok_or_else(badarg)
 }
 
-fn find(node: &Inner, port: &Term) -> Result<Option<Arc<Connection>>, Raise> {
+fn find(processes: &Processes, port: &Term) -> Result<Option<Arc<Connection>>, Raise> {
     let Term::Port(port) = port else { return Err(badarg()) };
-    Ok(node.connections.all().into_iter().find(|connection| connection.addresses.port == *port))
+    Ok(processes.connections().all().into_iter().find(|connection| connection.addresses.port == *port))
 }
 
-fn items(node: &Inner, connection: &Connection) -> Vec<(&'static str, Term)> {
+fn items(processes: &Processes, connection: &Connection) -> Vec<(&'static str, Term)> {
     let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
     vec![
         // A connection is named after its peer.
@@ -50,7 +52,7 @@ fn items(node: &Inner, connection: &Connection) -> Vec<(&'static str, Term)> {
         ("name", Term::charlist("tcp_inet")),
         ("links", Term::nil()),
         ("id", connection.addresses.port.id().into()),
-        ("connected", node.caller.clone().into()),
+        ("connected", processes.caller().clone().into()),
         ("input", read.bytes.into()),
         ("output", written.bytes.into()),
         ("os_pid", Term::atom("undefined")),
@@ -70,14 +72,14 @@ fn extra(connection: &Connection) -> Vec<(&'static str, Term)> {
 
 /// Implements `observer_backend:get_port_list/0`: returns every port with all its items and its `inet` details.
 /// `ticks_in` and `ticks_out` count keep-alive frames.
-pub(super) fn list(node: &Inner) -> Term {
-    Term::list(connections(node).iter().map(|connection| {
+pub(super) fn list(processes: &Processes) -> Term {
+    Term::list(connections(processes).iter().map(|connection| {
         let port = ("port_id", connection.addresses.port.clone().into());
         let inet = ("inet", inet(connection));
         let metrics = &connection.metrics;
         let ticks = [("ticks_in", metrics.read.total().ticks), ("ticks_out", metrics.written.total().ticks)];
         let ticks = ticks.map(|(item, count)| (item, count.into()));
-        let all = [port].into_iter().chain(items(node, connection)).chain(extra(connection));
+        let all = [port].into_iter().chain(items(processes, connection)).chain(extra(connection));
         let all = all.chain([inet]).chain(ticks);
         Term::list(all.map(|(item, value)| (atom(item), value).into()))
     }))

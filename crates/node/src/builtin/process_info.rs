@@ -8,9 +8,9 @@ use beamline_term::{Pid, Term, atom};
 
 use super::badarg;
 use crate::destination::Destination;
-use crate::functions::{FunctionName, Raise};
-use crate::inner::Inner;
-use crate::process::ProcessInfo;
+use crate::function_name::FunctionName;
+use crate::functions::Raise;
+use crate::process::{ProcessInfo, Processes};
 
 /// The items that `process_info/1` returns.
 const DEFAULT_ITEMS: [&str; 17] = [
@@ -36,22 +36,22 @@ const DEFAULT_ITEMS: [&str; 17] = [
 /// The maximum number of items per request. It exceeds the number of distinct items.
 const MAX_ITEMS: usize = 64;
 
-fn lookup(node: &Inner, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
-    if pid.node() != node.name.as_atom() {
+fn lookup(processes: &Processes, pid: &Pid) -> Result<Option<ProcessInfo>, Raise> {
+    if pid.node() != processes.context().name().as_atom() {
         return Err(badarg());
     }
-    Ok(node.process(pid).and_then(|process| process.info()))
+    Ok(processes.get(pid).and_then(|process| process.info()))
 }
 
 /// Implements `is_process_alive(Pid)`, which only accepts local pids.
-pub(super) fn is_alive(node: &Inner, pid: &Term) -> Result<bool, Raise> {
-    let pid = pid.as_pid().filter(|pid| pid.node() == node.name.as_atom()).ok_or_else(badarg)?;
-    Ok(node.process(pid).is_some_and(|process| process.is_alive()))
+pub(super) fn is_alive(processes: &Processes, pid: &Term) -> Result<bool, Raise> {
+    let pid = pid.as_pid().filter(|pid| pid.node() == processes.context().name().as_atom()).ok_or_else(badarg)?;
+    Ok(processes.get(pid).is_some_and(|process| process.is_alive()))
 }
 
 /// Implements `process_info(Pid)`: returns the default items, or `undefined` if the process has exited.
-pub(super) fn default_items(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
-    let Some(info) = lookup(node, pid)? else { return Ok(Term::atom("undefined")) };
+pub(super) fn default_items(processes: &Processes, pid: &Pid) -> Result<Term, Raise> {
+    let Some(info) = lookup(processes, pid)? else { return Ok(Term::atom("undefined")) };
     let name = info.name.clone().map(|name| (atom("registered_name"), name).into());
     let items = DEFAULT_ITEMS.iter().filter_map(|item| Some((atom(item), value(&info, &Term::atom(item))?).into()));
     Ok(Term::list(name.into_iter().chain(items)))
@@ -59,8 +59,8 @@ pub(super) fn default_items(node: &Inner, pid: &Pid) -> Result<Term, Raise> {
 
 /// Implements `process_info(Pid, Item | Items)`: returns `{Item, Value}`, or a list of these in the requested order.
 /// Requesting only `registered_name` returns `[]` for an unregistered process.
-pub(super) fn items(node: &Inner, pid: &Pid, items: &Term) -> Result<Term, Raise> {
-    let info = lookup(node, pid)?;
+pub(super) fn items(processes: &Processes, pid: &Pid, items: &Term) -> Result<Term, Raise> {
+    let info = lookup(processes, pid)?;
     let entry =
         |info: &ProcessInfo, item: &Term| value(info, item).ok_or_else(badarg).map(|value| (item.clone(), value));
     let requested: Vec<Term> = match items.as_list() {

@@ -1,5 +1,6 @@
 //! Sending the request of a call and decoding its reply.
 
+use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -8,29 +9,28 @@ use std::time::Duration;
 use ::serde::de::DeserializeOwned;
 use beamline_proto::NodeName;
 use beamline_proto::control::{Caller, Signal, Target};
-use beamline_term::Pid;
 use beamline_term::codec::Decoder;
 use beamline_term::serde::{self, Error};
+use beamline_term::{Atom, Pid};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::Outcome;
+use super::Calls;
+use super::deadline::{CallDeadline, sweep_deadline};
 use super::server::{LocalServerCall, ServerCall};
+use super::spawn_on::require_spawn_support;
 use crate::connection::{Closed, Connection, EnqueueError};
-use crate::deadline::{CallDeadline, sweep_deadline};
 use crate::erpc::{self, ErpcResult};
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
-use crate::functions::{CallerInfo, FunctionName, Kind};
-use crate::inner::Inner;
+use crate::function_name::FunctionName;
+use crate::functions::{CallerInfo, Kind};
 use crate::metrics::ElapsedSince;
-use crate::pending_calls::{NodeCalls, PendingCall};
-use crate::process::catch_panic_as_term;
-use crate::remote_spawn::require_spawn_support;
+use crate::process::{Outcome, PendingCall, PendingCalls, catch_panic_as_term};
 
 /// A request that has not been sent yet.
 pub(super) struct Request {
-    node: Arc<Inner>,
+    calls: Arc<Calls>,
     pub(super) peer: Peer,
     target: CallTarget,
     body: Result<Vec<u8>, Error>,
@@ -49,7 +49,7 @@ pub(super) struct CallOptions {
     /// The sender, if it is not the node's own caller process.
     pub(super) from: Option<Pid>,
     /// The node whose access rules apply, if it is not this node.
-    pub(super) on_behalf_of: Option<NodeName>,
+    pub(super) on_behalf_of: Option<Atom>,
     /// The group leader.
     pub(super) leader: Option<Pid>,
 }
@@ -69,9 +69,20 @@ impl Peer {
     }
 }
 
+/// A pointer to the table of pending calls. It reuses the request's `Arc`, so that the fast path clones no other.
+struct TableRef(Arc<Calls>);
+
+impl Deref for TableRef {
+    type Target = PendingCalls;
+
+    fn deref(&self) -> &PendingCalls {
+        self.0.processes.pending_calls()
+    }
+}
+
 /// A function call that has been sent and is waiting for its reply.
 pub(super) struct SentCall {
-    pending: PendingCall<NodeCalls>,
+    pending: PendingCall<TableRef>,
     peer: Peer,
     started: Instant,
     timeout: Duration,
@@ -83,15 +94,15 @@ impl SentCall {
     }
 
     pub(super) fn finish<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
-        let (node, peer) = (self.pending.node(), self.peer.name());
+        let (calls, peer) = (&*self.pending.owner().0, self.peer.name());
         let reply = match outcome {
             Outcome::Returned(value) => {
-                node.metrics.made.record(true, ElapsedSince(self.started));
+                calls.context.metrics().made.record(true, ElapsedSince(self.started));
                 return read(Decoder::from_slice(value.as_bytes()), peer);
             }
-            outcome => into_result(outcome, node, peer, self.pending.number(), self.timeout),
+            outcome => into_result(outcome, calls, peer, self.pending.number(), self.timeout),
         };
-        node.metrics.made.record(reply.is_ok(), ElapsedSince(self.started));
+        calls.context.metrics().made.record(reply.is_ok(), ElapsedSince(self.started));
         read(Decoder::new(&reply?), peer)
     }
 }
@@ -103,7 +114,7 @@ fn read<T: DeserializeOwned>(mut reply: Decoder<'_>, node: &NodeName) -> Result<
 /// Extracts the encoded return value, or the error, from the outcome of a function call.
 fn into_result(
     outcome: Outcome,
-    local: &Inner,
+    calls: &Calls,
     peer: &NodeName,
     number: u64,
     timeout: Duration,
@@ -115,7 +126,7 @@ fn into_result(
         Outcome::TimedOut => return Err(CallError::Timeout { node, after: timeout }),
         Outcome::Returned(_) | Outcome::Reply(_) | Outcome::Disconnected => return Err(CallError::NodeDown { node }),
     };
-    match erpc::read(reason, local.ids.origin(), local.ids.words(number)) {
+    match erpc::read(reason, calls.context.ids().origin(), calls.context.ids().words(number)) {
         Ok(ErpcResult::Returned(value)) => Ok(value),
         Ok(ErpcResult::Thrown(value)) => Err(CallError::Thrown { node, value }),
         Ok(ErpcResult::Exited(reason)) => Err(CallError::Exited { node, reason }),
@@ -125,13 +136,18 @@ fn into_result(
 }
 
 impl Request {
-    pub(super) fn new(node: &Arc<Inner>, peer: &NodeName, target: CallTarget, body: Result<Vec<u8>, Error>) -> Request {
-        let timeout = node.settings.limits.call_timeout;
-        let peer = match node.connections.get(peer.as_atom()) {
+    pub(super) fn new(
+        calls: &Arc<Calls>,
+        peer: &NodeName,
+        target: CallTarget,
+        body: Result<Vec<u8>, Error>,
+    ) -> Request {
+        let timeout = calls.context.limits().call_timeout;
+        let peer = match calls.connections.get(peer.as_atom()) {
             Some(connection) => Peer::Connected(connection),
             None => Peer::Named(peer.clone()),
         };
-        Request { node: Arc::clone(node), peer, target, body, timeout, options: None }
+        Request { calls: Arc::clone(calls), peer, target, body, timeout, options: None }
     }
 
     pub(super) fn options(&mut self) -> &mut CallOptions {
@@ -139,7 +155,7 @@ impl Request {
     }
 
     fn from(&self) -> &Pid {
-        self.options.as_ref().and_then(|options| options.from.as_ref()).unwrap_or(&self.node.caller)
+        self.options.as_ref().and_then(|options| options.from.as_ref()).unwrap_or(self.calls.processes.caller())
     }
 
     fn leader(&self) -> Option<&Pid> {
@@ -152,8 +168,8 @@ impl Request {
         let started = Instant::now();
         match self.try_start(started, waker) {
             Some(number) => {
-                let Request { node, peer, timeout, .. } = self;
-                Ok(SentCall { pending: PendingCall::resume(NodeCalls(node), number), peer, started, timeout })
+                let Request { calls, peer, timeout, .. } = self;
+                Ok(SentCall { pending: PendingCall::resume(TableRef(calls), number), peer, started, timeout })
             }
             None => Err(Box::new(self)),
         }
@@ -166,9 +182,9 @@ impl Request {
             return None;
         };
         // A short timeout needs a dedicated timer, so it takes the slow path.
-        let (node, until) = (&*self.node, sweep_deadline(started, self.timeout)?);
-        let pending = PendingCall::for_function(node, connection, until, waker.clone());
-        let call = node.calls.call(node.ids.words(pending.number()));
+        let (calls, until) = (&*self.calls, sweep_deadline(started, self.timeout)?);
+        let pending = PendingCall::for_function(&calls.processes, connection, until, waker.clone());
+        let call = calls.encoder.call(calls.context.ids().words(pending.number()));
         let write = |out: &mut Vec<u8>| call.write(out, &function.module, &function.function, arguments);
         connection.try_deliver(&call, arguments.len() + ERPC_OVERHEAD, write)?;
         Some(pending.into_number())
@@ -180,20 +196,23 @@ impl Request {
         let deadline = CallDeadline::new(self.timeout);
         let reply = {
             let future = Box::pin(self.execute(body.into(), &deadline));
-            deadline.enforce(future).await.unwrap_or_else(|| Err(deadline.timeout_error(&self.node, self.peer.name())))
+            deadline
+                .enforce(future)
+                .await
+                .unwrap_or_else(|| Err(deadline.timeout_error(&self.calls.connections, self.peer.name())))
         };
-        self.node.metrics.made.record(reply.is_ok(), deadline.since());
+        self.calls.context.metrics().made.record(reply.is_ok(), deadline.since());
         read(Decoder::new(&reply?), self.peer.name())
     }
 
     async fn execute(&self, body: Bytes, deadline: &CallDeadline) -> Result<Bytes, CallError> {
         match &self.target {
-            CallTarget::Function(function) if *self.peer.name() == self.node.name => {
+            CallTarget::Function(function) if self.peer.name() == self.calls.context.name() => {
                 deadline.mark_sent();
                 self.call_local_function(function, body).await
             }
             CallTarget::Function(function) => self.call_remote_function(function, body, deadline).await,
-            CallTarget::Server(server) if *self.peer.name() == self.node.name => {
+            CallTarget::Server(server) if self.peer.name() == self.calls.context.name() => {
                 self.call_local_server(server, &body, deadline).await
             }
             CallTarget::Server(server) => self.call_remote_server(server, body, deadline).await,
@@ -201,13 +220,13 @@ impl Request {
     }
 
     async fn call_local_function(&self, function: &FunctionName, arguments: Bytes) -> Result<Bytes, CallError> {
-        let local = self.node.name.as_atom();
+        let local = self.calls.context.name().as_atom();
         let node = self.peer.name().clone();
         let on_behalf_of = self.options.as_ref().and_then(|options| options.on_behalf_of.as_ref());
-        let caller = on_behalf_of.map_or(local, NodeName::as_atom);
+        let caller = on_behalf_of.unwrap_or(local);
         let call = pin!(async {
             let caller_info = CallerInfo { node: caller, group_leader: &|| self.leader().cloned(), process: None };
-            self.node.functions.start(function.into(), arguments, caller_info, local).future.await
+            self.calls.functions.start(function.into(), arguments, caller_info, local).future.await
         });
         // A panic fails the call instead of unwinding into the caller, just like in a remote call.
         match catch_panic_as_term(call).await {
@@ -229,28 +248,33 @@ impl Request {
     ) -> Result<Bytes, CallError> {
         let connection = self.connection().await?;
         require_spawn_support(&connection)?;
-        let node = &*self.node;
-        let mut pending = PendingCall::new(&*node.pending_calls, node, Some(&connection), deadline.sweep_deadline());
-        let leader = self.leader().unwrap_or(&node.caller);
+        let calls = &*self.calls;
+        let mut pending = PendingCall::new(
+            calls.processes.pending_calls().as_ref(),
+            &calls.processes,
+            Some(&connection),
+            deadline.sweep_deadline(),
+        );
+        let leader = self.leader().unwrap_or(calls.processes.caller());
         let caller = Caller::new(self.from().clone(), leader.clone());
-        let call = caller.call(node.ids.words(pending.number()));
+        let call = caller.call(calls.context.ids().words(pending.number()));
         let mut payload = Vec::with_capacity(arguments.len() + ERPC_OVERHEAD);
         call.write(&mut payload, &function.module, &function.function, &arguments);
         let sent = connection.deliver(&call.to_control(), &Bytes::from(payload).into()).await;
         sent.map_err(|error| self.enqueue_failed(error))?;
         deadline.hand_over();
         let outcome = (&mut pending).await;
-        into_result(outcome, node, self.peer.name(), pending.number(), self.timeout)
+        into_result(outcome, calls, self.peer.name(), pending.number(), self.timeout)
     }
 
     /// Returns the connection, once the caller's earlier signals to the peer have been queued.
     async fn connection(&self) -> Result<Arc<Connection>, CallError> {
         if let Some(from) = self.options.as_ref().and_then(|options| options.from.as_ref())
-            && let Some(process) = self.node.process(from)
+            && let Some(process) = self.calls.processes.get(from)
         {
-            self.node.wait_for_pending(&process, self.peer.name().as_atom()).await;
+            self.calls.processes.wait_for_pending(&process, self.peer.name().as_atom()).await;
         }
-        Ok(self.node.get_or_connect(self.peer.name()).await?)
+        Ok(self.calls.connections.get_or_connect(self.peer.name()).await?)
     }
 
     fn node_down(&self) -> CallError {
@@ -274,7 +298,7 @@ impl Request {
         let reservation = connection.reserve(request.len()).await.map_err(|Closed| self.node_down())?;
         let bulk = connection.set_aside(reservation);
         let (from, until) = (self.from().clone(), deadline.sweep_deadline());
-        let call = ServerCall::send(&self.node, Arc::clone(&connection), server, from, &request, until);
+        let call = ServerCall::send(&self.calls.processes, Arc::clone(&connection), server, from, &request, until);
         drop(bulk);
         deadline.hand_over();
         call?.reply(self.timeout).await
@@ -286,7 +310,12 @@ impl Request {
         request: &[u8],
         deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
-        let call = LocalServerCall { node: &self.node, server, from: self.from(), until: deadline.sweep_deadline() };
+        let call = LocalServerCall {
+            processes: &self.calls.processes,
+            server,
+            from: self.from(),
+            until: deadline.sweep_deadline(),
+        };
         deadline.hand_over();
         call.run(request, self.timeout).await
     }

@@ -11,13 +11,11 @@ use beamline_term::{Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::Outcome;
 use crate::connection::Connection;
 use crate::destination::Destination;
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
-use crate::inner::Inner;
-use crate::pending_calls::PendingCall;
+use crate::process::{Outcome, PendingCall, Processes};
 
 /// A server call whose request has been queued. Later signals from the same sender arrive after it.
 pub(crate) struct ServerCall {
@@ -28,19 +26,19 @@ pub(crate) struct ServerCall {
 impl ServerCall {
     /// Queues the request without waiting for queue capacity. The call times out at `until`.
     pub(crate) fn send(
-        node: &Arc<Inner>,
+        processes: &Arc<Processes>,
         connection: Arc<Connection>,
         server: &Target,
         from: Pid,
         request: &[u8],
         until: Option<Instant>,
     ) -> Result<ServerCall, CallError> {
-        let pending = PendingCall::new(Arc::clone(&node.pending_calls), node, Some(&connection), until);
+        let pending = PendingCall::new(Arc::clone(processes.pending_calls()), processes, Some(&connection), until);
         // The call is now registered and will be notified of a disconnect. Check for one that happened earlier.
         if connection.is_closed() {
             return Err(CallError::NodeDown { node: connection.peer.name.clone() });
         }
-        let reference = node.ids.reference_of(pending.number());
+        let reference = processes.context().ids().reference_of(pending.number());
         let monitor = Control::Monitor { from: from.clone(), to: server.clone(), reference: reference.clone() };
         let message = match server {
             Target::Pid(pid) => Control::Send { from: Some(from.clone()), to: pid.clone() },
@@ -94,7 +92,7 @@ fn into_error(outcome: Outcome, node: NodeName) -> CallError {
 
 /// A call to a server on this node.
 pub(super) struct LocalServerCall<'a> {
-    pub(super) node: &'a Inner,
+    pub(super) processes: &'a Processes,
     pub(super) server: &'a Target,
     pub(super) from: &'a Pid,
     /// The deadline of the call.
@@ -104,46 +102,49 @@ pub(super) struct LocalServerCall<'a> {
 impl LocalServerCall<'_> {
     /// Sends the request and waits for the reply. `after` is the timeout to report in the error.
     pub(super) async fn run(self, request: &[u8], after: Duration) -> Result<Bytes, CallError> {
-        let LocalServerCall { node, server, from, until } = self;
+        let LocalServerCall { processes, server, from, until } = self;
         let to = match server {
             Target::Pid(pid) => Destination::Pid(pid.clone()),
             Target::Name(name) => Destination::Name(name.clone()),
         };
-        if node.calling_self(&to).is_some() {
-            return Err(CallError::Exited { node: node.name.clone(), reason: Term::atom("calling_self") });
+        if processes.calling_self(&to).is_some() {
+            return Err(CallError::Exited {
+                node: processes.context().name().clone(),
+                reason: Term::atom("calling_self"),
+            });
         }
-        let mut pending = PendingCall::new(&*node.pending_calls, node, None, until);
-        let reference = node.ids.reference_of(pending.number());
-        if !node.monitor_local(from, server, &reference) {
-            return Err(CallError::Exited { node: node.name.clone(), reason: Term::atom("noproc") });
+        let mut pending = PendingCall::new(processes.pending_calls().as_ref(), processes, None, until);
+        let reference = processes.context().ids().reference_of(pending.number());
+        if !processes.monitor_local(from, server, &reference) {
+            return Err(CallError::Exited { node: processes.context().name().clone(), reason: Term::atom("noproc") });
         }
-        let guard = LocalMonitorGuard { node, server, reference: &reference };
+        let guard = LocalMonitorGuard { processes, server, reference: &reference };
         let mut message = Vec::with_capacity(96 + request.len());
         write_call(&mut message, from, &reference, request);
-        node.deliver_local(&to, message.into());
+        processes.deliver_local(&to, message.into());
         let outcome = (&mut pending).await;
         if matches!(outcome, Outcome::Down(_)) {
             // The monitor has already fired.
             std::mem::forget(guard);
         }
         match outcome {
-            Outcome::Reply(payload) => untag_reply(&payload, node.name.clone()),
-            Outcome::TimedOut => Err(CallError::Timeout { node: node.name.clone(), after }),
-            other => Err(into_error(other, node.name.clone())),
+            Outcome::Reply(payload) => untag_reply(&payload, processes.context().name().clone()),
+            Outcome::TimedOut => Err(CallError::Timeout { node: processes.context().name().clone(), after }),
+            other => Err(into_error(other, processes.context().name().clone())),
         }
     }
 }
 
 /// A guard that removes the monitor of a local server call when the call completes or is cancelled.
 struct LocalMonitorGuard<'a> {
-    node: &'a Inner,
+    processes: &'a Processes,
     server: &'a Target,
     reference: &'a Reference,
 }
 
 impl Drop for LocalMonitorGuard<'_> {
     fn drop(&mut self) {
-        self.node.demonitor_local(self.server, self.reference);
+        self.processes.demonitor_local(self.server, self.reference);
     }
 }
 

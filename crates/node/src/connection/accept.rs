@@ -12,19 +12,19 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, Span, debug, error, field, info_span, warn};
 
+use super::Connections;
 use super::dial::EXPECTED_HANDSHAKE_TIME;
 use super::guests::GuestName;
 use super::start::NewConnection;
 use super::stream::{self, HandshakeStream};
 use crate::cause::{Cause, Side, Step};
 use crate::error_chain::ErrorChain;
-use crate::inner::Inner;
 use crate::metrics::GaugeGuard;
 use crate::transport::{Incoming, Listener};
 
 /// Accepts connections until the node stops. When too many handshakes are in progress, the oldest is dropped, so that
 /// silent clients cannot lock out other peers.
-pub(crate) async fn listen(node: Arc<Inner>, mut listener: Box<dyn Listener>) {
+pub(crate) async fn listen(connections: Arc<Connections>, mut listener: Box<dyn Listener>) {
     let mut half_open: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let incoming = match listener.accept().await {
@@ -37,35 +37,35 @@ pub(crate) async fn listen(node: Arc<Inner>, mut listener: Box<dyn Listener>) {
             }
         };
         half_open.retain(|task| !task.is_finished());
-        if half_open.len() >= node.settings.limits.half_open
+        if half_open.len() >= connections.context.limits().half_open
             && let Some(oldest) = half_open.pop_front()
         {
             oldest.abort();
         }
         let span = info_span!(
-            "connection", node = %node.name, peer = field::Empty, address = %incoming.peer, direction = "in",
-            hidden = field::Empty
+            "connection", node = %connections.context.name(), peer = field::Empty, address = %incoming.peer,
+            direction = "in", hidden = field::Empty
         );
-        let counted = GaugeGuard::new(&node.metrics.half_open);
-        let task_node = Arc::clone(&node);
+        let counted = GaugeGuard::new(&connections.context.metrics().half_open);
+        let task_connections = Arc::clone(&connections);
         let task = async move {
             let _counted = counted;
-            let result = accept(&task_node, incoming).await;
-            task_node.metrics.record_connect("in", result.as_ref().map(|_| ()));
+            let result = accept(&task_connections, incoming).await;
+            task_connections.context.metrics().record_connect("in", result.as_ref().map(|_| ()));
             if let Err(cause) = result {
                 debug!(%cause, "incoming handshake failed");
             }
         };
-        half_open.push_back(node.spawn(task.instrument(span)));
+        half_open.push_back(connections.context.spawn(task.instrument(span)));
     }
 }
 
-async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
-    let limit = node.settings.limits.setup_time;
+async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<(), Cause> {
+    let limit = connections.context.limits().setup_time;
     let timed_out = Cause::TimedOut { step: Step::Transport, after: limit };
     let channel = timeout(limit, incoming.open).await.map_err(|_| timed_out)?.map_err(stream::broken)?;
-    let mut stream = HandshakeStream::new(channel, node.settings.transport.framing(), limit);
-    let mut acceptor = Acceptor::new(node.local(), rand::random());
+    let mut stream = HandshakeStream::new(channel, connections.context.settings().transport.framing(), limit);
+    let mut acceptor = Acceptor::new(connections.local(), rand::random());
     let mut client = Client::Unknown;
     loop {
         let Some(packet) = stream.read().await? else {
@@ -74,8 +74,8 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
         match acceptor.packet(&packet) {
             Ok(Progress::Hello(hello)) => {
                 let status;
-                (status, client) = handle_hello(node, hello)?;
-                let cookie = node.cookies.get(client.name().unwrap_or(&node.name));
+                (status, client) = handle_hello(connections, hello)?;
+                let cookie = connections.cookies.get(client.name().unwrap_or(connections.context.name()));
                 stream.write(&acceptor.answer(&status, &cookie)).await?;
                 match client {
                     Client::Incapable(_, missing) => return Err(reject_missing_flags(&client, missing)),
@@ -90,7 +90,7 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
             }
             Ok(Progress::Done(peer, ack)) => {
                 let last = ack.map_or_else(Vec::new, |ack| stream.framed(&ack));
-                let replace = matches!(client, Client::Connected(_)) || peer.name > node.name;
+                let replace = matches!(client, Client::Connected(_)) || peer.name > *connections.context.name();
                 // An accepted client's guard stays in `client` until the connection is up, so that waiting tasks see
                 // the connection.
                 let guest = if let Client::Guest(assigned) = client { Some(assigned) } else { None };
@@ -99,9 +99,9 @@ async fn accept(node: &Arc<Inner>, incoming: Incoming) -> Result<(), Cause> {
                 // Let it finish first, while the peer waits for our last packet. The wait is limited because that
                 // attempt may never reach the peer.
                 if !replace {
-                    let _ = timeout(EXPECTED_HANDSHAKE_TIME, node.connections.wait_for_outgoing(&peer.name)).await;
+                    let _ = timeout(EXPECTED_HANDSHAKE_TIME, connections.table.wait_for_outgoing(&peer.name)).await;
                 }
-                return NewConnection { peer, stream, last, replace, guest }.start(node);
+                return NewConnection { peer, stream, last, replace, guest }.start(connections);
             }
             Ok(Progress::Wait | Progress::Alive | Progress::Named(..)) => {}
             Err(failure) => {
@@ -149,27 +149,28 @@ impl fmt::Display for Client {
 }
 
 /// A guard that stops us from dialing a peer while its incoming handshake is in progress.
-struct IncomingGuard(Arc<Inner>, NodeName);
+struct IncomingGuard(Arc<Connections>, NodeName);
 
 impl Drop for IncomingGuard {
     fn drop(&mut self) {
-        self.0.connections.end_incoming(&self.1);
+        self.0.table.end_incoming(&self.1);
     }
 }
 
-fn handle_hello(node: &Arc<Inner>, hello: Hello) -> Result<(Status, Client), Cause> {
+fn handle_hello(connections: &Arc<Connections>, hello: Hello) -> Result<(Status, Client), Cause> {
     Ok(match hello {
         Hello::Named(name) => {
-            let status = node.connections.accept_incoming(&node.name, &name);
+            let status = connections.table.accept_incoming(connections.context.name(), &name);
             let client = match status {
-                Status::Ok | Status::OkSimultaneous => Client::Accepted(IncomingGuard(Arc::clone(node), name)),
+                Status::Ok | Status::OkSimultaneous => Client::Accepted(IncomingGuard(Arc::clone(connections), name)),
                 Status::Alive => Client::Connected(name),
                 _ => Client::Unknown,
             };
             (status, client)
         }
         Hello::Nameless { host } => {
-            let assigned = node.guests.assign(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
+            let assigned =
+                connections.guests.assign(&host).map_err(|error| Cause::NotErlang { what: error.to_string() })?;
             (Status::Named(assigned.name.clone(), assigned.creation), Client::Guest(assigned))
         }
         Hello::Incapable { name, missing } => (Status::NotAllowed, Client::Incapable(name, missing)),

@@ -6,15 +6,12 @@
 //!
 //! A pause must always end, because the receiver may be waiting for a signal that is still in the socket.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use beamline_proto::control::{Control, Message};
-use beamline_proto::frame::MAX_UNFRAGMENTED;
+use beamline_proto::control::Message;
 use tokio::time::{Instant, sleep};
 
-use super::Connection;
-use crate::inner::Inner;
+use super::{Connection, ConnectionHandler};
 
 /// The longest pause for one message. It is well below the default call timeout.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -34,12 +31,12 @@ pub(super) struct Backpressure {
 
 impl Backpressure {
     /// Waits until the receiver has room, the pause times out or the connection closes.
-    pub(super) async fn pause(&mut self, node: &Inner, connection: &Connection, message: &Message) {
+    pub(super) async fn pause(&mut self, handler: &dyn ConnectionHandler, connection: &Connection, message: &Message) {
         if self.timed_out.is_some_and(|time| time.elapsed() < COOLDOWN) {
             return;
         }
         let started = Instant::now();
-        while !has_room(node, message) && !connection.is_closed() {
+        while !handler.has_room(message) && !connection.is_closed() {
             if started.elapsed() >= MAX_PAUSE {
                 self.timed_out = Some(Instant::now());
                 return;
@@ -49,28 +46,4 @@ impl Backpressure {
             connection.mark_received();
         }
     }
-}
-
-/// Returns whether the reader should pause before it delivers this message.
-#[inline]
-pub(super) fn should_pause(node: &Inner, message: &Message) -> bool {
-    message.payload.len() > MAX_UNFRAGMENTED && !has_room(node, message)
-}
-
-fn has_room(node: &Inner, message: &Message) -> bool {
-    let receiver = match &message.control {
-        Control::Send { to, .. }
-        | Control::Exit { to, .. }
-        | Control::Exit2 { to, .. }
-        | Control::MonitorExit { to, .. } => node.process(to),
-        Control::RegSend { to, .. } => node.processes.named(to),
-        Control::AliasSend { to, .. } => node.ids.number_of(to).and_then(|number| node.processes.by_alias(number)),
-        Control::SpawnRequest(_) => {
-            // Stay below the limit, or the small calls behind this one would be refused.
-            let running = node.running_bytes.load(Ordering::Relaxed);
-            return running == 0 || running.saturating_add(message.payload.len()) < node.settings.limits.running_bytes;
-        }
-        _ => None,
-    };
-    receiver.is_none_or(|process| process.has_room_for(message.payload.len()))
 }

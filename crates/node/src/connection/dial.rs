@@ -12,14 +12,13 @@ use tokio::time::timeout;
 use tracing::{Instrument, field, info_span};
 
 use super::handshake::{GuestHandshake, OutgoingHandshake, Response};
-use super::route;
 use super::start::NewConnection;
 use super::stream::HandshakeStream;
 use super::table::{ConnectIntent, DialDecision, DialPermit, DialResult};
+use super::{Connections, route};
 use crate::cause::{Cause, Step};
 use crate::config::Settings;
 use crate::epmd::Directory;
-use crate::inner::Inner;
 use crate::resolver::Route;
 
 /// The number of attempts to make when the peer prefers its own attempt but that never arrives.
@@ -38,9 +37,13 @@ pub(super) const EXPECTED_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to a node, or joins the attempt that is already in progress.
-pub(crate) async fn connect(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+pub(crate) async fn connect(
+    connections: &Arc<Connections>,
+    peer: &NodeName,
+    intent: ConnectIntent,
+) -> Result<(), Cause> {
     loop {
-        match join_attempt(node, peer, intent).await {
+        match join_attempt(connections, peer, intent).await {
             // We joined an attempt that rejected the new incarnation. Try again.
             Err(Cause::Restarted { creation }) if intent.accepts_restarted(creation) => {}
             result => return result,
@@ -48,32 +51,33 @@ pub(crate) async fn connect(node: &Arc<Inner>, peer: &NodeName, intent: ConnectI
     }
 }
 
-async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
-    if *peer == node.name {
+async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+    if peer == connections.context.name() {
         return Err(Cause::Itself);
     }
-    if let Ok(true) = timeout(INCOMING_TIMEOUT, node.connections.wait_for_incoming(peer)).await {
+    if let Ok(true) = timeout(INCOMING_TIMEOUT, connections.table.wait_for_incoming(peer)).await {
         return Ok(());
     }
-    let mut outcome = match node.connections.begin_dial(peer, intent) {
+    let mut outcome = match connections.table.begin_dial(peer, intent) {
         DialDecision::Up => return Ok(()),
         DialDecision::Refused(cause) => return Err(cause),
         DialDecision::Wait(outcome) => outcome,
         DialDecision::Dial { sender, outcome, arrived } => {
-            let (tasks, node, peer) = (node, Arc::clone(node), peer.clone());
-            let end = DialGuard(Arc::clone(&node), peer.clone());
-            let span = info_span!("connection", node = %node.name, %peer, direction = "out", hidden = field::Empty);
+            let (context, connections, peer) = (&connections.context, Arc::clone(connections), peer.clone());
+            let end = DialGuard(Arc::clone(&connections), peer.clone());
+            let span =
+                info_span!("connection", node = %context.name(), %peer, direction = "out", hidden = field::Empty);
             let dial = async move {
                 let result = tokio::select! {
-                    result = dial(&node, &peer, intent) => result,
+                    result = dial(&connections, &peer, intent) => result,
                     () = arrived.notified() => Ok(()),
                 };
-                node.metrics.record_connect("out", result.as_ref().map(|_| ()));
+                connections.context.metrics().record_connect("out", result.as_ref().map(|_| ()));
                 drop(end);
                 sender.send_replace(Some(result));
             };
             // Use a separate task: other callers wait for this attempt too, and this caller may be cancelled.
-            tasks.spawn(dial.instrument(span));
+            context.spawn(dial.instrument(span));
             outcome
         }
     };
@@ -81,53 +85,55 @@ async fn join_attempt(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent)
     outcome.unwrap_or(Err(Cause::Stopped))
 }
 
-async fn dial(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     for _ in 0..MAX_CLASHES {
-        match attempt(node, peer, intent).await {
-            Err(Cause::NameClash) if peer_connects(node, peer).await => return Ok(()),
+        match attempt(connections, peer, intent).await {
+            Err(Cause::NameClash) if peer_connects(connections, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
             // A peer that we cannot reach may be connecting to us.
-            Err(_) if timeout(INCOMING_TIMEOUT, node.connections.wait_for_incoming(peer)).await == Ok(true) => {
+            Err(_) if timeout(INCOMING_TIMEOUT, connections.table.wait_for_incoming(peer)).await == Ok(true) => {
                 return Ok(());
             }
             result => return result,
         }
     }
-    Err(Cause::for_rejected_name(&node.name))
+    Err(Cause::for_rejected_name(connections.context.name()))
 }
 
 /// Waits for the peer's own attempt, which may still be in transit, and returns whether it succeeded.
-async fn peer_connects(node: &Inner, peer: &NodeName) -> bool {
-    timeout(INCOMING_TIMEOUT, node.connections.wait_connected(peer)).await.is_ok()
-        || timeout(node.settings.limits.setup_time, node.connections.wait_for_incoming(peer)).await == Ok(true)
+async fn peer_connects(connections: &Connections, peer: &NodeName) -> bool {
+    timeout(INCOMING_TIMEOUT, connections.table.wait_connected(peer)).await.is_ok()
+        || timeout(connections.context.limits().setup_time, connections.table.wait_for_incoming(peer)).await == Ok(true)
 }
 
 /// A guard that unregisters the attempt, even if the task is cancelled because the node stops.
-struct DialGuard(Arc<Inner>, NodeName);
+struct DialGuard(Arc<Connections>, NodeName);
 
 impl Drop for DialGuard {
     fn drop(&mut self) {
-        self.0.connections.end_dial(&self.1);
+        self.0.table.end_dial(&self.1);
     }
 }
 
-async fn attempt(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
-    let set_step = |step| node.connections.set_step(peer, step);
+async fn attempt(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+    let set_step = |step| connections.table.set_step(peer, step);
     // A hint may be wrong, so any failure falls back to the resolver. The hint's error is reported if the resolver
     // returns the same addresses.
     let mut hinted = None;
-    if let Some(addresses) = locate_by_hint(node, peer).await {
-        match attempt_at(node, peer, intent, addresses.clone(), HINT_TIMEOUT).await {
+    if let Some(addresses) = locate_by_hint(connections, peer).await {
+        match attempt_at(connections, peer, intent, addresses.clone(), HINT_TIMEOUT).await {
             Ok(()) => return Ok(()),
             Err(cause) => hinted = Some((addresses, cause)),
         }
     }
     set_step(Step::Resolving);
-    let found = route::find(&node.settings, &node.directory, peer, || set_step(Step::Epmd)).await;
+    let found =
+        route::find(connections.context.settings(), &connections.directory, peer, || set_step(Step::Epmd)).await;
     match (found, hinted) {
         (Ok(addresses), Some((tried, cause))) if tried == addresses => Err(cause),
         (Ok(addresses), hinted) => {
-            let result = attempt_at(node, peer, intent, addresses, node.settings.limits.setup_time).await;
+            let result =
+                attempt_at(connections, peer, intent, addresses, connections.context.limits().setup_time).await;
             result.map_err(|cause| restart_or(hinted, cause))
         }
         (Err(cause), hinted) => Err(restart_or(hinted, cause)),
@@ -144,39 +150,44 @@ fn restart_or(hinted: Option<(Vec<SocketAddr>, Cause)>, cause: Cause) -> Cause {
 }
 
 /// Looks up the peer's port at the address that discovery reported.
-async fn locate_by_hint(node: &Inner, peer: &NodeName) -> Option<Vec<SocketAddr>> {
-    let address = node.hints.get(peer).filter(|_| node.settings.resolver.resolves_hosts())?;
-    node.connections.set_step(peer, Step::Epmd);
-    let located = route::locate(&node.settings, &node.directory, peer, Route::host([address]), || ());
+async fn locate_by_hint(connections: &Connections, peer: &NodeName) -> Option<Vec<SocketAddr>> {
+    let address = connections.hints.get(peer).filter(|_| connections.context.settings().resolver.resolves_hosts())?;
+    connections.table.set_step(peer, Step::Epmd);
+    let located =
+        route::locate(connections.context.settings(), &connections.directory, peer, Route::host([address]), || ());
     timeout(HINT_TIMEOUT, located).await.ok()?.ok()
 }
 
 /// Connects through one of these addresses. `limit` is the connect timeout for each.
 async fn attempt_at(
-    node: &Arc<Inner>,
+    connections: &Arc<Connections>,
     peer: &NodeName,
     intent: ConnectIntent,
     addresses: Vec<SocketAddr>,
     limit: Duration,
 ) -> Result<(), Cause> {
-    let set_step = |step| node.connections.set_step(peer, step);
+    let set_step = |step| connections.table.set_step(peer, step);
     set_step(Step::Connecting);
-    let mut permit = node.connections.dial_permit().await;
-    let stream =
-        with_permit(&mut permit, EXPECTED_CONNECT_TIME, route::open(&node.settings, peer, addresses, limit)).await?;
-    if with_permit(&mut permit, EXPECTED_CONNECT_TIME, node.connections.yield_to_incoming(peer)).await {
+    let mut permit = connections.table.dial_permit().await;
+    let stream = with_permit(
+        &mut permit,
+        EXPECTED_CONNECT_TIME,
+        route::open(connections.context.settings(), peer, addresses, limit),
+    )
+    .await?;
+    if with_permit(&mut permit, EXPECTED_CONNECT_TIME, connections.table.yield_to_incoming(peer)).await {
         return Ok(());
     }
     set_step(Step::Handshake);
     // If the peer's own attempt has succeeded by now, keep that connection.
-    let is_stale = || node.connections.get(peer.as_atom()).is_none();
-    let refuses = |creation| !intent.accepts_restarted(creation) && node.connections.has_restarted(peer, creation);
-    let handshake = run_handshake(stream, node.local(), peer, node.cookies.get(peer), is_stale, refuses);
+    let is_stale = || connections.table.get(peer.as_atom()).is_none();
+    let refuses = |creation| !intent.accepts_restarted(creation) && connections.table.has_restarted(peer, creation);
+    let handshake = run_handshake(stream, connections.local(), peer, connections.cookies.get(peer), is_stale, refuses);
     let completed = with_permit(&mut permit, EXPECTED_HANDSHAKE_TIME, handshake).await;
-    match completed.inspect_err(|_| node.connections.handshake_failed(peer))? {
+    match completed.inspect_err(|_| connections.table.handshake_failed(peer))? {
         Some(CompletedHandshake { stream, peer }) => {
-            let replace = node.name > peer.name;
-            NewConnection { peer, stream, last: Vec::new(), replace, guest: None }.start(node)
+            let replace = *connections.context.name() > peer.name;
+            NewConnection { peer, stream, last: Vec::new(), replace, guest: None }.start(connections)
         }
         None => Ok(()),
     }

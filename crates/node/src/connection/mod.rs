@@ -1,16 +1,22 @@
-//! A connection to one peer. Outgoing signals go through [`send_state`] and [`queue`], and incoming signals through
-//! [`reader`] and [`dispatch`].
+//! Connections to peers. [`Connections`] opens, accepts and tracks them, and a [`Connection`] is one of them.
+//!
+//! Outgoing signals go through [`send_state`] and [`queue`]. The [`reader`] passes incoming frames to a
+//! [`ConnectionHandler`], so this module knows nothing about processes or calls.
 
 pub(crate) mod accept;
 mod backpressure;
 mod blocklist;
 mod budget;
+mod connections;
+mod cookies;
+mod dependents;
 pub(crate) mod dial;
-mod dispatch;
-pub(crate) mod guests;
+mod guests;
+mod handler;
 pub(crate) mod handshake;
-pub(crate) mod hints;
+mod hints;
 mod incarnations;
+mod own_name;
 #[cfg(test)]
 mod protocol_tests;
 mod queue;
@@ -18,11 +24,12 @@ mod reader;
 mod route;
 mod send;
 mod send_state;
-pub(crate) mod start;
+mod start;
 pub(crate) mod stream;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
+mod tick_time;
 mod writer;
 
 use std::net::SocketAddr;
@@ -35,13 +42,20 @@ use beamline_term::{Pid, Port};
 use tokio::sync::{Notify, watch};
 
 use self::queue::Cost;
-pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, payload};
 use self::send_state::{SendState, Sink, Socket, WriteAction};
+use self::tick_time::TickSchedule;
 use crate::config::Limits;
 use crate::events::DownReason;
 use crate::metrics::ConnectionMetrics;
-use crate::process::LinkedProcesses;
-use crate::tick_time::TickSchedule;
+
+pub(crate) use self::connections::Connections;
+pub use self::connections::NodeSet;
+pub(crate) use self::cookies::Cookies;
+pub(crate) use self::dependents::Dependents;
+pub(crate) use self::handler::{ConnectionHandler, FRAMES_PER_YIELD, FrameCounts, ReadState};
+pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, payload};
+pub(crate) use self::table::ConnectIntent;
+pub use self::tick_time::{TickTime, TickTimeChange};
 
 /// A connection's socket addresses, and the Erlang port that represents it in tools.
 #[derive(Debug, Clone)]
@@ -68,8 +82,7 @@ pub(crate) struct Connection {
     /// The latest schedule, if the tick time has changed since the connection started.
     tick_schedule: watch::Sender<Option<TickSchedule>>,
     closed: watch::Sender<Option<DownReason>>,
-    /// The processes that have links or monitors over this connection.
-    pub(crate) linked_processes: LinkedProcesses,
+    pub(crate) dependents: Dependents,
 }
 
 impl std::fmt::Debug for Connection {
@@ -101,7 +114,7 @@ impl Connection {
             received: AtomicBool::new(true),
             tick_schedule: watch::Sender::new(None),
             closed: watch::Sender::new(None),
-            linked_processes: LinkedProcesses::default(),
+            dependents: Dependents::default(),
         }
     }
 
@@ -216,7 +229,7 @@ impl Connection {
 impl Connection {
     /// Returns whether the connection has too many links and monitors. Each of them, and each call in progress, holds
     /// an `Arc` of the connection, so no separate counter is needed.
-    fn has_too_many_links(self: &Arc<Connection>) -> bool {
+    pub(crate) fn has_too_many_links(self: &Arc<Connection>) -> bool {
         Arc::strong_count(self) > self.limits.ties
     }
 

@@ -8,10 +8,9 @@ use tracing::{Instrument, Span};
 
 use super::guests::GuestName;
 use super::stream::HandshakeStream;
-use super::{Connection, SocketAddresses, reader, writer};
+use super::{Connection, Connections, SocketAddresses, reader, writer};
 use crate::cause::Cause;
 use crate::events::DownReason;
-use crate::inner::Inner;
 use crate::transport::Channel;
 
 /// A connection whose handshake is complete but whose tasks have not started yet.
@@ -38,34 +37,33 @@ impl NewConnection {
     ///
     /// # Errors
     /// Fails if an existing connection takes precedence, or if the node is stopping.
-    pub(crate) fn start(self, node: &Arc<Inner>) -> Result<(), Cause> {
+    pub(crate) fn start(self, connections: &Arc<Connections>) -> Result<(), Cause> {
         let NewConnection { peer, stream, last, replace, guest } = self;
-        let metrics = node.metrics.connection(&peer);
+        let handler = connections.handler.upgrade().ok_or(Cause::Stopped)?;
+        let metrics = connections.context.metrics().connection(&peer);
         let (local, remote) = (stream.channel.local, stream.channel.peer);
-        let addresses = SocketAddresses { port: node.ids.port(), local, remote };
-        let connection = Arc::new(Connection::new(peer, addresses, &node.settings.limits, metrics));
+        let addresses = SocketAddresses { port: connections.context.ids().port(), local, remote };
+        let connection = Arc::new(Connection::new(peer, addresses, connections.context.limits(), metrics));
         let notify = |earlier: Option<&Arc<Connection>>| {
             if let Some(earlier) = earlier {
-                node.notify_down(earlier, &DownReason::WaitPending);
+                connections.notify_down(&*handler, earlier, &DownReason::WaitPending);
             }
-            node.notify_up(&connection);
+            connections.notify_up(&*handler, &connection);
         };
-        if let Some(earlier) = node.connections.install(&connection, replace, notify).map_err(|()| Cause::NameClash)? {
+        if let Some(earlier) = connections.table.install(&connection, replace, notify).map_err(|()| Cause::NameClash)? {
             earlier.close(DownReason::WaitPending);
-            node.connection_lost(&earlier);
+            connections.record_closed(&earlier);
+            handler.connection_lost(&earlier);
         }
         // The node began to stop during the handshake, and may have missed this connection.
-        if node.is_stopping() {
-            connection.close(DownReason::Stopped);
-            if node.connections.remove(&connection, || ()) {
-                node.fail_pending_requests(&connection);
-            }
+        if connections.context.is_stopping() {
+            connections.abort(&*handler, &connection);
             return Err(Cause::Stopped);
         }
         let span = Span::current();
         span.record("hidden", connection.is_hidden());
         let HandshakeStream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
-        let ticks = node.tick_schedule();
+        let ticks = connections.tick_schedule();
         let writer = Arc::clone(&connection);
         let write_task = async move {
             let sent = tokio::select! {
@@ -77,18 +75,16 @@ impl NewConnection {
             }
             writer::run(writer, write, ticks.interval, ticks.max_silent).await;
         };
-        node.spawn(write_task.instrument(span.clone()));
-        let task_node = Arc::clone(node);
+        connections.context.spawn(write_task.instrument(span.clone()));
+        let task_connections = Arc::clone(connections);
         let read_task = async move {
             let _guest = guest;
-            let reason = reader::run(&task_node, &connection, read, buffer).await;
+            let reason = reader::run(&task_connections.context, &*handler, &connection, read, buffer).await;
             connection.close(reason);
             let reason = connection.closed().await;
-            if task_node.connections.remove(&connection, || task_node.notify_down(&connection, &reason)) {
-                task_node.connection_lost(&connection);
-            }
+            task_connections.remove(&*handler, &connection, &reason);
         };
-        node.spawn(read_task.instrument(span));
+        connections.context.spawn(read_task.instrument(span));
         Ok(())
     }
 }

@@ -77,9 +77,10 @@ async fn gauge_shows_bytes_that_peer_has_not_read() {
 /// Runs a reader on the socket, closes the connection, and checks that the reader exits.
 async fn reads_until_closed(socket: ReadHalf) {
     let node = Node::builder("a@h").cookie("secret").epmd(Epmd::None).transport(Memory::new()).start().await.unwrap();
-    let (inner, connection) = (Arc::clone(node.inner()), Arc::new(new_connection(&Limits::default())));
+    let (context, handler) = (Arc::clone(node.context()), node.connections().handler.upgrade().unwrap());
+    let connection = Arc::new(new_connection(&Limits::default()));
     let read = Arc::clone(&connection);
-    let reader = tokio::spawn(async move { reader::run(&inner, &read, socket, BytesMut::new()).await });
+    let reader = tokio::spawn(async move { reader::run(&context, &*handler, &read, socket, BytesMut::new()).await });
     sleep(Duration::from_millis(20)).await;
     connection.close(DownReason::Flooded);
     assert_eq!(timeout(TIMEOUT, reader).await.expect("the reader exits").unwrap(), DownReason::Flooded);

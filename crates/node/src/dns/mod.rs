@@ -195,6 +195,10 @@ impl Dns {
         *current = Some(Arc::clone(&config));
         Ok(config)
     }
+
+    /// The old name of [`MAX_TTL`](Self::MAX_TTL).
+    #[deprecated(since = "0.2.0", note = "use `MAX_TTL`")]
+    pub const LONGEST: Duration = Self::MAX_TTL;
 }
 
 /// Reads a small system file on a blocking thread.

@@ -1,7 +1,7 @@
 //! Settings from the environment variables that `erl` and the `mix release` start script read.
 //!
 //! With these, a Rust service can be deployed with the same `env.sh` as your Elixir services. Most programs only need
-//! [`Node::from_env`]. [`Environment`] also reports where each setting came from.
+//! [`Node::from_env`](crate::Node::from_env). [`Environment`] also reports where each setting came from.
 //!
 //! | variable | meaning |
 //! | --- | --- |
@@ -23,12 +23,10 @@ use std::io;
 use std::path::PathBuf;
 
 use beamline_proto::{NameError, NodeName};
-
-use crate::builder::NodeBuilder;
-use crate::epmd::Epmd;
-use crate::error_chain::ErrorChain;
-use crate::node::Node;
 use command_line::Flag;
+
+use crate::error_chain::ErrorChain;
+
 pub use cookie::CookieError;
 pub use erl_flags::{ErlFlagError, ErlFlags};
 pub use host_name::{long_host, short_host};
@@ -288,39 +286,18 @@ fn ignored(flag: Flag, is_repeated: bool) -> IgnoredFlag {
     IgnoredFlag { flag: flag.name, source: flag.source, is_repeated }
 }
 
-fn process_variable(name: &str) -> Option<String> {
-    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+/// Fails if `ERL_EPMD_PORT` is set but is not a port.
+pub(crate) fn check_epmd_port() -> Result<(), EnvironmentError> {
+    if let Some(value) = process_variable("ERL_EPMD_PORT").filter(|value| !value.is_empty())
+        && value.trim().parse::<u16>().ok().is_none_or(|port| port == 0)
+    {
+        return Err(EnvironmentError::EpmdPort { value });
+    }
+    Ok(())
 }
 
-impl Node {
-    /// Creates a builder from the [environment variables](crate::environment) of `mix release` and `erl`.
-    ///
-    /// The cookie can also come from a file (see [`cookie::find`]). `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` have their
-    /// usual meaning.
-    ///
-    /// ```no_run
-    /// # use beamline::node::Node;
-    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-    /// // RELEASE_NODE=prices RELEASE_COOKIE=secret ERL_AFLAGS="-kernel net_ticktime 15"
-    /// let node = Node::from_env()?.start().await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// Fails if the name or cookie is missing, a value is invalid, or a flag requests TLS.
-    pub fn from_env() -> Result<NodeBuilder, EnvironmentError> {
-        let environment = Environment::read()?;
-        let name = environment.node_name()?.ok_or(EnvironmentError::NoName)?;
-        if let Some(value) = process_variable("ERL_EPMD_PORT").filter(|value| !value.is_empty())
-            && value.trim().parse::<u16>().ok().is_none_or(|port| port == 0)
-        {
-            return Err(EnvironmentError::EpmdPort { value });
-        }
-        let cookie = cookie::find(None, None, process_variable)?;
-        let builder = Node::builder(name.to_string()).epmd(Epmd::from_env()).erl_flags(environment.flags);
-        Ok(builder.cookie(cookie))
-    }
+pub(crate) fn process_variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
 }
 
 #[cfg(test)]

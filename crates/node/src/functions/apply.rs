@@ -9,7 +9,8 @@ use beamline_term::codec::{Decoder, tag};
 use beamline_term::{DecodeError, ExportFun, Term, atom};
 use bytes::{Buf, Bytes};
 
-use super::{FunctionName, FunctionNameRef, Raise};
+use super::{FunctionNameRef, Raise};
+use crate::function_name::FunctionName;
 use crate::process::Mfa;
 
 /// The maximum nesting of `apply` calls. Deeper calls fail with `undef`, and real ones need at most two levels.

@@ -19,12 +19,16 @@ use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 
+use crate::function_name::FunctionName;
 use crate::process::{EntryPoint, Mfa, detached};
 
 pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
 pub use closure::Function;
 pub(crate) use inline_score::InlineScore;
 pub use raise::{Kind, Raise};
+
+/// The calling node of a request that does not identify one. It can only call functions that are open to every node.
+pub(crate) const UNKNOWN_CALLER: Atom = Atom::from_static("");
 
 pub(crate) type CallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Raise>> + Send>>;
 /// A map with a randomly seeded hasher that is faster than the standard one.
@@ -240,6 +244,16 @@ impl Module {
         self.access = access;
         self
     }
+
+    /// The old name of [`function_with_origin`](Module::function_with_origin).
+    #[deprecated(since = "0.2.0", note = "use `function_with_origin`")]
+    pub fn function_from<F, Fut>(self, name: &'static str, arity: usize, function: F) -> Module
+    where
+        F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
+    {
+        self.function_with_origin(name, arity, function)
+    }
 }
 
 /// Wraps a function that takes an [`Origin`] and untyped arguments.
@@ -265,27 +279,6 @@ where
     }))
 }
 
-/// The module and function name of a call.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct FunctionName {
-    /// The module, such as `Elixir.AppB` or `erlang`.
-    pub module: Atom,
-    /// The function.
-    pub function: Atom,
-}
-
-impl From<(&'static str, &'static str)> for FunctionName {
-    fn from((module, function): (&'static str, &'static str)) -> FunctionName {
-        FunctionName { module: Atom::from_static(module), function: Atom::from_static(function) }
-    }
-}
-
-impl From<(Atom, Atom)> for FunctionName {
-    fn from((module, function): (Atom, Atom)) -> FunctionName {
-        FunctionName { module, function }
-    }
-}
-
 /// A [`FunctionName`] borrowed from a request, so that most lookups need no copy.
 #[derive(Clone, Copy)]
 pub(crate) struct FunctionNameRef<'a> {
@@ -307,11 +300,13 @@ impl<'a> From<&'a FunctionName> for FunctionNameRef<'a> {
 }
 
 /// The table of a node's exported modules.
+#[derive(Default)]
 pub(crate) struct FunctionTable(ArcSwap<HashMap<&'static str, Module>>);
 
 impl FunctionTable {
-    pub(crate) fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
-        let table = FunctionTable(ArcSwap::default());
+    #[cfg(test)]
+    fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
+        let table = FunctionTable::default();
         modules.into_iter().for_each(|module| table.add(module));
         table
     }

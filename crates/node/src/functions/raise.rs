@@ -4,9 +4,9 @@ use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Term};
 use bytes::Bytes;
 
-use super::FunctionName;
 use crate::error::{CallError, SendError};
 use crate::error_chain::ErrorChain;
+use crate::function_name::FunctionName;
 use crate::process::Mfa;
 use crate::reason::Reason;
 

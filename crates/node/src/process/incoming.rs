@@ -10,16 +10,14 @@ use bytes::Bytes;
 
 use super::linked::ConnectionRef;
 use super::message::reason;
-use super::{Message, ProcessState};
-use crate::call::Outcome;
+use super::{Message, Outcome, ProcessState, Processes};
 use crate::connection::Connection;
 use crate::destination::Destination;
-use crate::inner::Inner;
 
-impl Inner {
+impl Processes {
     pub(crate) fn handle_link(&self, connection: &Arc<Connection>, from: Pid, to: Pid) {
         let line = ConnectionRef(Arc::clone(connection));
-        let linked = self.process(&to).and_then(|process| {
+        let linked = self.get(&to).and_then(|process| {
             process.with(|state| {
                 // If the connection has closed, the peer knows that too.
                 if !state.attach(&line, process.number) {
@@ -46,7 +44,7 @@ impl Inner {
         let acknowledge = |from: &Pid, to: &Pid| {
             let _ = connection.send(&Control::UnlinkIdAck { id, from: to.clone(), to: from.clone() }, |_| {});
         };
-        let done = self.process(&to).and_then(|process| {
+        let done = self.get(&to).and_then(|process| {
             process.with(|state| {
                 state.links.unlinked(&from, &line);
                 // Acknowledge under the lock, so that no other signal to that process is sent first.
@@ -59,14 +57,14 @@ impl Inner {
     }
 
     pub(crate) fn handle_unlink_ack(&self, connection: &Arc<Connection>, id: u64, from: &Pid, to: &Pid) {
-        if let Some(process) = self.process(to) {
+        if let Some(process) = self.get(to) {
             let line = ConnectionRef(Arc::clone(connection));
             process.with(|state| state.links.unlink_acknowledged(from, id, &line));
         }
     }
 
     pub(crate) fn handle_linked_exit(&self, connection: &Arc<Connection>, from: &Pid, to: &Pid, exit_reason: &Bytes) {
-        if let Some(process) = self.process(to) {
+        if let Some(process) = self.get(to) {
             process.linked_exit(from, Some(&ConnectionRef(Arc::clone(connection))), exit_reason);
         }
     }
@@ -74,14 +72,12 @@ impl Inner {
     /// Handles a peer's `exit/2` to a pid, name or alias.
     pub(crate) fn handle_exit(&self, from: &Pid, to: &Destination, exit_reason: Bytes) {
         let process = match to {
-            Destination::Pid(pid) => self.process(pid),
-            Destination::Name(name) | Destination::Remote(name, _) => self.processes.named(name),
-            Destination::Alias(alias) => {
-                match self.ids.number_of(alias).and_then(|number| self.processes.by_alias(number)) {
-                    Some(process) if process.with(|state| state.is_alias(alias)) == Some(true) => Some(process),
-                    _ => None,
-                }
-            }
+            Destination::Pid(pid) => self.get(pid),
+            Destination::Name(name) | Destination::Remote(name, _) => self.table.named(name),
+            Destination::Alias(alias) => match self.by_alias(alias) {
+                Some(process) if process.with(|state| state.is_alias(alias)) == Some(true) => Some(process),
+                _ => None,
+            },
         };
         if let Some(process) = process {
             process.exit(from, exit_reason);
@@ -114,12 +110,7 @@ impl Inner {
         // The name has moved to another process. Its previous owner is among the processes registered with this
         // connection.
         if !found && matches!(to, Target::Name(_)) {
-            connection
-                .linked_processes
-                .members()
-                .into_iter()
-                .filter_map(|number| self.processes.get(number))
-                .any(unwatch);
+            connection.dependents.members().into_iter().filter_map(|number| self.table.get(number)).any(unwatch);
         }
     }
 
@@ -131,25 +122,25 @@ impl Inner {
         exit_reason: Bytes,
     ) {
         // A call uses the pid of a process, but its DOWN belongs to the pending call.
-        if self.pending_calls.complete(&self.ids, reference, Outcome::Down(exit_reason.clone())) {
+        if self.pending_calls.complete(self.context.ids(), reference, Outcome::Down(exit_reason.clone())) {
             return;
         }
-        if let Some(process) = self.process(to) {
+        if let Some(process) = self.get(to) {
             self.fire_monitor(&process, reference, Some(&ConnectionRef(Arc::clone(connection))), &exit_reason);
         }
     }
 
     /// Delivers a message to the pending call or the process that owns an alias.
     pub(crate) fn deliver_to_alias(&self, alias: &Reference, payload: Bytes) {
-        let Some(number) = self.ids.number_of(alias) else { return };
-        let Some(process) = self.processes.by_alias(number) else {
-            self.pending_calls.complete(&self.ids, alias, Outcome::Reply(payload));
+        let Some(number) = self.context.ids().number_of(alias) else { return };
+        let Some(process) = self.table.by_alias(number) else {
+            self.pending_calls.complete(self.context.ids(), alias, Outcome::Reply(payload));
             return;
         };
         let unwatched = process.with(|state| {
             let through = state.links.deliver_to_alias(alias)?;
             if through.spent {
-                self.processes.remove_alias(number);
+                self.table.remove_alias(number);
                 // The monitor signal may still be pending.
                 state.pending.demonitor(alias);
             }
@@ -165,8 +156,8 @@ impl Inner {
     pub(crate) fn break_links(&self, connection: &Arc<Connection>) {
         let line = ConnectionRef(Arc::clone(connection));
         let noconnection = reason("noconnection");
-        for number in connection.linked_processes.close() {
-            let Some(process) = self.processes.get(number) else { continue };
+        for number in connection.dependents.close() {
+            let Some(process) = self.table.get(number) else { continue };
             process.with(|state| {
                 let lost = state.links.lost(&line);
                 for (reference, watch) in lost.watches {

@@ -15,19 +15,17 @@ use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::Process;
 use super::entry_point::EntryPoint;
 use super::linked::ConnectionRef;
 use super::message::reason;
 use super::remote::DeferredExits;
 use super::state::{ExitedProcess, ProcessState, SpawnInfo};
-use crate::call::Outcome;
+use super::{Outcome, Processes};
 use crate::destination::Destination;
-use crate::inner::Inner;
 
 /// A guard that unregisters a process and notifies its links and monitors, however its task finishes.
 struct ExitGuard {
-    node: Arc<Inner>,
+    processes: Arc<Processes>,
     process: Arc<ProcessState>,
     /// Whether the code ran to completion. If not, and there is no exit reason, the runtime was shut down.
     done: bool,
@@ -35,7 +33,7 @@ struct ExitGuard {
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
-        self.node.process_exited(&self.process, if self.done { "normal" } else { "killed" });
+        self.processes.process_exited(&self.process, if self.done { "normal" } else { "killed" });
     }
 }
 
@@ -58,7 +56,7 @@ async fn as_process<T>(address: usize, code: impl Future<Output = T>) -> T {
 
 /// A guard that terminates a starting process if the caller stops waiting, so that its name is free for a retry.
 struct PendingStart<'a> {
-    node: &'a Arc<Inner>,
+    processes: &'a Arc<Processes>,
     parent: &'a Arc<ProcessState>,
     pid: Option<&'a Pid>,
     /// The exit reason to use in that case.
@@ -70,8 +68,8 @@ impl Drop for PendingStart<'_> {
         // If the parent has exited, the link already terminates the child with the parent's reason.
         if let Some(pid) = self.pid.filter(|_| self.parent.is_alive()) {
             // Unlink first, so that the parent does not exit too.
-            self.node.unlink(self.parent, pid);
-            self.node.exit(self.parent, pid, &Term::atom(self.reason));
+            self.processes.unlink(self.parent, pid);
+            self.processes.exit(self.parent, pid, &Term::atom(self.reason));
         }
     }
 }
@@ -95,32 +93,32 @@ impl StartMode {
     }
 }
 
-impl Inner {
+impl Processes {
     /// Creates a process that has no task yet.
-    pub(crate) fn new_process(&self, spawn_info: SpawnInfo) -> Arc<ProcessState> {
-        self.insert_process(self.ids.pid(), spawn_info)
+    fn new_process(&self, spawn_info: SpawnInfo) -> Arc<ProcessState> {
+        self.insert_process(self.context.ids().pid(), spawn_info)
     }
 
     /// Creates the process for a built-in service, optionally with a fixed pid. Its mailbox can hold the largest
     /// message that a connection accepts.
     pub(crate) fn new_service(&self, function: &'static str, pid: Option<Pid>) -> Arc<ProcessState> {
-        let pid = pid.unwrap_or_else(|| self.ids.pid());
+        let pid = pid.unwrap_or_else(|| self.context.ids().pid());
         let process =
             self.insert_process(pid, SpawnInfo::child_of(&self.caller_process, EntryPoint::service(function)));
-        let limits = &self.settings.limits;
+        let limits = self.context.limits();
         process.mailbox.set_limit(limits.max_message.saturating_add(limits.mailbox_bytes));
         process
     }
 
     pub(crate) fn insert_process(&self, pid: Pid, spawn_info: SpawnInfo) -> Arc<ProcessState> {
-        let number = self.ids.number_of_pid(&pid).unwrap_or(u64::MAX);
-        let process = Arc::new(ProcessState::new(pid, number, spawn_info, self.settings.limits.mailbox_bytes));
-        self.processes.insert(number, Arc::clone(&process));
+        let number = self.context.ids().number_of_pid(&pid).unwrap_or(u64::MAX);
+        let process = Arc::new(ProcessState::new(pid, number, spawn_info, self.context.limits().mailbox_bytes));
+        self.table.insert(number, Arc::clone(&process));
         process
     }
 
     /// Spawns a child of `parent`.
-    pub(crate) fn spawn_process<F, Fut>(
+    pub(crate) fn spawn<F, Fut>(
         self: &Arc<Self>,
         parent: &Arc<ProcessState>,
         mode: StartMode,
@@ -128,16 +126,14 @@ impl Inner {
         run: F,
     ) -> (Pid, Option<Reference>)
     where
-        F: FnOnce(Process) -> Fut,
+        F: FnOnce(&Arc<ProcessState>) -> Fut,
         Fut: Future<Output = ()> + Send + 'static,
     {
         let process = self.new_process(SpawnInfo::child_of(parent, entry_point));
-        let mut guard = ExitGuard { node: Arc::clone(self), process: Arc::clone(&process), done: false };
+        let mut guard = ExitGuard { processes: Arc::clone(self), process: Arc::clone(&process), done: false };
         let monitor = self.attach_child(parent, &process.pid, mode);
-        let mut me = Process::new(self, &process);
-        me.parent = mode.links().then(|| parent.pid.clone());
         // A panic before the first await crashes the new process, not its parent.
-        match catch_unwind(AssertUnwindSafe(|| run(me))) {
+        match catch_unwind(AssertUnwindSafe(|| run(&process))) {
             Ok(future) => self.drive(guard, future),
             Err(panic) => {
                 guard.done = true;
@@ -156,7 +152,7 @@ impl Inner {
         result: oneshot::Receiver<T>,
         reason: &'static str,
     ) -> Option<T> {
-        let mut pending = PendingStart { node: self, parent, pid: Some(pid), reason };
+        let mut pending = PendingStart { processes: self, parent, pid: Some(pid), reason };
         let result = result.await.ok();
         pending.pid = None;
         result
@@ -168,9 +164,9 @@ impl Inner {
         let running = RUNNING.get();
         let process = match to {
             _ if running == 0 => None,
-            Destination::Pid(pid) => self.process(pid),
-            Destination::Name(name) => self.processes.named(name),
-            Destination::Remote(name, node) if *node == self.name => self.processes.named(name),
+            Destination::Pid(pid) => self.get(pid),
+            Destination::Name(name) => self.table.named(name),
+            Destination::Remote(name, node) if node == self.context.name() => self.table.named(name),
             _ => None,
         };
         let is_itself = |process: &Arc<ProcessState>| {
@@ -199,14 +195,14 @@ impl Inner {
         future: impl Future<Output = ()> + Send + 'static,
     ) -> Pid {
         let pid = process.pid.clone();
-        self.drive(ExitGuard { node: Arc::clone(self), process, done: false }, future);
+        self.drive(ExitGuard { processes: Arc::clone(self), process, done: false }, future);
         pid
     }
 
     fn drive(self: &Arc<Self>, guard: ExitGuard, future: impl Future<Output = ()> + Send + 'static) {
         let process = Arc::clone(&guard.process);
         let bytes = size_of_val(&future);
-        let task = self.runtime().spawn(async move {
+        let task = self.context.runtime().spawn(async move {
             let mut guard = guard;
             let (address, future) = (Arc::as_ptr(&guard.process).addr(), pin!(future));
             match as_process(address, catch_panic(future)).await {
@@ -215,20 +211,20 @@ impl Inner {
             }
         });
         process.set_task(task.abort_handle(), bytes);
-        if self.is_stopping() {
+        if self.context.is_stopping() {
             process.terminate(reason("killed"));
         }
     }
 
     /// Unregisters a process and notifies its links and monitors. A second call has no effect.
     pub(crate) fn process_exited(self: &Arc<Self>, process: &Arc<ProcessState>, fallback: &'static str) {
-        self.processes.remove(process.number);
+        self.table.remove(process.number);
         let ExitedProcess { reason, signals, name, exit_sender } = process.finish(fallback);
         if let Some(limit) = process.mailbox.exceeded_limit() {
             log_overflow(process, name.as_ref(), limit);
         }
         if let Some(name) = name {
-            self.processes.unregister_from(&name, process);
+            self.table.unregister_from(&name, process);
         }
         let (pid, mut deferred) = (&process.pid, DeferredExits::new());
         for alias in signals.aliases {
@@ -242,7 +238,7 @@ impl Inner {
                     self.send_or_defer_exit(process, &mut deferred, line, control, &reason);
                 }
                 None => {
-                    if let Some(peer) = self.process(&peer) {
+                    if let Some(peer) = self.get(&peer) {
                         peer.linked_exit(pid, None, &reason);
                     }
                 }
@@ -284,8 +280,8 @@ impl Inner {
                 );
             }
             None => {
-                if !self.pending_calls.complete(&self.ids, &reference, Outcome::Down(reason.clone()))
-                    && let Some(process) = self.process(&watcher.pid)
+                if !self.pending_calls.complete(self.context.ids(), &reference, Outcome::Down(reason.clone()))
+                    && let Some(process) = self.get(&watcher.pid)
                 {
                     self.fire_monitor(&process, &reference, None, reason);
                 }
@@ -294,8 +290,8 @@ impl Inner {
     }
 
     /// Kills all processes when the node stops.
-    pub(crate) fn kill_all_processes(&self) {
-        for process in self.processes.all() {
+    pub(crate) fn kill_all(&self) {
+        for process in self.table.all() {
             process.terminate(reason("killed"));
         }
     }

@@ -1,6 +1,6 @@
 //! Processes: tasks with a pid and a mailbox, which processes on any node can send to, link to and monitor.
 //!
-//! [`Process`] is the handle that a process's code uses. The submodules implement the node's side:
+//! [`Processes`] is the node's side. The handle that a process's code uses is in [`actor`](crate::actor).
 //!
 //! | module | contents |
 //! | --- | --- |
@@ -10,452 +10,152 @@
 //! | [`lifecycle`] | spawning and exiting |
 //! | [`outgoing`], [`remote`], [`pending`] | outgoing signals, sending them to peers, and holding them until that is possible |
 //! | [`incoming`], [`linked`] | signals from peers, and the processes to notify when a connection closes |
-//! | [`io`] | printing through the group leader |
-//! | [`node`] | the process methods of [`Node`](crate::Node) |
+//! | [`send`] | sending messages and replies |
+//! | [`pending_calls`] | the calls that wait for a reply, which bypasses the mailbox |
 //!
 //! The rules for links, monitors and aliases are in `beamline_proto::links`.
 
 mod entry_point;
 mod incoming;
-mod io;
 mod lifecycle;
 mod linked;
 mod mailbox;
 mod message;
-mod node;
 mod options;
 mod outgoing;
 mod pending;
+mod pending_calls;
 mod remote;
+mod send;
 mod state;
 mod table;
 
-use std::future::{Future, poll_fn};
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
-use std::time::Duration;
 
-use beamline_proto::NodeName;
 use beamline_proto::links::Alias;
-use beamline_term::{Atom, Pid, Reference, Term};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use tokio::task::coop::{consume_budget, unconstrained};
+use beamline_term::{Atom, Pid, Reference};
 
-pub use mailbox::Mark;
-pub use message::{Down, Exit, Message};
-pub use options::{AliasKind, MonitorOptions};
-pub use state::ProcessInfo;
-pub use table::LocalRegisterError;
+use crate::connection::Connections;
+use crate::context::NodeContext;
 
 pub(crate) use entry_point::{EntryPoint, Mfa};
 pub(crate) use lifecycle::{StartMode, catch_panic_as_term, panic_reason};
-pub(crate) use linked::{ConnectionRef, LinkedProcesses};
+pub(crate) use linked::ConnectionRef;
+pub use mailbox::Mark;
 pub(crate) use mailbox::PrivateQueue;
+pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
-pub(crate) use node::{alias, build_reply};
+pub use options::{AliasKind, MonitorOptions};
+pub(crate) use pending_calls::{Completer, MIN_SWEPT_TIMEOUT, Outcome, PendingCall, PendingCalls};
+pub(crate) use send::{alias, build_reply};
+pub use state::ProcessInfo;
 pub(crate) use state::{ProcessState, SpawnInfo};
+pub use table::LocalRegisterError;
 pub(crate) use table::ProcessTable;
 
-use crate::call::Call;
-use crate::connection;
-use crate::destination::Destination;
-use crate::error::SendError;
-use crate::functions::FunctionName;
-use crate::inner::Inner;
-use crate::reason::Reason;
-use crate::timer::Timer;
-
-/// A tokio task has a budget of 128 units per turn. At one unit per receive, a process would handle fewer messages per
-/// turn than one connection's reader delivers, and would fall behind.
-const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
-
-/// The handle through which a process receives, sends, links and monitors.
-///
-/// ```
-/// # use beamline::node::{Epmd, Listen, Node};
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
-/// let (sender, receiver) = tokio::sync::oneshot::channel();
-/// let pid = node.spawn(|mut me| async move {
-///     let mut sum = 0;
-///     while let Some(message) = me.receive().await {
-///         match message.decode::<i64>() {
-///             Ok(number) => sum += number,
-///             Err(_) => break, // exit on any other message
-///         }
-///     }
-///     let _ = sender.send(sum);
-/// });
-/// node.send(&pid, &1).await?;
-/// node.send(&pid, &2).await?;
-/// node.send(&pid, "sum").await?;
-/// assert_eq!(receiver.await?, 3);
-/// # Ok(())
-/// # }
-/// ```
-///
-/// A process runs as a tokio task. When an exit signal terminates it or its node stops, its code is cancelled at the
-/// current `.await`.
-pub struct Process {
-    pub(crate) node: Arc<Inner>,
-    pub(crate) state: Arc<ProcessState>,
-    pub(crate) taken: PrivateQueue,
-    /// The number of receives so far, for cooperative yielding.
-    pub(crate) receives: u8,
-    /// The parent, if it spawned this process with a link.
-    pub(crate) parent: Option<Pid>,
+/// All processes of a node, with their names, links, monitors and pending replies.
+// The alignment keeps the fields out of the cache line of the `Arc`'s counter, which every spawn changes.
+#[repr(align(64))]
+pub(crate) struct Processes {
+    context: Arc<NodeContext>,
+    connections: Arc<Connections>,
+    table: ProcessTable,
+    pending_calls: Arc<PendingCalls>,
+    caller_process: Arc<ProcessState>,
 }
 
-impl std::fmt::Debug for Process {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Process({:?})", self.state.pid)
-    }
-}
-
-impl Process {
-    /// Creates the handle for a process that the node itself starts.
-    pub(crate) fn new(node: &Arc<Inner>, process: &Arc<ProcessState>) -> Process {
-        Process {
-            node: Arc::clone(node),
-            state: Arc::clone(process),
-            taken: PrivateQueue::default(),
-            receives: 0,
-            parent: None,
+impl Processes {
+    pub(crate) fn new(connections: Arc<Connections>) -> Processes {
+        let context = Arc::clone(connections.context());
+        let caller = context.ids().pid();
+        let spawn_info = SpawnInfo {
+            parent: caller.clone(),
+            group_leader: caller.clone(),
+            entry_point: EntryPoint::service("user"),
+        };
+        let caller_process = Arc::new(ProcessState::new(caller, u64::MAX, spawn_info, 0));
+        Processes {
+            context,
+            connections,
+            table: ProcessTable::default(),
+            pending_calls: Arc::default(),
+            caller_process,
         }
     }
-}
 
-/// Receiving.
-impl Process {
-    /// Waits for the next message, in order of arrival.
-    ///
-    /// Returns `None` once the process is exiting. Its task is then cancelled at the next `.await`, so do any cleanup
-    /// in a `Drop` implementation or [trap exits](Process::trap_exit).
-    ///
-    /// This method is cancel safe: using it with `tokio::time::timeout` or `select!` loses no messages.
-    pub async fn receive(&mut self) -> Option<Message> {
-        self.receive_since(Mark::START, |_| true).await
+    pub(crate) fn context(&self) -> &Arc<NodeContext> {
+        &self.context
     }
 
-    /// Waits up to `time` for the next message. Returns `None` on timeout, or if the process is exiting.
-    pub async fn receive_within(&mut self, time: Duration) -> Option<Message> {
-        self.receive_matching_within(time, |_| true).await
+    pub(crate) fn connections(&self) -> &Arc<Connections> {
+        &self.connections
     }
 
-    /// Waits for the first message that matches a predicate. Each message is tested once, and the others stay in the
-    /// mailbox in order.
-    ///
-    /// ```
-    /// # async fn example(me: &mut beamline::node::Process) {
-    /// let stop = me.receive_matching(|message| message.is_tagged("stop", 2)).await;
-    /// # }
-    /// ```
-    pub async fn receive_matching(&mut self, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
-        self.receive_since(Mark::START, wanted).await
+    /// Returns the table for lookups. Only this module can change it.
+    pub(crate) fn table(&self) -> &ProcessTable {
+        &self.table
     }
 
-    /// Waits up to `time` for the first message that matches a predicate. Returns `None` on timeout, or if the process
-    /// is exiting.
-    pub async fn receive_matching_within(
-        &mut self,
-        time: Duration,
-        wanted: impl FnMut(&Message) -> bool,
-    ) -> Option<Message> {
-        within(time, self.receive_matching(wanted)).await.flatten()
+    pub(crate) fn pending_calls(&self) -> &Arc<PendingCalls> {
+        &self.pending_calls
     }
 
-    /// Returns the current end of the mailbox, so that [`receive_since`](Process::receive_since) can skip all earlier
-    /// messages.
-    pub fn mark(&self) -> Mark {
-        self.state.mailbox.mark()
+    /// Returns the pid that calls are sent from by default. It also receives the output of called functions.
+    pub(crate) fn caller(&self) -> &Pid {
+        &self.caller_process.pid
     }
 
-    /// Waits for the first matching message that arrived after `mark`. Use this for replies, to avoid scanning the
-    /// messages that were queued before the request.
-    pub async fn receive_since(&mut self, mark: Mark, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
-        self.node.wait_for_backlog(&self.state).await;
-        // With a busy mailbox this would never yield, which would starve other tasks and keep exit signals from
-        // terminating the process.
-        self.receives = self.receives.wrapping_add(1);
-        if self.receives.is_multiple_of(RECEIVES_PER_BUDGET_UNIT) {
-            consume_budget().await;
+    /// Returns the sender of the node's own messages, which works even after the [caller](Self::caller) has exited. It
+    /// is not in the table and has no links or monitors.
+    pub(crate) fn caller_process(&self) -> &Arc<ProcessState> {
+        &self.caller_process
+    }
+
+    /// Returns the process with this pid, if it is local and alive.
+    pub(crate) fn get(&self, pid: &Pid) -> Option<Arc<ProcessState>> {
+        self.table.get(self.context.ids().number_of_pid(pid)?)
+    }
+
+    /// Returns the process that owns an alias.
+    pub(crate) fn by_alias(&self, alias: &Reference) -> Option<Arc<ProcessState>> {
+        self.table.by_alias(self.context.ids().number_of(alias)?)
+    }
+
+    /// Removes a process that never ran.
+    pub(crate) fn discard(&self, process: &ProcessState) {
+        self.table.remove(process.number);
+    }
+
+    pub(crate) fn register(&self, name: &str, pid: &Pid) -> Result<(), LocalRegisterError> {
+        let name = Atom::new(name).map_err(|source| LocalRegisterError::NoAtom { text: name.to_owned(), source })?;
+        match self.get(pid) {
+            Some(process) => self.table.register(&name, &process),
+            None => Err(LocalRegisterError::NoProcess { pid: pid.clone() }),
         }
-        self.state.mailbox.receive(&mut self.taken, mark, wanted).await
     }
 
-    /// Returns the next message, if it arrived before `mark`.
-    pub(crate) fn receive_before(&mut self, mark: Mark) -> Option<Message> {
-        self.state.mailbox.receive_before(&mut self.taken, mark)
+    /// Removes a name. Returns `false` if it was not registered.
+    pub(crate) fn unregister(&self, name: &str) -> bool {
+        Atom::new(name).is_ok_and(|name| self.table.unregister(&name))
     }
 
-    /// Waits for a monitor's DOWN message. Returns `None` if this process is exiting.
-    pub async fn receive_down(&mut self, monitor: &Reference) -> Option<Down> {
-        self.receive_matching(|message| message.as_down_of(monitor).is_some()).await?.as_down_of(monitor)
-    }
-
-    /// Sets the size limit of the mailbox. If it is exceeded, the process exits with the reason `message_queue_limit`.
-    ///
-    /// Each message counts as its encoded size plus about 50 bytes. One message of over half the limit does not count,
-    /// so a process that keeps up can receive messages of any size. Defaults to
-    /// [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), which is 64 MiB.
-    pub fn set_mailbox_limit(&self, bytes: usize) {
-        self.state.mailbox.set_limit(bytes);
-    }
-}
-
-/// Runs a future with a timeout. A zero timeout polls it once, because a timer would take a millisecond.
-async fn within<T>(time: Duration, future: impl Future<Output = T>) -> Option<T> {
-    if !time.is_zero() {
-        return tokio::time::timeout(time, future).await.ok();
-    }
-    // A process that polls in a loop must still yield, so that other tasks run and it can be terminated.
-    consume_budget().await;
-    let mut future = pin!(unconstrained(future));
-    poll_fn(|context| match future.as_mut().poll(context) {
-        Poll::Ready(done) => Poll::Ready(Some(done)),
-        Poll::Pending => Poll::Ready(None),
-    })
-    .await
-}
-
-/// Sending and calling. Signals from this process to another one arrive in the order in which they were sent.
-impl Process {
-    /// Returns the pid of this process.
-    pub fn pid(&self) -> &Pid {
-        &self.state.pid
-    }
-
-    /// Returns the name of the node that this process runs on.
-    pub fn node_name(&self) -> &NodeName {
-        &self.node.name
-    }
-
-    /// Returns the parent's pid, if it spawned this process with a link.
-    pub fn parent(&self) -> Option<&Pid> {
-        self.parent.as_ref()
-    }
-
-    /// Sends a message from this process, like [`Node::send`](crate::Node::send).
-    ///
-    /// This connects first if necessary and waits while the send queue is full, so use [`tokio::time::timeout`] to
-    /// limit it. If the future is dropped while waiting, nothing is sent. Like in Erlang, a message to a process that
-    /// does not exist is dropped. Large binaries are sent without copying.
-    ///
-    /// # Errors
-    /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
-    pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
-        self.node.send_from(&self.state, to.into(), connection::payload(message)?).await
-    }
-
-    /// Calls a function on a node, like [`Node::call`](crate::Node::call).
-    pub fn call<T: DeserializeOwned + Send + 'static>(
-        &self,
-        peer: &NodeName,
-        function: impl Into<FunctionName>,
-        arguments: impl Serialize,
-    ) -> Call<T> {
-        Call::function(&self.node, peer, function.into(), &arguments).sent_from(self.pid().clone())
-    }
-
-    /// Calls a local or remote `GenServer`, like [`Node::call_server`](crate::Node::call_server). The reply bypasses
-    /// the mailbox.
-    pub fn call_server<T: DeserializeOwned + Send + 'static>(
-        &self,
-        server: impl Into<Destination>,
-        request: impl Serialize,
-    ) -> Call<T> {
-        Call::to(&self.node, server.into(), &request).sent_from(self.pid().clone())
-    }
-
-    /// The old name of [`call_server`](Process::call_server).
-    #[deprecated(since = "0.2.0", note = "use `call_server`")]
-    pub fn server_call<T: DeserializeOwned + Send + 'static>(
-        &self,
-        server: impl Into<Destination>,
-        request: impl Serialize,
-    ) -> Call<T> {
-        self.call_server(server, request)
-    }
-
-    /// Sends `message` after `time`, unless the timer is cancelled first.
-    ///
-    /// ```
-    /// # use std::time::Duration;
-    /// # async fn example(me: &mut beamline::node::Process) {
-    /// let timer = me.send_after(Duration::from_millis(500), me.pid(), "tick");
-    /// let left = timer.cancel(); // None if it has already fired
-    /// # }
-    /// ```
-    pub fn send_after(&self, time: Duration, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Timer {
-        Timer::start(&self.node, Arc::clone(&self.state), time, to.into(), message)
-    }
-
-    /// Replies to a `GenServer.call` that was received as a plain message. See [`Request`](crate::Request).
-    ///
-    /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
-    /// receive waits until it has been sent.
-    pub fn reply(&self, request: &crate::Request, reply: impl Into<Term>) {
-        self.node.reply(&self.state, &request.from, &request.tag, &encoded(&reply.into()));
-    }
-
-    /// Creates an alias: a reference that delivers messages to this process until it is deactivated.
-    pub fn alias(&self, kind: AliasKind) -> Reference {
-        let (reference, number) = self.node.ids.reference();
+    /// Creates an alias for a process.
+    pub(crate) fn alias(&self, process: &Arc<ProcessState>, kind: AliasKind) -> Reference {
+        let (reference, number) = self.context.ids().reference();
         let rule = match kind {
             AliasKind::Explicit => Alias::Explicit,
             AliasKind::Reply => Alias::Reply,
         };
-        self.node.make_alias(&self.state, reference.clone(), number, rule);
+        self.make_alias(process, reference.clone(), number, rule);
         reference
     }
 
-    /// Deactivates an alias, so that later messages to it are dropped. Returns `false` if it is not an active alias of
-    /// this process.
-    pub fn unalias(&self, alias: &Reference) -> bool {
-        if let Some(number) = self.node.ids.number_of(alias)
-            && self.state.with(|state| state.links.unalias(alias)) == Some(true)
-        {
-            self.node.processes.remove_alias(number);
-            return true;
+    /// Deactivates an alias. Returns `false` if it is not an active alias of the process.
+    pub(crate) fn unalias(&self, process: &ProcessState, alias: &Reference) -> bool {
+        let was_active = process.with(|state| state.links.unalias(alias)) == Some(true);
+        if was_active {
+            self.forget_alias(alias);
         }
-        false
-    }
-}
-
-/// Links, monitors and exit signals.
-impl Process {
-    /// Monitors a local or remote process, by pid or by name.
-    ///
-    /// When it exits, does not exist or is unreachable, this process receives one
-    /// `{'DOWN', reference, process, pid | {name, node}, reason}` message. See [`Message::as_down`].
-    ///
-    /// ```
-    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
-    /// let monitor = me.monitor(&pid);
-    /// if let Some(down) = me.receive_down(&monitor).await {
-    ///     println!("{pid:?} exited: {}", down.reason);
-    /// }
-    /// # }
-    /// ```
-    pub fn monitor(&self, target: impl Into<Destination>) -> Reference {
-        self.node.monitor(&self.state, target.into(), None, None)
-    }
-
-    /// Like [`monitor`](Process::monitor), with an alias for replies or a custom tag instead of `DOWN`.
-    pub fn monitor_with(&self, target: impl Into<Destination>, options: MonitorOptions) -> Reference {
-        self.node.monitor(&self.state, target.into(), options.tag, options.alias)
-    }
-
-    /// Removes a monitor. A DOWN message that has already arrived stays in the mailbox.
-    pub fn demonitor(&self, reference: &Reference) {
-        self.node.demonitor(&self.state, reference);
-    }
-
-    /// Removes a monitor and its DOWN message, if that has arrived. Like `demonitor(Ref, [flush])`.
-    pub async fn demonitor_flush(&mut self, reference: &Reference) {
-        self.demonitor(reference);
-        let is_down = |message: &Message| message.as_down_of(reference).is_some();
-        // Bypass `receive_since`, which waits while many replies are buffered.
-        within(Duration::ZERO, self.state.mailbox.receive(&mut self.taken, Mark::START, is_down)).await;
-    }
-
-    /// Links this process to another. When either exits with a reason other than `normal`, the other exits too.
-    ///
-    /// This process exits with `noproc` if the other does not exist, and with `noconnection` if its node is
-    /// unreachable.
-    ///
-    /// ```
-    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
-    /// me.trap_exit(true); // receive a message instead of exiting
-    /// me.link(&pid);
-    /// if let Some(exit) = me.receive().await.and_then(|message| message.as_exit()) {
-    ///     println!("{:?} exited: {}", exit.from, exit.reason);
-    /// }
-    /// # }
-    /// ```
-    pub fn link(&self, pid: &Pid) {
-        self.node.link(&self.state, pid);
-    }
-
-    /// Removes a link. After this returns, no further exit signal arrives through it.
-    pub fn unlink(&self, pid: &Pid) {
-        self.node.unlink(&self.state, pid);
-    }
-
-    /// Sets whether exit signals arrive as `{'EXIT', pid, reason}` messages instead of terminating this process, and
-    /// returns the previous setting. A `kill` from [`send_exit`](Process::send_exit) cannot be trapped.
-    pub fn trap_exit(&self, trap: bool) -> bool {
-        self.state.trap_exit(trap)
-    }
-
-    /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`.
-    ///
-    /// `kill` terminates it with the reason `killed`, even if it traps exits. `normal` has no effect on a process that
-    /// does not trap exits, unless it is this process.
-    pub fn send_exit(&self, pid: &Pid, reason: impl Into<Reason>) {
-        self.node.exit(&self.state, pid, &reason.into().0);
-    }
-
-    /// Exits this process with the given reason. The future never completes.
-    pub async fn exit(self, reason: impl Into<Reason>) -> std::convert::Infallible {
-        self.state.terminate(encoded(&reason.into().0));
-        std::future::pending().await
-    }
-}
-
-/// Spawning, names and group leaders.
-impl Process {
-    /// Spawns a local process, which inherits this process's group leader.
-    pub fn spawn<F, Fut>(&self, run: F) -> Pid
-    where
-        F: FnOnce(Process) -> Fut,
-        Fut: Future<Output = ()> + Send + 'static,
-    {
-        self.node.spawn_process(&self.state, StartMode::None, EntryPoint::of::<F>(), run).0
-    }
-
-    /// Spawns a local process and links to it before it runs.
-    pub fn spawn_link<F, Fut>(&self, run: F) -> Pid
-    where
-        F: FnOnce(Process) -> Fut,
-        Fut: Future<Output = ()> + Send + 'static,
-    {
-        self.node.spawn_process(&self.state, StartMode::Link, EntryPoint::of::<F>(), run).0
-    }
-
-    /// Spawns a local process and monitors it before it runs.
-    pub fn spawn_monitor<F, Fut>(&self, run: F) -> (Pid, Reference)
-    where
-        F: FnOnce(Process) -> Fut,
-        Fut: Future<Output = ()> + Send + 'static,
-    {
-        let (pid, monitor) = self.node.spawn_process(&self.state, StartMode::Monitor, EntryPoint::of::<F>(), run);
-        (pid, monitor.unwrap_or_else(|| self.node.ids.reference().0))
-    }
-
-    /// Registers this process under a local name. The name is released when the process exits.
-    ///
-    /// # Errors
-    /// Fails if the name is taken or this process already has a name.
-    pub fn register(&self, name: impl Into<String>) -> Result<(), LocalRegisterError> {
-        self.node.register(&name.into(), self.pid())
-    }
-
-    /// Returns the group leader, which handles this process's input and output and can be on another node.
-    pub fn group_leader(&self) -> Pid {
-        self.state.group_leader()
-    }
-
-    /// Makes `leader` the group leader of the local or remote process `pid`.
-    pub fn set_group_leader(&self, leader: &Pid, pid: &Pid) {
-        self.node.set_group_leader(&self.state, leader, pid);
-    }
-
-    /// Returns the local process that is registered under this name.
-    pub fn whereis(&self, name: &str) -> Option<Pid> {
-        self.node.processes.whereis(&Atom::new(name).ok()?)
+        was_active
     }
 }

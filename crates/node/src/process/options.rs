@@ -17,8 +17,8 @@ pub enum AliasKind {
 /// The options for [`Process::monitor_with`](crate::Process::monitor_with), like those of `erlang:monitor/3`.
 #[derive(Clone, Debug, Default)]
 pub struct MonitorOptions {
-    pub(super) alias: Option<Alias>,
-    pub(super) tag: Option<Term>,
+    pub(crate) alias: Option<Alias>,
+    pub(crate) tag: Option<Term>,
 }
 
 impl MonitorOptions {

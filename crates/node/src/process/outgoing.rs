@@ -12,24 +12,19 @@ use super::linked::ConnectionRef;
 use super::message::reason;
 use super::pending::OutgoingSignal;
 use super::state::{LockedState, ProcessState};
-use super::{Message, encoded};
+use super::{Message, Processes, encoded};
 use crate::destination::Destination;
-use crate::inner::Inner;
 
-impl Inner {
-    pub(crate) fn is_local(&self, node: &Atom) -> bool {
-        node == self.name.as_atom()
-    }
-
+impl Processes {
     pub(crate) fn link(self: &Arc<Self>, sender: &Arc<ProcessState>, pid: &Pid) {
         // If an already linked process has exited, its exit signal is in transit, and there must not be a second one.
         if *pid == sender.pid || sender.with(|state| state.links.is_linked(pid)) == Some(true) {
             return;
         }
-        if !self.is_local(pid.node()) {
+        if !self.context.is_local(pid.node()) {
             return self.send_signal(sender, pid.node(), OutgoingSignal::Link(pid.clone()), false);
         }
-        let Some(other) = self.process(pid) else {
+        let Some(other) = self.get(pid) else {
             return sender.exit_signal(pid, reason("noproc"));
         };
         let exit = ProcessState::with_both(sender, &other, |a, b| match (a.exit_reason(), b.exit_reason()) {
@@ -51,7 +46,7 @@ impl Inner {
         if *pid == sender.pid {
             return;
         }
-        if let Some(other) = self.process(pid) {
+        if let Some(other) = self.get(pid) {
             return ProcessState::with_both(sender, &other, |a, b| {
                 a.links.unlink_local(pid);
                 b.links.unlink_local(&sender.pid);
@@ -61,7 +56,7 @@ impl Inner {
             state.pending.unlink(pid);
             // A linked local process may have exited, with its signal still in transit.
             state.links.unlink_local(pid);
-            let id = self.ids.unlink_id();
+            let id = self.context.ids().unlink_id();
             let Some(line) = state.links.unlink(pid, id) else { return };
             if line.0.reaches(pid) {
                 let _ = line.0.send(&Control::UnlinkId { id, from: sender.pid.clone(), to: pid.clone() }, |_| {});
@@ -78,11 +73,11 @@ impl Inner {
         tag: Option<Term>,
         alias: Option<Alias>,
     ) -> Reference {
-        let (reference, number) = self.ids.reference();
+        let (reference, number) = self.context.ids().reference();
         if let Some(alias) = alias {
             self.make_alias(sender, reference.clone(), number, alias);
         }
-        let local_node = self.name.to_atom();
+        let local_node = self.context.name().to_atom();
         let (target, node) = match target {
             Destination::Pid(pid) => (Target::Pid(pid.clone()), pid.node().clone()),
             Destination::Name(name) => (Target::Name(name), local_node),
@@ -90,7 +85,7 @@ impl Inner {
             // An alias cannot be monitored, so use a name that does not exist.
             Destination::Alias(alias) => (Target::Name(Atom::from_static("")), alias.node().clone()),
         };
-        if !self.is_local(&node) {
+        if !self.context.is_local(&node) {
             self.send_signal(
                 sender,
                 &node,
@@ -118,8 +113,8 @@ impl Inner {
     /// Resolves a target to its process, and also returns the name if the target is one.
     pub(super) fn target(&self, target: &Target) -> (Option<Arc<ProcessState>>, Option<Atom>) {
         match target {
-            Target::Pid(pid) => (self.process(pid), None),
-            Target::Name(name) => (self.processes.named(name), Some(name.clone())),
+            Target::Pid(pid) => (self.get(pid), None),
+            Target::Name(name) => (self.table.named(name), Some(name.clone())),
         }
     }
 
@@ -141,13 +136,13 @@ impl Inner {
         sender.with(|state| {
             state.links.alias(reference, rule);
             // Do this under the lock, so that the exit cleanup cannot miss the alias.
-            self.processes.add_alias(number, sender);
+            self.table.add_alias(number, sender);
         });
     }
 
     pub(super) fn forget_alias(&self, reference: &Reference) {
-        if let Some(number) = self.ids.number_of(reference) {
-            self.processes.remove_alias(number);
+        if let Some(number) = self.context.ids().number_of(reference) {
+            self.table.remove_alias(number);
         }
     }
 
@@ -182,7 +177,7 @@ impl Inner {
         let found = self.target(target).0.is_some_and(|process| unwatch(&process));
         // The name has moved to another process. This is rare enough to search them all.
         if !found && matches!(target, Target::Name(_)) {
-            self.processes.all().iter().any(unwatch);
+            self.table.all().iter().any(unwatch);
         }
     }
 
@@ -220,17 +215,17 @@ impl Inner {
     /// Implements `exit/2` for a local sender.
     pub(crate) fn exit(self: &Arc<Self>, sender: &Arc<ProcessState>, pid: &Pid, exit_reason: &Term) {
         let reason = encoded(exit_reason);
-        if let Some(process) = self.process(pid) {
+        if let Some(process) = self.get(pid) {
             process.exit(&sender.pid, reason);
-        } else if !self.is_local(pid.node()) {
+        } else if !self.context.is_local(pid.node()) {
             self.send_signal(sender, pid.node(), OutgoingSignal::Exit { to: pid.clone(), reason }, false);
         }
     }
 
     pub(crate) fn set_group_leader(self: &Arc<Self>, sender: &Arc<ProcessState>, leader: &Pid, pid: &Pid) {
-        if let Some(process) = self.process(pid) {
+        if let Some(process) = self.get(pid) {
             process.set_group_leader(leader.clone());
-        } else if !self.is_local(pid.node()) {
+        } else if !self.context.is_local(pid.node()) {
             self.send_signal(
                 sender,
                 pid.node(),
@@ -250,13 +245,13 @@ impl Inner {
         waits: bool,
     ) {
         let (node, signal) = match to {
-            Destination::Remote(name, node) if *node != self.name => {
+            Destination::Remote(name, node) if node != self.context.name() => {
                 (node.to_atom(), OutgoingSignal::Message { to: Target::Name(name.clone()), payload })
             }
-            Destination::Pid(pid) if !self.is_local(pid.node()) => {
+            Destination::Pid(pid) if !self.context.is_local(pid.node()) => {
                 (pid.node().clone(), OutgoingSignal::Message { to: Target::Pid(pid.clone()), payload })
             }
-            Destination::Alias(alias) if !self.is_local(alias.node()) => {
+            Destination::Alias(alias) if !self.context.is_local(alias.node()) => {
                 (alias.node().clone(), OutgoingSignal::AliasMessage { to: alias.clone(), payload })
             }
             _ => return self.deliver_local(to, payload),
@@ -267,8 +262,8 @@ impl Inner {
     /// Delivers a message to a local process, or drops it if the process does not exist.
     pub(crate) fn deliver_local(&self, to: &Destination, payload: Bytes) {
         let process = match to {
-            Destination::Pid(pid) => self.process(pid),
-            Destination::Name(name) | Destination::Remote(name, _) => self.processes.named(name),
+            Destination::Pid(pid) => self.get(pid),
+            Destination::Name(name) | Destination::Remote(name, _) => self.table.named(name),
             Destination::Alias(alias) => return self.deliver_to_alias(alias, payload),
         };
         if let Some(process) = process {

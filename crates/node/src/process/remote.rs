@@ -10,18 +10,18 @@ use beamline_term::Atom;
 use beamline_term::codec::encode;
 use bytes::Bytes;
 
+use super::Processes;
 use super::linked::ConnectionRef;
 use super::message::reason;
 use super::pending::OutgoingSignal;
 use super::state::{LockedState, ProcessState};
 use crate::connection::{Connection, OwnedWaitingReply};
 use crate::error_chain::ErrorChain;
-use crate::inner::Inner;
 
 /// The exit signals of a process that cannot be sent immediately, by connection.
 pub(super) type DeferredExits = Vec<(ConnectionRef, Vec<Control>)>;
 
-impl Inner {
+impl Processes {
     /// Sends a signal to another node, after any pending ones. With `waits`, a message waits for queue capacity instead
     /// of using the reserve.
     pub(super) fn send_signal(
@@ -35,7 +35,7 @@ impl Inner {
         struct NewQueue(Option<Arc<Connection>>);
         let pending = sender.with(|state| {
             if state.pending.is_waiting(node) {
-                if let Err(signal) = state.pending.push(node, signal, self.settings.limits.queue_reserve) {
+                if let Err(signal) = state.pending.push(node, signal, self.context.limits().queue_reserve) {
                     self.fail_signal(sender, state, node, signal);
                 }
                 return None;
@@ -59,7 +59,7 @@ impl Inner {
         });
         if let Some(Some(NewQueue(connection))) = pending {
             let (this, sender, node) = (Arc::clone(self), Arc::clone(sender), node.clone());
-            self.spawn(async move { this.flush_pending(&sender, &node, connection).await });
+            self.context.spawn(async move { this.flush_pending(&sender, &node, connection).await });
         }
     }
 
@@ -73,7 +73,7 @@ impl Inner {
     ) {
         let connection = match (connection, NodeName::from_atom(node)) {
             (Some(connection), _) => Some(connection),
-            (None, Ok(peer)) => self.get_or_connect(&peer).await.ok(),
+            (None, Ok(peer)) => self.connections.get_or_connect(&peer).await.ok(),
             (None, Err(_)) => None,
         };
         let fail_all = || {
@@ -173,7 +173,7 @@ impl Inner {
                     // Either the pid is stale, or the peer has restarted and this connection is. Only a reply can show
                     // which. Ask with a monitor, because BEAM nodes close the connection if a link to a stale pid is
                     // followed by an unlink or exit.
-                    let (to, reference) = (Target::Pid(pid.clone()), self.ids.reference().0);
+                    let (to, reference) = (Target::Pid(pid.clone()), self.context.ids().reference().0);
                     let probe = Control::Monitor { from, to, reference };
                     if !probe.is_supported(connection.peer.flags) && state.links.exited(&pid, Some(&line)) {
                         sender.deliver_exit_locked(state, &pid, &reason("noproc"));
@@ -216,7 +216,7 @@ impl Inner {
         let (waiter, receiver) = tokio::sync::oneshot::channel();
         let pushed = sender.with_pending(|state| state.pending.push(node, OutgoingSignal::Barrier(waiter), 0));
         if pushed.is_ok() {
-            let mut stopping = self.stopping.subscribe();
+            let mut stopping = self.context.stop_reason();
             tokio::select! {
                 // The earlier signals have been sent or dropped.
                 _ = receiver => {}
@@ -229,7 +229,7 @@ impl Inner {
     /// Waits while the process's buffered replies to any node exceed the size of a send queue.
     pub(crate) async fn wait_for_backlog(&self, sender: &ProcessState) {
         while sender.has_pending.load(Ordering::Acquire) {
-            let progress = sender.with_pending(|state| state.pending.congested(self.settings.limits.queue_bytes));
+            let progress = sender.with_pending(|state| state.pending.congested(self.context.limits().queue_bytes));
             let Some(progress) = progress else { return };
             progress.notified().await;
         }
@@ -270,7 +270,7 @@ impl Inner {
     ) {
         for (ConnectionRef(connection), signals) in deferred {
             let (this, sender, reason) = (Arc::clone(self), Arc::clone(sender), reason.clone());
-            self.spawn(async move {
+            self.context.spawn(async move {
                 let _guard = OwnedWaitingReply::new(
                     Arc::clone(&connection),
                     reason.len() + signals.len() * size_of::<Control>(),

@@ -19,7 +19,7 @@ use super::message::{is_atom, reason};
 use super::pending::PendingSignals;
 use super::{LocalRegisterError, Message};
 use crate::destination::Destination;
-use crate::functions::FunctionName;
+use crate::function_name::FunctionName;
 
 /// The state of a local process, shared between its task and everything that sends it signals.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(crate) struct ProcessState {
     pub(crate) pid: Pid,
     /// The key in the process table.
     pub(crate) number: u64,
-    pub(super) mailbox: Mailbox,
+    pub(crate) mailbox: Mailbox,
     /// Whether the process has pending outgoing signals. Senders check this before they take the lock.
     pub(super) has_pending: AtomicBool,
     /// The process that spawned this one.

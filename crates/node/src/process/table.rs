@@ -52,15 +52,15 @@ pub enum LocalRegisterError {
 }
 
 impl ProcessTable {
-    pub(crate) fn insert(&self, number: u64, process: Arc<ProcessState>) {
+    pub(super) fn insert(&self, number: u64, process: Arc<ProcessState>) {
         self.processes.pin().insert(number, process);
     }
 
-    pub(crate) fn remove(&self, number: u64) {
+    pub(super) fn remove(&self, number: u64) {
         self.processes.pin().remove(&number);
     }
 
-    pub(crate) fn get(&self, number: u64) -> Option<Arc<ProcessState>> {
+    pub(super) fn get(&self, number: u64) -> Option<Arc<ProcessState>> {
         self.processes.pin().get(&number).cloned()
     }
 
@@ -85,7 +85,7 @@ impl ProcessTable {
     }
 
     /// Registers a name, unless it is taken or the process already has one.
-    pub(crate) fn register(&self, name: &Atom, process: &Arc<ProcessState>) -> Result<(), LocalRegisterError> {
+    pub(super) fn register(&self, name: &Atom, process: &Arc<ProcessState>) -> Result<(), LocalRegisterError> {
         let names = self.names.pin();
         while let Err(taken) = names.try_insert(name.clone(), Arc::clone(process)) {
             let holder = taken.current;
@@ -104,7 +104,7 @@ impl ProcessTable {
     }
 
     /// Removes a name. Returns `false` if it was not registered.
-    pub(crate) fn unregister(&self, name: &Atom) -> bool {
+    pub(super) fn unregister(&self, name: &Atom) -> bool {
         match self.names.pin().remove(name) {
             Some(process) => {
                 process.clear_name();
@@ -115,7 +115,7 @@ impl ProcessTable {
     }
 
     /// Removes a name only if it still belongs to this process.
-    pub(crate) fn unregister_from(&self, name: &Atom, process: &Arc<ProcessState>) {
+    pub(super) fn unregister_from(&self, name: &Atom, process: &Arc<ProcessState>) {
         // It is fine if the name was removed or has a new owner.
         let _ = self.names.pin().remove_if(name, |_, holder| Arc::ptr_eq(holder, process));
     }
@@ -134,15 +134,15 @@ impl ProcessTable {
         self.names.pin().keys().cloned().collect()
     }
 
-    pub(crate) fn add_alias(&self, number: u64, process: &Arc<ProcessState>) {
+    pub(super) fn add_alias(&self, number: u64, process: &Arc<ProcessState>) {
         self.aliases.pin().insert(number, Arc::clone(process));
     }
 
-    pub(crate) fn remove_alias(&self, number: u64) {
+    pub(super) fn remove_alias(&self, number: u64) {
         self.aliases.pin().remove(&number);
     }
 
-    pub(crate) fn by_alias(&self, number: u64) -> Option<Arc<ProcessState>> {
+    pub(super) fn by_alias(&self, number: u64) -> Option<Arc<ProcessState>> {
         self.aliases.pin().get(&number).cloned()
     }
 }

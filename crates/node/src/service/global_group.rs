@@ -5,43 +5,42 @@
 
 use beamline_term::{Atom, Term, atom};
 
-use super::global::Global;
-use crate::inner::Inner;
-use crate::process::Process;
+use super::global::NameRegistry;
+use crate::actor::Process;
 use crate::request::{Request, cast_body};
 
-pub(super) fn handle(me: &Process, message: Term) {
+pub(super) fn handle(registry: &NameRegistry, me: &Process, message: Term) {
     match Request::from_term(message) {
         Ok(Request { from, tag, body: _ }) => {
-            me.node.reply_from_service(&me.state, &from, &tag, (atom("error"), atom("notsup")));
+            me.processes().reply_from_service(me.state(), &from, &tag, (atom("error"), atom("notsup")));
         }
         Err(message) => match (cast_body(&message), message.as_tuple()) {
-            (Some(body), _) => handle_cast(me, body),
-            (None, Some([tag, Term::Atom(peer)])) if tag.is_atom("disconnect_node") => exclude(&me.node, peer),
+            (Some(body), _) => handle_cast(registry, body),
+            (None, Some([tag, Term::Atom(peer)])) if tag.is_atom("disconnect_node") => exclude(registry, peer),
             _ => {}
         },
     }
 }
 
-fn handle_cast(me: &Process, body: &Term) {
-    let node = &me.node;
+fn handle_cast(registry: &NameRegistry, body: &Term) {
     let Some([Term::Atom(kind), rest @ ..]) = body.as_tuple() else { return };
     match (kind.as_str(), rest) {
         ("registered_names", [Term::Pid(from)]) => {
-            let names = Term::list(Global::new(node).names().into_iter().map(|(name, _)| name));
-            node.send_from_service(from.clone(), (atom("registered_names_res"), names));
+            let names = Term::list(registry.names().into_iter().map(|(name, _)| name));
+            registry.processes().send_from_service(from.clone(), (atom("registered_names_res"), names));
         }
         ("find_name", [Term::Pid(from), name]) => {
-            let holder = node.global.whereis(name).map_or_else(|| Term::atom("undefined"), Term::from);
-            node.send_from_service(from.clone(), (atom("find_name_res"), holder));
+            let holder = registry.whereis(name).map_or_else(|| Term::atom("undefined"), Term::from);
+            registry.processes().send_from_service(from.clone(), (atom("find_name_res"), holder));
         }
         // The peer lists this node in its group, and checks whether we have the same setting.
         ("conf_check", [version, Term::Atom(peer), session, ..]) => {
-            exclude(node, peer);
+            exclude(registry, peer);
             // Older releases send only the pid.
             if let Some(from) = session.as_pid().or_else(|| session.as_tuple()?.first()?.as_pid()) {
-                let reply = (atom("config_error"), version.clone(), session.clone(), node.name.to_atom());
-                node.send_from_service(from.clone(), reply);
+                let reply =
+                    (atom("config_error"), version.clone(), session.clone(), registry.context().name().to_atom());
+                registry.processes().send_from_service(from.clone(), reply);
             }
         }
         _ => {}
@@ -49,8 +48,8 @@ fn handle_cast(me: &Process, body: &Term) {
 }
 
 /// Stops `global` from waiting for a peer. The connection stays open.
-fn exclude(node: &Inner, peer: &Atom) {
-    if let Some(connection) = node.connections.get(peer) {
-        node.global.exclude(&connection.peer.name);
+fn exclude(registry: &NameRegistry, peer: &Atom) {
+    if let Some(connection) = registry.connections().get(peer) {
+        registry.exclude(&connection.peer.name);
     }
 }

@@ -7,14 +7,14 @@ use beamline_term::{Encoding, Term, atom};
 use tracing::info;
 
 use super::io_lib::Formatted;
-use crate::process::Process;
+use crate::actor::Process;
 
 pub(super) fn handle(me: &Process, message: Term) {
     let Some([tag, Term::Pid(from), reply_as, request]) = message.as_tuple() else { return };
     if !tag.is_atom("io_request") {
         return;
     }
-    me.node.send_from_service(from.clone(), (atom("io_reply"), reply_as.clone(), execute(request)));
+    me.processes().send_from_service(from.clone(), (atom("io_reply"), reply_as.clone(), execute(request)));
 }
 
 fn execute(request: &Term) -> Term {

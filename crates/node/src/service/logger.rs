@@ -8,7 +8,7 @@ use beamline_term::{Atom, Encoding, Map, Term};
 use tracing::{Level, event};
 
 use super::io_lib::{Formatted, Plain};
-use crate::process::Process;
+use crate::actor::Process;
 
 pub(super) fn handle(_: &Process, message: Term) {
     if let Some([tag, level, rest @ ..]) = message.as_tuple()

@@ -11,32 +11,67 @@ mod net_kernel;
 pub(crate) mod pg;
 mod restart;
 mod rex;
-mod running;
-pub(crate) mod spawn;
 
 use std::sync::Arc;
 
 use beamline_term::Term;
 
-use self::restart::Service;
-use crate::inner::Inner;
-use crate::process::Process;
+use self::global::NameRegistry;
+use self::pg::Scopes;
+use self::restart::{Service, StopNode};
+use crate::actor::Process;
+use crate::call::Calls;
+use crate::connection::Connection;
+use crate::events::DownReason;
 
-/// Starts all services.
-pub(crate) fn start(node: &Arc<Inner>, inputs: global::Inputs) {
-    let service = |name, run| Service { name, pid: None, run };
-    // The group leader for our remote calls must keep its pid across restarts.
-    let user = Service { pid: Some(node.caller.clone()), ..service("user", |me| Box::pin(serve(me, io::handle))) };
-    user.supervise(node);
-    service("net_kernel", |me| Box::pin(serve(me, net_kernel::handle))).supervise(node);
-    service("rex", |me| Box::pin(rex::run(me))).supervise(node);
-    service("logger_proxy", |me| Box::pin(serve(me, logger::handle))).supervise(node);
-    global::start(node, inputs);
-    service("global_group", |me| Box::pin(serve(me, global_group::handle))).supervise(node);
+/// The running services of a node. Only those with shared state need a field.
+pub(crate) struct Services {
+    global: Arc<NameRegistry>,
+    scopes: Arc<Scopes>,
+}
+
+impl Services {
+    /// Starts all services.
+    pub(crate) fn start(calls: &Arc<Calls>, stop: StopNode) -> Services {
+        // The group leader for our remote calls must keep its pid across restarts.
+        let user = calls.processes().caller().clone();
+        Service::new("user", |me| serve(me, io::handle)).with_pid(user).supervise(calls);
+        Service::new("net_kernel", |me| serve(me, net_kernel::handle)).supervise(calls);
+        Service::new("rex", rex::run).supervise(calls);
+        Service::new("logger_proxy", |me| serve(me, logger::handle)).supervise(calls);
+        let global = global::start(calls, &stop);
+        let registry = Arc::clone(&global);
+        let handle = move |me: &Process, message| global_group::handle(&registry, me, message);
+        Service::new("global_group", move |me| serve(me, handle.clone())).supervise(calls);
+        Services { global, scopes: Arc::new(Scopes::new(Arc::clone(calls))) }
+    }
+
+    pub(crate) fn global(&self) -> &Arc<NameRegistry> {
+        &self.global
+    }
+
+    pub(crate) fn scopes(&self) -> &Arc<Scopes> {
+        &self.scopes
+    }
+
+    /// Notifies the services of a new connection.
+    pub(crate) fn node_up(&self, connection: &Connection) {
+        if !connection.is_hidden() {
+            self.global.node_up(&connection.peer.name);
+        }
+        self.scopes.node_up(&connection.peer.name, connection.is_hidden());
+    }
+
+    /// Notifies the services of a closed connection.
+    pub(crate) fn node_down(&self, connection: &Connection, reason: &DownReason) {
+        if !connection.is_hidden() {
+            self.global.node_down(&connection.peer.name, *reason == DownReason::Disconnect);
+        }
+    }
 }
 
 /// Runs a service with a synchronous message handler. Messages that cannot be decoded are dropped.
-async fn serve(mut me: Process, handle: fn(&Process, Term)) {
+async fn serve(mut me: Process, handle: impl Fn(&Process, Term)) {
     while let Some(message) = me.receive().await {
         if let Ok(term) = message.term() {
             handle(&me, term);

@@ -2,7 +2,7 @@
 
 use beamline_term::{Term, atom};
 
-use crate::process::Process;
+use crate::actor::Process;
 use crate::request::Request;
 
 pub(super) fn handle(me: &Process, message: Term) {
@@ -12,5 +12,5 @@ pub(super) fn handle(me: &Process, message: Term) {
         // This includes the legacy spawn calls, which spawn requests have replaced.
         _ => (atom("error"), atom("badarg")).into(),
     };
-    me.node.reply_from_service(&me.state, &request.from, &request.tag, reply);
+    me.processes().reply_from_service(me.state(), &request.from, &request.tag, reply);
 }

@@ -6,33 +6,46 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_term::{Atom, Pid};
+use beamline_term::Pid;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tracing::error;
 
+use crate::actor::Process;
+use crate::call::Calls;
+use crate::context::NodeContext;
 use crate::error_chain::ErrorChain;
-use crate::inner::Inner;
-use crate::process::{Process, ProcessState, reason_term};
-use crate::resolver::BoxFuture;
+use crate::process::{ProcessState, reason_term};
 use crate::stopped::StopReason;
 
 /// A stateless service.
-#[derive(Clone)]
-pub(super) struct Service {
-    pub(super) name: &'static str,
+pub(super) struct Service<F> {
+    name: &'static str,
     /// The fixed pid of the service, if peers address it by pid.
-    pub(super) pid: Option<Pid>,
-    pub(super) run: fn(Process) -> BoxFuture<'static, ()>,
+    pid: Option<Pid>,
+    run: F,
 }
 
-impl Service {
+impl<F, Fut> Service<F>
+where
+    F: Fn(Process) -> Fut + Send + 'static,
+    Fut: Future<Output = ()> + Send + 'static,
+{
+    pub(super) fn new(name: &'static str, run: F) -> Service<F> {
+        Service { name, pid: None, run }
+    }
+
+    /// Makes the service keep this pid across restarts.
+    pub(super) fn with_pid(self, pid: Pid) -> Service<F> {
+        Service { pid: Some(pid), ..self }
+    }
+
     /// Starts the service, and restarts it whenever it exits.
-    pub(super) fn supervise(self, node: &Arc<Inner>) {
-        let mut exited = self.spawn(node);
-        let (this, mut backoff) = (Arc::clone(node), RestartBackoff::default());
-        node.spawn(async move {
+    pub(super) fn supervise(self, calls: &Arc<Calls>) {
+        let mut exited = self.spawn(calls);
+        let (this, mut backoff) = (Arc::clone(calls), RestartBackoff::default());
+        calls.context().spawn(async move {
             while let Ok(reason) = exited.await {
                 error!("restarting service {}, which exited: {}", self.name, reason_term(&reason));
                 sleep(backoff.next_delay(Instant::now())).await;
@@ -42,15 +55,15 @@ impl Service {
     }
 
     /// Spawns the service, and returns a receiver for its exit reason.
-    fn spawn(&self, node: &Arc<Inner>) -> oneshot::Receiver<Bytes> {
-        let process = node.new_service(self.name, self.pid.clone());
-        if let Err(error) = node.processes.register(&Atom::from_static(self.name), &process) {
+    fn spawn(&self, calls: &Arc<Calls>) -> oneshot::Receiver<Bytes> {
+        let process = calls.processes().new_service(self.name, self.pid.clone());
+        if let Err(error) = calls.processes().register(self.name, &process.pid) {
             error!(error = %ErrorChain(&error), "cannot register a service");
         }
-        let me = Process::new(node, &process);
+        let me = Process::new(calls, &process);
         me.trap_exit(true);
         let exited = process.subscribe_exit();
-        node.run(process, (self.run)(me));
+        calls.processes().run(process, (self.run)(me));
         exited
     }
 }
@@ -78,13 +91,16 @@ const MIN_DELAY: Duration = Duration::from_millis(10);
 /// Kept short, because peers cannot use the service during the delay.
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
+/// The function that stops the node when an essential service exits.
+pub(crate) type StopNode = Arc<dyn Fn(StopReason) + Send + Sync>;
+
 /// Stops the node when this process exits. Call it before the process runs.
-pub(super) fn stop_node_on_exit(node: &Arc<Inner>, process: &ProcessState, service: &'static str) {
-    let (exited, this) = (process.subscribe_exit(), Arc::clone(node));
-    node.spawn(async move {
+pub(super) fn stop_node_on_exit(context: &NodeContext, stop: &StopNode, process: &ProcessState, service: &'static str) {
+    let (exited, stop) = (process.subscribe_exit(), Arc::clone(stop));
+    context.spawn(async move {
         if let Ok(reason) = exited.await {
             error!("stopping the node because its service {service} exited: {}", reason_term(&reason));
-            this.stop(StopReason::ServiceLost { service, reason: reason_term(&reason) });
+            stop(StopReason::ServiceLost { service, reason: reason_term(&reason) });
         }
     });
 }

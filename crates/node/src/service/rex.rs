@@ -12,25 +12,25 @@ use beamline_term::{Atom, Pid, Term, atom};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::running::CallPermit;
+use crate::actor::Process;
+use crate::call::{CallPermit, Calls, InFlightCall};
 use crate::destination::Destination;
-use crate::drain::InFlightCall;
-use crate::functions::FunctionName;
-use crate::inner::Inner;
-use crate::process::{Message, Process, ProcessState, build_reply, catch_panic_as_term, encoded};
+use crate::function_name::FunctionName;
+use crate::functions::UNKNOWN_CALLER;
+use crate::process::{Message, ProcessState, build_reply, catch_panic_as_term, encoded};
 use crate::request::{Request, cast_body};
 
 /// Serves requests until the process exits. Calls in progress continue after that.
 pub(super) async fn run(mut me: Process) {
     let (blocking, mut queue) = mpsc::unbounded_channel::<Job>();
-    let node = Arc::clone(&me.node);
+    let calls = Arc::clone(me.calls());
     // This task exits when `blocking` is dropped. Queued jobs count as running calls, which bounds the queue.
-    me.node.spawn(async move {
+    me.context().spawn(async move {
         while let Some(job) = queue.recv().await {
-            let reply = job.call(&node).await;
+            let reply = job.call(&calls).await;
             // Reply in another task, so that a peer that is not reading cannot block other calls.
-            let task_node = Arc::clone(&node);
-            node.spawn(async move { reply.send(&task_node).await });
+            let task_calls = Arc::clone(&calls);
+            calls.context().spawn(async move { reply.send(&task_calls).await });
         }
     });
     while let Some(message) = me.receive().await {
@@ -60,7 +60,7 @@ fn handle(me: &Process, message: Term, blocking: &mpsc::UnboundedSender<Job>) {
 /// Handles `{call | block_call, M, F, A, GroupLeader}` in a `gen_server` request.
 fn call(me: &Process, request: Request, blocking: &mpsc::UnboundedSender<Job>) {
     let Request { from, tag, body } = request;
-    let reply_to = ReplyTo::Caller { rex: Arc::clone(&me.state), from, tag };
+    let reply_to = ReplyTo::Caller { rex: Arc::clone(me.state()), from, tag };
     match body.as_tuple() {
         Some([kind, module, function, arguments, _]) if kind.is_atom("call") => {
             start(me, (module, function, arguments), reply_to, None);
@@ -68,7 +68,7 @@ fn call(me: &Process, request: Request, blocking: &mpsc::UnboundedSender<Job>) {
         Some([kind, module, function, arguments, _]) if kind.is_atom("block_call") => {
             start(me, (module, function, arguments), reply_to, Some(blocking));
         }
-        _ => reply_to.refuse(&me.node, atom("badarg")),
+        _ => reply_to.refuse(me.calls(), atom("badarg")),
     }
 }
 
@@ -78,22 +78,22 @@ fn handle_plain(me: &Process, from: &Pid, body: &Term) {
     let to = from.clone();
     if body.is_atom("features_request") {
         let features = Term::list([Term::atom("erpc")]);
-        return me.node.send_from_service(to, (atom("features_reply"), me.node.name.to_atom(), features));
+        return me.processes().send_from_service(to, (atom("features_reply"), me.context().name().to_atom(), features));
     }
     match body.as_tuple() {
         Some([tag, module, function, arguments, _]) if tag.is_atom("call") => {
             start(me, (module, function, arguments), ReplyTo::Process(to), None);
         }
         Some([tag, Term::Atom(name), message]) if tag.is_atom("sbcast") => {
-            let node_name = me.node.name.to_atom();
-            let reply: Term = match me.node.processes.named(name) {
+            let node_name = me.context().name().to_atom();
+            let reply: Term = match me.processes().table().named(name) {
                 Some(process) => {
                     process.deliver(Message::from_term(message));
                     node_name.clone().into()
                 }
                 None => (atom("nonexisting_name"), name.clone()).into(),
             };
-            me.node.send_from_service(to, (atom("rex"), node_name, reply));
+            me.processes().send_from_service(to, (atom("rex"), node_name, reply));
         }
         _ => {}
     }
@@ -106,24 +106,24 @@ fn start(
     reply_to: ReplyTo,
     queue: Option<&mpsc::UnboundedSender<Job>>,
 ) {
-    let node = Arc::clone(&me.node);
+    let calls = Arc::clone(me.calls());
     let (Term::Atom(module), Term::Atom(function), Some(_)) = (module, function, arguments.as_list()) else {
-        return reply_to.refuse(&node, atom("badarg"));
+        return reply_to.refuse(&calls, atom("badarg"));
     };
-    if let Some(reason) = CallPermit::refusal(&node, !matches!(reply_to, ReplyTo::None)) {
-        return reply_to.refuse(&node, (atom("EXIT"), Atom::from_static(reason)));
+    if let Some(reason) = CallPermit::refusal(&calls, !matches!(reply_to, ReplyTo::None)) {
+        return reply_to.refuse(&calls, (atom("EXIT"), Atom::from_static(reason)));
     }
     let mut list = Vec::new();
     encode::term(&mut list, arguments);
     let name = FunctionName { module: module.clone(), function: function.clone() };
-    let running = CallPermit::start(&node, list.len());
-    let in_flight = InFlightCall::new(&node);
+    let running = CallPermit::start(&calls, list.len());
+    let in_flight = InFlightCall::new(&calls);
     let job = Job { name, arguments: list.into(), reply_to, running, in_flight };
     match queue {
         // The receiver lives as long as this sender.
         Some(queue) => drop(queue.send(job)),
-        None => drop(me.node.spawn(async move {
-            job.call(&node).await.send(&node).await;
+        None => drop(me.context().spawn(async move {
+            job.call(&calls).await.send(&calls).await;
         })),
     }
 }
@@ -139,11 +139,12 @@ struct Job {
 
 impl Job {
     /// Calls the function and returns its value or `{badrpc, Reason}`.
-    async fn call(self, node: &Arc<Inner>) -> Reply {
+    async fn call(self, calls: &Arc<Calls>) -> Reply {
         let Job { name, arguments, reply_to, running, in_flight } = self;
         // The caller knows the cookie, but these requests do not identify its node.
-        let caller = Atom::from_static("");
-        let call = pin!(async { node.functions.call(&name, arguments, &caller, node.name.as_atom()).await });
+        let caller = UNKNOWN_CALLER;
+        let call =
+            pin!(async { calls.functions().call(&name, arguments, &caller, calls.context().name().as_atom()).await });
         let value = match catch_panic_as_term(call).await {
             Ok(Ok(value)) => Decoder::new(&value.into()).term().unwrap_or_else(|_| Term::atom("undefined")),
             Ok(Err(raise)) => raise.badrpc(),
@@ -162,8 +163,8 @@ struct Reply {
 }
 
 impl Reply {
-    async fn send(self, node: &Arc<Inner>) {
-        self.reply_to.send(node, self.value).await;
+    async fn send(self, calls: &Arc<Calls>) {
+        self.reply_to.send(calls, self.value).await;
     }
 }
 
@@ -181,27 +182,30 @@ enum ReplyTo {
 }
 
 impl ReplyTo {
-    async fn send(self, node: &Arc<Inner>, reply: Term) {
+    async fn send(self, calls: &Arc<Calls>, reply: Term) {
         match self {
             ReplyTo::None => {}
             ReplyTo::Caller { rex, from, tag } => {
                 let (to, message) = build_reply(&from, &tag, &encoded(&reply));
-                node.send_reply(&rex, to, message).await;
+                calls.processes().send_reply(&rex, to, message).await;
             }
             ReplyTo::Process(pid) => {
                 let message: Term = (atom("rex"), reply).into();
-                node.send_reply(&node.caller_process, Destination::Pid(pid), encoded(&message)).await;
+                calls
+                    .processes()
+                    .send_reply(calls.processes().caller_process(), Destination::Pid(pid), encoded(&message))
+                    .await;
             }
         }
     }
 
     /// Rejects the call immediately with `{badrpc, Reason}`.
-    fn refuse(self, node: &Arc<Inner>, reason: impl Into<Term>) {
+    fn refuse(self, calls: &Arc<Calls>, reason: impl Into<Term>) {
         let reply = (atom("badrpc"), reason.into());
         match self {
             ReplyTo::None => {}
-            ReplyTo::Caller { rex, from, tag } => node.reply_from_service(&rex, &from, &tag, reply),
-            ReplyTo::Process(pid) => node.send_from_service(pid, (atom("rex"), Term::from(reply))),
+            ReplyTo::Caller { rex, from, tag } => calls.processes().reply_from_service(&rex, &from, &tag, reply),
+            ReplyTo::Process(pid) => calls.processes().send_from_service(pid, (atom("rex"), Term::from(reply))),
         }
     }
 }

@@ -11,7 +11,8 @@ use super::handle::{ChildCounts, ChildInfo, ChildState, SupervisorError};
 use super::intensity::Intensity;
 use super::spec::{ChildSpec, Restart, Shutdown};
 use super::{Strategy, Supervisor};
-use crate::process::{Message, Process};
+use crate::actor::Process;
+use crate::process::Message;
 
 pub(super) struct Children {
     strategy: Strategy,
@@ -127,7 +128,7 @@ impl Children {
         if !self.intensity.allows(Instant::now()) {
             let child = self.list.get(&key).map(|child| child.spec.id.as_str());
             let Intensity { restarts, within, .. } = self.intensity;
-            let name = me.state.name().flatten();
+            let name = me.state().name().flatten();
             error!(
                 supervisor = ?me.pid(),
                 name = name.as_ref().map(beamline_term::Atom::as_str),

@@ -6,8 +6,8 @@ use beamline_term::{Pid, Term};
 use tokio::sync::{mpsc, oneshot};
 
 use super::spec::ChildSpec;
-use crate::gen_server::wait_for_exit;
-use crate::inner::Inner;
+use crate::actor::gen_server::wait_for_exit;
+use crate::call::Calls;
 
 /// A handle to a running supervisor. Dropping it does not stop the supervisor.
 ///
@@ -16,7 +16,7 @@ use crate::inner::Inner;
 /// [`Next::Continue`](crate::Next::Continue) from `init`, and make the call in [`resume`](crate::GenServer::resume).
 #[derive(Clone)]
 pub struct SupervisorHandle {
-    pub(super) node: Arc<Inner>,
+    pub(super) calls: Arc<Calls>,
     pub(super) pid: Pid,
     pub(super) commands: mpsc::UnboundedSender<Command>,
 }
@@ -134,7 +134,7 @@ impl SupervisorHandle {
 
     /// Returns whether the supervisor is running.
     pub fn is_alive(&self) -> bool {
-        self.node.process(&self.pid).is_some_and(|process| process.is_alive())
+        self.calls.processes().get(&self.pid).is_some_and(|process| process.is_alive())
     }
 
     async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, SupervisorError> {
@@ -199,7 +199,7 @@ impl SupervisorHandle {
     /// The reason is `shutdown` if it was stopped or exceeded its restart limit, `noproc` if it had already exited, and
     /// `killed` if it was killed or the node stopped.
     pub async fn stopped(&self) -> Term {
-        wait_for_exit(&self.node, (&self.pid).into(), None)
+        wait_for_exit(&self.calls, (&self.pid).into(), None)
             .await
             .map_or_else(|| Term::atom("killed"), |down| down.reason)
     }
@@ -213,6 +213,6 @@ impl SupervisorHandle {
     /// Stops the children in reverse start order, and then the supervisor, with the reason `shutdown`.
     pub async fn stop(&self) {
         // It is fine if the supervisor has already exited.
-        wait_for_exit(&self.node, (&self.pid).into(), Some("shutdown".into())).await;
+        wait_for_exit(&self.calls, (&self.pid).into(), Some("shutdown".into())).await;
     }
 }

@@ -9,11 +9,12 @@ mod spec;
 
 use std::time::Duration;
 
+use crate::actor::Process;
+use crate::node::Node;
+use crate::process::StartMode;
+
 pub use handle::{ChildCounts, ChildInfo, ChildState, SupervisorError, SupervisorHandle};
 pub use spec::{ChildSpec, Restart, Shutdown};
-
-use crate::node::Node;
-use crate::process::{Process, StartMode};
 
 /// The strategy that decides which children are restarted when one fails.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -110,8 +111,7 @@ impl Supervisor {
     /// # Errors
     /// Fails if a child cannot start or two have the same id. Children that had started are stopped.
     pub async fn start(self, node: &Node) -> Result<SupervisorHandle, SupervisorError> {
-        let inner = node.inner();
-        run::start(inner, &inner.caller_process, StartMode::None, self).await
+        run::start(node.calls(), node.processes().caller_process(), StartMode::None, self).await
     }
 
     /// Like [`start`](Supervisor::start), and links the supervisor to `parent`, which should trap exits.
@@ -119,7 +119,7 @@ impl Supervisor {
     /// # Errors
     /// Fails like [`start`](Supervisor::start).
     pub async fn start_link(self, parent: &Process) -> Result<SupervisorHandle, SupervisorError> {
-        run::start(&parent.node, &parent.state, StartMode::Link, self).await
+        run::start(parent.calls(), parent.state(), StartMode::Link, self).await
     }
 
     /// Converts this supervisor into a child of another. It gets unlimited time to stop its own children.

@@ -9,9 +9,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::children::{Children, Outcome};
 use super::handle::{ChildInfo, ChildState, Command, SupervisorError, SupervisorHandle};
 use super::{ChildSpec, Supervisor};
-use crate::gen_server::SystemState;
-use crate::inner::Inner;
-use crate::process::{EntryPoint, Message, Mfa, Process, ProcessState, StartMode};
+use crate::actor::gen_server::SystemState;
+use crate::actor::{Process, spawn_process};
+use crate::call::Calls;
+use crate::process::{EntryPoint, Message, Mfa, ProcessState, StartMode};
 use crate::request::Request;
 
 /// The initial call by which tools recognise a supervisor.
@@ -19,16 +20,20 @@ const ENTRY_POINT: EntryPoint = EntryPoint::Function(Mfa { module: "supervisor",
 
 /// Starts a supervisor and waits until its children have started.
 pub(super) async fn start(
-    node: &Arc<Inner>,
+    calls: &Arc<Calls>,
     parent: &Arc<ProcessState>,
     mode: StartMode,
     supervisor: Supervisor,
 ) -> Result<SupervisorHandle, SupervisorError> {
     let (commands, receiver) = mpsc::unbounded_channel();
     let (reply_tx, reply_rx) = oneshot::channel();
-    let (pid, _) = node.spawn_process(parent, mode, ENTRY_POINT, move |me| run(me, supervisor, receiver, reply_tx));
-    node.wait_for_start(parent, &pid, reply_rx, "shutdown").await.unwrap_or(Err(SupervisorError::Ended))?;
-    Ok(SupervisorHandle { node: Arc::clone(node), pid, commands })
+    let (pid, _) = spawn_process(calls, parent, mode, ENTRY_POINT, move |me| run(me, supervisor, receiver, reply_tx));
+    calls
+        .processes()
+        .wait_for_start(parent, &pid, reply_rx, "shutdown")
+        .await
+        .unwrap_or(Err(SupervisorError::Ended))?;
+    Ok(SupervisorHandle { calls: Arc::clone(calls), pid, commands })
 }
 
 async fn run(
@@ -104,7 +109,7 @@ async fn handle_message(
 ) -> Result<Outcome, Term> {
     if let Some(exit) = message.as_exit() {
         // The parent can stop the supervisor even without a link.
-        if me.state.parent == exit.from {
+        if me.state().parent == exit.from {
             return Err(exit.reason);
         }
         return Ok(children.exited(me, &exit.from, &exit.reason).await.unwrap_or(Outcome::Done));

@@ -9,9 +9,10 @@ use std::time::Duration;
 use beamline_term::{Pid, Term, atom};
 
 use super::{Supervisor, run};
+use crate::actor::gen_server::{GenServer, StartServer, StartServerError, is_clean_exit};
+use crate::actor::{Process, spawn_process};
 use crate::error_chain::ErrorChain;
-use crate::gen_server::{GenServer, StartServer, StartServerError, is_clean_exit};
-use crate::process::{EntryPoint, Process, StartMode, catch_panic_as_term};
+use crate::process::{EntryPoint, StartMode, catch_panic_as_term};
 
 type StartFuture = Pin<Box<dyn Future<Output = Result<Pid, Term>> + Send>>;
 
@@ -74,7 +75,9 @@ impl ChildSpec {
         ChildSpec::new(id.into(), move |parent| {
             let run = Arc::clone(&run);
             let (pid, _) =
-                parent.node.spawn_process(&parent.state, StartMode::Link, EntryPoint::of::<F>(), move |me| run(me));
+                spawn_process(parent.calls(), parent.state(), StartMode::Link, EntryPoint::of::<F>(), move |me| {
+                    run(me)
+                });
             Box::pin(async move { Ok(pid) })
         })
     }
@@ -133,9 +136,9 @@ async fn server<S: GenServer>(starting: StartServer<S>) -> Result<Pid, Term> {
 /// Creates the specification for a child supervisor.
 pub(super) fn supervisor(id: String, supervisor: Supervisor) -> ChildSpec {
     let mut spec = ChildSpec::new(id, move |parent| {
-        let (node, parent, supervisor) = (Arc::clone(&parent.node), Arc::clone(&parent.state), supervisor.clone());
+        let (calls, parent, supervisor) = (Arc::clone(parent.calls()), Arc::clone(parent.state()), supervisor.clone());
         Box::pin(async move {
-            let started = run::start(&node, &parent, StartMode::Link, supervisor).await;
+            let started = run::start(&calls, &parent, StartMode::Link, supervisor).await;
             started.map(|handle| handle.pid().clone()).map_err(|error| (atom("shutdown"), error.to_string()).into())
         })
     });

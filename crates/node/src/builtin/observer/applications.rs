@@ -1,13 +1,10 @@
 //! The `application` module, which presents the program as the node's only application.
 
-use std::sync::Weak;
-
 use beamline_term::{Atom, Term};
 
 use crate::functions::Module;
-use crate::inner::Inner;
 
-pub(super) fn module(_: &Weak<Inner>) -> Module {
+pub(super) fn module() -> Module {
     Module::new("application")
         .function("which_applications", || async { Ok(Term::list([program()])) })
         .function("which_applications", |_timeout: Term| async { Ok(Term::list([program()])) })

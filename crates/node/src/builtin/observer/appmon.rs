@@ -9,11 +9,12 @@ use std::time::Duration;
 use beamline_term::{Atom, Pid, Term, atom, term};
 use tokio::time::Instant;
 
-use super::super::{process_info, statistics, upgrade, with_node};
+use super::super::{process_info, statistics, with_weak};
 use super::{applications, tree};
+use crate::actor::{Process, spawn_process};
+use crate::call::Calls;
 use crate::functions::Module;
-use crate::inner::Inner;
-use crate::process::{EntryPoint, Message, Mfa, Process, StartMode};
+use crate::process::{EntryPoint, Message, Mfa, Processes, StartMode};
 use crate::request::{Request, cast_body};
 
 /// The default interval, the same as in OTP.
@@ -24,15 +25,16 @@ const MAX_TASKS: usize = 64;
 
 const ENTRY_POINT: EntryPoint = EntryPoint::Function(Mfa { module: "appmon_info", function: "init", arity: 1 });
 
-pub(super) fn module(node: &Weak<Inner>) -> Module {
+pub(super) fn module(calls: &Weak<Calls>) -> Module {
     Module::new("appmon_info").function(
         "start_link2",
-        with_node!(node, |inner, _starter: Term, client: Pid, _options: Term| Ok((atom("ok"), start(&inner, client)))),
+        with_weak!(calls, |calls, _starter: Term, client: Pid, _options: Term| Ok((atom("ok"), start(&calls, client)))),
     )
 }
 
-fn start(node: &Arc<Inner>, client: Pid) -> Pid {
-    let (pid, _) = node.spawn_process(&node.caller_process, StartMode::None, ENTRY_POINT, |me| run(me, client));
+fn start(calls: &Arc<Calls>, client: Pid) -> Pid {
+    let (pid, _) =
+        spawn_process(calls, calls.processes().caller_process(), StartMode::None, ENTRY_POINT, |me| run(me, client));
     pid
 }
 
@@ -50,7 +52,7 @@ async fn run(mut me: Process, client: Pid) {
     me.trap_exit(true);
     me.link(&client);
     let mut tasks: Vec<Task> = Vec::new();
-    let initial = statistics::load(&me.node);
+    let initial = statistics::load(me.processes());
     let mut load = Load { previous: initial, last_sent: 0 };
     loop {
         let due = tasks.iter().map(|task| task.due).min();
@@ -122,8 +124,8 @@ struct Load {
 
 impl Load {
     /// Takes a sample and returns `{Old, New}` in percent.
-    fn next(&mut self, node: &Inner) -> Term {
-        let now = statistics::load(node);
+    fn next(&mut self, processes: &Processes) -> Term {
+        let now = statistics::load(processes);
         let (busy, total) = (now.0.saturating_sub(self.previous.0), now.1.saturating_sub(self.previous.1));
         let share = busy.as_secs_f64() / total.as_secs_f64().max(f64::EPSILON);
         let percent = (share * 100.0).clamp(0.0, 100.0) as u64;
@@ -134,19 +136,19 @@ impl Load {
 
 /// Runs a task. Returns `false` if the result cannot be sent.
 async fn perform(me: &Process, task: &mut Task, load: &mut Load) -> bool {
-    let node = &me.node;
+    let processes = me.processes();
     let result = match task.kind.as_str() {
         "app_ctrl" => {
-            let (master, program) = (node.caller.clone(), applications::program());
+            let (master, program) = (processes.caller().clone(), applications::program());
             term!([{master, (applications::name()), program}])
         }
-        "app" if task.aux == Term::from(applications::name()) => tree::build(node, me.pid()),
+        "app" if task.aux == Term::from(applications::name()) => tree::build(processes, me.pid()),
         "app" => term!({[], [], [], []}),
-        "load" => load.next(node),
+        "load" => load.next(processes),
         "pinfo" => {
-            let info = task.aux.as_pid().map(|pid| process_info::default_items(node, pid));
+            let info = task.aux.as_pid().map(|pid| process_info::default_items(processes, pid));
             let info = info.and_then(Result::ok).unwrap_or_else(|| Term::atom("undefined"));
-            Term::charlist(&format!("Node: {}, Process: {}\n{}\n\n", node.name, task.aux, info))
+            Term::charlist(&format!("Node: {}, Process: {}\n{}\n\n", processes.context().name(), task.aux, info))
         }
         _ => Term::atom("undefined"),
     };

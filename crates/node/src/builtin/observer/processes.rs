@@ -7,8 +7,9 @@ use beamline_term::{Pid, Term, atom};
 
 use super::super::memory::Memory;
 use super::super::{process_info, statistics};
+use crate::actor::Process;
 use crate::functions::Raise;
-use crate::process::{Process, ProcessState};
+use crate::process::ProcessState;
 
 /// The number of processes per message, the same as in OTP.
 const CHUNK: usize = 10_000;
@@ -30,16 +31,16 @@ pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term,
 pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
     let records: Vec<Term> = other_processes(&me).iter().filter_map(|process| record(process)).collect();
-    let node = &me.node;
+    let processes = me.processes();
     let info = Term::tuple([
         Term::atom("etop_info"),
         now(),
         records.len().into(),
         Term::atom("undefined"),
-        statistics::scheduler_wall_time(node),
-        statistics::run_queue(node).into(),
+        statistics::scheduler_wall_time(processes),
+        statistics::run_queue(processes).into(),
         Term::nil(),
-        Term::list(Memory::measure(node).to_list()),
+        Term::list(Memory::measure(processes).to_list()),
         Term::list(records),
     ]);
     me.send(to, &Term::from((me.pid().clone(), info))).await.map_err(|_| Raise::exit(atom("noconnection")))?;
@@ -51,8 +52,8 @@ fn collector(arguments: &[Term]) -> Result<&Pid, Raise> {
 }
 
 fn other_processes(me: &Process) -> Vec<Arc<ProcessState>> {
-    let mut processes = me.node.processes.in_order();
-    processes.retain(|process| process.number != me.state.number);
+    let mut processes = me.processes().table().in_order();
+    processes.retain(|process| process.number != me.state().number);
     processes
 }
 

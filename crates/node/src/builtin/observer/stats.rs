@@ -6,8 +6,8 @@ use beamline_term::{Term, atom};
 
 use super::super::memory::Memory;
 use super::super::statistics;
+use crate::actor::Process;
 use crate::functions::Raise;
-use crate::process::Process;
 
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -18,10 +18,10 @@ pub(super) async fn fetch(mut me: Process, arguments: Vec<Term>) -> Result<Term,
     let time = Duration::from_millis(time.as_u64().ok_or_else(Raise::function_clause)?).max(MIN_INTERVAL);
     me.monitor(to);
     while me.receive_within(time).await.is_none() {
-        let node = &me.node;
-        let memory = Term::list(Memory::measure(node).to_list());
+        let processes = me.processes();
+        let memory = Term::list(Memory::measure(processes).to_list());
         let stats: Term =
-            (atom("stats"), 1, statistics::scheduler_wall_time(node), statistics::io(node), memory).into();
+            (atom("stats"), 1, statistics::scheduler_wall_time(processes), statistics::io(processes), memory).into();
         if me.send(to, &stats).await.is_err() {
             break;
         }

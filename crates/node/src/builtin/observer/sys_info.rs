@@ -4,25 +4,25 @@ use beamline_term::{Term, atom, term};
 
 use super::super::memory::Memory;
 use super::super::{statistics, system_info};
-use crate::inner::Inner;
+use crate::process::Processes;
 
 /// Returns all items, in the same order as OTP.
-pub(super) fn all(node: &Inner) -> Term {
-    let memory = Memory::measure(node);
-    let (input, output) = statistics::io_bytes(node);
+pub(super) fn all(processes: &Processes) -> Term {
+    let memory = Memory::measure(processes);
+    let (input, output) = statistics::io_bytes(processes);
     let lookup = |items: &[&'static str]| -> Vec<Term> {
-        let value = |item| system_info::item(node, &Term::atom(item)).unwrap_or_else(|_| Term::atom("undefined"));
+        let value = |item| system_info::item(processes, &Term::atom(item)).unwrap_or_else(|_| Term::atom("undefined"));
         items.iter().map(|item| (atom(item), value(item)).into()).collect()
     };
     let mut info: Vec<Term> = vec![
-        (atom("uptime"), statistics::uptime(node).as_millis() as u64).into(),
-        (atom("run_queue"), statistics::run_queue(node)).into(),
+        (atom("uptime"), statistics::uptime(processes).as_millis() as u64).into(),
+        (atom("run_queue"), statistics::run_queue(processes)).into(),
         (atom("io_input"), input).into(),
         (atom("io_output"), output).into(),
     ];
     info.extend(lookup(&["logical_processors", "logical_processors_online", "logical_processors_available"]));
     info.extend(lookup(&["schedulers", "schedulers_online"]));
-    info.push((atom("schedulers_available"), node.runtime().metrics().num_workers()).into());
+    info.push((atom("schedulers_available"), processes.context().runtime().metrics().num_workers()).into());
     info.extend(lookup(&["otp_release", "version", "system_architecture", "kernel_poll", "smp_support", "threads"]));
     info.extend(lookup(&["thread_pool_size"]));
     info.extend(["wordsize_internal", "wordsize_external"].map(|item| (atom(item), size_of::<usize>()).into()));

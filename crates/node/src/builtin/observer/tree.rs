@@ -6,8 +6,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use beamline_term::{Pid, Term};
 
-use crate::inner::Inner;
-use crate::process::ProcessInfo;
+use crate::process::{ProcessInfo, Processes};
 
 /// The size limit of the tree. A larger one would be unreadable and keep observer busy for minutes.
 const MAX_PROCESSES: usize = 1000;
@@ -20,22 +19,22 @@ struct TreeNode {
 
 /// Returns `{RootName, [{Pid, Name}], [{ParentName, ChildName}], [{Name, Name}]}`. The last list holds the links that
 /// are not between parent and child. Names are charlists. `excluded` is the process that builds the tree.
-pub(super) fn build(node: &Inner, excluded: &Pid) -> Term {
-    let infos: Vec<(Pid, ProcessInfo)> = node
-        .processes
+pub(super) fn build(processes: &Processes, excluded: &Pid) -> Term {
+    let infos: Vec<(Pid, ProcessInfo)> = processes
+        .table()
         .in_order()
         .into_iter()
         .filter_map(|process| Some((process.pid.clone(), process.info()?)))
-        .filter(|(pid, info)| info.group_leader == node.caller && pid != excluded)
+        .filter(|(pid, info)| info.group_leader == *processes.caller() && pid != excluded)
         .collect();
     let known: HashSet<&Pid> = infos.iter().map(|(pid, _)| pid).collect();
     let mut children: HashMap<&Pid, Vec<&(Pid, ProcessInfo)>> = HashMap::new();
-    for entry in infos.iter().filter(|(pid, _)| *pid != node.caller) {
+    for entry in infos.iter().filter(|(pid, _)| pid != processes.caller()) {
         // The parent may have exited.
-        let parent = Some(&entry.1.parent).filter(|parent| known.contains(parent)).unwrap_or(&node.caller);
+        let parent = Some(&entry.1.parent).filter(|parent| known.contains(parent)).unwrap_or(processes.caller());
         children.entry(parent).or_default().push(entry);
     }
-    let root = infos.iter().find(|(pid, _)| *pid == node.caller);
+    let root = infos.iter().find(|(pid, _)| pid == processes.caller());
     let Some(root) = root else { return (Term::nil(), Term::nil(), Term::nil(), Term::nil()).into() };
     let mut drawn: Vec<TreeNode> = Vec::new();
     let mut edges = Vec::new();

@@ -19,10 +19,9 @@ use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::server::NAME;
-use super::{Global, Input};
+use super::{Global, Input, NameRegistry};
 use crate::call::{Call, ServerCall};
-use crate::inner::Inner;
-use crate::node::NodeSet;
+use crate::connection::NodeSet;
 use crate::process::encoded;
 
 /// The minimum pause before each round. A change of the cluster restarts it.
@@ -41,12 +40,12 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCK_RETRIES: u32 = 2;
 
 /// Audits the cluster after each change of the connected nodes.
-pub(super) async fn run(node: Arc<Inner>, mut changes: watch::Receiver<()>) {
-    let auditor = Auditor(node);
+pub(super) async fn run(registry: Arc<NameRegistry>, mut changes: watch::Receiver<()>) {
+    let auditor = Auditor(registry);
     while changes.changed().await.is_ok() {
         let (mut findings, mut pause) = (Findings::default(), INTERVAL);
         // A message between two other nodes can be stuck for the whole tick time, and do damage when it arrives.
-        let ticks = auditor.0.tick_schedule();
+        let ticks = auditor.0.connections().tick_schedule();
         let settled = Instant::now() + ticks.interval * (ticks.max_silent + 1);
         for round in 1.. {
             if timeout(pause, changes.changed()).await.is_ok() {
@@ -75,13 +74,13 @@ struct Findings {
 }
 
 #[derive(Clone)]
-struct Auditor(Arc<Inner>);
+struct Auditor(Arc<NameRegistry>);
 
 impl Auditor {
     /// Returns whether no other Beamline member sorts before this node.
     async fn is_responsible(&self) -> bool {
-        let peers: BTreeSet<NodeName> = self.0.nodes(NodeSet::Visible).into_iter().collect();
-        for peer in peers.range(..&self.0.name) {
+        let peers: BTreeSet<NodeName> = self.0.connections().nodes(NodeSet::Visible).into_iter().collect();
+        for peer in peers.range(..self.0.context().name()) {
             if self.request(peer, "info").await.as_ref().and_then(Snapshot::from_info).is_some() {
                 return false;
             }
@@ -96,10 +95,10 @@ impl Auditor {
         findings.locks = survey.stale_locks();
         for lock in findings.locks.iter().filter(|lock| previous.locks.contains(lock)) {
             warn!("global: releasing an abandoned lock on {}", lock.node);
-            self.0.global.notify(Input::Repair(lock.node.clone(), lock.release(self.0.ids.reference().0)));
+            self.0.notify(Input::Repair(lock.node.clone(), lock.release(self.0.context().ids().reference().0)));
         }
         let replies = survey.0.len();
-        let Some(partition) = survey.into_partition(&self.0.name) else { return false };
+        let Some(partition) = survey.into_partition(self.0.context().name()) else { return false };
         findings.differences = partition.differences();
         let persistent = &findings.differences & &previous.differences;
         let members = partition.members();
@@ -113,7 +112,8 @@ impl Auditor {
     async fn repair(&self, members: &[NodeName], suspected: &BTreeSet<Difference>) -> Option<()> {
         let global = Global::new(&self.0);
         let lock = global.acquire_on(members.to_vec(), Term::atom("global"), Some(LOCK_RETRIES)).await.ok()??;
-        let partition = self.survey().await.into_partition(&self.0.name).filter(|now| now.members() == members)?;
+        let partition =
+            self.survey().await.into_partition(self.0.context().name()).filter(|now| now.members() == members)?;
         let mut owners = Vec::new();
         for difference in partition.differences().intersection(suspected) {
             if let Difference::Name(name, _) = difference
@@ -123,9 +123,9 @@ impl Auditor {
             }
         }
         // The name server sends both the repairs and the release of the lock, so they stay in order.
-        for (member, message) in partition.repairs(&self.0.name, lock.id(), &owners) {
+        for (member, message) in partition.repairs(self.0.context().name(), lock.id(), &owners) {
             warn!("global: {member} disagreed with the cluster about names or members, and is being repaired");
-            self.0.global.notify(Input::Repair(member, message));
+            self.0.notify(Input::Repair(member, message));
         }
         lock.release().await;
         Some(())
@@ -150,7 +150,7 @@ impl Auditor {
 
     async fn survey(&self) -> Survey {
         let mut snapshots = JoinSet::new();
-        for node in self.0.nodes(NodeSet::Visible).into_iter().chain([self.0.name.clone()]) {
+        for node in self.0.connections().nodes(NodeSet::Visible).into_iter().chain([self.0.context().name().clone()]) {
             let auditor = self.clone();
             snapshots.spawn(async move { auditor.snapshot(&node).await.map(|snapshot| (node, snapshot)) });
         }
@@ -162,9 +162,9 @@ impl Auditor {
     }
 
     async fn snapshot(&self, node: &NodeName) -> Option<Snapshot> {
-        if *node == self.0.name {
+        if node == self.0.context().name() {
             let (sender, info) = oneshot::channel();
-            self.0.global.notify(Input::Info(sender));
+            self.0.notify(Input::Info(sender));
             return Snapshot::from_info(&info.await.ok()?);
         }
         // Beamline replies with a map, and OTP with a record.
@@ -183,9 +183,9 @@ impl Auditor {
 
     /// Calls the name server of a connected peer.
     async fn request(&self, peer: &NodeName, request: &'static str) -> Option<Term> {
-        let connection = self.0.connections.get(peer.as_atom())?;
-        let (from, request) = (self.0.caller.clone(), encoded(&Term::atom(request)));
-        let call = ServerCall::send(&self.0, connection, &Target::Name(NAME), from, &request, None).ok()?;
+        let connection = self.0.connections().get(peer.as_atom())?;
+        let (from, request) = (self.0.processes().caller().clone(), encoded(&Term::atom(request)));
+        let call = ServerCall::send(self.0.processes(), connection, &Target::Name(NAME), from, &request, None).ok()?;
         let reply = timeout(REPLY_TIMEOUT, call.reply(REPLY_TIMEOUT)).await.ok()?.ok()?;
         Decoder::new(&reply).term().ok()
     }
@@ -197,11 +197,10 @@ impl Auditor {
         function: (&'static str, &'static str),
         arguments: impl Serialize,
     ) -> Option<Term> {
-        if !self.0.is_local_or_connected(node.as_atom()) {
+        if !self.0.connections().is_local_or_connected(node.as_atom()) {
             return None;
         }
         // A peer may have chosen the conflict resolver, so a local call must not get this node's access rights.
-        let unknown_peer = "nonode@nohost".parse().ok()?;
-        Call::function(&self.0, node, function.into(), &arguments).on_behalf_of(&unknown_peer).await.ok()
+        Call::function(self.0.calls(), node, function.into(), &arguments).unprivileged().await.ok()
     }
 }

@@ -7,9 +7,8 @@ use beamline_proto::global::{Completion, LockId};
 use beamline_term::Term;
 use tokio::sync::oneshot;
 
-use super::{Global, Input, Request};
-use crate::inner::Inner;
-use crate::node::NodeSet;
+use super::{Global, Input, NameRegistry, Request};
+use crate::connection::NodeSet;
 
 /// A lock that is held on this node and on all visible nodes that were connected when it was requested. Dropping it
 /// releases the lock.
@@ -18,7 +17,7 @@ use crate::node::NodeSet;
 /// disconnected, the other nodes release it.
 #[must_use = "the lock is released when this is dropped"]
 pub struct Lock {
-    node: Arc<Inner>,
+    registry: Arc<NameRegistry>,
     lock: LockId,
     nodes: Vec<NodeName>,
     is_held: bool,
@@ -75,7 +74,7 @@ impl Lock {
     fn request_release(&self) -> oneshot::Receiver<Completion> {
         let (sender, done) = oneshot::channel();
         let request = Request::DelLock { lock: self.lock.clone(), nodes: self.nodes.clone() };
-        self.node.global.notify(Input::Request(request, sender));
+        self.registry.notify(Input::Request(request, sender));
         done
     }
 }
@@ -130,8 +129,8 @@ impl Global {
     }
 
     async fn acquire(&self, resource: Term, retries: Option<u32>) -> Result<Option<Lock>, LockError> {
-        let mut nodes = self.node.nodes(NodeSet::Visible);
-        nodes.push(self.node.name.clone());
+        let mut nodes = self.registry.connections().nodes(NodeSet::Visible);
+        nodes.push(self.registry.context().name().clone());
         self.acquire_on(nodes, resource, retries).await
     }
 
@@ -141,10 +140,11 @@ impl Global {
         resource: Term,
         retries: Option<u32>,
     ) -> Result<Option<Lock>, LockError> {
-        let requester = Term::Reference(self.node.ids.reference().0);
+        let requester = Term::Reference(self.registry.context().ids().reference().0);
         let lock = LockId { resource: resource.clone(), requester };
         // Create the guard first, so that the lock is released if this future is dropped.
-        let mut held = Lock { node: Arc::clone(&self.node), lock: lock.clone(), nodes: nodes.clone(), is_held: true };
+        let mut held =
+            Lock { registry: Arc::clone(&self.registry), lock: lock.clone(), nodes: nodes.clone(), is_held: true };
         match self.request(Request::SetLock { lock, nodes, retries }).await {
             Some(Completion::Locked) => Ok(Some(held)),
             Some(Completion::NotLocked) => {

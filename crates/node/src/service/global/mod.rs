@@ -5,141 +5,33 @@
 
 mod audit;
 mod lock;
+mod registry;
 mod server;
 #[cfg(test)]
 mod tests;
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use ::serde::Serialize;
 use beamline_proto::NodeName;
-use beamline_proto::global::{Completion, LockId, Method};
+use beamline_proto::global::{Completion, Method};
 use beamline_term::{ExportFun, Pid, Term};
 use futures_core::Stream;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::oneshot;
 use tokio_stream::wrappers::WatchStream;
 
+use self::registry::{Input, Request};
 use crate::connection;
 use crate::error::SendError;
-use crate::functions::FunctionName;
-use crate::inner::Inner;
-use crate::process::{Mark, ProcessState};
+use crate::function_name::FunctionName;
 use crate::stopped::StopSignal;
 
 pub use lock::{Lock, LockError};
-pub(crate) use server::start;
-
-pub(crate) type Inputs = mpsc::UnboundedReceiver<Input>;
-
-/// An event for the `global` state machine, other than a message from a peer.
-pub(crate) enum Input {
-    /// A node connected. Its messages arrive after the mark.
-    NodeUp(NodeName, Mark),
-    /// A node disconnected. All its messages are before the mark.
-    NodeDown(NodeName, bool, Mark),
-    /// A connection attempt failed, with the reason.
-    ConnectFailed(NodeName, String),
-    /// A node that we were asked to connect to is not a member for us, but is not lost either. It is connected as a
-    /// hidden node, or has restarted and will connect by itself.
-    ConnectedHidden(NodeName),
-    /// A request to disconnect cleanly from a running node.
-    Disconnect(NodeName),
-    /// The node belongs to a global group.
-    Exclude(NodeName, Mark),
-    /// A process cannot be monitored, because its node is not connected.
-    MonitorFailed(Pid),
-    CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
-    RpcReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
-    Request(Request, oneshot::Sender<Completion>),
-    /// The audit asks for this node's state.
-    Info(oneshot::Sender<Term>),
-    /// The audit has a message for the name server of this node or a peer.
-    Repair(NodeName, Term),
-}
-
-/// A request from local code.
-pub(crate) enum Request {
-    Register(Term, Pid, Method),
-    Reregister(Term, Pid, Method),
-    Unregister(Term),
-    SetLock { lock: LockId, nodes: Vec<NodeName>, retries: Option<u32> },
-    DelLock { lock: LockId, nodes: Vec<NodeName> },
-    Sync,
-}
-
-/// The part of `global` that the rest of the node uses: its input channel and its name table.
-pub(crate) struct Shared {
-    inputs: mpsc::UnboundedSender<Input>,
-    names: papaya::HashMap<Term, Pid>,
-    changed: watch::Sender<()>,
-    /// The name server process, once it has started.
-    server: OnceLock<Arc<ProcessState>>,
-    /// The functions that this program has passed as [`Resolve::Function`].
-    resolvers: papaya::HashSet<FunctionName>,
-}
-
-impl Shared {
-    pub(crate) fn new() -> (Shared, Inputs) {
-        let (inputs, receiver) = mpsc::unbounded_channel();
-        (
-            Shared {
-                inputs,
-                names: papaya::HashMap::new(),
-                changed: watch::Sender::new(()),
-                server: OnceLock::new(),
-                resolvers: papaya::HashSet::new(),
-            },
-            receiver,
-        )
-    }
-
-    pub(crate) fn whereis(&self, name: &Term) -> Option<Pid> {
-        self.names.pin().get(name).cloned()
-    }
-
-    /// Returns whether this program has chosen the function to resolve conflicts.
-    pub(crate) fn is_own_resolver(&self, function: &FunctionName) -> bool {
-        self.resolvers.pin().contains(function)
-    }
-
-    /// Records a resolver that this program has chosen, and returns it as a method.
-    fn add_resolver(&self, resolve: &Resolve) -> Method {
-        if let Resolve::Function(function) = resolve {
-            self.resolvers.pin().insert(function.clone());
-        }
-        resolve.method()
-    }
-
-    /// Returns the current position in the name server's mailbox.
-    fn mark(&self) -> Mark {
-        self.server.get().map_or(Mark::START, |process| process.mark())
-    }
-
-    fn notify(&self, input: Input) {
-        // The receiver is gone once the node has stopped.
-        let _ = self.inputs.send(input);
-    }
-
-    pub(crate) fn node_up(&self, node: &NodeName) {
-        self.notify(Input::NodeUp(node.clone(), self.mark()));
-    }
-
-    pub(crate) fn disconnect_cleanly(&self, node: &NodeName) {
-        self.notify(Input::Disconnect(node.clone()));
-    }
-
-    /// Stops sharing names and locks with a node that stays connected.
-    pub(crate) fn exclude(&self, node: &NodeName) {
-        self.notify(Input::Exclude(node.clone(), self.mark()));
-    }
-
-    pub(crate) fn node_down(&self, node: &NodeName, on_purpose: bool) {
-        self.notify(Input::NodeDown(node.clone(), on_purpose, self.mark()));
-    }
-}
+pub(crate) use registry::NameRegistry;
+pub(super) use server::start;
 
 /// The error returned when a global name cannot be registered.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -218,18 +110,18 @@ impl Resolve {
 /// ```
 #[derive(Clone)]
 pub struct Global {
-    node: Arc<Inner>,
+    registry: Arc<NameRegistry>,
 }
 
 impl std::fmt::Debug for Global {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Global({})", self.node.name)
+        write!(f, "Global({})", self.registry.context().name())
     }
 }
 
 impl Global {
-    pub(crate) fn new(node: &Arc<Inner>) -> Global {
-        Global { node: Arc::clone(node) }
+    pub(crate) fn new(registry: &Arc<NameRegistry>) -> Global {
+        Global { registry: Arc::clone(registry) }
     }
 
     /// Registers a local or remote process under a cluster-wide name, until it exits or its node goes down.
@@ -255,10 +147,10 @@ impl Global {
         resolve: &Resolve,
     ) -> Result<(), RegisterError> {
         let name = name.into();
-        if self.node.drain.has_started() {
+        if self.registry.context().is_draining() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.request(Request::Register(name.clone(), pid.clone(), self.node.global.add_resolver(resolve))).await {
+        match self.request(Request::Register(name.clone(), pid.clone(), self.registry.add_resolver(resolve))).await {
             Some(Completion::Done) => Ok(()),
             Some(Completion::Taken(pid)) => Err(RegisterError::Taken { name, pid }),
             Some(Completion::Named(name)) => Err(RegisterError::HasName { name }),
@@ -273,11 +165,10 @@ impl Global {
     /// Only fails with [`RegisterError::Busy`] or [`RegisterError::Stopped`].
     pub async fn re_register(&self, name: impl Into<Term>, pid: &Pid, resolve: &Resolve) -> Result<(), RegisterError> {
         let name = name.into();
-        if self.node.drain.has_started() {
+        if self.registry.context().is_draining() {
             return Err(RegisterError::Stopped { name });
         }
-        match self.request(Request::Reregister(name.clone(), pid.clone(), self.node.global.add_resolver(resolve))).await
-        {
+        match self.request(Request::Reregister(name.clone(), pid.clone(), self.registry.add_resolver(resolve))).await {
             Some(Completion::Done) => Ok(()),
             None => Err(RegisterError::Stopped { name }),
             Some(_) => Err(RegisterError::Busy { name }),
@@ -296,13 +187,13 @@ impl Global {
 
     /// Looks up a name in this node's copy of the table, without locking or network traffic.
     pub fn whereis(&self, name: &Term) -> Option<Pid> {
-        self.node.global.whereis(name)
+        self.registry.whereis(name)
     }
 
     /// Returns all names and their pids from this node's copy of the table, like `registered_names`. Needs no locking
     /// or network traffic.
     pub fn names(&self) -> Vec<(Term, Pid)> {
-        self.node.global.names.pin().iter().map(|(name, pid)| (name.clone(), pid.clone())).collect()
+        self.registry.names()
     }
 
     /// Sends a message to the process registered under a name, and returns its pid.
@@ -317,21 +208,21 @@ impl Global {
         let name = name.into();
         let Some(pid) = self.whereis(&name) else { return Err(GlobalSendError::NoName { name }) };
         let message = connection::payload(message).map_err(SendError::from)?;
-        self.node.send_from(&self.node.caller_process, (&pid).into(), message).await?;
+        self.registry.processes().send_from(self.registry.processes().caller_process(), (&pid).into(), message).await?;
         Ok(pid)
     }
 
     /// Subscribes to changes of the name table. Call [`names`](Global::names) to read the new contents.
     pub fn changes(&self) -> NameChanges {
-        let changes = WatchStream::from_changes(self.node.global.changed.subscribe());
-        let stop = StopSignal::new(self.node.stopping.subscribe());
-        NameChanges { node: self.node.name.clone(), changes, stop }
+        let changes = WatchStream::from_changes(self.registry.changed.subscribe());
+        let stop = StopSignal::new(self.registry.context().stop_reason());
+        NameChanges { node: self.registry.context().name().clone(), changes, stop }
     }
 
     /// Sends a request to the name server. Returns `None` if the node has stopped.
     async fn request(&self, request: Request) -> Option<Completion> {
         let (sender, receiver) = oneshot::channel();
-        self.node.global.notify(Input::Request(request, sender));
+        self.registry.notify(Input::Request(request, sender));
         receiver.await.ok()
     }
 }

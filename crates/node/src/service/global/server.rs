@@ -13,16 +13,17 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
-use super::super::restart::stop_node_on_exit;
-use super::{Input, Inputs, Request, audit};
-use crate::call::{Call, ServerCall};
+use super::super::restart::{StopNode, stop_node_on_exit};
+use super::registry::{Input, Inputs, Request};
+use super::{NameRegistry, audit};
+use crate::actor::Process;
+use crate::call::{Call, Calls, ServerCall};
 use crate::cause::{Cause, ConnectError};
-use crate::connection::table::ConnectIntent;
+use crate::connection::{ConnectIntent, Connections};
 use crate::error::CallError;
 use crate::events::DownReason;
-use crate::functions::FunctionName;
-use crate::inner::Inner;
-use crate::process::{Mark, Message, Process, encoded};
+use crate::function_name::FunctionName;
+use crate::process::{Mark, Message, encoded};
 
 pub(super) const NAME: Atom = atom("global_name_server");
 
@@ -36,18 +37,22 @@ const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 ///
 /// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
 /// at the next one that it finds, because the whole cluster disconnects from a member that is reported as unreachable.
-async fn connect_member(node: &Arc<Inner>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
-    let address = node.hints.get(peer);
-    let dialed = node.connect(peer, intent).await;
+async fn connect_member(
+    connections: &Arc<Connections>,
+    peer: &NodeName,
+    intent: ConnectIntent,
+) -> Result<(), ConnectError> {
+    let address = connections.hints().get(peer);
+    let dialed = connections.connect(peer, intent).await;
     let is_final =
         matches!(dialed.as_ref().map_err(ConnectError::cause), Ok(()) | Err(Cause::Restarted { .. } | Cause::Stopped));
-    if is_final || !node.hints.may_have(peer) {
+    if is_final || !connections.hints().may_have(peer) {
         return dialed;
     }
     let deadline = Instant::now() + NEW_ADDRESS_TIMEOUT;
-    while Instant::now() < deadline && node.connections.get(peer.as_atom()).is_none() {
-        if node.hints.get(peer) != address {
-            return node.connect(peer, intent).await;
+    while Instant::now() < deadline && connections.get(peer.as_atom()).is_none() {
+        if connections.hints().get(peer) != address {
+            return connections.connect(peer, intent).await;
         }
         sleep(Duration::from_millis(50)).await;
     }
@@ -55,24 +60,31 @@ async fn connect_member(node: &Arc<Inner>, peer: &NodeName, intent: ConnectInten
 }
 
 /// Starts the name server.
-pub(crate) fn start(node: &Arc<Inner>, inputs: Inputs) {
-    let process = node.new_service("global", None);
-    if node.processes.register(&NAME, &process).is_err() {
+pub(crate) fn start(calls: &Arc<Calls>, stop: &StopNode) -> Arc<NameRegistry> {
+    let (registry, inputs) = NameRegistry::new(Arc::clone(calls));
+    let registry = Arc::new(registry);
+    spawn(&registry, inputs, stop);
+    registry
+}
+
+fn spawn(registry: &Arc<NameRegistry>, inputs: Inputs, stop: &StopNode) {
+    let process = registry.processes().new_service("global", None);
+    if registry.processes().register(NAME.as_str(), &process.pid).is_err() {
         return tracing::error!("cannot start global: the name global_name_server is taken");
     }
-    let _ = node.global.server.set(Arc::clone(&process));
-    let me = Process::new(node, &process);
+    let _ = registry.server.set(Arc::clone(&process));
+    let me = Process::new(registry.calls(), &process);
     // Names are exchanged when nodes connect, so a restarted name server could not recover them.
-    stop_node_on_exit(node, &process, "global_name_server");
-    let server = NameServer::new(node, me);
-    if node.settings.connect_all && !node.settings.hidden {
-        node.spawn(audit::run(Arc::clone(node), server.cluster_changed.subscribe()));
+    stop_node_on_exit(registry.context(), stop, &process, "global_name_server");
+    let server = NameServer::new(registry, me, stop);
+    if registry.context().settings().connect_all && !registry.context().settings().hidden {
+        registry.context().spawn(audit::run(Arc::clone(registry), server.cluster_changed.subscribe()));
     }
-    node.run(process, server.run(inputs));
+    registry.processes().run(process, server.run(inputs));
 }
 
 struct NameServer {
-    node: Arc<Inner>,
+    registry: Arc<NameRegistry>,
     me: Process,
     core: global::Global,
     started: Instant,
@@ -83,20 +95,20 @@ struct NameServer {
 }
 
 impl NameServer {
-    fn new(node: &Arc<Inner>, me: Process) -> NameServer {
-        let locker = node.new_service("global_locker", None);
-        stop_node_on_exit(node, &locker, "global_locker");
-        node.run(Arc::clone(&locker), std::future::pending());
+    fn new(registry: &Arc<NameRegistry>, me: Process, stop: &StopNode) -> NameServer {
+        let locker = registry.processes().new_service("global_locker", None);
+        stop_node_on_exit(registry.context(), stop, &locker, "global_locker");
+        registry.processes().run(Arc::clone(&locker), std::future::pending());
         let config = Config {
-            node: node.name.clone(),
+            node: registry.context().name().clone(),
             name_server: me.pid().clone(),
             locker: locker.pid.clone(),
-            connect_all: node.settings.connect_all,
-            prevent_overlapping_partitions: node.settings.prevent_overlapping_partitions,
+            connect_all: registry.context().settings().connect_all,
+            prevent_overlapping_partitions: registry.context().settings().prevent_overlapping_partitions,
             seed: rand::random(),
         };
         NameServer {
-            node: Arc::clone(node),
+            registry: Arc::clone(registry),
             me,
             core: global::Global::new(config),
             started: Instant::now(),
@@ -153,7 +165,7 @@ impl NameServer {
             Input::CallReplied(id, outcome) => self.core.reply(id, outcome, now),
             Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
             Input::Info(sender) => drop(sender.send(self.core.info())),
-            Input::Repair(node, message) if node == self.node.name => self.core.message(&message, now),
+            Input::Repair(node, message) if node == *self.registry.context().name() => self.core.message(&message, now),
             Input::Repair(node, message) => self.effect(Effect::Send { node, message }),
             Input::Request(request, sender) => {
                 let id = RequestId(self.next_request);
@@ -189,8 +201,10 @@ impl NameServer {
 
     /// Releases a name whose local owner has exited, without waiting for its DOWN message.
     fn release_if_exited(&mut self, name: &Term, now: Duration) {
-        let Some(pid) = self.node.global.whereis(name).filter(|pid| self.node.is_local(pid.node())) else { return };
-        if self.node.process(&pid).is_none_or(|process| !process.is_alive()) {
+        let Some(pid) = self.registry.whereis(name).filter(|pid| self.registry.context().is_local(pid.node())) else {
+            return;
+        };
+        if self.registry.processes().get(&pid).is_none_or(|process| !process.is_alive()) {
             if let Some(reference) = self.monitors.remove(&pid) {
                 self.me.demonitor(&reference);
             }
@@ -219,7 +233,7 @@ impl NameServer {
             match effect {
                 Effect::Name { name, pid } => {
                     is_changed = true;
-                    let names = self.node.global.names.pin();
+                    let names = self.registry.names.pin();
                     match pid {
                         Some(pid) => drop(names.insert(name, pid)),
                         None => drop(names.remove(&name)),
@@ -234,14 +248,14 @@ impl NameServer {
             }
         }
         if is_changed {
-            self.node.global.changed.send_replace(());
+            self.registry.changed.send_replace(());
         }
     }
 
     fn effect(&mut self, effect: Effect) {
         match effect {
             Effect::Send { node, message } => {
-                if let Some(connection) = self.node.connections.get(node.as_atom()) {
+                if let Some(connection) = self.registry.connections().get(node.as_atom()) {
                     let control = Control::RegSend { from: self.me.pid().clone(), to: NAME };
                     // Never fragment this, so that our locker's next message cannot overtake it.
                     let _ = connection.send(&control, |out| encode::term(out, &message));
@@ -250,7 +264,7 @@ impl NameServer {
             Effect::SendPid { pid, message } => self.send(&pid, &message),
             Effect::Reply { to, reply } => {
                 if let Some([Term::Pid(pid), tag]) = to.as_tuple() {
-                    self.node.reply_from_service(&self.me.state, pid, tag, reply);
+                    self.registry.processes().reply_from_service(self.me.state(), pid, tag, reply);
                 }
             }
             Effect::Call { id, node, from, request } => self.call(id, &node, from, &request),
@@ -258,35 +272,35 @@ impl NameServer {
                 self.rpc(id, &node, (&module, &function), &arguments);
             }
             Effect::Connect(peer) => {
-                let node = Arc::clone(&self.node);
+                let registry = Arc::clone(&self.registry);
                 // A member only reports nodes that it is connected to, so a restarted node has joined the cluster. But
                 // a report right after we lost the node may be about its previous incarnation.
-                let may_be_stale = node.connections.lost_within(&peer, STALE_REPORT_WINDOW);
+                let may_be_stale = registry.connections().lost_within(&peer, STALE_REPORT_WINDOW);
                 let intent = if may_be_stale { ConnectIntent::Reconnect(None) } else { ConnectIntent::Explicit };
-                self.node.spawn(async move {
+                self.registry.context().spawn(async move {
                     // Ignore the auto-connect policy: an incomplete mesh would be split to prevent overlapping
                     // partitions.
-                    let dialed = connect_member(&node, &peer, intent).await;
+                    let dialed = connect_member(registry.connections(), &peer, intent).await;
                     // The peer may have connected even if our attempt failed, or disconnected even if it succeeded.
-                    match node.connections.get(peer.as_atom()) {
-                        None => node.global.notify(match dialed.as_ref().map_err(ConnectError::cause) {
+                    match registry.connections().get(peer.as_atom()) {
+                        None => registry.notify(match dialed.as_ref().map_err(ConnectError::cause) {
                             // The peer learns about us from the same member, and connects once its application is
                             // running.
                             Err(Cause::Restarted { .. }) => Input::ConnectedHidden(peer),
                             Err(cause) => Input::ConnectFailed(peer, format!("{cause} ({})", cause.code())),
                             Ok(()) => Input::ConnectFailed(peer, "the connection closed immediately".to_owned()),
                         }),
-                        Some(connection) if connection.is_hidden() => node.global.notify(Input::ConnectedHidden(peer)),
+                        Some(connection) if connection.is_hidden() => registry.notify(Input::ConnectedHidden(peer)),
                         Some(_) => {}
                     }
                 });
             }
             Effect::Disconnect(node) => {
-                self.node.disconnect(&node, &DownReason::Disconnect);
+                self.registry.connections().disconnect(&node, &DownReason::Disconnect);
             }
             // Do not reconnect for a monitor, because the disconnect may have been intentional.
-            Effect::Monitor(pid) if !self.node.is_local_or_connected(pid.node()) => {
-                self.node.global.notify(Input::MonitorFailed(pid))
+            Effect::Monitor(pid) if !self.registry.connections().is_local_or_connected(pid.node()) => {
+                self.registry.notify(Input::MonitorFailed(pid))
             }
             Effect::Monitor(pid) => {
                 let reference = self.me.monitor(&pid);
@@ -299,9 +313,9 @@ impl NameServer {
                     self.me.demonitor(&reference);
                 }
             }
-            Effect::Kill(pid) => self.node.kill(&pid),
+            Effect::Kill(pid) => self.registry.processes().kill(&pid),
             Effect::Notify { pid, message } => {
-                self.node.send_now(&self.me.state, &pid.into(), encoded(&message), false);
+                self.registry.processes().send_now(self.me.state(), &pid.into(), encoded(&message), false);
             }
             Effect::Warn(text) => warn!("{text}"),
             _ => {}
@@ -309,9 +323,9 @@ impl NameServer {
     }
 
     fn send(&self, to: &Pid, message: &Term) {
-        if let Some(process) = self.node.process(to) {
+        if let Some(process) = self.registry.processes().get(to) {
             process.deliver(Message::from_term(message));
-        } else if let Some(connection) = self.node.connections.get(to.node()) {
+        } else if let Some(connection) = self.registry.connections().get(to.node()) {
             let control = Control::Send { from: Some(self.me.pid().clone()), to: to.clone() };
             let _ = connection.send(&control, |out| encode::term(out, message));
         }
@@ -319,48 +333,40 @@ impl NameServer {
 
     /// Sends the request synchronously, because the locking protocol depends on the order.
     fn call(&self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
-        let node = Arc::clone(&self.node);
-        let Some(connection) = node.connections.get(peer.as_atom()) else {
-            return node.global.notify(Input::CallReplied(id, Err(CallFailure::NodeDown)));
+        let registry = Arc::clone(&self.registry);
+        let Some(connection) = registry.connections().get(peer.as_atom()) else {
+            return registry.notify(Input::CallReplied(id, Err(CallFailure::NodeDown)));
         };
         let mut body = Vec::new();
         encode::term(&mut body, request);
-        match ServerCall::send(&node, connection, &Target::Name(NAME), from, &body, None) {
-            Ok(call) => drop(self.node.spawn(async move {
+        match ServerCall::send(registry.processes(), connection, &Target::Name(NAME), from, &body, None) {
+            Ok(call) => drop(self.registry.context().spawn(async move {
                 let reply = call.reply(Duration::MAX).await.and_then(|reply| {
-                    Decoder::new(&reply)
-                        .term()
-                        .map_err(|source| CallError::Answer { node: node.name.clone(), source: source.into() })
+                    Decoder::new(&reply).term().map_err(|source| CallError::Answer {
+                        node: registry.context().name().clone(),
+                        source: source.into(),
+                    })
                 });
-                node.global.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error))));
+                registry.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error))));
             })),
-            Err(error) => node.global.notify(Input::CallReplied(id, Err(failure(&error)))),
+            Err(error) => registry.notify(Input::CallReplied(id, Err(failure(&error)))),
         }
     }
 
     fn rpc(&self, id: CallId, peer: &NodeName, (module, function): (&Term, &Term), arguments: &[Term]) {
-        let node = Arc::clone(&self.node);
+        let registry = Arc::clone(&self.registry);
         let (Term::Atom(module), Term::Atom(function)) = (module, function) else { return };
-        if !node.is_local_or_connected(peer.as_atom()) {
-            return node.global.notify(Input::RpcReplied(id, Err(CallFailure::NodeDown)));
+        if !registry.connections().is_local_or_connected(peer.as_atom()) {
+            return registry.notify(Input::RpcReplied(id, Err(CallFailure::NodeDown)));
         }
         let name = FunctionName { module: module.clone(), function: function.clone() };
-        if *peer == node.name && !node.global.is_own_resolver(&name) {
-            // A peer chose this function, so it must not run with this node's access rights.
-            let arguments = arguments.to_vec();
-            self.node.spawn(async move {
-                let (unknown_peer, limit) = (atom(""), node.settings.limits.call_timeout);
-                let outcome = tokio::time::timeout(limit, node.run_resolver(&name, &arguments, &unknown_peer)).await;
-                let outcome =
-                    outcome.map_or(Err(CallFailure::Timeout), |result| result.map_err(|_| CallFailure::NoProcess));
-                node.global.notify(Input::RpcReplied(id, outcome));
-            });
-            return;
-        }
-        let call = Call::<Term>::function(&node, peer, name, &Term::list(arguments.iter().cloned()));
-        self.node.spawn(async move {
+        let is_own_resolver = registry.is_own_resolver(&name);
+        let call = Call::<Term>::function(registry.calls(), peer, name, &Term::list(arguments.iter().cloned()));
+        // A peer chose any other function, so it must not run with this node's access rights.
+        let call = if is_own_resolver || peer != registry.context().name() { call } else { call.unprivileged() };
+        self.registry.context().spawn(async move {
             let outcome = call.await.map_err(|error| failure(&error));
-            node.global.notify(Input::RpcReplied(id, outcome));
+            registry.notify(Input::RpcReplied(id, outcome));
         });
     }
 }

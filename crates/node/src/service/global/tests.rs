@@ -29,7 +29,7 @@ async fn drops_member_that_disconnects_before_dial_finishes() {
     // We are dialing the node when `b` reports it as a member. It connects to us, which completes the dial, and
     // disconnects immediately.
     let third = "n3@memory".parse::<NodeName>().unwrap();
-    let DialDecision::Dial { sender, .. } = a.inner().connections.begin_dial(&third, ConnectIntent::Explicit) else {
+    let DialDecision::Dial { sender, .. } = a.connections().table().begin_dial(&third, ConnectIntent::Explicit) else {
         panic!("expected a new attempt")
     };
     let report = (atom("new_nodes"), b.name(), Term::nil(), Term::nil(), vec![Term::from((&third, 8))], Term::nil());
@@ -37,7 +37,7 @@ async fn drops_member_that_disconnects_before_dial_finishes() {
     a.send(&server, &Term::from((atom("$gen_cast"), report))).await.unwrap();
     sleep(Duration::from_millis(10)).await;
     assert_eq!(known().await, 2);
-    a.inner().connections.end_dial(&third);
+    a.connections().table().end_dial(&third);
     sender.send_replace(Some(Ok(())));
     let is_dropped = async {
         while known().await != 1 {

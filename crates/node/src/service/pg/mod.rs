@@ -14,8 +14,8 @@ use beamline_proto::pg::Members;
 use beamline_term::{Atom, Pid, Term, atom};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::inner::Inner;
-use crate::node::Node;
+use crate::call::Calls;
+use crate::context::NodeContext;
 
 pub use watch::{Change, GroupWatch};
 
@@ -35,18 +35,46 @@ struct Shared {
 }
 
 /// The scopes that run on a node.
-#[derive(Default)]
 pub(crate) struct Scopes {
+    calls: Arc<Calls>,
     running: papaya::HashMap<Atom, Arc<Shared>>,
     /// Held while a scope is being started.
     starting: Mutex<()>,
 }
 
 impl Scopes {
+    pub(super) fn new(calls: Arc<Calls>) -> Scopes {
+        Scopes { calls, running: papaya::HashMap::new(), starting: Mutex::default() }
+    }
+
+    /// Returns a handle to a scope, starting it if necessary.
+    pub(crate) fn get_or_start(self: &Arc<Self>, scope: PgName) -> Result<Pg, PgError> {
+        let name = scope.0;
+        let running = || {
+            let shared = Arc::clone(self.running.pin().get(&name)?);
+            Some(Pg { context: Arc::clone(self.calls.context()), shared })
+        };
+        if let Some(scope) = running() {
+            return Ok(scope);
+        }
+        let _starting = self.starting.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(scope) = running() {
+            return Ok(scope);
+        }
+        let (inputs, receiver) = mpsc::unbounded_channel();
+        let changed = tokio::sync::watch::Sender::new(());
+        let groups = papaya::HashMap::new();
+        let shared = Arc::new(Shared { inputs, groups, changed, stays_while_draining: AtomicBool::new(false) });
+        match server::start(self, &name, Arc::clone(&shared), receiver) {
+            Ok(()) => Ok(Pg { context: Arc::clone(self.calls.context()), shared }),
+            Err(pid) => Err(PgError::Taken { scope: name, pid }),
+        }
+    }
+
     /// Notifies the scopes of a new connection. Like in OTP, a visible node only discovers scopes on visible peers. A
     /// hidden node is never discovered, so it contacts all its peers.
-    pub(crate) fn node_up(&self, node: &NodeName, hidden: bool, we_are_hidden: bool) {
-        if hidden && !we_are_hidden {
+    pub(crate) fn node_up(&self, node: &NodeName, hidden: bool) {
+        if hidden && !self.calls.context().settings().hidden {
             return;
         }
         for scope in self.running.pin().values() {
@@ -54,17 +82,7 @@ impl Scopes {
             let _ = scope.inputs.send(Input::NodeUp(node.clone()));
         }
     }
-}
 
-impl Shared {
-    async fn request(&self, input: impl FnOnce(oneshot::Sender<bool>) -> Input) -> bool {
-        let (sender, receiver) = oneshot::channel();
-        let _ = self.inputs.send(input(sender));
-        receiver.await.unwrap_or(false)
-    }
-}
-
-impl Scopes {
     /// Removes local processes from all groups, except in scopes that stay while draining.
     pub(crate) async fn leave_all(&self) {
         let scopes: Vec<Arc<Shared>> = self.running.pin().values().cloned().collect();
@@ -80,6 +98,14 @@ impl Scopes {
     }
 }
 
+impl Shared {
+    async fn request(&self, input: impl FnOnce(oneshot::Sender<bool>) -> Input) -> bool {
+        let (sender, receiver) = oneshot::channel();
+        let _ = self.inputs.send(input(sender));
+        receiver.await.unwrap_or(false)
+    }
+}
+
 /// The error returned when a `pg` scope cannot start.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -92,37 +118,6 @@ pub enum PgError {
         /// The process that has the name.
         pid: Pid,
     },
-}
-
-impl Node {
-    /// Returns a handle to a `pg` scope, starting it if necessary. OTP's default scope is `"pg"`. All nodes that run a
-    /// scope with the same name share its groups.
-    ///
-    /// # Errors
-    /// Fails if another local process is registered under this name.
-    pub fn pg(&self, scope: impl Into<PgName>) -> Result<Pg, PgError> {
-        let name = scope.into().0;
-        let node = Arc::clone(self.inner());
-        let running = || {
-            let shared = Arc::clone(node.scopes.running.pin().get(&name)?);
-            Some(Pg { node: Arc::clone(&node), shared })
-        };
-        if let Some(scope) = running() {
-            return Ok(scope);
-        }
-        let _starting = node.scopes.starting.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(scope) = running() {
-            return Ok(scope);
-        }
-        let (inputs, receiver) = mpsc::unbounded_channel();
-        let changed = tokio::sync::watch::Sender::new(());
-        let groups = papaya::HashMap::new();
-        let shared = Arc::new(Shared { inputs, groups, changed, stays_while_draining: AtomicBool::new(false) });
-        match server::start(&node, &name, Arc::clone(&shared), receiver) {
-            Ok(()) => Ok(Pg { node: Arc::clone(&node), shared }),
-            Err(pid) => Err(PgError::Taken { scope: name, pid }),
-        }
-    }
 }
 
 /// The name of a scope.
@@ -168,13 +163,13 @@ impl Default for PgName {
 /// ```
 #[derive(Clone)]
 pub struct Pg {
-    node: Arc<Inner>,
+    context: Arc<NodeContext>,
     shared: Arc<Shared>,
 }
 
 impl std::fmt::Debug for Pg {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Pg").field("node", &self.node.name).field("groups", &self.shared.groups.len()).finish()
+        f.debug_struct("Pg").field("node", self.context.name()).field("groups", &self.shared.groups.len()).finish()
     }
 }
 
@@ -182,9 +177,9 @@ impl Pg {
     /// Adds local processes to a group. They leave it when they exit.
     ///
     /// A process that joins several times is listed that many times. Remote pids are ignored, and the call has no
-    /// effect while the node is [draining](Node::drain).
+    /// effect while the node is [draining](crate::Node::drain).
     pub async fn join(&self, group: impl Into<Term>, pids: &[Pid]) {
-        if self.node.drain.has_started() && !self.shared.stays_while_draining.load(Ordering::Relaxed) {
+        if self.context.is_draining() && !self.shared.stays_while_draining.load(Ordering::Relaxed) {
             return;
         }
         let (group, pids) = (group.into(), pids.to_vec());
@@ -197,8 +192,8 @@ impl Pg {
         self.shared.request(|sender| Input::Leave(group, pids, sender)).await
     }
 
-    /// Keeps local processes in this scope's groups while the node is [draining](Node::drain). Use this for groups that
-    /// distribute notifications rather than work.
+    /// Keeps local processes in this scope's groups while the node is [draining](crate::Node::drain). Use this for
+    /// groups that distribute notifications rather than work.
     pub fn stay_while_draining(&self) {
         self.shared.stays_while_draining.store(true, Ordering::Relaxed);
     }

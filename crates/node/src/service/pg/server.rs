@@ -12,13 +12,12 @@ use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use super::super::restart::RestartBackoff;
-use super::{Input, Shared};
-use crate::inner::Inner;
-use crate::node::NodeSet;
-use crate::process::{LocalRegisterError, Message, Process, encoded, reason_term};
+use super::{Input, Scopes, Shared};
+use crate::actor::Process;
+use crate::connection::NodeSet;
+use crate::process::{LocalRegisterError, Message, encoded, reason_term};
 
 struct ScopeServer {
-    node: Arc<Inner>,
     name: Atom,
     me: Process,
     core: Scope,
@@ -32,15 +31,15 @@ type Inputs = Arc<Mutex<mpsc::UnboundedReceiver<Input>>>;
 /// Starts and registers the scope's process, and restarts it whenever it exits. If the name is taken, returns its
 /// owner.
 pub(super) fn start(
-    node: &Arc<Inner>,
+    scopes: &Arc<Scopes>,
     name: &Atom,
     shared: Arc<Shared>,
     inputs: mpsc::UnboundedReceiver<Input>,
 ) -> Result<(), Pid> {
     let inputs = Arc::new(Mutex::new(inputs));
-    let mut exited = spawn(node, name, &shared, &inputs)?;
-    let (this, name, mut backoff) = (Arc::clone(node), name.clone(), RestartBackoff::default());
-    node.spawn(async move {
+    let mut exited = spawn(scopes, name, &shared, &inputs)?;
+    let (this, name, mut backoff) = (Arc::clone(scopes), name.clone(), RestartBackoff::default());
+    scopes.calls.context().spawn(async move {
         while let Ok(reason) = exited.await {
             error!(scope = %name, "restarting pg scope, which exited: {}", reason_term(&reason));
             sleep(backoff.next_delay(Instant::now())).await;
@@ -56,31 +55,31 @@ pub(super) fn start(
 /// Spawns the process, and returns a receiver for its exit reason. After a restart, local members are restored from the
 /// table and remote ones are synchronised again.
 fn spawn(
-    node: &Arc<Inner>,
+    scopes: &Arc<Scopes>,
     name: &Atom,
     shared: &Arc<Shared>,
     inputs: &Inputs,
 ) -> Result<oneshot::Receiver<Bytes>, Pid> {
-    let process = node.new_service("pg", None);
-    if let Err(error) = node.processes.register(name, &process) {
-        node.processes.remove(process.number);
+    let process = scopes.calls.processes().new_service("pg", None);
+    if let Err(error) = scopes.calls.processes().register(name.as_str(), &process.pid) {
+        scopes.calls.processes().discard(&process);
         let LocalRegisterError::Taken { pid, .. } = error else { return Err(process.pid.clone()) };
         return Err(pid);
     }
     // From here on, the scope is notified of new connections. Existing ones are handled below.
-    node.scopes.running.pin().insert(name.clone(), Arc::clone(shared));
-    let me = Process::new(node, &process);
+    scopes.running.pin().insert(name.clone(), Arc::clone(shared));
+    let me = Process::new(&scopes.calls, &process);
     me.trap_exit(true);
     let core = Scope::new(process.pid.clone());
-    let (this, name, shared) = (Arc::clone(node), name.clone(), Arc::clone(shared));
-    let mut server = ScopeServer { node: this, name, me, core, shared, monitors: HashMap::new() };
+    let (name, shared) = (name.clone(), Arc::clone(shared));
+    let mut server = ScopeServer { name, me, core, shared, monitors: HashMap::new() };
     server.restore();
-    let set = if node.settings.hidden { NodeSet::Connected } else { NodeSet::Visible };
-    for peer in node.nodes(set) {
+    let set = if scopes.calls.context().settings().hidden { NodeSet::Connected } else { NodeSet::Visible };
+    for peer in scopes.calls.connections().nodes(set) {
         server.core.node_up(&peer);
     }
     let (exited, inputs) = (process.subscribe_exit(), Arc::clone(inputs));
-    node.run(process, async move { server.run(&mut *inputs.lock().await).await });
+    scopes.calls.processes().run(process, async move { server.run(&mut *inputs.lock().await).await });
     Ok(exited)
 }
 
@@ -158,7 +157,9 @@ impl ScopeServer {
                     self.send(&node, &control, &message);
                 }
                 // Do not connect to a node just because a peer mentioned one of its pids.
-                Effect::Monitor(pid) if !self.node.is_local_or_connected(pid.node()) => self.core.process_down(&pid),
+                Effect::Monitor(pid) if !self.me.connections().is_local_or_connected(pid.node()) => {
+                    self.core.process_down(&pid)
+                }
                 Effect::Monitor(pid) => {
                     let reference = self.me.monitor(&pid);
                     self.monitors.insert(pid, reference);
@@ -185,7 +186,7 @@ impl ScopeServer {
     }
 
     fn send(&self, node: &Atom, control: &Control, message: &Term) {
-        if let Some(connection) = self.node.connections.get(node) {
+        if let Some(connection) = self.me.connections().get(node) {
             // The message can be large, because it may list all groups.
             let _ = connection.send_bytes(control, &encoded(message));
         }

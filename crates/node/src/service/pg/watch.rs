@@ -40,7 +40,7 @@ impl std::fmt::Debug for GroupWatch {
 impl GroupWatch {
     pub(super) fn new(scope: Pg, group: Term) -> (Members, GroupWatch) {
         let changes = WatchStream::from_changes(scope.shared.changed.subscribe());
-        let stop = StopSignal::new(scope.node.stopping.subscribe());
+        let stop = StopSignal::new(scope.context.stop_reason());
         let seen = scope.members(&group);
         (seen.clone(), GroupWatch { scope, group, seen, changes, stop })
     }

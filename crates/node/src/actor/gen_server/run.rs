@@ -1,0 +1,183 @@
+//! A server's message loop.
+
+use std::pin::pin;
+
+use beamline_term::codec::Decoder;
+use beamline_term::{Pid, Term, atom};
+use bytes::Bytes;
+use tokio::time::timeout;
+use tracing::{error, warn};
+
+use super::caller::encode;
+use super::system::SystemState;
+use super::{Answer, Caller, GenServer, Next};
+use crate::actor::Process;
+use crate::error_chain::ErrorChain;
+use crate::process::{Message, catch_panic_as_term, encoded};
+use crate::reason::Reason;
+use crate::request::Request;
+
+/// A decoded message to a server.
+enum ServerMessage<S: GenServer> {
+    Call(Pid, Term, Result<S::Call, beamline_term::serde::Error>),
+    Cast(S::Cast),
+    SystemState(Request),
+    ParentExit(Term),
+    Info(S::Info),
+}
+
+/// Runs the server until it stops, then exits the process with that reason. `on_init` receives the result of `init`.
+pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: impl FnOnce(Result<(), Term>)) {
+    let mut next = state.init(&mut me).await;
+    if let Next::Stop(Reason(reason)) = next {
+        // Exit first, so that the name is free if the caller retries.
+        me.state.terminate(encoded(&reason));
+        return on_init(Err(reason));
+    }
+    on_init(Ok(()));
+    let (mut system, mut final_reply) = (SystemState::default(), None);
+    let reason = loop {
+        next = match next {
+            Next::Stop(Reason(reason)) => break reason,
+            Next::Continue(what) => state.resume(what, &mut me).await,
+            Next::Wait | Next::Timeout(_) => {
+                let wait = system.receive(&mut me);
+                let received = match next {
+                    Next::Timeout(after) if !system.is_suspended() => timeout(after, wait).await.ok(),
+                    _ => Some(wait.await),
+                };
+                match received {
+                    None => state.timeout(&mut me).await,
+                    Some(None) => return,
+                    // A message that no callback saw leaves the timeout setting unchanged.
+                    Some(Some(message)) => {
+                        let handled = handle_message(&mut state, &mut me, &message, &mut system).await;
+                        handled.map_or(next, |handled| {
+                            final_reply = handled.reply;
+                            handled.next
+                        })
+                    }
+                }
+            }
+        };
+    };
+    // Send the final reply even if `terminate` panics.
+    let terminated = catch_panic_as_term(pin!(state.terminate(&reason, &mut me))).await;
+    let reason = terminated.err().unwrap_or(reason);
+    if let Some((caller, reply)) = final_reply {
+        caller.reply_encoded(&reply);
+    }
+    if !is_clean_exit(&reason) {
+        error!(pid = ?me.pid(), "server terminating: {reason}");
+    }
+    me.exit(reason).await;
+}
+
+/// Returns whether this exit reason is a clean shutdown rather than a failure.
+pub(crate) fn is_clean_exit(reason: &Term) -> bool {
+    let is_shutdown = |tuple: &[Term]| matches!(tuple, [head, _] if head.is_atom("shutdown"));
+    reason.is_atom("normal") || reason.is_atom("shutdown") || reason.as_tuple().is_some_and(is_shutdown)
+}
+
+/// The result of handling a message.
+struct Handled<S: GenServer> {
+    next: Next,
+    /// The reply to the call that stops the server. It is sent after `terminate`.
+    reply: Option<(Caller<S::Reply>, Bytes)>,
+}
+
+impl<S: GenServer> From<Next> for Handled<S> {
+    fn from(next: Next) -> Handled<S> {
+        Handled { next, reply: None }
+    }
+}
+
+/// Handles a message. Returns `None` if no callback saw it.
+async fn handle_message<S: GenServer>(
+    state: &mut S,
+    me: &mut Process,
+    message: &Message,
+    system: &mut SystemState,
+) -> Option<Handled<S>> {
+    let next = match decode_message::<S>(me, message) {
+        Ok(ServerMessage::Call(from, tag, request)) => {
+            let caller = Caller::new(me.processes(), &me.state, from, tag);
+            match request {
+                Ok(request) => return Some(call(state, me, caller, request).await),
+                Err(error) => {
+                    let reason = (atom("badarg"), ErrorChain(&error).to_string());
+                    caller.reply_term(&(atom("error"), Term::from(reason)).into());
+                    return None;
+                }
+            }
+        }
+        Ok(ServerMessage::Cast(request)) => state.cast(request, me).await,
+        Ok(ServerMessage::Info(message)) => state.info(message, me).await,
+        Ok(ServerMessage::ParentExit(reason)) => Next::Stop(reason.into()),
+        Ok(ServerMessage::SystemState(request)) => Next::Stop(system.handle(me, state.state(), &request)?.into()),
+        Err(error) => {
+            warn!(pid = ?me.pid(), "server dropped a message that it cannot decode: {}", ErrorChain(&error));
+            return None;
+        }
+    };
+    Some(next.into())
+}
+
+async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::Reply>, request: S::Call) -> Handled<S> {
+    let Answer { reply, next } = state.call(request, caller.duplicate(), me).await;
+    let Some(reply) = reply else { return next.into() };
+    match encode(&reply) {
+        Ok(reply) if matches!(next, Next::Stop(_)) => Handled { next, reply: Some((caller, reply)) },
+        Ok(reply) => {
+            caller.reply_encoded(&reply);
+            next.into()
+        }
+        // The caller gets the error as the exit reason.
+        Err(error) => Next::Stop(("badarg", ErrorChain(&error).to_string()).into()).into(),
+    }
+}
+
+/// Classifies a message and decodes its contents.
+fn decode_message<S: GenServer>(
+    me: &Process,
+    message: &Message,
+) -> Result<ServerMessage<S>, beamline_term::serde::Error> {
+    let mut decoder = Decoder::new(message.encoded());
+    if let Ok(arity @ (2 | 3)) = decoder.tuple_header()
+        && let Ok(tag) = decoder.atom()
+    {
+        match (tag.as_str(), arity) {
+            ("$gen_call", 3) => {
+                if let Some((from, tag)) = from(&mut decoder) {
+                    return Ok(ServerMessage::Call(from, tag, beamline_term::serde::read(&mut decoder)));
+                }
+            }
+            ("$gen_cast", 2) => return beamline_term::serde::read(&mut decoder).map(ServerMessage::Cast),
+            ("system", 3) => {
+                if let Some((from, tag)) = from(&mut decoder)
+                    && let Ok(body) = decoder.term()
+                {
+                    return Ok(ServerMessage::SystemState(Request { from, tag, body }));
+                }
+            }
+            ("EXIT", 3) => {
+                if let Some(exit) = message.as_exit()
+                    && me.parent() == Some(&exit.from)
+                {
+                    return Ok(ServerMessage::ParentExit(exit.reason));
+                }
+            }
+            _ => {}
+        }
+    }
+    let info = message.decode().or_else(|error| message.without_reason().ok_or(error)?.decode());
+    info.map(ServerMessage::Info)
+}
+
+/// Decodes `{Pid, Tag}`.
+fn from(decoder: &mut Decoder<'_>) -> Option<(Pid, Term)> {
+    if decoder.tuple_header().ok()? != 2 {
+        return None;
+    }
+    Some((decoder.pid().ok()?, decoder.term().ok()?))
+}

@@ -1,0 +1,380 @@
+//! The API that a process's code uses: the [`Process`] handle, timers and servers.
+//!
+//! Servers belong here because they run on a `Process`, and a `Process` can start one.
+
+pub(crate) mod gen_server;
+mod io;
+mod spawn;
+mod timer;
+
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use beamline_proto::NodeName;
+use beamline_term::{Pid, Reference, Term};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::task::coop::{consume_budget, unconstrained};
+
+use crate::call::{Call, Calls};
+use crate::connection::{self, Connections};
+use crate::context::NodeContext;
+use crate::destination::Destination;
+use crate::error::SendError;
+use crate::function_name::FunctionName;
+use crate::process::{AliasKind, Down, Mark, Message, MonitorOptions, PrivateQueue, ProcessState, Processes, encoded};
+use crate::reason::Reason;
+use crate::request::Request;
+
+pub(crate) use self::spawn::spawn_process;
+pub use self::timer::Timer;
+
+/// A tokio task has a budget of 128 units per turn. At one unit per receive, a process would handle fewer messages per
+/// turn than one connection's reader delivers, and would fall behind.
+const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
+
+/// The handle through which a process receives, sends, links and monitors.
+///
+/// ```
+/// # use beamline::node::{Epmd, Listen, Node};
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;
+/// let (sender, receiver) = tokio::sync::oneshot::channel();
+/// let pid = node.spawn(|mut me| async move {
+///     let mut sum = 0;
+///     while let Some(message) = me.receive().await {
+///         match message.decode::<i64>() {
+///             Ok(number) => sum += number,
+///             Err(_) => break, // exit on any other message
+///         }
+///     }
+///     let _ = sender.send(sum);
+/// });
+/// node.send(&pid, &1).await?;
+/// node.send(&pid, &2).await?;
+/// node.send(&pid, "sum").await?;
+/// assert_eq!(receiver.await?, 3);
+/// # Ok(())
+/// # }
+/// ```
+///
+/// A process runs as a tokio task. When an exit signal terminates it or its node stops, its code is cancelled at the
+/// current `.await`.
+pub struct Process {
+    calls: Arc<Calls>,
+    state: Arc<ProcessState>,
+    taken: PrivateQueue,
+    /// The number of receives so far, for cooperative yielding.
+    receives: u8,
+    /// The parent, if it spawned this process with a link.
+    parent: Option<Pid>,
+}
+
+impl std::fmt::Debug for Process {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Process({:?})", self.state.pid)
+    }
+}
+
+impl Process {
+    /// Creates the handle for a process that the node itself starts.
+    pub(crate) fn new(calls: &Arc<Calls>, process: &Arc<ProcessState>) -> Process {
+        Process {
+            calls: Arc::clone(calls),
+            state: Arc::clone(process),
+            taken: PrivateQueue::default(),
+            receives: 0,
+            parent: None,
+        }
+    }
+
+    pub(crate) fn context(&self) -> &Arc<NodeContext> {
+        self.calls.context()
+    }
+
+    pub(crate) fn connections(&self) -> &Arc<Connections> {
+        self.calls.connections()
+    }
+
+    pub(crate) fn processes(&self) -> &Arc<Processes> {
+        self.calls.processes()
+    }
+
+    pub(crate) fn calls(&self) -> &Arc<Calls> {
+        &self.calls
+    }
+
+    pub(crate) fn state(&self) -> &Arc<ProcessState> {
+        &self.state
+    }
+}
+
+/// Receiving.
+impl Process {
+    /// Waits for the next message, in order of arrival.
+    ///
+    /// Returns `None` once the process is exiting. Its task is then cancelled at the next `.await`, so do any cleanup
+    /// in a `Drop` implementation or [trap exits](Process::trap_exit).
+    ///
+    /// This method is cancel safe: using it with `tokio::time::timeout` or `select!` loses no messages.
+    pub async fn receive(&mut self) -> Option<Message> {
+        self.receive_since(Mark::START, |_| true).await
+    }
+
+    /// Waits up to `time` for the next message. Returns `None` on timeout, or if the process is exiting.
+    pub async fn receive_within(&mut self, time: Duration) -> Option<Message> {
+        self.receive_matching_within(time, |_| true).await
+    }
+
+    /// Waits for the first message that matches a predicate. Each message is tested once, and the others stay in the
+    /// mailbox in order.
+    ///
+    /// ```
+    /// # async fn example(me: &mut beamline::node::Process) {
+    /// let stop = me.receive_matching(|message| message.is_tagged("stop", 2)).await;
+    /// # }
+    /// ```
+    pub async fn receive_matching(&mut self, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
+        self.receive_since(Mark::START, wanted).await
+    }
+
+    /// Waits up to `time` for the first message that matches a predicate. Returns `None` on timeout, or if the process
+    /// is exiting.
+    pub async fn receive_matching_within(
+        &mut self,
+        time: Duration,
+        wanted: impl FnMut(&Message) -> bool,
+    ) -> Option<Message> {
+        within(time, self.receive_matching(wanted)).await.flatten()
+    }
+
+    /// Returns the current end of the mailbox, so that [`receive_since`](Process::receive_since) can skip all earlier
+    /// messages.
+    pub fn mark(&self) -> Mark {
+        self.state.mailbox.mark()
+    }
+
+    /// Waits for the first matching message that arrived after `mark`. Use this for replies, to avoid scanning the
+    /// messages that were queued before the request.
+    pub async fn receive_since(&mut self, mark: Mark, wanted: impl FnMut(&Message) -> bool) -> Option<Message> {
+        self.processes().wait_for_backlog(&self.state).await;
+        // With a busy mailbox this would never yield, which would starve other tasks and keep exit signals from
+        // terminating the process.
+        self.receives = self.receives.wrapping_add(1);
+        if self.receives.is_multiple_of(RECEIVES_PER_BUDGET_UNIT) {
+            consume_budget().await;
+        }
+        self.state.mailbox.receive(&mut self.taken, mark, wanted).await
+    }
+
+    /// Returns the next message, if it arrived before `mark`.
+    pub(crate) fn receive_before(&mut self, mark: Mark) -> Option<Message> {
+        self.state.mailbox.receive_before(&mut self.taken, mark)
+    }
+
+    /// Waits for a monitor's DOWN message. Returns `None` if this process is exiting.
+    pub async fn receive_down(&mut self, monitor: &Reference) -> Option<Down> {
+        self.receive_matching(|message| message.as_down_of(monitor).is_some()).await?.as_down_of(monitor)
+    }
+
+    /// Sets the size limit of the mailbox. If it is exceeded, the process exits with the reason `message_queue_limit`.
+    ///
+    /// Each message counts as its encoded size plus about 50 bytes. One message of over half the limit does not count,
+    /// so a process that keeps up can receive messages of any size. Defaults to
+    /// [`Limits::mailbox_bytes`](crate::Limits::mailbox_bytes), which is 64 MiB.
+    pub fn set_mailbox_limit(&self, bytes: usize) {
+        self.state.mailbox.set_limit(bytes);
+    }
+}
+
+/// Runs a future with a timeout. A zero timeout polls it once, because a timer would take a millisecond.
+async fn within<T>(time: Duration, future: impl Future<Output = T>) -> Option<T> {
+    if !time.is_zero() {
+        return tokio::time::timeout(time, future).await.ok();
+    }
+    // A process that polls in a loop must still yield, so that other tasks run and it can be terminated.
+    consume_budget().await;
+    let mut future = pin!(unconstrained(future));
+    poll_fn(|context| match future.as_mut().poll(context) {
+        Poll::Ready(done) => Poll::Ready(Some(done)),
+        Poll::Pending => Poll::Ready(None),
+    })
+    .await
+}
+
+/// Sending and calling. Signals from this process to another one arrive in the order in which they were sent.
+impl Process {
+    /// Returns the pid of this process.
+    pub fn pid(&self) -> &Pid {
+        &self.state.pid
+    }
+
+    /// Returns the name of the node that this process runs on.
+    pub fn node_name(&self) -> &NodeName {
+        self.context().name()
+    }
+
+    /// Returns the parent's pid, if it spawned this process with a link.
+    pub fn parent(&self) -> Option<&Pid> {
+        self.parent.as_ref()
+    }
+
+    /// Sends a message from this process, like [`Node::send`](crate::Node::send).
+    ///
+    /// This connects first if necessary and waits while the send queue is full, so use [`tokio::time::timeout`] to
+    /// limit it. If the future is dropped while waiting, nothing is sent. Like in Erlang, a message to a process that
+    /// does not exist is dropped. Large binaries are sent without copying.
+    ///
+    /// # Errors
+    /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
+    pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
+        self.processes().send_from(&self.state, to.into(), connection::payload(message)?).await
+    }
+
+    /// Calls a function on a node, like [`Node::call`](crate::Node::call).
+    pub fn call<T: DeserializeOwned + Send + 'static>(
+        &self,
+        peer: &NodeName,
+        function: impl Into<FunctionName>,
+        arguments: impl Serialize,
+    ) -> Call<T> {
+        Call::function(&self.calls, peer, function.into(), &arguments).sent_from(self.pid().clone())
+    }
+
+    /// Calls a local or remote `GenServer`, like [`Node::call_server`](crate::Node::call_server). The reply bypasses
+    /// the mailbox.
+    pub fn call_server<T: DeserializeOwned + Send + 'static>(
+        &self,
+        server: impl Into<Destination>,
+        request: impl Serialize,
+    ) -> Call<T> {
+        Call::to(&self.calls, server.into(), &request).sent_from(self.pid().clone())
+    }
+
+    /// The old name of [`call_server`](Process::call_server).
+    #[deprecated(since = "0.2.0", note = "use `call_server`")]
+    pub fn server_call<T: DeserializeOwned + Send + 'static>(
+        &self,
+        server: impl Into<Destination>,
+        request: impl Serialize,
+    ) -> Call<T> {
+        self.call_server(server, request)
+    }
+
+    /// Sends `message` after `time`, unless the timer is cancelled first.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn example(me: &mut beamline::node::Process) {
+    /// let timer = me.send_after(Duration::from_millis(500), me.pid(), "tick");
+    /// let left = timer.cancel(); // None if it has already fired
+    /// # }
+    /// ```
+    pub fn send_after(&self, time: Duration, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Timer {
+        Timer::start(self.processes(), Arc::clone(&self.state), time, to.into(), message)
+    }
+
+    /// Replies to a `GenServer.call` that was received as a plain message. See [`Request`].
+    ///
+    /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
+    /// receive waits until it has been sent.
+    pub fn reply(&self, request: &Request, reply: impl Into<Term>) {
+        self.processes().reply(&self.state, &request.from, &request.tag, &encoded(&reply.into()));
+    }
+
+    /// Creates an alias: a reference that delivers messages to this process until it is deactivated.
+    pub fn alias(&self, kind: AliasKind) -> Reference {
+        self.processes().alias(&self.state, kind)
+    }
+
+    /// Deactivates an alias, so that later messages to it are dropped. Returns `false` if it is not an active alias of
+    /// this process.
+    pub fn unalias(&self, alias: &Reference) -> bool {
+        self.processes().unalias(&self.state, alias)
+    }
+}
+
+/// Links, monitors and exit signals.
+impl Process {
+    /// Monitors a local or remote process, by pid or by name.
+    ///
+    /// When it exits, does not exist or is unreachable, this process receives one
+    /// `{'DOWN', reference, process, pid | {name, node}, reason}` message. See [`Message::as_down`].
+    ///
+    /// ```
+    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
+    /// let monitor = me.monitor(&pid);
+    /// if let Some(down) = me.receive_down(&monitor).await {
+    ///     println!("{pid:?} exited: {}", down.reason);
+    /// }
+    /// # }
+    /// ```
+    pub fn monitor(&self, target: impl Into<Destination>) -> Reference {
+        self.processes().monitor(&self.state, target.into(), None, None)
+    }
+
+    /// Like [`monitor`](Process::monitor), with an alias for replies or a custom tag instead of `DOWN`.
+    pub fn monitor_with(&self, target: impl Into<Destination>, options: MonitorOptions) -> Reference {
+        self.processes().monitor(&self.state, target.into(), options.tag, options.alias)
+    }
+
+    /// Removes a monitor. A DOWN message that has already arrived stays in the mailbox.
+    pub fn demonitor(&self, reference: &Reference) {
+        self.processes().demonitor(&self.state, reference);
+    }
+
+    /// Removes a monitor and its DOWN message, if that has arrived. Like `demonitor(Ref, [flush])`.
+    pub async fn demonitor_flush(&mut self, reference: &Reference) {
+        self.demonitor(reference);
+        let is_down = |message: &Message| message.as_down_of(reference).is_some();
+        // Bypass `receive_since`, which waits while many replies are buffered.
+        within(Duration::ZERO, self.state.mailbox.receive(&mut self.taken, Mark::START, is_down)).await;
+    }
+
+    /// Links this process to another. When either exits with a reason other than `normal`, the other exits too.
+    ///
+    /// This process exits with `noproc` if the other does not exist, and with `noconnection` if its node is
+    /// unreachable.
+    ///
+    /// ```
+    /// # async fn example(mut me: beamline::node::Process, pid: beamline::term::Pid) {
+    /// me.trap_exit(true); // receive a message instead of exiting
+    /// me.link(&pid);
+    /// if let Some(exit) = me.receive().await.and_then(|message| message.as_exit()) {
+    ///     println!("{:?} exited: {}", exit.from, exit.reason);
+    /// }
+    /// # }
+    /// ```
+    pub fn link(&self, pid: &Pid) {
+        self.processes().link(&self.state, pid);
+    }
+
+    /// Removes a link. After this returns, no further exit signal arrives through it.
+    pub fn unlink(&self, pid: &Pid) {
+        self.processes().unlink(&self.state, pid);
+    }
+
+    /// Sets whether exit signals arrive as `{'EXIT', pid, reason}` messages instead of terminating this process, and
+    /// returns the previous setting. A `kill` from [`send_exit`](Process::send_exit) cannot be trapped.
+    pub fn trap_exit(&self, trap: bool) -> bool {
+        self.state.trap_exit(trap)
+    }
+
+    /// Sends an exit signal to a local or remote process, like `Process.exit(pid, reason)`.
+    ///
+    /// `kill` terminates it with the reason `killed`, even if it traps exits. `normal` has no effect on a process that
+    /// does not trap exits, unless it is this process.
+    pub fn send_exit(&self, pid: &Pid, reason: impl Into<Reason>) {
+        self.processes().exit(&self.state, pid, &reason.into().0);
+    }
+
+    /// Exits this process with the given reason. The future never completes.
+    pub async fn exit(self, reason: impl Into<Reason>) -> std::convert::Infallible {
+        self.state.terminate(encoded(&reason.into().0));
+        std::future::pending().await
+    }
+}

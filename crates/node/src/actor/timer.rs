@@ -1,0 +1,93 @@
+//! Delayed messages, like `erlang:send_after`.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
+
+use crate::config::MAX_DURATION;
+use crate::connection;
+use crate::destination::Destination;
+use crate::error_chain::ErrorChain;
+use crate::process::{ProcessState, Processes};
+
+/// A handle to a scheduled message. Dropping it does not cancel the message.
+#[derive(Debug)]
+pub struct Timer {
+    due: Instant,
+    task: Option<AbortHandle>,
+    /// Set by the task before it sends, and by `cancel`. The first to set it wins.
+    is_claimed: Arc<AtomicBool>,
+}
+
+impl Timer {
+    pub(crate) fn start(
+        processes: &Arc<Processes>,
+        from: Arc<ProcessState>,
+        time: Duration,
+        to: Destination,
+        message: &(impl Serialize + ?Sized),
+    ) -> Timer {
+        let due = Instant::now() + time.min(MAX_DURATION);
+        let is_claimed = Arc::new(AtomicBool::new(false));
+        let message = match connection::payload(message) {
+            Ok(message) => message,
+            Err(error) => {
+                tracing::error!(error = %ErrorChain(&error), "dropping a timer's message, which cannot be encoded");
+                return Timer { due, task: None, is_claimed };
+            }
+        };
+        // The process whose exit cancels the timer: the sender for a remote recipient, because an exited process must
+        // not send to peers, or the recipient if it is a local pid.
+        let owner = match &to {
+            to if to.node().is_some_and(|other| other != processes.context().name().as_atom()) => {
+                Some(Arc::clone(&from))
+            }
+            Destination::Pid(pid) => match processes.get(pid) {
+                Some(process) => Some(process),
+                None => return Timer { due, task: None, is_claimed },
+            },
+            _ => None,
+        };
+        let (sender, is_cancelled) = (Arc::clone(processes), Arc::clone(&is_claimed));
+        let task = processes.context().spawn(async move {
+            let exited = async {
+                match &owner {
+                    Some(process) => process.exited().await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = exited => return,
+                () = sleep_until(due) => {}
+            }
+            if !is_cancelled.swap(true, Ordering::Relaxed) {
+                // A message to an unreachable node is dropped.
+                let _ = sender.send_from(&from, to, message).await;
+            }
+        });
+        Timer { due, task: Some(task), is_claimed }
+    }
+
+    /// Returns the time until the message is sent, or `None` if it was sent or cancelled, or its recipient has exited.
+    pub fn remaining(&self) -> Option<Duration> {
+        let pending = self.task.as_ref().is_some_and(|task| !task.is_finished());
+        pending.then(|| self.due.saturating_duration_since(Instant::now()))
+    }
+
+    /// Cancels the timer and returns the remaining time. Returns `None` if the message was already sent or its
+    /// recipient has exited.
+    pub fn cancel(self) -> Option<Duration> {
+        let left = self.remaining()?;
+        if self.is_claimed.swap(true, Ordering::Relaxed) {
+            return None;
+        }
+        self.task?.abort();
+        Some(left)
+    }
+}

@@ -1,0 +1,158 @@
+//! The future of a call to a function or a server.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use ::serde::Serialize;
+use ::serde::de::DeserializeOwned;
+use beamline_proto::NodeName;
+use beamline_proto::control::Target;
+use beamline_term::{Atom, Pid, serde};
+
+use super::Calls;
+use super::arguments::argument_list;
+use super::request::{CallTarget, Request, SentCall};
+use crate::destination::Destination;
+use crate::error::CallError;
+use crate::function_name::FunctionName;
+use crate::functions::UNKNOWN_CALLER;
+
+/// A future for the result of a call. The request is sent when you `.await` it, so set a [`timeout`](Call::timeout)
+/// first.
+#[must_use = "a call does nothing until it is awaited"]
+pub struct Call<T>(State<T>);
+
+enum State<T> {
+    New(Request),
+    /// The fast path: the request is queued and only the reply is pending.
+    Sent(SentCall),
+    /// The slow path, which also waits for something else. It is boxed because it is rarer and larger.
+    Running(Pin<Box<dyn Future<Output = Result<T, CallError>> + Send>>),
+    Done,
+}
+
+impl<T> std::fmt::Debug for Call<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut call = f.debug_struct("Call");
+        if let State::New(request) = &self.0 {
+            call.field("peer", request.peer.name()).field("timeout", &request.timeout);
+        }
+        call.finish_non_exhaustive()
+    }
+}
+
+impl<T> Call<T> {
+    pub(crate) fn function(
+        calls: &Arc<Calls>,
+        peer: &NodeName,
+        function: FunctionName,
+        arguments: &impl Serialize,
+    ) -> Call<T> {
+        Call::new(Request::new(calls, peer, CallTarget::Function(function), argument_list(arguments)))
+    }
+
+    /// Creates a call to a local or remote server.
+    pub(crate) fn to(calls: &Arc<Calls>, server: Destination, request: &impl Serialize) -> Call<T> {
+        let local = || calls.context.name().clone();
+        match server {
+            Destination::Pid(pid) => {
+                // A pid with an invalid node name cannot exist. Calling it locally produces the right error.
+                let peer = NodeName::from_atom(pid.node()).unwrap_or_else(|_| local());
+                Call::server(calls, &peer, Target::Pid(pid), request)
+            }
+            Destination::Name(name) => Call::server(calls, &local(), Target::Name(name), request),
+            Destination::Remote(name, peer) => Call::server(calls, &peer, Target::Name(name), request),
+            Destination::Alias(_) => Call::server(calls, &local(), Target::Name(Atom::from_static("")), request),
+        }
+    }
+
+    pub(crate) fn server(calls: &Arc<Calls>, peer: &NodeName, server: Target, request: &impl Serialize) -> Call<T> {
+        let mut out = Vec::new();
+        let body = serde::write(request, &mut out).map(|()| out);
+        Call::new(Request::new(calls, peer, CallTarget::Server(server), body))
+    }
+
+    fn new(request: Request) -> Call<T> {
+        Call(State::New(request))
+    }
+
+    /// Modifies the request, unless it has already been sent.
+    fn with(mut self, change: impl FnOnce(&mut Request)) -> Call<T> {
+        if let State::New(request) = &mut self.0 {
+            change(request);
+        }
+        self
+    }
+
+    /// Makes a call to a local function as if it came from `node`, so that the [`Access`](crate::Access) rules for that
+    /// node apply. Has no effect on remote calls.
+    pub fn on_behalf_of(self, node: &NodeName) -> Call<T> {
+        self.with(|request| request.options().on_behalf_of = Some(node.to_atom()))
+    }
+
+    /// Sets the group leader of the process that serves the call.
+    ///
+    /// The group leader receives the function's input and output as Erlang I/O protocol requests. By default, the
+    /// output of a remote function is logged on this node with the target `beamline::output`.
+    pub fn group_leader(self, leader: &Pid) -> Call<T> {
+        self.with(|request| request.options().leader = Some(leader.clone()))
+    }
+
+    /// The old name of [`group_leader`](Call::group_leader).
+    #[deprecated(since = "0.2.0", note = "use `group_leader`")]
+    pub fn led_by(self, leader: &Pid) -> Call<T> {
+        self.group_leader(leader)
+    }
+
+    /// Gives a local call only the access rights that every peer has. Use it if a peer chose the function.
+    pub(crate) fn unprivileged(self) -> Call<T> {
+        self.with(|request| request.options().on_behalf_of = Some(UNKNOWN_CALLER))
+    }
+
+    /// Sets the sender's pid. Defaults to the node's own caller process.
+    pub(crate) fn sent_from(self, from: Pid) -> Call<T> {
+        self.with(|request| request.options().from = Some(from))
+    }
+
+    /// Sets how long to wait for the reply, including the time to connect.
+    ///
+    /// Defaults to [`Limits::call_timeout`](crate::Limits::call_timeout), which is 5 s like in OTP. A timeout of one
+    /// second or more can fire up to 25 ms late.
+    pub fn timeout(self, timeout: Duration) -> Call<T> {
+        self.with(|request| request.timeout = timeout)
+    }
+}
+
+impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
+    type Output = Result<T, CallError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let state = &mut self.0;
+        let result = match state {
+            State::New(_) => {
+                let State::New(request) = std::mem::replace(state, State::Done) else { return Poll::Pending };
+                match request.start(context.waker()) {
+                    Ok(sent) => {
+                        *state = State::Sent(sent);
+                        return Poll::Pending;
+                    }
+                    Err(request) => {
+                        *state = State::Running(Box::pin((*request).run()));
+                        return self.poll(context);
+                    }
+                }
+            }
+            State::Sent(sent) => {
+                let outcome = ready!(sent.poll_outcome(context));
+                sent.finish(outcome)
+            }
+            State::Running(run) => ready!(run.as_mut().poll(context)),
+            State::Done => unreachable!("`Call` polled after completion"),
+        };
+        *state = State::Done;
+        Poll::Ready(result)
+    }
+}

@@ -1,0 +1,44 @@
+//! Refusing server calls while the node drains.
+
+use std::sync::Arc;
+
+use beamline_proto::control::{Control, Target};
+use beamline_term::codec::{Decoder, encode};
+use beamline_term::{Pid, Reference};
+use bytes::Bytes;
+
+use crate::connection::Connection;
+use crate::process::{ConnectionRef, ProcessState, alias};
+
+/// Refuses a server call on a draining node, as if the server did not exist. `to` is the message's recipient.
+///
+/// Returns `false` for other messages, and if the caller does not monitor the server and so would not notice.
+pub(crate) fn refuse_server_call(
+    connection: &Arc<Connection>,
+    process: &ProcessState,
+    to: Target,
+    message: &Bytes,
+) -> bool {
+    if process.entry_point.is_service() {
+        return false;
+    }
+    let Some((from, reference)) = server_call(message) else { return false };
+    let line = ConnectionRef(Arc::clone(connection));
+    if process.with(|state| state.links.unwatched(&reference, Some(&line))) != Some(true) {
+        return false;
+    }
+    let down = Control::MonitorExit { from: to, to: from, reference };
+    let _ = connection.send(&down, |out| encode::atom_str(out, "noproc"));
+    true
+}
+
+/// Extracts the caller and its monitor from `{'$gen_call', {From, Tag}, Request}`.
+fn server_call(message: &Bytes) -> Option<(Pid, Reference)> {
+    let mut decoder = Decoder::new(message);
+    if decoder.tuple_header().ok()? != 3 || decoder.atom().ok()? != "$gen_call" || decoder.tuple_header().ok()? != 2 {
+        return None;
+    }
+    let (from, tag) = (decoder.pid().ok()?, decoder.term().ok()?);
+    let reference = alias(&tag).or_else(|| tag.as_reference())?;
+    Some((from, reference.clone()))
+}

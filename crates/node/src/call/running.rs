@@ -1,0 +1,99 @@
+//! Limits the number of running calls from peers and the size of their arguments, for both spawn requests and `rex`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use super::Calls;
+use crate::metrics::GaugeGuard;
+
+/// The reason with which a draining node refuses calls.
+const DRAINING: &str = "draining";
+
+/// The counters of the calls that this node is serving.
+#[derive(Default)]
+pub(super) struct RunningCalls {
+    count: AtomicUsize,
+    /// The total size of their arguments.
+    bytes: AtomicUsize,
+    /// The number of calls from peers that have not been replied to.
+    in_flight: AtomicUsize,
+    refuses_calls: AtomicBool,
+}
+
+impl Calls {
+    /// Refuses all further calls whose callers would notice it.
+    pub(crate) fn start_refusing(&self) {
+        self.running.refuses_calls.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn refuses_calls(&self) -> bool {
+        self.running.refuses_calls.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether all calls from peers have been replied to.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.running.in_flight.load(Ordering::Relaxed) == 0
+    }
+
+    /// Returns whether a call with `size` bytes of arguments stays below the limit. Otherwise the small calls behind
+    /// it would be refused.
+    pub(crate) fn has_room_for(&self, size: usize) -> bool {
+        let running = self.running.bytes.load(Ordering::Relaxed);
+        running == 0 || running.saturating_add(size) < self.context.limits().running_bytes
+    }
+}
+
+/// A guard that counts a call as running until it is dropped.
+pub(crate) struct CallPermit {
+    calls: Arc<Calls>,
+    size: usize,
+    _counted: GaugeGuard,
+}
+
+impl CallPermit {
+    /// Returns whether another call is within the limits. Concurrent checks can all succeed and overshoot them
+    /// slightly.
+    pub(super) fn is_allowed(calls: &Calls) -> bool {
+        let limits = calls.context.limits();
+        calls.running.count.load(Ordering::Relaxed) < limits.running_calls
+            && calls.running.bytes.load(Ordering::Relaxed) < limits.running_bytes
+    }
+
+    /// Returns the reason to refuse a peer's call, if any. `is_awaited` is whether the caller would notice a refusal.
+    pub(crate) fn refusal(calls: &Calls, is_awaited: bool) -> Option<&'static str> {
+        if is_awaited && calls.refuses_calls() {
+            return Some(DRAINING);
+        }
+        (!CallPermit::is_allowed(calls)).then_some("system_limit")
+    }
+
+    /// Starts counting a call whose arguments take `size` bytes.
+    pub(crate) fn start(calls: &Arc<Calls>, size: usize) -> CallPermit {
+        calls.running.count.fetch_add(1, Ordering::Relaxed);
+        calls.running.bytes.fetch_add(size, Ordering::Relaxed);
+        CallPermit { calls: Arc::clone(calls), size, _counted: GaugeGuard::new(&calls.context.metrics().running_calls) }
+    }
+}
+
+impl Drop for CallPermit {
+    fn drop(&mut self) {
+        self.calls.running.count.fetch_sub(1, Ordering::Relaxed);
+        self.calls.running.bytes.fetch_sub(self.size, Ordering::Relaxed);
+    }
+}
+
+/// A guard that keeps a draining node running until a peer's call has been replied to.
+pub(crate) struct InFlightCall(Arc<Calls>);
+
+impl InFlightCall {
+    pub(crate) fn new(calls: &Arc<Calls>) -> InFlightCall {
+        calls.running.in_flight.fetch_add(1, Ordering::Relaxed);
+        InFlightCall(Arc::clone(calls))
+    }
+}
+
+impl Drop for InFlightCall {
+    fn drop(&mut self) {
+        self.0.running.in_flight.fetch_sub(1, Ordering::Relaxed);
+    }
+}

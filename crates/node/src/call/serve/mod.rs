@@ -1,0 +1,361 @@
+//! Incoming spawn requests, which peers use to call functions. `erpc:execute_call/4` returns its result in the exit
+//! reason of the process. Any other exported function runs only for its side effects.
+
+mod exit_reason;
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Instant;
+
+use beamline_proto::control::{Control, ControlError, Down, Execute, Signal, SpawnRequest, Started};
+use beamline_proto::links::Watcher;
+use beamline_term::codec::{Decoder, tag};
+use beamline_term::{Atom, DecodeError, Pid, Reference};
+use bytes::Bytes;
+use tracing::warn;
+
+use self::exit_reason::ExitReason;
+use super::running::CallPermit;
+use super::{Calls, InFlightCall};
+use crate::connection::Connection;
+use crate::function_name::FunctionName;
+use crate::functions::{
+    CLOSURE_ADVICE, CallFuture, CallerInfo, ExportedFunction, FunctionNameRef, Raise, RunningCall, closure_reason,
+    last_element,
+};
+use crate::process::{ConnectionRef, ProcessState, SpawnInfo, StartMode, panic_reason, reason};
+
+/// The result of a successful spawn request.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Spawned {
+    /// The pid of the new process.
+    pub pid: Pid,
+    /// The monitor reference, if a monitor was requested.
+    pub monitor: Option<Reference>,
+}
+
+/// The function call that a spawn request asks for.
+struct Job {
+    function: FunctionName,
+    arguments: Bytes,
+    /// The encoded `erpc` reference, if the caller expects a reply.
+    tag: Option<Bytes>,
+}
+
+/// A dispatched call whose pid has not been announced yet.
+struct Task {
+    pid: Pid,
+    call: RunningCall,
+    /// The size of the arguments, in bytes.
+    size: usize,
+    started_at: Instant,
+    tag: Option<Bytes>,
+    /// The exit reason, if the function has already finished.
+    reason: Option<Bytes>,
+}
+
+/// Spawns the requested process and sends the spawn reply. This runs in the reader task, so no other signal from the
+/// peer is handled in between. If the function ran inline, returns the time after it.
+pub(crate) fn request(
+    calls: &Arc<Calls>,
+    connection: &Arc<Connection>,
+    request: Box<SpawnRequest>,
+    payload: Bytes,
+    now: Instant,
+) -> Option<Instant> {
+    let refuse = |reason: &'static str| {
+        let (reference, to) = (request.reference.clone(), request.from.clone());
+        let reply = Control::SpawnReply { reference, to, flags: 0, result: Err(Atom::from_static(reason)) };
+        let _ = connection.send(&reply, |_| {});
+        None
+    };
+    let Ok(Job { function, arguments, tag }) = parse_job(&request, payload) else { return refuse("badarg") };
+    let is_awaited = tag.is_some() || request.options.link || request.options.monitor;
+    if let Some(reason) = CallPermit::refusal(calls, is_awaited) {
+        return refuse(reason);
+    }
+    let (pid, leader) = (calls.context.ids().pid(), || Some(request.group_leader.clone()));
+    let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
+    let size = arguments.len();
+    let mut call = calls.functions.start((&function).into(), arguments, caller, calls.context.name().as_atom());
+    if !is_awaited && call.function.is_none() {
+        call.future = Box::pin(log_refused_closure(call.future, caller.node.clone()));
+    }
+    let (exit, finished_at) = try_inline(calls, &mut call, size, now, tag.as_deref());
+    let reason = exit.map(ExitReason::into_reason);
+    run_as_process(calls, connection, *request, Task { pid, call, size, started_at: now, tag, reason });
+    finished_at
+}
+
+/// Logs that a closure was refused. Without a link or monitor, its sender never sees the reason.
+async fn log_refused_closure(call: CallFuture, peer: Atom) -> Result<Vec<u8>, Raise> {
+    call.await.inspect_err(|raise| {
+        if raise.reason == closure_reason() {
+            warn!(%peer, "{CLOSURE_ADVICE}");
+        }
+    })
+}
+
+/// The fast path of [`request`] for `erpc:execute_call/4`. If the function finishes inline, the request is never fully
+/// decoded.
+pub(crate) fn execute(
+    calls: &Arc<Calls>,
+    connection: &Arc<Connection>,
+    execute: &Execute,
+    now: Instant,
+) -> Result<Option<Instant>, ControlError> {
+    let Some((module, function)) = execute.name().filter(|_| CallPermit::refusal(calls, true).is_none()) else {
+        let (whole, payload) = execute.decode()?;
+        return Ok(request(calls, connection, whole, payload, now));
+    };
+    let (pid, leader) = (calls.context.ids().pid(), || execute.group_leader());
+    let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
+    let arguments = execute.arguments();
+    let size = arguments.len();
+    let mut call =
+        calls.functions.start(FunctionNameRef { module, function }, arguments, caller, calls.context.name().as_atom());
+    let (exit, finished_at) = try_inline(calls, &mut call, size, now, Some(execute.tag()));
+    if let Some(exit) = &exit
+        && connection.try_reply(execute, &pid, exit.len(), |out| exit.write(out)).is_some()
+    {
+        return Ok(finished_at);
+    }
+    let reason = exit.map(ExitReason::into_reason);
+    let tag = Some(Bytes::copy_from_slice(execute.tag()));
+    let (whole, _) = execute.decode()?;
+    run_as_process(calls, connection, *whole, Task { pid, call, size, started_at: now, tag, reason });
+    Ok(finished_at)
+}
+
+/// Sends the spawn reply, and registers a process for the call unless it can be completed right away.
+fn run_as_process(calls: &Arc<Calls>, connection: &Arc<Connection>, request: SpawnRequest, task: Task) {
+    let SpawnRequest { reference, from, group_leader, options, .. } = request;
+    let requester = Requester { linked: options.link, monitored: options.monitor, reference, pid: from };
+    let Task { pid, call, size, started_at, tag, reason } = task;
+    let flags = u8::from(requester.linked) | u8::from(requester.monitored) << 1;
+    let started = Started { reference: &requester.reference, to: &requester.pid, flags, pid: &pid };
+    let _ = connection.send(&started, |_| {});
+    if let Some(reason) = &reason
+        && requester.try_send_exit(connection, &pid, reason)
+    {
+        return;
+    }
+    let running = CallPermit::start(calls, size);
+    // Draining does not wait for functions that receive messages, such as observer's, because they run until their
+    // caller stops them.
+    let is_call = call.function.as_ref().is_none_or(|function| function.inline_score().is_some());
+    let in_flight = is_call.then(|| InFlightCall::new(calls));
+    let spawn_info = SpawnInfo { parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
+    let process = calls.processes.insert_process(pid, spawn_info);
+    requester.attach_child(&process, connection);
+    let (task_process, task_calls, connection) = (Arc::clone(&process), Arc::clone(calls), Arc::clone(connection));
+    calls.processes.run(process, async move {
+        let reason = match reason {
+            Some(reason) => reason,
+            None => {
+                let outcome = run_measured(call.future, call.function).await;
+                task_calls.context.metrics().served.record(outcome.is_ok(), started_at.elapsed());
+                ExitReason::new(outcome, tag.as_deref()).into_reason()
+            }
+        };
+        drop(running);
+        // The result travels in the exit signal, which cannot wait, so reserve its capacity first.
+        let reservation = connection.reserve_for_reply(reason.len()).await;
+        let _bulk = reservation.map(|reservation| connection.set_aside(reservation));
+        task_process.set_exit_reason(reason);
+        task_calls.processes.process_exited(&task_process, "normal");
+        drop(in_flight);
+    });
+}
+
+/// Spawns a local function as the child of a local process.
+pub(super) fn local(
+    calls: &Arc<Calls>,
+    parent: &Arc<ProcessState>,
+    function: FunctionName,
+    arguments: Bytes,
+    mode: StartMode,
+) -> Result<Spawned, Atom> {
+    if !CallPermit::is_allowed(calls) {
+        return Err(Atom::from_static("system_limit"));
+    }
+    let (running, started_at) = (CallPermit::start(calls, arguments.len()), Instant::now());
+    let (pid, leader) = (calls.context.ids().pid(), parent.group_leader());
+    let caller = CallerInfo {
+        node: calls.context.name().as_atom(),
+        group_leader: &|| Some(leader.clone()),
+        process: Some(&pid),
+    };
+    let call = calls.functions.start((&function).into(), arguments, caller, calls.context.name().as_atom());
+    let process = calls.processes.insert_process(pid.clone(), SpawnInfo::child_of(parent, call.entry_point()));
+    let monitor = calls.processes.attach_child(parent, &pid, mode);
+    let (task_process, task_calls) = (Arc::clone(&process), Arc::clone(calls));
+    calls.processes.run(process, async move {
+        let outcome = call.future.await;
+        task_calls.context.metrics().served.record(outcome.is_ok(), started_at.elapsed());
+        drop(running);
+        task_process.set_exit_reason(ExitReason::new(outcome, None).into_reason());
+    });
+    Ok(Spawned { pid, monitor })
+}
+
+/// The process that sent a spawn request, and whether it asked for a link or monitor.
+struct Requester {
+    pid: Pid,
+    reference: Reference,
+    linked: bool,
+    monitored: bool,
+}
+
+impl Requester {
+    /// Sets up the requested link and monitor.
+    fn attach_child(self, process: &Arc<ProcessState>, connection: &Arc<Connection>) {
+        if !self.linked && !self.monitored {
+            return;
+        }
+        let line = ConnectionRef(Arc::clone(connection));
+        let attached = process.with(|state| {
+            if !state.attach(&line, process.number) {
+                return false;
+            }
+            if self.linked {
+                state.links.linked(&self.pid, Some(line.clone()));
+            }
+            if self.monitored {
+                let watcher = Watcher { pid: self.pid.clone(), name: None, line: Some(line) };
+                state.links.watched(self.reference, watcher);
+            }
+            true
+        });
+        // The connection has closed. A linked process gets an exit signal before it runs, and a monitored one
+        // continues.
+        if self.linked && attached == Some(false) {
+            process.exit_signal(&self.pid, reason("noconnection"));
+        }
+    }
+
+    /// Sends the exit signals of a process that finished before it was registered. Returns `false` if there is no queue
+    /// capacity.
+    fn try_send_exit(&self, connection: &Connection, process: &Pid, reason: &Bytes) -> bool {
+        let Some(reservation) = connection.try_reserve(reason.len()) else { return false };
+        let _bulk = connection.set_aside(reservation);
+        if self.linked {
+            let _ = connection.send_bytes(&Control::Exit { from: process.clone(), to: self.pid.clone() }, reason);
+        }
+        if self.monitored {
+            let down = Down { from: process, to: &self.pid, reference: &self.reference };
+            let _ = connection.send_bytes(&down.to_control(), reason);
+        }
+        true
+    }
+}
+
+/// The size limit for arguments of inline calls. Decoding time grows with the size, however quick earlier calls were.
+const MAX_INLINE_ARGUMENTS: usize = 16 << 10;
+
+/// Polls a function once, if it is known to be quick and its arguments are small. Returns the exit reason if it
+/// finished, and the time after the poll.
+///
+/// No waker is registered, so a function that is still pending must be polled again in a task.
+fn try_inline<'a>(
+    calls: &Calls,
+    RunningCall { future, function }: &mut RunningCall,
+    size: usize,
+    started_at: Instant,
+    tag: Option<&'a [u8]>,
+) -> (Option<ExitReason<'a>>, Option<Instant>) {
+    if size > MAX_INLINE_ARGUMENTS {
+        return (None, None);
+    }
+    let inline_score =
+        function.as_deref().and_then(ExportedFunction::inline_score).filter(|inline_score| inline_score.is_quick());
+    let Some(inline_score) = inline_score else { return (None, None) };
+    let mut context = Context::from_waker(Waker::noop());
+    let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut context)));
+    let now = Instant::now();
+    let elapsed = now - started_at;
+    inline_score.record(elapsed, !matches!(polled, Ok(Poll::Pending)));
+    let exit = match polled {
+        Ok(Poll::Ready(outcome)) => {
+            calls.context.metrics().served.record(outcome.is_ok(), elapsed);
+            Some(ExitReason::new(outcome, tag))
+        }
+        Ok(Poll::Pending) => None,
+        // Use the same reason as for a panic in a task.
+        Err(panic) => Some(ExitReason::Reason(panic_reason(panic.as_ref()))),
+    };
+    (exit, Some(now))
+}
+
+/// Runs a function and records the duration of its first poll.
+async fn run_measured(mut future: CallFuture, function: Option<Arc<ExportedFunction>>) -> Result<Vec<u8>, Raise> {
+    let started_at = Instant::now();
+    let mut is_first = true;
+    poll_fn(|context| {
+        let polled = future.as_mut().poll(context);
+        if std::mem::take(&mut is_first)
+            && let Some(inline_score) = function.as_deref().and_then(ExportedFunction::inline_score)
+        {
+            inline_score.record(started_at.elapsed(), polled.is_ready());
+        }
+        polled
+    })
+    .await
+}
+
+/// Extracts the function to run from a request. Its arguments stay encoded.
+fn parse_job(request: &SpawnRequest, payload: Bytes) -> Result<Job, DecodeError> {
+    let is =
+        |module, function, arity| request.arity == arity && request.module == module && request.function == function;
+    let mut decoder = Decoder::new(&payload);
+    let tag = if is("erpc", "execute_call", 4) {
+        expect_list(&mut decoder, 4)?;
+        Some(decoder.skip()?)
+    } else if is("erpc", "execute_cast", 3) || is("erlang", "apply", 3) {
+        expect_list(&mut decoder, 3)?;
+        None
+    } else {
+        let function = FunctionName { module: request.module.clone(), function: request.function.clone() };
+        return Ok(Job { function, arguments: payload, tag: None });
+    };
+    let function = FunctionName { module: decoder.atom()?, function: decoder.atom()? };
+    let start = decoder.position();
+    Ok(Job { function, arguments: last_element(payload, start)?, tag })
+}
+
+fn expect_list(decoder: &mut Decoder<'_>, expected: usize) -> Result<(), DecodeError> {
+    if decoder.peek_tag()? == tag::LIST && decoder.list_header()? == expected {
+        return Ok(());
+    }
+    Err(DecodeError::Invalid { what: "argument list", at: decoder.position() })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{Listen, Module, Node};
+
+    #[tokio::test]
+    async fn runs_inline_only_with_small_arguments() {
+        let module = Module::new("m").function("f", || async { Ok(()) });
+        let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).module(module);
+        let node = node.start().await.expect("the node starts");
+        let (calls, name) = (node.calls(), node.name().as_atom());
+        let runs_inline = |size| {
+            let caller = CallerInfo { node: name, group_leader: &|| None, process: None };
+            let named = FunctionNameRef { module: "m", function: "f" };
+            let mut call = calls.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, name);
+            let inline_score =
+                call.function.as_deref().and_then(ExportedFunction::inline_score).expect("the function is exported");
+            (0..100).for_each(|_| inline_score.record(Duration::ZERO, true));
+            try_inline(calls, &mut call, size, Instant::now(), None).0.is_some()
+        };
+        assert!(runs_inline(1) && runs_inline(MAX_INLINE_ARGUMENTS));
+        assert!(!runs_inline(MAX_INLINE_ARGUMENTS + 1));
+    }
+}

@@ -1,0 +1,242 @@
+//! A node's connections, and the state that it needs to open and accept them.
+
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use beamline_proto::flags::Flags;
+use beamline_proto::handshake::Local;
+use beamline_proto::{Cookie, NodeName};
+use beamline_term::Atom;
+use tokio::sync::{OnceCell, broadcast};
+use tracing::{info, warn};
+
+use super::guests::GuestNames;
+use super::hints::AddressHints;
+use super::table::ConnectionTable;
+use super::tick_time::TickState;
+use super::{ConnectIntent, Connection, ConnectionHandler, Cookies, dial, own_name};
+use crate::cause::{Cause, ConnectError, Step};
+use crate::context::NodeContext;
+use crate::epmd::Directory;
+use crate::events::{DownReason, Events, NodeEvent};
+
+/// The set of nodes that [`Node::nodes`](crate::Node::nodes) returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NodeSet {
+    /// Visible peers.
+    Visible,
+    /// Hidden peers.
+    Hidden,
+    /// All peers.
+    Connected,
+    /// Only this node.
+    This,
+    /// This node and all peers.
+    Known,
+}
+
+/// All connections and connection attempts of a node.
+pub(crate) struct Connections {
+    pub(super) context: Arc<NodeContext>,
+    /// Weak, because the handler owns this struct. Each reader upgrades it once.
+    pub(super) handler: Weak<dyn ConnectionHandler>,
+    pub(super) table: ConnectionTable,
+    pub(super) cookies: Cookies,
+    pub(super) ticks: Mutex<TickState>,
+    pub(super) guests: GuestNames,
+    pub(super) directory: Directory,
+    pub(super) hints: AddressHints,
+    /// Set once the node's host name resolves to this machine, or the wait for that has timed out.
+    own_name: OnceCell<()>,
+    events: broadcast::Sender<NodeEvent>,
+}
+
+impl Connections {
+    pub(crate) fn new(
+        context: Arc<NodeContext>,
+        cookies: Cookies,
+        handler: Weak<dyn ConnectionHandler>,
+    ) -> Connections {
+        let settings = context.settings();
+        Connections {
+            handler,
+            table: ConnectionTable::new(settings.auto_connect),
+            cookies,
+            ticks: Mutex::new(TickState::new(settings)),
+            guests: GuestNames::default(),
+            directory: Directory::over(&settings.transport),
+            hints: AddressHints::default(),
+            own_name: OnceCell::new(),
+            events: broadcast::Sender::new(1024),
+            context,
+        }
+    }
+
+    pub(crate) fn context(&self) -> &Arc<NodeContext> {
+        &self.context
+    }
+
+    pub(crate) fn hints(&self) -> &AddressHints {
+        &self.hints
+    }
+
+    #[cfg(test)]
+    pub(crate) fn table(&self) -> &ConnectionTable {
+        &self.table
+    }
+
+    /// Returns the connection to a node, without taking a lock.
+    pub(crate) fn get(&self, node: &Atom) -> Option<Arc<Connection>> {
+        self.table.get(node)
+    }
+
+    /// Returns all connections, oldest first.
+    pub(crate) fn all(&self) -> Vec<Arc<Connection>> {
+        self.table.all()
+    }
+
+    /// Returns the current step of the attempt, or `None` if the peer is not being dialed.
+    pub(crate) fn step(&self, peer: &NodeName) -> Option<Step> {
+        self.table.step(peer)
+    }
+
+    /// Returns whether the connection to a peer was lost less than `age` ago.
+    pub(crate) fn lost_within(&self, peer: &NodeName, age: Duration) -> bool {
+        self.table.lost_within(peer, age)
+    }
+
+    pub(crate) fn events(&self) -> Events {
+        Events::new(self.events.subscribe(), self.context.stop_reason())
+    }
+
+    /// Sets the cookie for a peer, or the default cookie if `peer` is this node.
+    pub(crate) fn set_cookie(&self, peer: &NodeName, cookie: Cookie) {
+        if peer == self.context.name() {
+            self.cookies.set_default(cookie);
+        } else {
+            self.cookies.set(peer, cookie);
+        }
+    }
+
+    /// Waits until peers can resolve this node's host name. All callers share one wait.
+    pub(crate) async fn wait_until_resolvable(&self) {
+        self.own_name.get_or_init(|| own_name::wait_until_resolvable(&self.context)).await;
+    }
+
+    /// Returns whether a node is this one or a connected peer.
+    pub(crate) fn is_local_or_connected(&self, node: &Atom) -> bool {
+        node == self.context.name().as_atom() || self.table.get(node).is_some()
+    }
+
+    pub(crate) fn nodes(&self, set: NodeSet) -> Vec<NodeName> {
+        let own = matches!(set, NodeSet::This | NodeSet::Known).then(|| self.context.name().clone());
+        let peers = self.table.all().into_iter().filter(|connection| match set {
+            NodeSet::Visible => !connection.is_hidden(),
+            NodeSet::Hidden => connection.is_hidden(),
+            NodeSet::Connected | NodeSet::Known => true,
+            NodeSet::This => false,
+        });
+        let mut nodes: Vec<NodeName> = own.into_iter().chain(peers.map(|c| c.peer.name.clone())).collect();
+        nodes.sort();
+        nodes
+    }
+
+    pub(crate) async fn connect(self: &Arc<Self>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
+        let failed = |cause| ConnectError::new(peer.clone(), cause);
+        dial::connect(self, peer, intent).await.map_err(failed)
+    }
+
+    /// Returns the connection to a node, connecting first if necessary and if the auto-connect policy allows it.
+    pub(crate) async fn get_or_connect(self: &Arc<Self>, peer: &NodeName) -> Result<Arc<Connection>, ConnectError> {
+        if let Some(connection) = self.table.get(peer.as_atom()) {
+            return Ok(connection);
+        }
+        let dialed = dial::connect(self, peer, ConnectIntent::Automatic).await;
+        // The peer may have connected to us even if our attempt failed.
+        let connection = self.table.get(peer.as_atom());
+        connection.ok_or_else(|| ConnectError::new(peer.clone(), dialed.err().unwrap_or(Cause::NameClash)))
+    }
+
+    pub(crate) fn disconnect(&self, peer: &NodeName, reason: &DownReason) -> bool {
+        let Some(connection) = self.table.get(peer.as_atom()) else { return false };
+        connection.close(reason.clone());
+        // Do not leave this to the reader: the peer must be off the node list when this returns.
+        if let Some(handler) = self.handler.upgrade() {
+            self.remove(&*handler, &connection, reason);
+        }
+        true
+    }
+
+    /// Closes all connections when the node stops.
+    pub(crate) fn abort_all(&self) {
+        let Some(handler) = self.handler.upgrade() else { return };
+        for connection in self.table.all() {
+            self.abort(&*handler, &connection);
+        }
+    }
+}
+
+/// Methods for the tasks that open and close connections.
+impl Connections {
+    /// Returns our side's details for a handshake.
+    pub(super) fn local(&self) -> Local {
+        let visible = if self.context.settings().hidden { Flags::NONE } else { Flags::PUBLISHED };
+        Local {
+            name: self.context.name().clone(),
+            flags: Flags::OFFERED | visible,
+            creation: self.context.ids().origin().creation(),
+        }
+    }
+
+    /// Announces a new connection. Called before its first message is read.
+    pub(super) fn notify_up(&self, handler: &dyn ConnectionHandler, connection: &Connection) {
+        let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
+        info!(%node, hidden, "node up");
+        self.context.metrics().connections.increment(1.0);
+        handler.node_up(connection);
+        let _ = self.events.send(NodeEvent::Up { node, hidden });
+    }
+
+    /// Announces a closed connection. Called before the peer can reconnect.
+    pub(super) fn notify_down(&self, handler: &dyn ConnectionHandler, connection: &Connection, reason: &DownReason) {
+        let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
+        match reason {
+            DownReason::Protocol(_) => warn!(%node, hidden, %reason, "node down"),
+            DownReason::Flooded => warn!(
+                %node,
+                hidden,
+                %reason,
+                "node down: the signals waiting for it exceeded `Limits::queue_reserve` ({} bytes) or \
+                 `Limits::backlog_bytes` ({} bytes)",
+                self.context.limits().queue_reserve,
+                self.context.limits().max_backlog()
+            ),
+            _ => info!(%node, hidden, %reason, "node down"),
+        }
+        handler.node_down(connection, reason);
+        let _ = self.events.send(NodeEvent::Down { node, hidden, reason: reason.clone() });
+    }
+
+    /// Removes a closed connection and reports its loss, unless it was already removed or replaced.
+    pub(super) fn remove(&self, handler: &dyn ConnectionHandler, connection: &Arc<Connection>, reason: &DownReason) {
+        if self.table.remove(connection, || self.notify_down(handler, connection, reason)) {
+            self.record_closed(connection);
+            handler.connection_lost(connection);
+        }
+    }
+
+    /// Closes and removes a connection of a stopping node, without announcing the peer as down.
+    pub(super) fn abort(&self, handler: &dyn ConnectionHandler, connection: &Arc<Connection>) {
+        connection.close(DownReason::Stopped);
+        if self.table.remove(connection, || ()) {
+            self.record_closed(connection);
+            handler.connection_aborted(connection);
+        }
+    }
+
+    pub(super) fn record_closed(&self, connection: &Connection) {
+        self.context.metrics().connections.decrement(1.0);
+        self.context.metrics().record_closed(&connection.metrics);
+    }
+}

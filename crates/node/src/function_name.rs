@@ -1,0 +1,24 @@
+//! The name of a function on any node.
+
+use beamline_term::Atom;
+
+/// The module and function name of a call.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FunctionName {
+    /// The module, such as `Elixir.AppB` or `erlang`.
+    pub module: Atom,
+    /// The function.
+    pub function: Atom,
+}
+
+impl From<(&'static str, &'static str)> for FunctionName {
+    fn from((module, function): (&'static str, &'static str)) -> FunctionName {
+        FunctionName { module: Atom::from_static(module), function: Atom::from_static(function) }
+    }
+}
+
+impl From<(Atom, Atom)> for FunctionName {
+    fn from((module, function): (Atom, Atom)) -> FunctionName {
+        FunctionName { module, function }
+    }
+}

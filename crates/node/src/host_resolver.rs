@@ -1,0 +1,62 @@
+//! The default resolver, which chooses between the system resolver and the built-in one.
+
+use std::io;
+use std::net::IpAddr;
+
+use beamline_proto::NodeName;
+
+use crate::resolver::{BoxFuture, Family, Resolver, Route, SystemResolver};
+
+/// The default resolver. It uses the system resolver, like Erlang. A static program cannot rely on that, so with the
+/// `dns` feature it uses `dns::DnsResolver` instead.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum HostResolver {
+    /// The system resolver.
+    System(SystemResolver),
+    /// The built-in resolver.
+    #[cfg(feature = "dns")]
+    Dns(crate::dns::DnsResolver),
+}
+
+impl HostResolver {
+    /// Creates the appropriate resolver for this program, preferring addresses of `family`.
+    pub fn new(family: Family) -> HostResolver {
+        #[cfg(all(feature = "dns", target_feature = "crt-static"))]
+        {
+            let mut resolver = crate::dns::DnsResolver::default();
+            resolver.family = family;
+            HostResolver::Dns(resolver)
+        }
+        #[cfg(not(all(feature = "dns", target_feature = "crt-static")))]
+        HostResolver::System(SystemResolver { family })
+    }
+
+    /// Resolves a host to at least one address.
+    ///
+    /// # Errors
+    /// Fails if the host has no addresses or the lookup cannot be completed.
+    pub async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        match self {
+            HostResolver::System(system) => system.addresses(host).await,
+            #[cfg(feature = "dns")]
+            HostResolver::Dns(dns) => dns.addresses(host).await,
+        }
+    }
+}
+
+impl Default for HostResolver {
+    fn default() -> Self {
+        HostResolver::new(Family::default())
+    }
+}
+
+impl Resolver for HostResolver {
+    fn resolve<'a>(&'a self, peer: &'a NodeName) -> BoxFuture<'a, io::Result<Route>> {
+        Box::pin(async move { Ok(Route::host(self.addresses(peer.host()).await?)) })
+    }
+
+    fn resolves_hosts(&self) -> bool {
+        true
+    }
+}

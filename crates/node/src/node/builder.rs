@@ -1,0 +1,409 @@
+//! Configuring and starting a node.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_proto::{Cookie, Creation, NodeName};
+use tracing::{Instrument, field, info_span, warn};
+
+use super::Node;
+use super::running::RunningNode;
+use crate::auto_connect::AutoConnect;
+use crate::builtin;
+use crate::cause::{Cause, ConnectError};
+use crate::config::{Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
+use crate::connection::{Cookies, accept, dial};
+use crate::context::{NodeContext, NodeIdentity};
+use crate::environment::ErlFlags;
+use crate::epmd::{self, Epmd, Registrant};
+use crate::error::StartError;
+use crate::functions::Module;
+use crate::host_resolver::HostResolver;
+use crate::resolver::{Family, Resolver};
+use crate::transport::{Listener, Tcp, Transport};
+
+/// The port on which a node accepts connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Listen {
+    /// Listen on a port that the OS chooses. Peers look it up in epmd.
+    #[default]
+    Any,
+    /// Listen on the first free port in this inclusive range.
+    Ports(u16, u16),
+    /// Do not listen. The node only makes outgoing connections, is hidden, and does not register with epmd.
+    Off,
+}
+
+/// The source of the node's name.
+#[derive(Debug)]
+pub(crate) enum Identity {
+    Named(String),
+    GuestOf(NodeName),
+}
+
+/// A builder for a [`Node`], created by [`Node::builder`].
+#[must_use = "a node does nothing until it is started"]
+pub struct NodeBuilder {
+    identity: Identity,
+    guest_name: Option<NodeName>,
+    cookie: Option<Cookie>,
+    cookies: HashMap<NodeName, Cookie>,
+    listen: Listen,
+    listen_address: Option<IpAddr>,
+    family: Option<Family>,
+    resolver: Option<Arc<dyn Resolver>>,
+    settings: Settings,
+    modules: Vec<Module>,
+    observer: bool,
+}
+
+impl fmt::Debug for NodeBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeBuilder").field("identity", &self.identity).finish_non_exhaustive()
+    }
+}
+
+impl NodeBuilder {
+    pub(crate) fn new(identity: Identity) -> NodeBuilder {
+        let settings = Settings {
+            hidden: false,
+            epmd: Epmd::default(),
+            peer_port: None,
+            net_ticktime: TICK_TIME,
+            net_tickintensity: TICK_INTENSITY,
+            connect_all: true,
+            auto_connect: AutoConnect::default(),
+            prevent_overlapping_partitions: true,
+            family: Family::default(),
+            resolver: Arc::new(HostResolver::default()),
+            transport: Arc::new(Tcp),
+            limits: Limits::default(),
+        };
+        NodeBuilder {
+            identity,
+            guest_name: None,
+            cookie: None,
+            cookies: HashMap::new(),
+            listen: Listen::Any,
+            listen_address: None,
+            family: None,
+            resolver: None,
+            settings,
+            modules: Vec::new(),
+            observer: false,
+        }
+    }
+
+    /// Sets the secret that all nodes in the cluster share. Required.
+    pub fn cookie(mut self, cookie: impl Into<Cookie>) -> NodeBuilder {
+        self.cookie = Some(cookie.into());
+        self
+    }
+
+    /// Sets the cookie for connections to and from one peer, like `-setcookie NODE COOKIE`.
+    ///
+    /// An empty cookie is ignored, and the node's default cookie is used. On a running node, use [`Node::set_cookie`].
+    pub fn cookie_for(mut self, peer: &NodeName, cookie: impl Into<Cookie>) -> NodeBuilder {
+        self.cookies.insert(peer.clone(), cookie.into());
+        self
+    }
+
+    /// Sets the name of a [guest](Node::guest). Has no effect on other nodes.
+    ///
+    /// By default, the host assigns a name. If it cannot, like C and Java nodes, the guest picks a random one.
+    ///
+    /// The guest does not start if its host reports that a node with this name is already connected.
+    pub fn guest_name(mut self, name: NodeName) -> NodeBuilder {
+        self.guest_name = Some(name);
+        self
+    }
+
+    /// Sets whether the node is hidden. Defaults to `false`.
+    ///
+    /// A hidden node can make and serve calls, but does not appear in its peers' `nodes()` or take part in `global`.
+    pub fn hidden(mut self, hidden: bool) -> NodeBuilder {
+        self.settings.hidden = hidden;
+        self
+    }
+
+    /// Sets the port to listen on. Defaults to any free port.
+    pub fn listen(mut self, listen: Listen) -> NodeBuilder {
+        self.listen = listen;
+        self
+    }
+
+    /// Sets the local address to listen on, like `-kernel inet_dist_use_interface`.
+    ///
+    /// Defaults to loopback if the node's name has a loopback host, and to all addresses otherwise.
+    pub fn listen_address(mut self, address: IpAddr) -> NodeBuilder {
+        self.listen_address = Some(address);
+        self
+    }
+
+    /// Sets the address family to listen on and to prefer for peers, like `-proto_dist inet6_tcp`.
+    ///
+    /// Defaults to the family of the host in the node's name if that is an IP address, and to IPv4 otherwise.
+    pub fn family(mut self, family: Family) -> NodeBuilder {
+        self.family = Some(family);
+        self
+    }
+
+    /// Sets which epmd to use. Defaults to the one on port 4369, which is started if necessary.
+    pub fn epmd(mut self, epmd: Epmd) -> NodeBuilder {
+        self.settings.epmd = epmd;
+        self
+    }
+
+    /// Skips epmd and connects to every peer on this port. Like `-erl_epmd_port`, but only for outgoing connections.
+    pub fn peer_port(mut self, port: u16) -> NodeBuilder {
+        self.settings.peer_port = Some(port);
+        self
+    }
+
+    /// Sets the resolver that maps node names to addresses. Defaults to [`HostResolver`].
+    pub fn resolver(mut self, resolver: impl Resolver) -> NodeBuilder {
+        self.resolver = Some(Arc::new(resolver));
+        self
+    }
+
+    /// Sets the transport for connections. Defaults to [`Tcp`].
+    pub fn transport(mut self, transport: impl Transport) -> NodeBuilder {
+        self.settings.transport = Arc::new(transport);
+        self
+    }
+
+    /// Sets how long a peer can be silent before it is considered down. Defaults to 60 s.
+    ///
+    /// All nodes in a cluster should use the same value.
+    pub fn net_ticktime(mut self, time: Duration) -> NodeBuilder {
+        self.settings.net_ticktime = time.clamp(Duration::from_millis(40), MAX_DURATION);
+        self
+    }
+
+    /// Sets the number of ticks that an idle connection sends per [`net_ticktime`](NodeBuilder::net_ticktime), from 4
+    /// to 1000. Defaults to 4.
+    ///
+    /// With more ticks, a dead peer is detected closer to the tick time.
+    pub fn net_tickintensity(mut self, ticks: u32) -> NodeBuilder {
+        self.settings.net_tickintensity = ticks.clamp(4, 1000);
+        self
+    }
+
+    /// Sets whether to connect to every node that peers know, forming a full mesh. Defaults to `true`.
+    ///
+    /// With `false`, the node does not take part in `global`: its names are not shared, and peers do not wait for it.
+    pub fn connect_all(mut self, all: bool) -> NodeBuilder {
+        self.settings.connect_all = all;
+        self
+    }
+
+    /// Sets whether calls, messages, links and monitors connect automatically, like `-kernel dist_auto_connect`.
+    ///
+    /// Also accepts `true` (always) and `false` (never). Defaults to [`AutoConnect::Always`].
+    pub fn auto_connect(mut self, auto: impl Into<AutoConnect>) -> NodeBuilder {
+        self.settings.auto_connect = auto.into();
+        self
+    }
+
+    /// Sets whether losing the connection to a node makes other nodes disconnect from it too, so that the cluster
+    /// splits into disjoint partitions. Like the `kernel` parameter of the same name. Defaults to `true`.
+    pub fn prevent_overlapping_partitions(mut self, prevent: bool) -> NodeBuilder {
+        self.settings.prevent_overlapping_partitions = prevent;
+        self
+    }
+
+    /// Sets timeouts and resource limits.
+    pub fn limits(mut self, limits: Limits) -> NodeBuilder {
+        self.settings.limits = limits;
+        self
+    }
+
+    /// Applies `erl` command-line flags. Settings that the flags do not mention are unchanged.
+    pub fn erl_flags(mut self, flags: ErlFlags) -> NodeBuilder {
+        let epmd_port = self.settings.epmd.port();
+        self.settings.hidden |= flags.hidden;
+        self.listen = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
+            (Some(false), ..) => Listen::Off,
+            (_, Some(port), ..) => Listen::Ports(port, port),
+            // Like `kernel`: a minimum alone selects that one port, and a maximum alone has no effect.
+            (_, None, Some(min), max) => Listen::Ports(min, max.unwrap_or(min)),
+            (_, None, None, _) => self.listen,
+        };
+        self.listen_address = flags.listen_address.or(self.listen_address);
+        self.family = flags.family.or(self.family);
+        if let Some(port) = flags.erl_epmd_port {
+            self.settings.peer_port = Some(port);
+            self.settings.epmd = Epmd::IfRunning { port: epmd_port };
+        } else if flags.start_epmd == Some(false) {
+            self.settings.epmd = Epmd::External((self.family.unwrap_or_default().loopback(), epmd_port).into());
+        }
+        self.cookie = flags.cookie.or(self.cookie);
+        self.cookies.extend(flags.cookies);
+        if let Some(time) = flags.net_ticktime {
+            self = self.net_ticktime(time);
+        }
+        if let Some(ticks) = flags.net_tickintensity {
+            self = self.net_tickintensity(ticks);
+        }
+        let settings = &mut self.settings;
+        settings.limits.setup_time = flags.net_setuptime.unwrap_or(settings.limits.setup_time);
+        settings.connect_all = flags.connect_all.unwrap_or(settings.connect_all);
+        settings.auto_connect = flags.auto_connect.unwrap_or(settings.auto_connect);
+        settings.prevent_overlapping_partitions =
+            flags.prevent_overlapping_partitions.unwrap_or(settings.prevent_overlapping_partitions);
+        self
+    }
+
+    /// Exports the functions of a module.
+    pub fn module(mut self, module: Module) -> NodeBuilder {
+        self.modules.push(module);
+        self
+    }
+
+    /// Sets whether Erlang's `observer` and `etop`, and Beamline's dashboard, can inspect this node. Defaults to
+    /// `false`.
+    ///
+    /// They can see its load, its connections, and its processes with their names, links and monitors. They never see
+    /// messages or process state.
+    pub fn observer(mut self, observer: bool) -> NodeBuilder {
+        self.observer = observer;
+        self
+    }
+
+    /// Starts the node. On return it is listening, registered with epmd and serving requests, and a
+    /// [guest](Node::guest) is connected to its host.
+    ///
+    /// # Errors
+    /// Fails if the name or cookie is invalid, or the node cannot listen, register or connect to its host. Nothing is
+    /// left running.
+    pub async fn start(mut self) -> Result<Node, StartError> {
+        let cookie = self.cookie.take().filter(|cookie| !cookie.is_empty()).ok_or(StartError::NoCookie)?;
+        let host = match &self.identity {
+            Identity::Named(name) => name.parse::<NodeName>()?,
+            Identity::GuestOf(host) => host.clone(),
+        };
+        let family = self.family.unwrap_or_else(|| Family::of(host.host()));
+        self.settings.family = family;
+        self.settings.resolver = self.resolver.take().unwrap_or_else(|| Arc::new(HostResolver::new(family)));
+        let cookies = Cookies::new(cookie, std::mem::take(&mut self.cookies));
+        match self.identity {
+            Identity::Named(_) => self.start_named(host, cookies).await,
+            Identity::GuestOf(_) => self.start_as_guest(host, cookies).await,
+        }
+    }
+
+    async fn start_named(mut self, name: NodeName, cookies: Cookies) -> Result<Node, StartError> {
+        // This is not an error, because the name works in a cluster of Beamline nodes.
+        if let Some(character) = name.character_rejected_by_otp() {
+            let cause = Cause::NameRejected { character };
+            warn!(node = %name, "{cause} ({})", cause.code());
+        }
+        let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
+        self.settings.hidden |= listener.is_none();
+        let port = listener.as_ref().map(|listener| listener.address().port());
+        let registration = match port {
+            Some(port) => {
+                let mut registrant = Registrant::new(name.clone(), port);
+                registrant.hidden = self.settings.hidden;
+                registrant.family = self.settings.family;
+                registrant.deadline = self.settings.limits.setup_time;
+                let transport = Arc::clone(&self.settings.transport);
+                Some(epmd::registration::register_over(transport, &self.settings.epmd, &registrant).await?)
+            }
+            None => None,
+        };
+        let assigned = registration.as_ref().and_then(epmd::Registration::creation);
+        let creation = Creation::new(assigned.unwrap_or_else(|| rand::random_range(4..=u32::MAX)));
+        let node = self.run(NodeIdentity { name, creation, host: None, port }, cookies, registration);
+        if let Some(listener) = listener {
+            node.context().spawn_awaited(accept::listen(Arc::clone(node.connections()), listener));
+        }
+        Ok(node)
+    }
+
+    async fn start_as_guest(mut self, host: NodeName, cookies: Cookies) -> Result<Node, StartError> {
+        self.settings.hidden = true;
+        let span =
+            info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
+        let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
+        let handshake = dial::as_guest(&self.settings, &host, self.guest_name.as_ref(), cookies.get(&host))
+            .instrument(span.clone());
+        let (connection, (name, creation)) = handshake.await.map_err(failed)?;
+        span.record("node", field::display(&name));
+        let node = self.run(NodeIdentity { name, creation, host: Some(host.clone()), port: None }, cookies, None);
+        let result = span.in_scope(|| connection.start(node.connections()));
+        node.context().metrics().record_connect("out", result.as_ref().map(|_| ()));
+        result.map_err(failed).map(|()| node)
+    }
+
+    /// Starts the services and exports the modules. The node has no connections yet.
+    fn run(self, identity: NodeIdentity, cookies: Cookies, registration: Option<epmd::Registration>) -> Node {
+        let node = Node::new(RunningNode::start(NodeContext::new(identity, self.settings), cookies, registration));
+        let mut modules = builtin::modules(node.calls(), node.services());
+        if self.observer {
+            modules.extend(builtin::observer::modules(&Arc::downgrade(node.calls())));
+        }
+        modules.into_iter().chain(self.modules).for_each(|module| node.export(module));
+        node
+    }
+}
+
+fn listen_error(address: SocketAddr, source: std::io::Error) -> StartError {
+    StartError::Listen { address, source }
+}
+
+/// Binds to `address` if set, otherwise to loopback if `host` is a loopback host, otherwise to all addresses.
+async fn bind(
+    settings: &Settings,
+    listen: Listen,
+    address: Option<IpAddr>,
+    host: &str,
+) -> Result<Option<Box<dyn Listener>>, StartError> {
+    let ports = match listen {
+        Listen::Off => return Ok(None),
+        Listen::Any => 0..=0,
+        Listen::Ports(first, last) => first..=last,
+    };
+    let ip = match (address, host.parse::<IpAddr>()) {
+        (Some(address), _) => address,
+        (None, Ok(ip)) if ip.is_loopback() => ip,
+        _ if host == "localhost" => settings.family.loopback(),
+        _ => settings.family.unspecified(),
+    };
+    let mut failed = listen_error(SocketAddr::new(ip, 0), std::io::ErrorKind::InvalidInput.into());
+    for port in ports {
+        let address = SocketAddr::new(ip, port);
+        match settings.transport.listen(address).await {
+            Ok(listener) => return Ok(Some(listener)),
+            Err(source) => failed = listen_error(address, source),
+        }
+    }
+    Err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn erl_flags_select_ports_and_epmd() {
+        let apply = |flags: &str| {
+            let builder = NodeBuilder::new(Identity::Named("a@b".to_owned())).epmd(Epmd::on_port(5));
+            let builder = builder.erl_flags(flags.parse().unwrap());
+            (builder.listen, builder.settings.epmd)
+        };
+        assert_eq!(apply(""), (Listen::Any, Epmd::on_port(5)));
+        assert_eq!(apply("-dist_listen false -erl_epmd_port 9000"), (Listen::Off, Epmd::IfRunning { port: 5 }));
+        assert_eq!(apply("-erl_epmd_port 9000").0, Listen::Ports(9000, 9000));
+        assert_eq!(apply("-start_epmd false").1, Epmd::External((Ipv4Addr::LOCALHOST, 5).into()));
+        let range = "-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9010";
+        assert_eq!(apply(range).0, Listen::Ports(9000, 9010));
+        assert_eq!(apply("-kernel inet_dist_listen_min 9000").0, Listen::Ports(9000, 9000));
+    }
+}

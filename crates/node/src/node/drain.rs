@@ -1,0 +1,193 @@
+//! Shutting a node down without losing calls: see [`Node::drain`].
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_term::{Pid, Term};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use super::Node;
+use crate::actor::gen_server::wait_for_exit;
+use crate::process::ProcessState;
+use crate::stopped::StopReason;
+
+/// How long a draining node keeps accepting calls while its peers learn that it has released its names. Capped at a
+/// quarter of the limit passed to [`Node::drain`].
+const GRACE_PERIOD: Duration = Duration::from_millis(500);
+
+/// How often the node checks whether its calls and processes have finished.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Stops the node when dropped.
+struct StopOnDrop<'a>(&'a Node);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.handle.running.stop(StopReason::Asked);
+    }
+}
+
+impl Node {
+    /// Shuts the node down without losing calls, taking at most `limit`. Returns whether all work finished in time.
+    ///
+    /// Call this when the program is asked to terminate. Draining has four steps:
+    ///
+    /// 1. Discovery stops dialing and sending heartbeats. The node releases its `global` names, which NodeRegistry
+    ///    uses, and its processes leave their `pg` groups. While its peers learn of this, it keeps accepting calls for
+    ///    500 ms, or a quarter of `limit` if that is shorter.
+    /// 2. The node refuses new calls. They have not run, so they can safely be retried on another node. Elixir gets the
+    ///    error `{:erpc, :draining}` from `:erpc.call`, `{:badrpc, {:EXIT, :draining}}` from `:rpc.call`, and an exit
+    ///    with `:noproc` from `GenServer.call`. Rust gets an error for which
+    ///    [`is_safe_to_retry`](crate::CallError::is_safe_to_retry) is true. Casts and messages are still accepted,
+    ///    because their senders would not notice a refusal.
+    /// 3. Running calls finish, and processes handle their queued messages. A process that has never received a message
+    ///    is treated as a background task and is not waited for. Then servers and supervisors shut down, in reverse
+    ///    start order.
+    /// 4. Once the peers have received all replies, the node [stops](Node::stop).
+    ///
+    /// Until the last step, connections stay open, new peers can connect and the node can make calls. Otherwise
+    /// `global` would report a network partition.
+    ///
+    /// To stop immediately, call this a second time, call [`stop`](Node::stop), or drop the future.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(node: beamline::node::Node) -> std::io::Result<()> {
+    /// tokio::signal::ctrl_c().await?;
+    /// if !node.drain(Duration::from_secs(5)).await {
+    ///     eprintln!("some calls did not finish");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn drain(&self, limit: Duration) -> bool {
+        let context = self.context();
+        let finished = {
+            let _stop = StopOnDrop(self);
+            if context.start_draining() && !context.is_stopping() {
+                info!(node = %self.name(), ?limit, "draining");
+                tokio::select! {
+                    biased;
+                    _ = self.stopped() => false,
+                    finished = timeout(limit, drain(self, limit)) => {
+                        if finished.is_err() {
+                            warn!(
+                                node = %self.name(),
+                                "calls or processes did not finish within {limit:?}, stopping anyway"
+                            );
+                        }
+                        finished.is_ok()
+                    }
+                }
+            } else {
+                false
+            }
+        };
+        context.wait_until_released().await;
+        finished
+    }
+
+    /// Waits until the node starts to [drain](Node::drain) or stops. Use it to make a health check report that the
+    /// program accepts no more work.
+    pub fn draining(&self) -> impl Future<Output = ()> + Send + 'static {
+        let (mut started, mut stopping) = (self.context().draining(), self.context().stop_reason());
+        async move {
+            // An error means that the node was dropped, which also counts.
+            tokio::select! {
+                _ = started.wait_for(|started| *started) => {}
+                _ = stopping.wait_for(Option::is_some) => {}
+            }
+        }
+    }
+}
+
+async fn drain(node: &Node, limit: Duration) {
+    let this = node.weak();
+    // Use a separate task: this can outlast the grace period if another node holds the `global` lock.
+    node.context().spawn(async move { release_names(&this).await });
+    sleep(GRACE_PERIOD.min(limit / 4)).await;
+
+    node.calls().start_refusing();
+    wait_until_idle(node).await;
+    shut_servers_down(node).await;
+    // Let other processes handle the servers' last messages.
+    wait_until_idle(node).await;
+    wait_until_received(node).await;
+}
+
+async fn release_names(node: &Node) {
+    node.services().scopes().leave_all().await;
+    let global = node.global();
+    loop {
+        let names: Vec<Term> = global
+            .names()
+            .into_iter()
+            .filter(|(_, pid)| pid.node() == node.name().as_atom())
+            .map(|(name, _)| name)
+            .collect();
+        if names.is_empty() || node.context().is_stopping() {
+            return;
+        }
+        // Loop, because a registration in progress may still add a name.
+        for name in names {
+            global.unregister(name).await;
+        }
+    }
+}
+
+/// Waits until no call is running and no process has a message to handle.
+async fn wait_until_idle(node: &Node) {
+    // An idle process may receive a message from one that is checked later, so two passes must agree.
+    while idle(node).is_none_or(|received| idle(node) != Some(received)) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the total number of messages received, if all processes are idle.
+fn idle(node: &Node) -> Option<u64> {
+    if !node.calls().is_idle() {
+        return None;
+    }
+    let processes = node.processes().table().all();
+    let mut users = processes.iter().filter(|process| !process.entry_point.is_service());
+    users.try_fold(0, |received, process| process.is_idle().then(|| received + process.message_counts().received))
+}
+
+/// Shuts down servers and supervisors like a stopping Elixir application. Supervisors shut down their own children.
+async fn shut_servers_down(node: &Node) {
+    let servers: Vec<Arc<ProcessState>> =
+        node.processes().table().in_order().into_iter().filter(|process| process.entry_point.is_server()).collect();
+    let pids: HashSet<&Pid> = servers.iter().map(|process| &process.pid).collect();
+    for process in servers.iter().rev().filter(|process| !pids.contains(&process.parent)) {
+        wait_for_exit(node.calls(), (&process.pid).into(), Some("shutdown".into())).await;
+    }
+}
+
+/// Waits until the peers have received all replies. After the first ping, this node has handled all requests that were
+/// in transit. After the second, the peer has received their replies.
+async fn wait_until_received(node: &Node) {
+    let mut pings = JoinSet::new();
+    for connection in node.connections().all() {
+        let node = node.weak();
+        pings.spawn(async move {
+            for _ in 0..2 {
+                // Small messages such as a ping can overtake large ones.
+                while connection.queued() > 0 && !connection.is_closed() {
+                    sleep(POLL_INTERVAL).await;
+                }
+                // A C node may have no `net_kernel`. Without a monitor, the ping would then wait for its timeout.
+                if !connection.peer.flags.supports_monitors() {
+                    return;
+                }
+                // There is nothing to wait for if the peer is down.
+                if connection.is_closed() || node.ping(&connection.peer.name).await.is_err() {
+                    return;
+                }
+            }
+        });
+    }
+    while pings.join_next().await.is_some() {}
+}

@@ -1,0 +1,102 @@
+//! Assembles a node's parts, passes connection events to them, and stops them.
+
+use std::sync::{Arc, Weak};
+
+use arc_swap::ArcSwapOption;
+use beamline_proto::control::Message;
+
+use super::dispatch;
+use crate::call::Calls;
+use crate::connection::{Connection, ConnectionHandler, Connections, Cookies, FrameCounts, ReadState};
+use crate::context::NodeContext;
+use crate::epmd::Registration;
+use crate::events::DownReason;
+use crate::process::Processes;
+use crate::service::Services;
+use crate::stopped::StopReason;
+
+/// The owner of all parts of a node.
+pub(super) struct RunningNode {
+    calls: Arc<Calls>,
+    services: Services,
+    registration: ArcSwapOption<Registration>,
+}
+
+impl RunningNode {
+    /// Creates the parts from the lowest layer up, and starts the services.
+    pub(super) fn start(
+        context: NodeContext,
+        cookies: Cookies,
+        registration: Option<Registration>,
+    ) -> Arc<RunningNode> {
+        Arc::new_cyclic(|this: &Weak<RunningNode>| {
+            let connections = Arc::new(Connections::new(Arc::new(context), cookies, this.clone()));
+            let processes = Arc::new(Processes::new(connections));
+            let calls = Arc::new(Calls::new(processes));
+            let this = Weak::clone(this);
+            let stop = move |reason| {
+                if let Some(node) = this.upgrade() {
+                    node.stop(reason);
+                }
+            };
+            let services = Services::start(&calls, Arc::new(stop));
+            RunningNode { calls, services, registration: ArcSwapOption::from_pointee(registration) }
+        })
+    }
+
+    pub(super) fn calls(&self) -> &Arc<Calls> {
+        &self.calls
+    }
+
+    pub(super) fn services(&self) -> &Services {
+        &self.services
+    }
+
+    /// Stops the node. Only the first reason is kept.
+    pub(super) fn stop(&self, reason: StopReason) {
+        let context = self.calls.context();
+        context.signal_stop(reason);
+        self.calls.connections().abort_all();
+        self.calls.processes().kill_all();
+        // Take the guard first, so that a concurrent `stop` sees either the registration or this guard.
+        let guard = context.release_guard();
+        if let Some(registration) = self.registration.swap(None).and_then(Arc::into_inner) {
+            context.runtime().spawn(async move {
+                registration.unregister().await;
+                drop(guard);
+            });
+        }
+        // Exported functions may hold references to the node.
+        self.calls.functions().clear();
+    }
+}
+
+impl ConnectionHandler for RunningNode {
+    fn node_up(&self, connection: &Connection) {
+        self.services.node_up(connection);
+    }
+
+    fn node_down(&self, connection: &Connection, reason: &DownReason) {
+        self.services.node_down(connection, reason);
+    }
+
+    fn connection_lost(&self, connection: &Arc<Connection>) {
+        self.calls.fail_for(connection);
+        self.calls.processes().break_links(connection);
+        if self.calls.context().host() == Some(&connection.peer.name) {
+            self.stop(StopReason::HostLost);
+        }
+    }
+
+    fn connection_aborted(&self, connection: &Arc<Connection>) {
+        self.calls.fail_for(connection);
+    }
+
+    fn handle_frames(&self, connection: &Arc<Connection>, state: &mut ReadState) -> Result<FrameCounts, DownReason> {
+        dispatch::handle_frames(&self.calls, connection, state)
+    }
+
+    fn has_room(&self, message: &Message) -> bool {
+        dispatch::has_room(&self.calls, message)
+    }
+}

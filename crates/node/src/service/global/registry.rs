@@ -1,0 +1,146 @@
+//! The state that the name server shares with the rest of the node: its input channel and its name table.
+
+use std::sync::{Arc, OnceLock};
+
+use beamline_proto::NodeName;
+use beamline_proto::global::{Completion, LockId, Method};
+use beamline_term::{Pid, Term};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::Resolve;
+use crate::call::Calls;
+use crate::connection::Connections;
+use crate::context::NodeContext;
+use crate::function_name::FunctionName;
+use crate::process::{Mark, ProcessState, Processes};
+
+pub(crate) type Inputs = mpsc::UnboundedReceiver<Input>;
+
+/// An event for the `global` state machine, other than a message from a peer.
+pub(crate) enum Input {
+    /// A node connected. Its messages arrive after the mark.
+    NodeUp(NodeName, Mark),
+    /// A node disconnected. All its messages are before the mark.
+    NodeDown(NodeName, bool, Mark),
+    /// A connection attempt failed, with the reason.
+    ConnectFailed(NodeName, String),
+    /// A node that we were asked to connect to is not a member for us, but is not lost either. It is connected as a
+    /// hidden node, or has restarted and will connect by itself.
+    ConnectedHidden(NodeName),
+    /// A request to disconnect cleanly from a running node.
+    Disconnect(NodeName),
+    /// The node belongs to a global group.
+    Exclude(NodeName, Mark),
+    /// A process cannot be monitored, because its node is not connected.
+    MonitorFailed(Pid),
+    CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
+    RpcReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
+    Request(Request, oneshot::Sender<Completion>),
+    /// The audit asks for this node's state.
+    Info(oneshot::Sender<Term>),
+    /// The audit has a message for the name server of this node or a peer.
+    Repair(NodeName, Term),
+}
+
+/// A request from local code.
+pub(crate) enum Request {
+    Register(Term, Pid, Method),
+    Reregister(Term, Pid, Method),
+    Unregister(Term),
+    SetLock { lock: LockId, nodes: Vec<NodeName>, retries: Option<u32> },
+    DelLock { lock: LockId, nodes: Vec<NodeName> },
+    Sync,
+}
+
+/// This node's part of the cluster-wide name registry.
+pub(crate) struct NameRegistry {
+    calls: Arc<Calls>,
+    inputs: mpsc::UnboundedSender<Input>,
+    pub(super) names: papaya::HashMap<Term, Pid>,
+    pub(super) changed: watch::Sender<()>,
+    /// The name server process, once it has started.
+    pub(super) server: OnceLock<Arc<ProcessState>>,
+    /// The functions that this program has passed as [`Resolve::Function`].
+    resolvers: papaya::HashSet<FunctionName>,
+}
+
+impl NameRegistry {
+    pub(crate) fn new(calls: Arc<Calls>) -> (NameRegistry, Inputs) {
+        let (inputs, receiver) = mpsc::unbounded_channel();
+        (
+            NameRegistry {
+                calls,
+                inputs,
+                names: papaya::HashMap::new(),
+                changed: watch::Sender::new(()),
+                server: OnceLock::new(),
+                resolvers: papaya::HashSet::new(),
+            },
+            receiver,
+        )
+    }
+
+    pub(crate) fn context(&self) -> &Arc<NodeContext> {
+        self.calls.context()
+    }
+
+    pub(crate) fn connections(&self) -> &Arc<Connections> {
+        self.calls.connections()
+    }
+
+    pub(crate) fn processes(&self) -> &Arc<Processes> {
+        self.calls.processes()
+    }
+
+    pub(crate) fn calls(&self) -> &Arc<Calls> {
+        &self.calls
+    }
+
+    pub(crate) fn names(&self) -> Vec<(Term, Pid)> {
+        self.names.pin().iter().map(|(name, pid)| (name.clone(), pid.clone())).collect()
+    }
+
+    pub(crate) fn whereis(&self, name: &Term) -> Option<Pid> {
+        self.names.pin().get(name).cloned()
+    }
+
+    /// Returns whether this program has chosen the function to resolve conflicts.
+    pub(crate) fn is_own_resolver(&self, function: &FunctionName) -> bool {
+        self.resolvers.pin().contains(function)
+    }
+
+    /// Records a resolver that this program has chosen, and returns it as a method.
+    pub(super) fn add_resolver(&self, resolve: &Resolve) -> Method {
+        if let Resolve::Function(function) = resolve {
+            self.resolvers.pin().insert(function.clone());
+        }
+        resolve.method()
+    }
+
+    /// Returns the current position in the name server's mailbox.
+    fn mark(&self) -> Mark {
+        self.server.get().map_or(Mark::START, |process| process.mark())
+    }
+
+    pub(super) fn notify(&self, input: Input) {
+        // The receiver is gone once the node has stopped.
+        let _ = self.inputs.send(input);
+    }
+
+    pub(crate) fn node_up(&self, node: &NodeName) {
+        self.notify(Input::NodeUp(node.clone(), self.mark()));
+    }
+
+    pub(crate) fn disconnect_cleanly(&self, node: &NodeName) {
+        self.notify(Input::Disconnect(node.clone()));
+    }
+
+    /// Stops sharing names and locks with a node that stays connected.
+    pub(crate) fn exclude(&self, node: &NodeName) {
+        self.notify(Input::Exclude(node.clone(), self.mark()));
+    }
+
+    pub(crate) fn node_down(&self, node: &NodeName, on_purpose: bool) {
+        self.notify(Input::NodeDown(node.clone(), on_purpose, self.mark()));
+    }
+}
