@@ -9,6 +9,7 @@ mod checks;
 mod demo;
 mod fuzz;
 mod image;
+mod node_layers;
 mod report;
 mod run;
 mod simulate;

@@ -1,11 +1,11 @@
-//! `cargo xtask tidy`: checks that crates depend only on lower layers, that pure crates use no clocks or sockets, that
-//! every source file has a module comment, and that texts avoid the phrases in [`wording`].
+//! `cargo xtask tidy`: checks that crates and the node's modules depend only on lower layers, that pure crates use no
+//! clocks or sockets, that every source file has a module comment, and that texts avoid the phrases in [`wording`].
 
 use std::fs;
 use std::process::{Command, ExitCode};
 
 use crate::run::{output, root};
-use crate::wording;
+use crate::{node_layers, wording};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 14] = [
@@ -45,6 +45,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         Some((layer, inner)) if PURE.contains(&layer) && inner.starts_with("src/") => impure_lines(file, text),
         _ => vec![],
     };
+    violations.extend(node_layers::violations(file, text));
     violations.extend(wording::violations(file, text));
     violations
 }
@@ -98,7 +99,7 @@ mod tests {
     fn rejects_clock_in_pure_crate() {
         let text = "//! Purpose.\n// Instant::now in a comment\nlet now = std::time::Instant::now();";
         assert_eq!(violations("crates/proto/src/a.rs", text).len(), 1);
-        assert!(violations("crates/node/src/a.rs", text).is_empty());
+        assert!(violations("crates/cluster/src/a.rs", text).is_empty());
         assert!(violations("crates/proto/tests/a.rs", text).is_empty());
     }
 

@@ -1,0 +1,136 @@
+//! Checks that each top-level module of the node crate uses only the modules below it.
+//!
+//! The check reads formatted source text. Comments and tests are exempt.
+
+/// The modules from the lowest up. Each may use those before it.
+const LAYERS: [&[&str]; 6] = [
+    &["error_chain", "reason", "destination", "function_name", "request", "erpc", "ids"],
+    &["auto_connect", "stopped", "events"],
+    &["resolver", "dns", "host_resolver", "transport", "epmd", "environment"],
+    &["cause", "error", "config", "metrics", "context"],
+    &["connection", "probe", "process", "functions", "call", "actor"],
+    &["service", "builtin", "node", "supervisor"],
+];
+
+fn rank(module: &str) -> Option<usize> {
+    LAYERS.into_iter().flatten().position(|other| *other == module)
+}
+
+/// Reports paths to higher modules or to the crate root's re-exports, and `impl` blocks for a lower module's types.
+pub(crate) fn violations(file: &str, text: &str) -> Vec<String> {
+    let Some(path) = file.strip_prefix("crates/node/src/").and_then(|path| path.strip_suffix(".rs")) else {
+        return Vec::new();
+    };
+    let modules: Vec<&str> = path.trim_end_matches("/mod").split('/').collect();
+    if path == "lib" || modules.iter().any(|module| module.ends_with("tests")) {
+        return Vec::new();
+    }
+    let module = modules[0];
+    let Some(own_rank) = rank(module) else {
+        return vec![format!("{file}: add `{module}` to the layers in xtask/src/node_layers.rs")];
+    };
+    let code = without_comments_and_tests(text).replace(&"super::".repeat(modules.len()), "crate::");
+    let mut violations = Vec::new();
+    for tree in code.split("crate::").skip(1).flat_map(subtrees) {
+        let used = words(tree).next().unwrap_or("*");
+        if rank(used).is_none_or(|rank| rank > own_rank) {
+            violations.push(format!("{file}: `{module}` must not use `crate::{used}`, which is not a module below it"));
+        } else if used != module
+            && let Some(name) =
+                code.lines().filter_map(inherent_impl).find(|name| words(tree).any(|word| word == *name))
+        {
+            violations.push(format!("{file}: `impl {name}` belongs in `{used}`"));
+        }
+    }
+    violations
+}
+
+fn without_comments_and_tests(text: &str) -> String {
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    code.lines().filter_map(|line| line.split("//").next()).collect::<Vec<_>>().join("\n")
+}
+
+fn is_word(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character| !is_word(character)).filter(|word| !word.is_empty())
+}
+
+/// Returns the path that `text` starts with, or each member if it starts with a group such as `{a::B, c::{D, E}}`.
+fn subtrees(text: &str) -> Vec<&str> {
+    let is_group = text.starts_with('{');
+    let (mut trees, mut start, mut depth) = (Vec::new(), usize::from(is_group), 0);
+    let mut end = text.len();
+    for (at, character) in text.char_indices().skip(start) {
+        match character {
+            '{' => depth += 1,
+            '}' if depth > 0 => depth -= 1,
+            ',' if is_group && depth == 0 => {
+                trees.push(&text[start..at]);
+                start = at + 1;
+            }
+            _ if depth > 0 || is_word(character) || matches!(character, ':' | '*') => {}
+            _ if is_group && character.is_whitespace() => {}
+            _ => {
+                end = at;
+                break;
+            }
+        }
+    }
+    trees.push(&text[start..end]);
+    trees.retain(|tree| !tree.trim().is_empty());
+    trees
+}
+
+/// Returns the type's name if the line starts an `impl` block without a trait.
+fn inherent_impl(line: &str) -> Option<&str> {
+    let header = line.strip_prefix("impl").filter(|header| !header.contains(" for "))?.trim_end_matches([' ', '{']);
+    let path = header.rsplit("> ").next()?.split('<').next()?;
+    words(path).last()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count(path: &str, text: &str) -> usize {
+        violations(&format!("crates/node/src/{path}.rs"), text).len()
+    }
+
+    #[test]
+    fn rejects_every_form_of_upward_path() {
+        for text in [
+            "use crate::process::Processes;",
+            "use crate::{\n    config::{Limits, Settings},\n    process::Processes,\n};",
+            "use super::super::process;",
+            "let bytes = crate::process::encoded(term);",
+        ] {
+            assert_eq!((count("connection/dial", text), count("call/server", text)), (1, 0), "{text}");
+        }
+        assert_eq!(count("connection/mod", "use super::process;"), 1);
+        assert_eq!(count("connection/dial", "use super::process;"), 0);
+    }
+
+    #[test]
+    fn rejects_root_exports_and_unlisted_modules() {
+        assert_eq!(count("call/mod", "use crate::Node;\nuse crate::*;"), 2);
+        assert_eq!(count("unlisted", ""), 1);
+    }
+
+    #[test]
+    fn rejects_methods_on_types_of_lower_modules() {
+        let with = |header| format!("use crate::call::{{Call, Calls}};\n{header} {{\n}}");
+        assert_eq!(count("service/rex", &with("impl Calls")), 1);
+        assert_eq!(count("service/rex", &with("impl<T: Send> Call<T>")), 1);
+        assert_eq!(count("service/rex", &with("impl From<Job> for Calls")), 0);
+        assert_eq!(count("call/running", &with("impl Calls")), 0);
+    }
+
+    #[test]
+    fn ignores_comments_and_tests() {
+        assert_eq!(count("ids", "/// See [`crate::Node`].\n#[cfg(test)]\nmod tests {\nuse crate::Node;\n}"), 0);
+        assert_eq!(count("connection/tests", "use crate::Node;"), 0);
+    }
+}
