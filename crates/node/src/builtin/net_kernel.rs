@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use beamline_term::{Term, atom};
+use beamline_term::{Atom, Term, atom};
 
 use super::with_weak;
 use crate::connection::{Connection, TickTime, TickTimeChange};
@@ -28,6 +28,7 @@ pub(super) fn module(processes: &Weak<Processes>) -> Module {
                 &transition
             )),
         )
+        .function("node_info", with_weak!(processes, |processes, peer: Atom| Ok(node_info(&processes, &peer))))
         .function("nodes_info", with_weak!(processes, |processes| Ok(nodes_info(&processes))))
 }
 
@@ -62,6 +63,14 @@ fn nodes_info(processes: &Processes) -> Term {
     let infos =
         connections.iter().map(|connection| (connection.peer.name.to_atom(), info(processes, connection)).into());
     (atom("ok"), Term::list(infos)).into()
+}
+
+/// Returns `{ok, Items}` with one peer's items from [`nodes_info`], or `{error, bad_node}` if it is not connected.
+fn node_info(processes: &Processes, peer: &Atom) -> Term {
+    match processes.connections().get(peer) {
+        Some(connection) => (atom("ok"), info(processes, &connection)).into(),
+        None => (atom("error"), atom("bad_node")).into(),
+    }
 }
 
 fn info(processes: &Processes, connection: &Connection) -> Term {

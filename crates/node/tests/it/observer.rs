@@ -116,6 +116,10 @@ async fn reports_memory_and_traffic() {
     let info_b = item(&nodes.as_tuple().unwrap()[1], "b@127.0.0.1");
     assert_eq!(item(&info_b, "type"), Term::atom("normal"));
     assert!(item(&info_b, "in").as_u64().unwrap() > 0);
+    let one = rpc(&b, &a, "net_kernel", "node_info", vec![b.name().into()]).await;
+    assert_eq!(item(&one.as_tuple().unwrap()[1], "address"), item(&info_b, "address"));
+    let unknown = rpc(&b, &a, "net_kernel", "node_info", vec![Term::atom("c@127.0.0.1")]).await;
+    assert_eq!(unknown.to_string(), "{:error, :bad_node}");
     // The totals still include a connection's traffic after it closes.
     let counted = io(rpc(&b, &a, "erlang", "statistics", vec![Term::atom("io")]).await);
     b.disconnect(a.name());
