@@ -24,6 +24,7 @@ pub(crate) const TICK_INTENSITY: u32 = 4;
 /// | [`setup_time`](Limits::setup_time) | Each step of connecting: resolving, querying epmd, opening the socket, and each handshake packet. Also each request while registering with epmd. | time | 7 s, like OTP's `net_setuptime` | A few round trips to the farthest peer. Lower it to detect dead hosts sooner. |
 /// | [`own_name`](Limits::own_name) | How long discovery waits at startup for the node's host name to resolve to this machine, so that peers can connect. | time | 10 s; zero disables the wait | The time that your DNS takes to publish a new host. |
 /// | [`half_open`](Limits::half_open) | Incoming connections that are still in the handshake. At the limit, the oldest is dropped. | connections | 256 | The number of peers that may connect within one round trip, for example when the whole cluster restarts. |
+/// | [`concurrent_dials`](Limits::concurrent_dials) | Outgoing connections that are being opened or are in the handshake. Further attempts wait. An attempt stops counting if the peer takes over 250 ms to accept it or 2 s for the handshake. | connections | 16 | Raise it to join a large cluster sooner over slow links. Hundreds at once can make all attempts time out. |
 /// | [`queue_bytes`](Limits::queue_bytes) | Data queued for one peer before senders are paused. Messages over 72 KiB have a separate budget of the same size. | bytes | 1 MiB, like OTP's `+zdbbl` | Bandwidth × round-trip time. A larger value only costs memory. |
 /// | [`queue_reserve`](Limits::queue_reserve) | Additional queued signals that cannot wait: acknowledgements, exit signals and ticks. Exceeding it closes the connection. Exit signals over 72 KiB and waiting replies are each limited by `backlog_bytes` instead. Also limits the signals that one process can queue for a node that is not connected. | bytes | 16 MiB | 120 bytes for each remote process that may monitor the same local process, because all are notified together. |
 /// | [`max_message`](Limits::max_message) | One incoming message, including all its fragments. A larger one closes the connection. | bytes | 512 MiB | Your largest message, plus a margin. |
@@ -59,6 +60,8 @@ pub struct Limits {
     pub own_name: Duration,
     /// The maximum number of incoming handshakes in progress.
     pub half_open: usize,
+    /// The maximum number of outgoing connection attempts in progress. Zero counts as one.
+    pub concurrent_dials: usize,
     /// The bytes that can be queued for one peer before senders wait. A larger message is accepted when the queue is
     /// empty.
     pub queue_bytes: usize,
@@ -87,6 +90,7 @@ impl Default for Limits {
             setup_time: Duration::from_secs(7),
             own_name: Duration::from_secs(10),
             half_open: 256,
+            concurrent_dials: 16,
             queue_bytes: 1 << 20,
             queue_reserve: 16 << 20,
             max_message: 512 << 20,

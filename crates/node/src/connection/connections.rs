@@ -61,7 +61,7 @@ impl Connections {
         let settings = context.settings();
         Connections {
             handler,
-            table: ConnectionTable::new(settings.auto_connect),
+            table: ConnectionTable::new(settings.auto_connect, settings.limits.concurrent_dials),
             cookies,
             ticks: Mutex::new(TickState::new(settings)),
             guests: GuestNames::default(),

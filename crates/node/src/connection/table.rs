@@ -16,9 +16,6 @@ use super::incarnations::Incarnations;
 use crate::auto_connect::AutoConnect;
 use crate::cause::{Cause, Step};
 
-/// The limit on concurrent outgoing attempts. Dialing hundreds of peers at once would make all the attempts time out.
-const MAX_CONCURRENT_DIALS: usize = 16;
-
 /// How long an incoming handshake takes precedence over ours. Any client can claim a peer's name and then stall.
 const INCOMING_PRECEDENCE: Duration = Duration::from_secs(1);
 
@@ -92,11 +89,11 @@ pub(crate) enum DialDecision {
 }
 
 impl ConnectionTable {
-    pub(crate) fn new(auto_connect: AutoConnect) -> ConnectionTable {
+    pub(crate) fn new(auto_connect: AutoConnect, concurrent_dials: usize) -> ConnectionTable {
         ConnectionTable {
             auto_connect,
             attempts: Mutex::default(),
-            dial_permits: Semaphore::new(MAX_CONCURRENT_DIALS),
+            dial_permits: Semaphore::new(concurrent_dials.clamp(1, Semaphore::MAX_PERMITS)),
             changed: Notify::default(),
             up: papaya::HashMap::default(),
         }
@@ -364,7 +361,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_result_of_incoming_handshake_to_waiters() {
-        let table = ConnectionTable::new(AutoConnect::default());
+        let table = ConnectionTable::new(AutoConnect::default(), 1);
         let (local, peer) = (name("a@h"), name("b@h"));
         assert!(!table.wait_for_incoming(&peer).await, "no handshake is in progress");
         assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
@@ -376,7 +373,7 @@ mod tests {
 
     #[tokio::test]
     async fn greater_name_wins_simultaneous_attempts() {
-        let table = ConnectionTable::new(AutoConnect::default());
+        let table = ConnectionTable::new(AutoConnect::default(), 1);
         let (local, less, greater) = (name("m@h"), name("a@h"), name("z@h"));
         assert!(
             [&less, &greater]
@@ -398,7 +395,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn incoming_handshake_has_precedence_until_timeout() {
-        let table = ConnectionTable::new(AutoConnect::default());
+        let table = ConnectionTable::new(AutoConnect::default(), 1);
         let (local, peer) = (name("a@h"), name("b@h"));
         assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit), DialDecision::Dial { .. }));
         assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
@@ -412,7 +409,7 @@ mod tests {
 
     #[test]
     fn table_is_updated_before_notification() {
-        let (table, connection) = (ConnectionTable::new(AutoConnect::default()), connection());
+        let (table, connection) = (ConnectionTable::new(AutoConnect::default(), 1), connection());
         let is_up = || table.get(&atom("b@h")).is_some();
         table
             .install(&connection, false, |_| assert!(is_up(), "the connection must be usable from the callback"))
@@ -422,7 +419,7 @@ mod tests {
 
     #[test]
     fn lost_peer_is_only_redialed_on_request() {
-        let table = ConnectionTable::new(AutoConnect::Once);
+        let table = ConnectionTable::new(AutoConnect::Once, 1);
         let (peer, connection) = (name("b@h"), connection());
         let needed = || table.begin_dial(&peer, ConnectIntent::Automatic);
         assert!(matches!(needed(), DialDecision::Dial { .. }));
@@ -445,5 +442,11 @@ mod tests {
         assert!(matches!(needed(), DialDecision::Refused(Cause::Barred)), "blocked until the handshake finishes");
         table.install(&connection, false, |_| ()).unwrap();
         assert!(matches!(needed(), DialDecision::Up));
+    }
+
+    #[test]
+    fn dial_limit_is_clamped_to_a_usable_range() {
+        let permits = |limit| ConnectionTable::new(AutoConnect::default(), limit).dial_permits.available_permits();
+        assert_eq!([0, 3, usize::MAX].map(permits), [1, 3, Semaphore::MAX_PERMITS]);
     }
 }
