@@ -11,6 +11,7 @@
 //! | `beamline_queue_bytes` | gauge | bytes | `node`, `peer` | data queued for the peer |
 //! | `beamline_running_calls` | gauge | calls | `node` | calls from peers in progress |
 //! | `beamline_call_seconds` | histogram | seconds | `node`, `side`, `outcome` | the duration of calls |
+//! | `beamline_global_repairs_total` | counter | messages | `node` | repairs of `global` names, members and locks |
 //!
 //! `node` is this node's name and `peer` is the name of a visible peer. Hidden peers share the value `hidden`, because
 //! their names can change on every connection. `direction` is `in` or `out`, from this node's point of view. `side` is
@@ -36,6 +37,7 @@ pub(crate) struct NodeMetrics {
     pub(crate) connections: Gauge,
     pub(crate) half_open: Gauge,
     pub(crate) running_calls: Gauge,
+    pub(crate) global_repairs: Counter,
     pub(crate) made: CallMetrics,
     pub(crate) served: CallMetrics,
     /// The bytes read and written on connections that have closed.
@@ -75,6 +77,7 @@ impl NodeMetrics {
             connections: gauge!("beamline_connections", "node" => node.clone()),
             half_open: gauge!("beamline_half_open", "node" => node.clone()),
             running_calls: gauge!("beamline_running_calls", "node" => node.clone()),
+            global_repairs: counter!("beamline_global_repairs_total", "node" => node.clone()),
             made: CallMetrics::new(&node, "made"),
             served: CallMetrics::new(&node, "served"),
             past: [AtomicU64::new(0), AtomicU64::new(0)],

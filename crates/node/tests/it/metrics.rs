@@ -131,6 +131,32 @@ async fn connections_calls_and_bytes_are_counted() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn global_repairs_are_counted() {
+    let recorder = DebuggingRecorder::new();
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let network = Memory::new();
+    let start = async |name: &str, port| {
+        let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone());
+        builder.listen(Listen::Ports(port, port)).peer_port(2).start().await.unwrap()
+    };
+    let (a, b) = (start("a@127.0.0.1", 1).await, start("b@127.0.0.1", 2).await);
+    a.connect(b.name()).await.unwrap();
+    a.global().sync().await;
+    let name = Term::atom("worker");
+    a.global().register(name.clone(), &a.spawn(|_| std::future::pending())).await.unwrap();
+    let repairs = || {
+        let snapshot = Snapshot(recorder.snapshotter().snapshot().into_vec());
+        snapshot.get("beamline_global_repairs_total", &[("node", "a@127.0.0.1")])
+    };
+    assert_eq!(repairs(), 0.0);
+
+    // Remove the name from one node only.
+    a.call_server::<Term>(("global_name_server", b.name()), (Term::atom("unregister"), &name)).await.unwrap();
+    until("the name is restored", || b.global().whereis(&name).is_some()).await;
+    assert!(repairs() >= 1.0);
+}
+
 /// Waits for a condition, with a deadline.
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let wait = async {

@@ -95,7 +95,7 @@ impl Auditor {
         findings.locks = survey.stale_locks();
         for lock in findings.locks.iter().filter(|lock| previous.locks.contains(lock)) {
             warn!("global: releasing an abandoned lock on {}", lock.node);
-            self.0.notify(Input::Repair(lock.node.clone(), lock.release(self.0.context().ids().reference().0)));
+            self.send_repair(lock.node.clone(), lock.release(self.0.context().ids().reference().0));
         }
         let replies = survey.0.len();
         let Some(partition) = survey.into_partition(self.0.context().name()) else { return false };
@@ -125,10 +125,15 @@ impl Auditor {
         // The name server sends both the repairs and the release of the lock, so they stay in order.
         for (member, message) in partition.repairs(self.0.context().name(), lock.id(), &owners) {
             warn!("global: {member} disagreed with the cluster about names or members, and is being repaired");
-            self.0.notify(Input::Repair(member, message));
+            self.send_repair(member, message);
         }
         lock.release().await;
         Some(())
+    }
+
+    fn send_repair(&self, member: NodeName, message: Term) {
+        self.0.context().metrics().global_repairs.increment(1);
+        self.0.notify(Input::Repair(member, message));
     }
 
     /// Runs the conflict resolution method until at most one claimant is left. Returns `None` if the method fails.
