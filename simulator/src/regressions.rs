@@ -73,11 +73,28 @@ fn name_that_is_lost_after_a_clean_audit_is_restored() -> Result<(), Violation> 
 }
 
 #[test]
-fn lock_that_its_holder_lacks_on_the_boss_is_released() -> Result<(), Violation> {
+fn lock_on_the_holders_own_node_is_left_alone() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline, Otp, Otp])?;
-    tamper(&mut world, Host(1), term!({:set_lock, {:global, :sleeper}}))?;
+    tamper(&mut world, Host(1), term!({:set_lock, {:global, :waiting}}))?;
     world.run_for(10 * SECOND)?;
-    check::locks(&mut world)
+    assert_eq!(check::locks(&mut world), Err("the lock :global was never released".to_owned()));
+    Ok(())
+}
+
+#[test]
+fn resumed_node_sends_a_tick_at_once() -> Result<(), Violation> {
+    let mut world = cluster(&[Beamline; 2])?;
+    // Let the audit finish.
+    world.run_for(100 * SECOND)?;
+    world.spawn(Host(0), |app| async move { app.node.ping(&Host(1).node_name()).await.expect("the peer is up") });
+    world.run_for(SECOND / 10)?;
+    world.hosts().for_each(|host| world.set_paused(host, true));
+    world.run_for(40 * SECOND)?;
+    let before = world.network.traffic().messages;
+    world.set_paused(Host(0), false);
+    world.run_for(SECOND / 10)?;
+    assert_eq!(world.network.traffic().messages, before + 1);
+    Ok(())
 }
 
 #[test]

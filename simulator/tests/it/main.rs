@@ -22,6 +22,9 @@ fn seeds_that_found_faults_pass() -> Result<(), String> {
     simulate("61")?;
     // An OTP registrar kept a partial lock, and our retries starved it.
     simulate("89")?;
+    // Releasing such a lock lost the name that its holder was about to register.
+    simulate("11154")?;
+    simulate("14133")?;
     // A delayed message between two OTP nodes removed a name after the audit.
     simulate("336 --nodes 6 --otp 5").map(drop)
 }

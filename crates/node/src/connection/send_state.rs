@@ -235,6 +235,11 @@ impl SendState {
         self.small_budget.taken() + self.large_budget.taken() + reserve + large_reserve
     }
 
+    /// Makes the next call of [`SendState::tick`] queue a tick.
+    pub(super) fn forget_writes(&mut self) {
+        self.wrote = false;
+    }
+
     /// Queues a tick if nothing was written since the last call.
     pub(super) fn tick(&mut self) {
         if !std::mem::take(&mut self.wrote) {

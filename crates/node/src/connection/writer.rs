@@ -32,7 +32,11 @@ pub(super) async fn run(
     loop {
         tokio::select! {
             biased;
-            _ = ticker.tick() => {
+            due = ticker.tick() => {
+                // After a pause, the last write is too old to stand in for a tick, and the peer is about to time out.
+                if due.elapsed() > ticker.period() {
+                    connection.lock().forget_writes();
+                }
                 silent = if connection.take_received() { 0 } else { silent + 1 };
                 match silent >= max_silent {
                     true => connection.close(DownReason::NetTickTimeout),

@@ -82,7 +82,7 @@ impl Global {
 #[derive(Debug, Clone, Default)]
 pub struct Survey(pub BTreeMap<NodeName, Snapshot>);
 
-/// A `global` lock that is set on a node although its holder lacks it on its own node or on that node's boss.
+/// A `global` lock that is set on a node although its holder does not have it on the holder's own node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StaleLock {
     /// The locked node.
@@ -101,15 +101,14 @@ impl StaleLock {
 
 impl Survey {
     /// Returns the locks that appear to be abandoned.
+    ///
+    /// A lock on its holder's own node never counts. The holder may be waiting for an unreachable node, and would then
+    /// register a name that no node accepts.
     pub fn stale_locks(&self) -> Vec<StaleLock> {
         let is_stale = |grant: &&Grant| {
-            let home = message::node_of_pid(&grant.holder).and_then(|node| self.0.get_key_value(&node));
-            let Some((home, Snapshot { known, .. })) = home else { return false };
-            // A holder locks the boss first and releases it last. If the members change in between, OTP releases only
-            // the boss, and keeps the others locked while it sleeps before a retry.
-            let boss = known.last().map_or(home, |last| last.max(home));
+            let home = message::node_of_pid(&grant.holder).and_then(|node| self.0.get(&node));
             let is_same = |other: &Grant| other.holder == grant.holder && other.requester == grant.requester;
-            [home, boss].into_iter().filter_map(|node| self.0.get(node)).any(|node| !node.grants.iter().any(is_same))
+            home.is_some_and(|home| !home.grants.iter().any(is_same))
         };
         let locks = self.0.iter().flat_map(|(node, snapshot)| {
             snapshot.grants.iter().filter(is_stale).map(|grant| StaleLock { node: node.clone(), grant: grant.clone() })
