@@ -7,7 +7,7 @@ const LAYERS: [&[&str]; 6] = [
     &["error_chain", "reason", "destination", "function_name", "request", "erpc", "ids"],
     &["auto_connect", "stopped", "events"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "environment"],
-    &["cause", "error", "config", "metrics", "context"],
+    &["cause", "tls", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],
     &["service", "builtin", "node", "supervisor"],
 ];

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::auto_connect::AutoConnect;
 use crate::epmd::Epmd;
 use crate::resolver::{Family, Resolver};
+use crate::tls::Tls;
 use crate::transport::Transport;
 
 /// The default `net_ticktime`, the same as in OTP. A peer that is silent for this long is considered down.
@@ -21,7 +22,7 @@ pub(crate) const TICK_INTENSITY: u32 = 4;
 ///
 /// | field | what it limits | unit | default | how to choose |
 /// | --- | --- | --- | --- | --- |
-/// | [`setup_time`](Limits::setup_time) | Each step of connecting: resolving, querying epmd, opening the socket, and each handshake packet. Also each request while registering with epmd. | time | 7 s, like OTP's `net_setuptime` | A few round trips to the farthest peer. Lower it to detect dead hosts sooner. |
+/// | [`setup_time`](Limits::setup_time) | Each step of connecting: resolving, querying epmd, opening the socket, the TLS handshake, and each handshake packet. Also each request while registering with epmd. | time | 7 s, like OTP's `net_setuptime` | A few round trips to the farthest peer. Lower it to detect dead hosts sooner. |
 /// | [`own_name`](Limits::own_name) | How long discovery waits at startup for the node's host name to resolve to this machine, so that peers can connect. | time | 10 s; zero disables the wait | The time that your DNS takes to publish a new host. |
 /// | [`half_open`](Limits::half_open) | Incoming connections that are still in the handshake. At the limit, the oldest is dropped. | connections | 256 | The number of peers that may connect within one round trip, for example when the whole cluster restarts. |
 /// | [`concurrent_dials`](Limits::concurrent_dials) | Outgoing connections that are being opened or are in the handshake. Further attempts wait. An attempt stops counting if the peer takes over 250 ms to accept it or 2 s for the handshake. | connections | 16 | Raise it to join a large cluster sooner over slow links. Hundreds at once can make all attempts time out. |
@@ -125,5 +126,6 @@ pub(crate) struct Settings {
     pub(crate) family: Family,
     pub(crate) resolver: Arc<dyn Resolver>,
     pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) tls: Option<Tls>,
     pub(crate) limits: Limits,
 }

@@ -10,6 +10,7 @@ use beamline_term::{Atom, Term};
 use crate::cause::{ConnectError, Step};
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
+use crate::tls::TlsError;
 
 /// The error returned when a node cannot start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,9 @@ pub enum StartError {
     /// The node could not register with epmd.
     #[error("cannot register with epmd")]
     Epmd(#[from] EpmdError),
+    /// The TLS settings are unusable.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
 }
 
 /// The error returned when a call fails.

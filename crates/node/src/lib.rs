@@ -51,6 +51,7 @@ mod resolver;
 mod service;
 mod stopped;
 mod supervisor;
+pub mod tls;
 pub mod transport;
 
 pub use actor::gen_server::{
@@ -85,6 +86,7 @@ pub use supervisor::{
     ChildCounts, ChildInfo, ChildSpec, ChildState, Restart, Shutdown, Strategy, Supervisor, SupervisorError,
     SupervisorHandle,
 };
+pub use tls::Tls;
 
 #[doc(hidden)]
 #[deprecated(since = "0.2.0", note = "use `LocalRegisterError`")]

@@ -12,6 +12,7 @@
 //! | `beamline_running_calls` | gauge | calls | `node` | calls from peers in progress |
 //! | `beamline_call_seconds` | histogram | seconds | `node`, `side`, `outcome` | the duration of calls |
 //! | `beamline_global_repairs_total` | counter | messages | `node` | repairs of `global` names, members and locks |
+//! | `beamline_tls_certificate_expiry_seconds` | gauge | Unix time | `node` | when this node's certificate expires |
 //!
 //! `node` is this node's name and `peer` is the name of a visible peer. Hidden peers share the value `hidden`, because
 //! their names can change on every connection. `direction` is `in` or `out`, from this node's point of view. `side` is
@@ -83,6 +84,11 @@ impl NodeMetrics {
             past: [AtomicU64::new(0), AtomicU64::new(0)],
             node,
         }
+    }
+
+    /// Registers the gauge that only nodes with TLS have.
+    pub(crate) fn certificate_expiry(&self) -> Gauge {
+        gauge!("beamline_tls_certificate_expiry_seconds", "node" => self.node.clone())
     }
 
     /// Counts a finished connection attempt.

@@ -22,7 +22,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use beamline_proto::flags::Flags;
 use beamline_proto::{Cookie, NodeName};
@@ -30,6 +30,7 @@ use beamline_proto::{Cookie, NodeName};
 use crate::cause::{Cause, Side};
 use crate::connection::handshake::{Failure, GuestHandshake, OutgoingHandshake, Response};
 use crate::connection::stream::HandshakeStream;
+use crate::tls::Tls;
 use crate::transport::Tcp;
 
 /// The settings for a test handshake over TCP.
@@ -39,6 +40,7 @@ pub struct Probe<'a> {
     local_name: Option<&'a NodeName>,
     address: SocketAddr,
     timeout: Duration,
+    tls: Option<&'a Tls>,
 }
 
 impl<'a> Probe<'a> {
@@ -46,13 +48,19 @@ impl<'a> Probe<'a> {
     ///
     /// The timeout applies separately to connecting and to each packet.
     pub fn new(peer: &'a NodeName, address: SocketAddr, timeout: Duration) -> Probe<'a> {
-        Probe { peer, local_name: None, address, timeout }
+        Probe { peer, local_name: None, address, timeout, tls: None }
     }
 
     /// Sets the name of the hidden node that the probe connects as. With `None`, the default, it connects as a guest.
     #[must_use]
     pub fn local_name(self, local_name: Option<&'a NodeName>) -> Probe<'a> {
         Probe { local_name, ..self }
+    }
+
+    /// Sets the certificates to connect with. With `None`, the default, the probe does not use TLS.
+    #[must_use]
+    pub fn tls(self, tls: Option<&'a Tls>) -> Probe<'a> {
+        Probe { tls, ..self }
     }
 
     /// Connects and runs the handshake up to the peer's challenge.
@@ -62,14 +70,15 @@ impl<'a> Probe<'a> {
     /// # Errors
     /// Fails if the address is unreachable, the program there is not the expected node, or the node refuses the probe.
     pub async fn connect(self, cookie: Cookie) -> Result<Challenge, ProbeError> {
-        let open = || HandshakeStream::connect(&Tcp, self.peer, self.address, self.timeout, self.timeout);
+        let open = || HandshakeStream::connect(&Tcp, self.tls, self.peer, self.address, self.timeout, self.timeout);
         let GuestHandshake { mut handshake, response, .. } =
             GuestHandshake::start(open, self.peer, self.local_name, cookie).await?;
         match response {
             Response::Challenge { reply } => {
                 let assigned_name = handshake.assigned.take().map(|(name, _)| name);
                 let flags = handshake.initiator.shared_flags().unwrap_or(Flags::NONE);
-                Ok(Challenge { handshake: Mutex::new(handshake), reply, assigned_name, flags })
+                let certificate_expiry = handshake.stream.peer_expiry();
+                Ok(Challenge { handshake: Mutex::new(handshake), reply, assigned_name, flags, certificate_expiry })
             }
             Response::Alive => Err(ProbeError::AlreadyConnected),
         }
@@ -83,12 +92,18 @@ pub struct Challenge {
     reply: Vec<u8>,
     assigned_name: Option<NodeName>,
     flags: Flags,
+    certificate_expiry: Option<SystemTime>,
 }
 
 impl Challenge {
     /// Returns the name that the peer assigned, if the probe connected as a guest and the peer assigns names.
     pub fn assigned_name(&self) -> Option<&NodeName> {
         self.assigned_name.as_ref()
+    }
+
+    /// Returns the earliest expiry time in the peer's certificate chain, if the probe uses TLS.
+    pub fn certificate_expiry(&self) -> Option<SystemTime> {
+        self.certificate_expiry
     }
 
     /// Returns whether the peer supports function calls. C and Java nodes do not.

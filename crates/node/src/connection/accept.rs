@@ -17,7 +17,7 @@ use super::dial::EXPECTED_HANDSHAKE_TIME;
 use super::guests::GuestName;
 use super::start::NewConnection;
 use super::stream::{self, HandshakeStream};
-use crate::cause::{Cause, Side, Step};
+use crate::cause::{Cause, Side};
 use crate::error_chain::ErrorChain;
 use crate::metrics::GaugeGuard;
 use crate::transport::{Incoming, Listener};
@@ -49,11 +49,14 @@ pub(crate) async fn listen(connections: Arc<Connections>, mut listener: Box<dyn 
         let counted = GaugeGuard::new(&connections.context.metrics().half_open);
         let task_connections = Arc::clone(&connections);
         let task = async move {
-            let _counted = counted;
+            let (_counted, address) = (counted, incoming.peer);
             let result = accept(&task_connections, incoming).await;
             task_connections.context.metrics().record_connect("in", result.as_ref().map(|_| ()));
-            if let Err(cause) = result {
-                debug!(%cause, "incoming handshake failed");
+            match result {
+                // A BEAM node that dials only gets `false`, so this may be the only report.
+                Err(cause @ Cause::Tls(_)) => warn!("connection from {address} failed: {cause} ({})", cause.code()),
+                Err(cause) => debug!(%cause, "incoming handshake failed"),
+                Ok(()) => {}
             }
         };
         half_open.push_back(connections.context.spawn(task.instrument(span)));
@@ -61,10 +64,7 @@ pub(crate) async fn listen(connections: Arc<Connections>, mut listener: Box<dyn 
 }
 
 async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<(), Cause> {
-    let limit = connections.context.limits().setup_time;
-    let timed_out = Cause::TimedOut { step: Step::Transport, after: limit };
-    let channel = timeout(limit, incoming.open).await.map_err(|_| timed_out)?.map_err(stream::broken)?;
-    let mut stream = HandshakeStream::new(channel, connections.context.settings().transport.framing(), limit);
+    let mut stream = HandshakeStream::accept(connections.context.settings(), incoming).await?;
     let mut acceptor = Acceptor::new(connections.local(), rand::random());
     let mut client = Client::Unknown;
     loop {

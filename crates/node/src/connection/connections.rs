@@ -149,13 +149,28 @@ impl Connections {
 
     /// Returns the connection to a node, connecting first if necessary and if the auto-connect policy allows it.
     pub(crate) async fn get_or_connect(self: &Arc<Self>, peer: &NodeName) -> Result<Arc<Connection>, ConnectError> {
-        if let Some(connection) = self.table.get(peer.as_atom()) {
-            return Ok(connection);
-        }
-        let dialed = dial::connect(self, peer, ConnectIntent::Automatic).await;
+        let intent = match self.table.get(peer.as_atom()) {
+            Some(connection) if connection.is_retiring() => {
+                self.wait_until_removed(&connection).await;
+                ConnectIntent::Explicit
+            }
+            Some(connection) => return Ok(connection),
+            None => ConnectIntent::Automatic,
+        };
+        let dialed = dial::connect(self, peer, intent).await;
         // The peer may have connected to us even if our attempt failed.
         let connection = self.table.get(peer.as_atom());
         connection.ok_or_else(|| ConnectError::new(peer.clone(), dialed.err().unwrap_or(Cause::NameClash)))
+    }
+
+    /// Waits until a connection has closed and the peer can be dialed again.
+    pub(crate) async fn wait_until_removed(&self, connection: &Arc<Connection>) {
+        let reason = connection.closed().await;
+        if reason != DownReason::Stopped
+            && let Some(handler) = self.handler.upgrade()
+        {
+            self.remove(&*handler, connection, &reason);
+        }
     }
 
     pub(crate) fn disconnect(&self, peer: &NodeName, reason: &DownReason) -> bool {

@@ -26,6 +26,9 @@ pub(crate) trait ConnectionHandler: Send + Sync {
     /// Cleans up a connection that closed because this node is stopping. It is not announced as down.
     fn connection_aborted(&self, connection: &Arc<Connection>);
 
+    /// Starts to replace a connection that nears a TLS record limit.
+    fn renew(&self, connection: &Arc<Connection>);
+
     /// Handles up to [`FRAMES_PER_YIELD`] buffered frames. An error closes the connection.
     fn handle_frames(&self, connection: &Arc<Connection>, state: &mut ReadState) -> Result<FrameCounts, DownReason>;
 

@@ -79,6 +79,10 @@ pub(crate) struct Connection {
     wake: Notify,
     /// Whether any data has arrived since the last tick check.
     received: AtomicBool,
+    /// Whether new messages and calls must wait for the connection that replaces this one.
+    retiring: AtomicBool,
+    /// Whether timers, servers' replies and exit signals must wait for it too.
+    sealed: AtomicBool,
     /// The latest schedule, if the tick time has changed since the connection started.
     tick_schedule: watch::Sender<Option<TickSchedule>>,
     closed: watch::Sender<Option<DownReason>>,
@@ -112,6 +116,8 @@ impl Connection {
             large_done: Notify::new(),
             wake: Notify::new(),
             received: AtomicBool::new(true),
+            retiring: AtomicBool::new(false),
+            sealed: AtomicBool::new(false),
             tick_schedule: watch::Sender::new(None),
             closed: watch::Sender::new(None),
             dependents: Dependents::default(),
@@ -222,6 +228,25 @@ impl Connection {
     /// Returns the number of bytes waiting to be written.
     pub(crate) fn queued(&self) -> usize {
         self.lock().queued()
+    }
+}
+
+/// Methods for a planned reconnect.
+impl Connection {
+    pub(crate) fn retire(&self) {
+        self.retiring.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn is_retiring(&self) -> bool {
+        self.retiring.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn seal(&self) {
+        self.sealed.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.sealed.load(Ordering::SeqCst)
     }
 }
 

@@ -65,10 +65,13 @@ pub(super) async fn open(
     addresses: Vec<SocketAddr>,
     limit: Duration,
 ) -> Result<HandshakeStream, Cause> {
+    let (transport, tls) = (&*settings.transport, settings.tls.as_ref());
     let mut last = None;
     for address in addresses {
-        match HandshakeStream::connect(&*settings.transport, peer, address, limit, settings.limits.setup_time).await {
+        match HandshakeStream::connect(transport, tls, peer, address, limit, settings.limits.setup_time).await {
             Ok(stream) => return Ok(stream),
+            // A failed TLS handshake explains more than another address that is unreachable.
+            Err(_) if matches!(last, Some(Cause::Tls(_))) => {}
             Err(cause) => last = Some(cause),
         }
     }

@@ -116,7 +116,7 @@ impl Connection {
         take: impl FnOnce(&mut SendState) -> Option<Cost>,
     ) -> Option<Result<(), EnqueueError>> {
         let mut state = self.lock();
-        if state.closed {
+        if state.closed || self.is_sealed() {
             return Some(Err(EnqueueError::Closed));
         }
         if state.queue.blocks(control) {
@@ -153,7 +153,7 @@ impl Connection {
             return None;
         }
         let mut state = self.lock();
-        if length >= ZERO_COPY_THRESHOLD || state.closed || state.queue.blocks(signal) {
+        if length >= ZERO_COPY_THRESHOLD || state.closed || self.is_retiring() || state.queue.blocks(signal) {
             return None;
         }
         let spent = state.take_budget(length + CONTROL_SIZE, false)?;

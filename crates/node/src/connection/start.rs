@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use beamline_proto::handshake::Peer;
-use tokio::io::AsyncWriteExt;
 use tracing::{Instrument, Span};
 
 use super::guests::GuestName;
-use super::stream::HandshakeStream;
+use super::stream::{HandshakeStream, send};
 use super::{Connection, Connections, SocketAddresses, reader, writer};
 use crate::cause::Cause;
 use crate::events::DownReason;
@@ -62,12 +61,21 @@ impl NewConnection {
         }
         let span = Span::current();
         span.record("hidden", connection.is_hidden());
-        let HandshakeStream { channel: Channel { read, mut write, .. }, buffer, .. } = stream;
+        let HandshakeStream { channel: Channel { read, mut write, renewal, .. }, buffer, .. } = stream;
+        if let Some(renewal) = renewal {
+            let (handler, connection) = (Arc::clone(&handler), Arc::clone(&connection));
+            connections.context.spawn(async move {
+                tokio::select! {
+                    () = renewal.notified() => handler.renew(&connection),
+                    _ = connection.closed() => {}
+                }
+            });
+        }
         let ticks = connections.tick_schedule();
         let writer = Arc::clone(&connection);
         let write_task = async move {
             let sent = tokio::select! {
-                sent = write.write_all(&last) => sent,
+                sent = send(&mut write, &last) => sent,
                 _ = writer.closed() => return,
             };
             if sent.is_err() {

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use beamline_proto::NodeName;
 use beamline_proto::handshake::{Framing, HandshakeError};
@@ -11,8 +11,10 @@ use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::cause::{Cause, Step};
-use crate::transport::{Channel, Transport};
+use crate::cause::{Cause, Step, TlsFailure};
+use crate::config::Settings;
+use crate::tls::Tls;
+use crate::transport::{Channel, Incoming, Transport, WriteHalf};
 
 /// A channel during the handshake. Bytes received after the last packet stay in `buffer`.
 pub(crate) struct HandshakeStream {
@@ -23,23 +25,42 @@ pub(crate) struct HandshakeStream {
 }
 
 impl HandshakeStream {
-    pub(super) fn new(channel: Channel, framing: Framing, packet_timeout: Duration) -> HandshakeStream {
+    fn new(channel: Channel, framing: Framing, packet_timeout: Duration) -> HandshakeStream {
         HandshakeStream { channel, buffer: BytesMut::new(), framing, packet_timeout }
     }
 
     /// Opens a channel to `peer` at `address`.
     pub(crate) async fn connect(
         transport: &dyn Transport,
+        tls: Option<&Tls>,
         peer: &NodeName,
         address: SocketAddr,
         connect_timeout: Duration,
         packet_timeout: Duration,
     ) -> Result<HandshakeStream, Cause> {
-        match timeout(connect_timeout, transport.connect(peer, address)).await {
-            Ok(Ok(channel)) => Ok(HandshakeStream::new(channel, transport.framing(), packet_timeout)),
-            Ok(Err(source)) => Err(Cause::PortRefused { address, source: Arc::new(source) }),
-            Err(_) => Err(Cause::TimedOut { step: Step::Connecting, after: connect_timeout }),
-        }
+        let channel = match timeout(connect_timeout, transport.connect(peer, address)).await {
+            Ok(Ok(channel)) => channel,
+            Ok(Err(source)) => return Err(Cause::PortRefused { address, source: Arc::new(source) }),
+            Err(_) => return Err(Cause::TimedOut { step: Step::Connecting, after: connect_timeout }),
+        };
+        let Some(tls) = tls else { return Ok(HandshakeStream::new(channel, transport.framing(), packet_timeout)) };
+        let channel = set_up(packet_timeout, tls.connect(channel, peer, transport)).await?;
+        Ok(HandshakeStream::new(channel, Framing::Long, packet_timeout))
+    }
+
+    /// Finishes opening an incoming channel.
+    pub(super) async fn accept(settings: &Settings, incoming: Incoming) -> Result<HandshakeStream, Cause> {
+        let limit = settings.limits.setup_time;
+        let channel = set_up(limit, incoming.open).await?;
+        Ok(match &settings.tls {
+            Some(tls) => HandshakeStream::new(set_up(limit, tls.accept(channel)).await?, Framing::Long, limit),
+            None => HandshakeStream::new(channel, settings.transport.framing(), limit),
+        })
+    }
+
+    /// Returns the expiry time of the peer's certificate.
+    pub(crate) fn peer_expiry(&self) -> Option<SystemTime> {
+        self.channel.peer_expiry
     }
 
     /// Returns the IP address of our end of the channel.
@@ -53,8 +74,15 @@ impl HandshakeStream {
         for packet in packets {
             self.framing.write(packet, &mut out);
         }
-        let written = timeout(self.packet_timeout, self.channel.write.write_all(&out)).await;
-        written.map_err(|_| self.timed_out())?.map_err(broken)
+        let written = timeout(self.packet_timeout, send(&mut self.channel.write, &out)).await;
+        let Err(error) = written.map_err(|_| self.timed_out())? else { return Ok(()) };
+        // On TLS 1.3, the peer rejects our certificate after our handshake has finished. Its alert has the cause.
+        if self.peer_expiry().is_some()
+            && let Err(cause @ Cause::Tls(_)) = self.read().await
+        {
+            return Err(cause);
+        }
+        Err(broken(error))
     }
 
     /// Frames a packet without sending it.
@@ -69,6 +97,10 @@ impl HandshakeStream {
         let packet_timeout = self.packet_timeout;
         timeout(packet_timeout, async {
             loop {
+                // These bytes start a TLS alert or handshake record. No packet is that long.
+                if let [0x15 | 0x16, 0x03, ..] = self.buffer[..] {
+                    return Err(Cause::Tls(TlsFailure::PeerRequiresTls));
+                }
                 if let Some(packet) = self.framing.next(&mut self.buffer).map_err(|error| cause(&error))? {
                     return Ok(Some(packet));
                 }
@@ -86,8 +118,18 @@ impl HandshakeStream {
     }
 }
 
-pub(super) fn broken(error: io::Error) -> Cause {
-    Cause::Broken(Arc::new(error))
+/// Writes and flushes bytes.
+pub(super) async fn send(write: &mut WriteHalf, bytes: &[u8]) -> io::Result<()> {
+    write.write_all(bytes).await?;
+    write.flush().await
+}
+
+async fn set_up(limit: Duration, channel: impl Future<Output = io::Result<Channel>>) -> Result<Channel, Cause> {
+    timeout(limit, channel).await.map_err(|_| Cause::TimedOut { step: Step::Transport, after: limit })?.map_err(broken)
+}
+
+fn broken(error: io::Error) -> Cause {
+    error.downcast().map_or_else(|error| Cause::Broken(Arc::new(error)), Cause::Tls)
 }
 
 pub(super) fn cause(error: &HandshakeError) -> Cause {

@@ -5,6 +5,7 @@
 //! [`command_line`](super::command_line) first.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -30,8 +31,12 @@ pub struct ErlFlags {
     pub cookie: Option<Cookie>,
     /// `-setcookie NODE COOKIE`, once for each node that uses a different cookie.
     pub cookies: Vec<(NodeName, Cookie)>,
-    /// `-proto_dist inet_tcp` or `inet6_tcp`.
+    /// The address family of `-proto_dist`.
     pub family: Option<Family>,
+    /// `-proto_dist inet_tls` or `inet6_tls`.
+    pub tls: bool,
+    /// `-ssl_dist_optfile FILE`.
+    pub ssl_dist_optfile: Option<PathBuf>,
     /// `-connect_all BOOL`.
     pub connect_all: Option<bool>,
     /// `-kernel inet_dist_listen_min PORT`.
@@ -95,8 +100,8 @@ pub enum ErlFlagError {
     },
 }
 
-const ACCEPTED: &str = "-dist_listen, -erl_epmd_port, -start_epmd, -hidden, -setcookie, -connect_all, -proto_dist, -kernel \
-                        with inet_dist_listen_min, inet_dist_listen_max, inet_dist_use_interface, net_ticktime, net_tickintensity, net_setuptime, \
+const ACCEPTED: &str = "-dist_listen, -erl_epmd_port, -start_epmd, -hidden, -setcookie, -connect_all, -proto_dist, \
+                        -ssl_dist_optfile, -kernel with inet_dist_listen_min, inet_dist_listen_max, inet_dist_use_interface, net_ticktime, net_tickintensity, net_setuptime, \
                         dist_auto_connect, prevent_overlapping_partitions";
 
 impl FromStr for ErlFlags {
@@ -136,6 +141,9 @@ impl ErlFlags {
             // If a node appears twice, the last entry wins.
             cookies: [other.cookies, self.cookies].concat(),
             family: self.family.or(other.family),
+            // No flag turns encryption off.
+            tls: self.tls || other.tls,
+            ssl_dist_optfile: self.ssl_dist_optfile.or(other.ssl_dist_optfile),
             connect_all: self.connect_all.or(other.connect_all),
             listen_min,
             listen_max,
@@ -165,7 +173,8 @@ impl ErlFlags {
                 return reject_extra(values);
             }
             "-kernel" => return self.kernel(values),
-            "-dist_listen" | "-erl_epmd_port" | "-start_epmd" | "-setcookie" | "-connect_all" | "-proto_dist" => {}
+            "-dist_listen" | "-erl_epmd_port" | "-start_epmd" | "-setcookie" | "-connect_all" | "-proto_dist"
+            | "-ssl_dist_optfile" => {}
             unknown => return Err(ErlFlagError::Unknown(unknown.to_owned())),
         }
         let (value, rest) = values.split_first().ok_or_else(|| ErlFlagError::Missing(flag.to_owned()))?;
@@ -174,7 +183,11 @@ impl ErlFlags {
             "-erl_epmd_port" => self.erl_epmd_port = Some(port(flag, value)?),
             "-start_epmd" => self.start_epmd = Some(boolean(flag, value)?),
             "-connect_all" => self.connect_all = Some(boolean(flag, value)?),
-            "-proto_dist" => self.family = Some(family(flag, value)?),
+            "-proto_dist" => {
+                self.family = Some(family(flag, value)?);
+                self.tls |= value.ends_with("_tls");
+            }
+            "-ssl_dist_optfile" => self.ssl_dist_optfile = Some(value.into()),
             _ => return self.set_cookie(value, rest),
         }
         reject_extra(rest)
@@ -273,9 +286,9 @@ fn intensity(flag: &str, value: &str) -> Result<u32, ErlFlagError> {
 
 fn family(flag: &str, value: &str) -> Result<Family, ErlFlagError> {
     match value {
-        "inet_tcp" => Ok(Family::V4),
-        "inet6_tcp" => Ok(Family::V6),
-        _ => Err(invalid_value(flag, "inet_tcp or inet6_tcp", value)),
+        "inet_tcp" | "inet_tls" => Ok(Family::V4),
+        "inet6_tcp" | "inet6_tls" => Ok(Family::V6),
+        _ => Err(invalid_value(flag, "inet_tcp, inet6_tcp, inet_tls or inet6_tls", value)),
     }
 }
 
@@ -344,7 +357,7 @@ mod tests {
              -kernel inet_dist_listen_min 9000 inet_dist_listen_max 9010 -kernel net_ticktime 15 \
              inet_dist_use_interface {127,0,0,1} \
              prevent_overlapping_partitions \"false\" net_tickintensity 8 net_setuptime 3 dist_auto_connect never \
-             -proto_dist inet6_tcp -setcookie b@h c",
+             -proto_dist inet6_tls -ssl_dist_optfile /f -setcookie b@h c",
         )
         .unwrap();
         assert_eq!(
@@ -357,6 +370,8 @@ mod tests {
                 cookie: Some(Cookie::from("a b")),
                 cookies: vec![("b@h".parse().unwrap(), Cookie::from("c"))],
                 family: Some(Family::V6),
+                tls: true,
+                ssl_dist_optfile: Some("/f".into()),
                 connect_all: Some(false),
                 listen_min: Some(9000),
                 listen_max: Some(9010),
@@ -375,7 +390,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_input() {
         for (text, expected) in [
-            ("-proto_dist inet_tls", "-proto_dist"),
+            ("-proto_dist quic", "-proto_dist"),
             ("-proto_dist", "-proto_dist needs a value"),
             ("-kernel net_tickintensity 3", "4 to 1000"),
             ("-kernel net_setuptime 121", "1 to 120"),

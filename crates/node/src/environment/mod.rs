@@ -10,7 +10,7 @@
 //! | `RELEASE_COOKIE` | the cookie |
 //! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name` and `-sname` |
 //!
-//! Other flags are ignored. The exception is TLS flags, which cause an error because connections are not encrypted.
+//! Other flags are ignored. The exception is a TLS flag that cannot take effect, which causes an error.
 
 mod command_line;
 pub mod cookie;
@@ -90,11 +90,8 @@ pub enum EnvironmentError {
         /// The problem with the flag.
         error: ErlFlagError,
     },
-    /// A flag requests encrypted connections.
-    #[error(
-        "{source_name}: {flag} requires TLS between nodes, which Beamline does not support yet; remove the flag only \
-         if unencrypted connections are acceptable"
-    )]
+    /// A flag requests encrypted connections, but cannot take effect.
+    #[error("{source_name}: {flag} requires TLS between nodes, but {}", encryption_obstacle(flag))]
     Encryption {
         /// The variable or file.
         source_name: String,
@@ -168,7 +165,7 @@ impl Environment {
     /// Reads this program's environment variables.
     ///
     /// # Errors
-    /// Fails if a value is invalid or a flag requests TLS.
+    /// Fails if a value is invalid or a TLS flag cannot take effect.
     pub fn read() -> Result<Environment, EnvironmentError> {
         Environment::from_variables(process_variable)
     }
@@ -176,14 +173,17 @@ impl Environment {
     /// Reads variables from a function that returns their values.
     ///
     /// # Errors
-    /// Fails if a value is invalid or a flag requests TLS.
+    /// Fails if a value is invalid or a TLS flag cannot take effect.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Environment, EnvironmentError> {
         let flags = command_line::read(variable)?;
-        // Fail even if another flag overrides it, because the user expects encryption.
-        if let Some(flag) = flags.iter().find(|flag| flag.wants_encryption()) {
-            return Err(EnvironmentError::Encryption { source_name: flag.source.clone(), flag: flag.name.clone() });
-        }
+        let encryption: Vec<Flag> = flags.iter().filter(|flag| flag.wants_encryption()).cloned().collect();
         let (used, repeated) = command_line::select(flags);
+        // Never ignore such a flag, because the user expects encryption.
+        let is_overridden = used.iter().any(|flag| flag.name == "-proto_dist" && !flag.wants_encryption());
+        let is_unusable = |flag: &Flag| cfg!(not(feature = "tls")) || is_overridden || flag.name == "-ssl_dist_opt";
+        if let Some(flag) = encryption.into_iter().find(is_unusable) {
+            return Err(EnvironmentError::Encryption { source_name: flag.source, flag: flag.name });
+        }
         let mut environment = Environment::default();
         for flag in used {
             environment.apply(flag)?;
@@ -279,6 +279,16 @@ impl Environment {
     /// Returns the flags that have no effect.
     pub fn ignored(&self) -> &[IgnoredFlag] {
         &self.ignored
+    }
+}
+
+fn encryption_obstacle(flag: &str) -> &'static str {
+    match flag {
+        _ if cfg!(not(feature = "tls")) => {
+            "this program was built without it; enable the Cargo feature `tls` of beamline"
+        }
+        "-ssl_dist_opt" => "Beamline only reads the options from a file; use -ssl_dist_optfile",
+        _ => "a -proto_dist flag selects plain TCP; remove one of the two",
     }
 }
 

@@ -77,16 +77,25 @@ fn rejects_invalid_values_and_names_the_variable() {
 }
 
 #[test]
-fn rejects_tls_flags() {
+fn never_ignores_tls_flags() {
     for flag in ["-proto_dist inet_tls", "-proto_dist inet6_tls", "-ssl_dist_optfile /f", "-ssl_dist_opt server_a b"] {
-        for variable in ["ERL_AFLAGS", "ELIXIR_ERL_OPTIONS", "ERL_FLAGS", "ERL_ZFLAGS"] {
-            // Even if another flag overrides it.
-            let other = if variable == "ERL_AFLAGS" { "ERL_FLAGS" } else { "ERL_AFLAGS" };
-            let error = read(&[(other, "-proto_dist inet_tcp"), (variable, flag)]).unwrap_err();
+        for variable in ["ELIXIR_ERL_OPTIONS", "ERL_FLAGS", "ERL_ZFLAGS"] {
+            let error = read(&[("ERL_AFLAGS", "-proto_dist inet_tcp"), (variable, flag)]).unwrap_err();
             let text = error.to_string();
             assert!(matches!(error, EnvironmentError::Encryption { .. }), "{text}");
             assert!(text.starts_with(variable) && text.contains("TLS"), "{text}");
         }
+    }
+    assert!(read(&[("ERL_FLAGS", "-proto_dist inet_tls -ssl_dist_opt server_a b")]).is_err());
+}
+
+#[test]
+fn tls_flags_need_the_feature() {
+    let environment = read(&[("ERL_AFLAGS", "-proto_dist inet_tls -ssl_dist_optfile /f")]);
+    if cfg!(feature = "tls") {
+        assert!(environment.unwrap().flags().tls);
+    } else {
+        assert!(environment.unwrap_err().to_string().contains("feature `tls`"));
     }
 }
 

@@ -23,6 +23,7 @@ use crate::error::StartError;
 use crate::functions::Module;
 use crate::host_resolver::HostResolver;
 use crate::resolver::{Family, Resolver};
+use crate::tls::{Tls, TlsError};
 use crate::transport::{Listener, Tcp, Transport};
 
 /// The port on which a node accepts connections.
@@ -59,6 +60,8 @@ pub struct NodeBuilder {
     settings: Settings,
     modules: Vec<Module>,
     observer: bool,
+    /// The flags that were applied. The files that they name are read when the node starts.
+    flags: ErlFlags,
 }
 
 impl fmt::Debug for NodeBuilder {
@@ -81,6 +84,7 @@ impl NodeBuilder {
             family: Family::default(),
             resolver: Arc::new(HostResolver::default()),
             transport: Arc::new(Tcp),
+            tls: None,
             limits: Limits::default(),
         };
         NodeBuilder {
@@ -95,6 +99,7 @@ impl NodeBuilder {
             settings,
             modules: Vec::new(),
             observer: false,
+            flags: ErlFlags::default(),
         }
     }
 
@@ -176,6 +181,12 @@ impl NodeBuilder {
         self
     }
 
+    /// Encrypts all connections, like `-proto_dist inet_tls`. Takes precedence over `-ssl_dist_optfile`.
+    pub fn tls(mut self, tls: Tls) -> NodeBuilder {
+        self.settings.tls = Some(tls);
+        self
+    }
+
     /// Sets how long a peer can be silent before it is considered down. Defaults to 60 s.
     ///
     /// All nodes in a cluster should use the same value.
@@ -224,6 +235,7 @@ impl NodeBuilder {
 
     /// Applies `erl` command-line flags. Settings that the flags do not mention are unchanged.
     pub fn erl_flags(mut self, flags: ErlFlags) -> NodeBuilder {
+        self.flags = flags.clone().or(self.flags);
         let epmd_port = self.settings.epmd.port();
         self.settings.hidden |= flags.hidden;
         self.listen = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
@@ -278,14 +290,17 @@ impl NodeBuilder {
     /// [guest](Node::guest) is connected to its host.
     ///
     /// # Errors
-    /// Fails if the name or cookie is invalid, or the node cannot listen, register or connect to its host. Nothing is
-    /// left running.
+    /// Fails if the name, cookie or TLS settings are invalid, or the node cannot listen, register or connect to its
+    /// host. Nothing is left running.
     pub async fn start(mut self) -> Result<Node, StartError> {
         let cookie = self.cookie.take().filter(|cookie| !cookie.is_empty()).ok_or(StartError::NoCookie)?;
         let host = match &self.identity {
             Identity::Named(name) => name.parse::<NodeName>()?,
             Identity::GuestOf(host) => host.clone(),
         };
+        if self.settings.tls.is_none() {
+            self.settings.tls = Tls::from_flags(&self.flags)?;
+        }
         let family = self.family.unwrap_or_else(|| Family::of(host.host()));
         self.settings.family = family;
         self.settings.resolver = self.resolver.take().unwrap_or_else(|| Arc::new(HostResolver::new(family)));
@@ -301,6 +316,9 @@ impl NodeBuilder {
         if let Some(character) = name.character_rejected_by_otp() {
             let cause = Cause::NameRejected { character };
             warn!(node = %name, "{cause} ({})", cause.code());
+        }
+        if self.listen != Listen::Off && self.settings.tls.as_ref().is_some_and(|tls| !tls.can_accept()) {
+            return Err(TlsError::NoServerCertificate.into());
         }
         let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
         self.settings.hidden |= listener.is_none();
@@ -343,6 +361,9 @@ impl NodeBuilder {
     /// Starts the services and exports the modules. The node has no connections yet.
     fn run(self, identity: NodeIdentity, cookies: Cookies, registration: Option<epmd::Registration>) -> Node {
         let node = Node::new(RunningNode::start(NodeContext::new(identity, self.settings), cookies, registration));
+        if let Some(tls) = node.context().settings().tls.clone() {
+            node.context().spawn(tls.watch(node.context().metrics().certificate_expiry()));
+        }
         let mut modules = builtin::modules(node.calls(), node.services());
         if self.observer {
             modules.extend(builtin::observer::modules(&Arc::downgrade(node.calls())));

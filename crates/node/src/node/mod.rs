@@ -6,6 +6,7 @@ mod connections;
 mod dispatch;
 mod drain;
 mod processes;
+mod renewal;
 mod running;
 
 use std::sync::Arc;
@@ -98,7 +99,7 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// Fails if the name or cookie is missing, a value is invalid, or a flag requests TLS.
+    /// Fails if the name or cookie is missing, or a value is invalid.
     pub fn from_env() -> Result<NodeBuilder, EnvironmentError> {
         let environment = Environment::read()?;
         let name = environment.node_name()?.ok_or(EnvironmentError::NoName)?;

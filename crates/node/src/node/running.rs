@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwapOption;
 use beamline_proto::control::Message;
 
-use super::dispatch;
+use super::{dispatch, renewal};
 use crate::call::Calls;
 use crate::connection::{Connection, ConnectionHandler, Connections, Cookies, FrameCounts, ReadState};
 use crate::context::NodeContext;
@@ -90,6 +90,11 @@ impl ConnectionHandler for RunningNode {
 
     fn connection_aborted(&self, connection: &Arc<Connection>) {
         self.calls.fail_for(connection);
+    }
+
+    fn renew(&self, connection: &Arc<Connection>) {
+        let (calls, global) = (Arc::clone(&self.calls), Arc::clone(self.services.global()));
+        self.calls.context().spawn(renewal::renew(calls, global, Arc::clone(connection)));
     }
 
     fn handle_frames(&self, connection: &Arc<Connection>, state: &mut ReadState) -> Result<FrameCounts, DownReason> {

@@ -302,4 +302,10 @@ impl PendingCalls {
     pub(crate) fn fail_for(&self, connection: &Connection) {
         self.complete_matching(&Outcome::Disconnected, |entry| entry.connection == Some(connection.number()));
     }
+
+    /// Returns whether any call is waiting for a reply on this connection.
+    pub(crate) fn has_any_for(&self, connection: &Connection) -> bool {
+        let is_waiting = |entry: &Entry| entry.is_open() && entry.connection == Some(connection.number());
+        self.shards.iter().any(|shard| shard.lock().values().any(is_waiting))
+    }
 }

@@ -40,7 +40,9 @@ impl Processes {
                 }
                 return None;
             }
+            let can_wait = waits || matches!(signal, OutgoingSignal::Exit { .. });
             let (signal, connection) = match self.connections.get(node) {
+                Some(connection) if can_wait && connection.is_sealed() => (signal, None),
                 Some(connection) => match signal.message(&sender.pid).filter(|_| waits) {
                     Some((control, payload)) => match connection.try_send(&control, payload) {
                         Some(()) => return None,
@@ -83,9 +85,14 @@ impl Processes {
                 }
             });
         };
-        let Some(connection) = connection else { return fail_all() };
+        let Some(mut connection) = connection else { return fail_all() };
         sender.with_pending(|state| state.pending.connected(node, &connection));
         while let Some(size) = sender.with_pending(|state| self.emit_pending(sender, state, &connection, node)) {
+            if connection.is_sealed() {
+                let Ok(next) = self.connections.get_or_connect(&connection.peer.name).await else { return fail_all() };
+                connection = next;
+                sender.with_pending(|state| state.pending.connected(node, &connection));
+            }
             let Ok(reservation) = connection.reserve(size).await else { return fail_all() };
             let _bulk = connection.set_aside(reservation);
             sender.with_pending(|state| {

@@ -49,7 +49,7 @@ impl Processes {
             }
         };
         self.wait_for_pending(from, node).await;
-        let connection = match self.connections.get(node) {
+        let connection = match self.connections.get(node).filter(|connection| !connection.is_retiring()) {
             Some(connection) => connection,
             None => match NodeName::from_atom(node) {
                 Ok(peer) => self.connections.get_or_connect(&peer).await?,

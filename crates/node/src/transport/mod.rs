@@ -1,10 +1,11 @@
 //! The byte transport under a connection: TCP or a custom implementation.
 //!
 //! A [`Transport`] opens and accepts [`Channel`]s, which consist of a read half, a write half and both addresses. The
-//! handshake, framing and queues depend on nothing else. A transport that needs a handshake, such as TLS, runs it in
+//! handshake, framing and queues depend on nothing else. A transport that needs a handshake runs it in
 //! [`Transport::connect`] and [`Incoming::open`], before the distribution handshake starts.
 //!
 //! [`Tcp`] is the default. [`Memory`] connects nodes in the same program without sockets, for tests.
+//! [`Tls`](crate::Tls) encrypts the channels of any transport.
 
 mod memory;
 mod tcp;
@@ -13,8 +14,11 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
 
 pub use beamline_proto::handshake::Framing;
 pub use memory::Memory;
@@ -40,6 +44,10 @@ pub struct Channel {
     pub local: SocketAddr,
     /// The peer's address.
     pub peer: SocketAddr,
+    /// Notified when the channel nears a TLS record limit and must be replaced.
+    pub(crate) renewal: Option<Arc<Notify>>,
+    /// The expiry time of the peer's certificate.
+    pub(crate) peer_expiry: Option<SystemTime>,
 }
 
 impl Channel {
@@ -50,7 +58,7 @@ impl Channel {
         local: SocketAddr,
         peer: SocketAddr,
     ) -> Channel {
-        Channel { read: Box::pin(read), write: Box::pin(write), local, peer }
+        Channel { read: Box::pin(read), write: Box::pin(write), local, peer, renewal: None, peer_expiry: None }
     }
 }
 

@@ -9,11 +9,11 @@ use beamline_proto::{Cookie, Creation, NodeName};
 
 pub(crate) use self::guest::GuestHandshake;
 use super::stream::HandshakeStream;
-use crate::cause::{Cause, Side};
+use crate::cause::{Cause, Side, TlsFailure};
 
 /// A handshake that we initiated and that has not finished yet.
 pub(crate) struct OutgoingHandshake {
-    pub(super) stream: HandshakeStream,
+    pub(crate) stream: HandshakeStream,
     pub(crate) initiator: Initiator,
     /// The name and creation that the peer assigned to us, if we connect as a guest.
     pub(crate) assigned: Option<(NodeName, Creation)>,
@@ -113,7 +113,9 @@ impl OutgoingHandshake {
                 Err(if self.stream.buffer.is_empty() { closed } else { self.foreign(closed.into()) })
             }
             Err(Cause::Broken(_)) if has_replied => Err(rejected()),
-            Err(cause @ Cause::NotErlang { .. }) => Err(self.foreign(cause)),
+            Err(cause @ (Cause::NotErlang { .. } | Cause::Tls(TlsFailure::PeerRequiresTls))) => {
+                Err(self.foreign(cause))
+            }
             Err(cause) => Err(Failure::Other(cause)),
         }
     }

@@ -1,5 +1,7 @@
 //! The causes of failed connection attempts. Every failure has one, so that users know what to try next.
 
+mod tls;
+
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -11,10 +13,11 @@ use beamline_proto::flags::Flags;
 use beamline_proto::handshake::HandshakeError;
 use beamline_term::Creation;
 
+pub use self::tls::TlsFailure;
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
 
-/// The side that rejected the other's cookie or flags.
+/// The side that rejected the other's cookie, flags or certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     /// This node rejected the peer.
@@ -140,6 +143,8 @@ pub enum Cause {
         /// The first such character.
         character: char,
     },
+    /// The TLS handshake failed, or only one of the nodes uses TLS.
+    Tls(TlsFailure),
 }
 
 impl Cause {
@@ -159,10 +164,12 @@ impl Cause {
     /// | `BL401` | [`PortRefused`](Cause::PortRefused) | `BL601` | [`NotConnected`](Cause::NotConnected) |
     /// | `BL402` | [`Step::Connecting`] timed out | `BL604` | [`Barred`](Cause::Barred) |
     /// | `BL605` | [`Restarted`](Cause::Restarted) | `BL205` | [`NameRejected`](Cause::NameRejected) |
+    /// | `BL508` to `BL516` | [`Tls`](Cause::Tls) | | |
     pub fn code(&self) -> &'static str {
         let is_unroutable =
             |error: &io::Error| matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable);
         match self {
+            Cause::Tls(failure) => failure.code(),
             Cause::Itself => "BL101",
             Cause::Stopped => "BL102",
             Cause::NotResolvable { .. } => "BL201",
@@ -298,6 +305,7 @@ impl fmt::Display for Cause {
                  itself, or has been listed by discovery for long enough",
             ),
             Cause::Broken(error) => write!(f, "the connection broke during the handshake: {}", ErrorChain(&**error)),
+            Cause::Tls(failure) => failure.fmt(f),
             Cause::Stopped => f.write_str("this node has stopped"),
             Cause::Itself => f.write_str("a node cannot connect to itself"),
         }

@@ -1,0 +1,142 @@
+//! Encrypted connections, compatible with `-proto_dist inet_tls`.
+//!
+//! TLS runs on top of the node's [`Transport`](crate::transport::Transport). Queries to epmd stay unencrypted, as in
+//! OTP. A node that is configured for TLS never falls back to a plain connection.
+//!
+//! Without the feature `tls`, every constructor of [`Tls`] fails with [`TlsError::Disabled`].
+
+#[cfg(feature = "tls")]
+mod endpoint;
+#[cfg(not(feature = "tls"))]
+#[path = "disabled.rs"]
+mod endpoint;
+mod error;
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use beamline_proto::NodeName;
+use metrics::Gauge;
+
+use self::endpoint::Endpoint;
+pub use self::error::TlsError;
+pub use crate::cause::TlsFailure;
+use crate::environment::ErlFlags;
+use crate::transport::{Channel, Transport};
+
+/// How often a node checks its files while it opens no connections.
+const WATCH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A node's certificates and TLS settings. Clones share them.
+///
+/// ```no_run
+/// use beamline::node::{Node, Tls};
+///
+/// # async fn example() -> beamline::Result<()> {
+/// let tls = Tls::from_pem_files("/etc/dist/tls.crt", "/etc/dist/tls.key", "/etc/dist/ca.crt")?;
+/// let node = Node::builder("app@db1.example").cookie("secret").tls(tls).start().await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// When the PEM files change, connections that are opened at least a second later use the new contents. Open
+/// connections are not affected. If the new files are unusable, the old contents stay in use and a warning is logged.
+/// Each file is limited to 4 MiB.
+#[derive(Clone)]
+pub struct Tls {
+    endpoint: Arc<Endpoint>,
+    checks_host: bool,
+}
+
+impl Tls {
+    /// Reads this node's certificate chain, its private key, and the certificates of the CAs to trust.
+    ///
+    /// Both sides of a connection must present a certificate from one of those CAs. The dialed node's certificate must
+    /// also be valid for the host in its name. TLS 1.3 is preferred, and 1.2 is accepted.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or invalid, or if the key is encrypted or belongs to another certificate.
+    pub fn from_pem_files(
+        certificate: impl AsRef<Path>,
+        key: impl AsRef<Path>,
+        ca: impl AsRef<Path>,
+    ) -> Result<Tls, TlsError> {
+        Endpoint::from_pem_files(certificate.as_ref(), key.as_ref(), ca.as_ref()).map(Tls::new)
+    }
+
+    /// Reads the file that Erlang and Elixir nodes get with `-ssl_dist_optfile`. It is parsed, and never evaluated.
+    ///
+    /// # Errors
+    /// Fails like [`Tls::from_pem_files`], and if the file has an option that cannot be honoured.
+    pub fn from_option_file(path: impl AsRef<Path>) -> Result<Tls, TlsError> {
+        Endpoint::from_option_file(path.as_ref()).map(Tls::new)
+    }
+
+    /// Applies `-proto_dist inet_tls` and `-ssl_dist_optfile`. Returns `None` if neither is set.
+    ///
+    /// # Errors
+    /// Fails like [`Tls::from_option_file`], and if only one of the flags is set.
+    pub fn from_flags(flags: &ErlFlags) -> Result<Option<Tls>, TlsError> {
+        match (flags.tls, &flags.ssl_dist_optfile) {
+            (false, None) => Ok(None),
+            _ if cfg!(not(feature = "tls")) => Err(TlsError::Disabled),
+            (true, Some(path)) => Tls::from_option_file(path).map(Some),
+            _ => Err(TlsError::IncompleteFlags),
+        }
+    }
+
+    fn new(endpoint: Endpoint) -> Tls {
+        Tls { endpoint: Arc::new(endpoint), checks_host: true }
+    }
+
+    /// Accepts a dialed node's certificate for any host, like `{server_name_indication, disable}`. The CA is still
+    /// checked. Use it if nodes are named by addresses that change.
+    #[must_use]
+    pub fn without_host_check(self) -> Tls {
+        Tls { checks_host: false, ..self }
+    }
+
+    /// Returns the earliest expiry time in this node's certificate chains, or `None` if it has no certificate.
+    pub fn expiry(&self) -> Option<SystemTime> {
+        self.endpoint.expiry()
+    }
+
+    pub(crate) fn can_accept(&self) -> bool {
+        self.endpoint.can_accept()
+    }
+
+    /// Runs the client's handshake on a channel that `transport` has opened to `peer`.
+    pub(crate) async fn connect(
+        &self,
+        channel: Channel,
+        peer: &NodeName,
+        transport: &dyn Transport,
+    ) -> std::io::Result<Channel> {
+        // Boxed, so that the tasks of plain nodes do not reserve memory for it.
+        Box::pin(self.endpoint.connect(channel, peer, transport, self.checks_host)).await
+    }
+
+    /// Runs the server's handshake.
+    pub(crate) async fn accept(&self, channel: Channel) -> std::io::Result<Channel> {
+        Box::pin(self.endpoint.accept(channel)).await
+    }
+
+    /// Keeps the expiry metric current, and reports unusable files before a connection needs them.
+    pub(crate) async fn watch(self, expiry: Gauge) {
+        loop {
+            if let Some(time) = self.expiry() {
+                expiry.set(time.duration_since(UNIX_EPOCH).unwrap_or_default());
+            }
+            tokio::time::sleep(WATCH_INTERVAL).await;
+            self.endpoint.refresh().await;
+        }
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").field("expiry", &self.expiry()).finish_non_exhaustive()
+    }
+}
