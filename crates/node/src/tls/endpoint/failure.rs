@@ -33,6 +33,10 @@ fn from_certificate(error: CertificateError) -> TlsFailure {
         Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. } => TlsFailure::Expired(Side::Ours),
         // In our messages, a semicolon starts the advice.
         NotValidForName | NotValidForNameContext { .. } => TlsFailure::WrongHost(error.to_string().replace(';', ",")),
+        // rustls passes this error of webpki on without a variant or a description.
+        Other(reason) if reason.to_string() == "CaUsedAsEndEntity" => {
+            TlsFailure::BadCertificate(Side::Ours, "it is a CA certificate, as most self-signed ones are".to_owned())
+        }
         Other(reason) => TlsFailure::BadCertificate(Side::Ours, reason.to_string()),
         other => TlsFailure::BadCertificate(Side::Ours, other.to_string()),
     }

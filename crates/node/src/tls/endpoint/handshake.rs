@@ -1,7 +1,7 @@
 //! Drives the TLS handshake, and recognises a peer that does not use TLS. The caller sets the deadline.
 
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -36,11 +36,18 @@ pub(super) async fn connect(mut stream: TlsStream, peer: &NodeName, transport: &
         replied = poll_fn(|context| stream.poll_exchange(context)) => replied,
         true = is_silent_and_plain => return Err(io::Error::other(TlsFailure::PeerIsPlain)),
     };
-    match replied {
+    let result = match replied {
         Ok(()) => finish(stream).await,
         Err(_) if is_plain().await => Err(io::Error::other(TlsFailure::PeerIsPlain)),
         Err(error) => Err(error),
-    }
+    };
+    result.map_err(|error| match error.kind() {
+        // OTP sends no alert if its server options are unusable.
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+            io::Error::other(TlsFailure::Other("the peer closed the connection".to_owned()))
+        }
+        _ => error,
+    })
 }
 
 /// Sends an invalid packet on a second connection. A TLS node replies with an alert, and a plain node just closes.
