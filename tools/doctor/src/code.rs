@@ -108,6 +108,7 @@ mod tests {
     use std::time::Duration;
 
     use beamline_node::epmd::EpmdError;
+    use beamline_node::tls::TlsFailure;
     use beamline_node::{Cause, Side, Step};
     use beamline_proto::flags::Flags;
 
@@ -156,6 +157,15 @@ mod tests {
             Cause::Broken(io(io::ErrorKind::BrokenPipe)),
             Cause::Stopped,
             Cause::Itself,
+            Cause::Tls(TlsFailure::PeerRequiresTls),
+            Cause::Tls(TlsFailure::PeerIsPlain),
+            Cause::Tls(TlsFailure::Version),
+            Cause::Tls(TlsFailure::UnknownCa(Side::Ours)),
+            Cause::Tls(TlsFailure::Expired(Side::Ours)),
+            Cause::Tls(TlsFailure::WrongHost(String::new())),
+            Cause::Tls(TlsFailure::NoCertificate(Side::Ours)),
+            Cause::Tls(TlsFailure::BadCertificate(Side::Ours, String::new())),
+            Cause::Tls(TlsFailure::Other(String::new())),
         ] {
             assert!(Code::get(cause.code()).is_some(), "{}: {cause}", cause.code());
         }

@@ -36,6 +36,10 @@ impl Doctor {
             let failed = check.prerequisite().and_then(|prerequisite| match states.get(&prerequisite) {
                 Some(State::Failed | State::Unfinished) => Some(prerequisite),
                 Some(State::Skipped(root)) => Some(*root),
+                // If the config check is not reported, the handshake check reports this error.
+                _ if check == Check::Handshake && self.options.tls_error.is_some() => {
+                    selection.includes(Check::Config).then_some(Check::Config)
+                }
                 _ => None,
             });
             let (state, outcome) = match failed {

@@ -37,7 +37,7 @@ pub use check::Check;
 pub use code::{Code, Severity};
 pub use deprecated::*;
 pub use doctor::Doctor;
-pub use local::{find_local_node, local_nodes};
+pub use local::{find_local_node, find_local_node_with_tls, local_nodes, local_nodes_with_tls};
 pub use options::{CookieSource, Cookies, Options};
 pub use report::{CheckResult, Examination, Finding, State, Summary};
 pub use selection::{Selection, UnknownCheck};

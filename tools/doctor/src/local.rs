@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use beamline_node::epmd::{Client, EpmdError, Name};
 use beamline_node::probe::{Probe, ProbeError};
-use beamline_node::{Cause, Cookie, NodeName};
+use beamline_node::{Cause, Cookie, NodeName, Tls};
 
 /// The timeout for each request to epmd or a node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,13 +18,21 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// # Errors
 /// Fails if epmd does not reply.
 pub async fn local_nodes(epmd_port: u16) -> Result<Vec<NodeName>, EpmdError> {
+    local_nodes_with_tls(epmd_port, None).await
+}
+
+/// Like [`local_nodes`], but connects with these certificates.
+///
+/// # Errors
+/// Fails if epmd does not reply.
+pub async fn local_nodes_with_tls(epmd_port: u16, tls: Option<&Tls>) -> Result<Vec<NodeName>, EpmdError> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, epmd_port));
     let mut nodes = Vec::new();
     for listed in Client::new(address).deadline(STEP_TIMEOUT).names().await? {
         let Ok(guess) = format!("{}@{}", listed.name.as_str(), Ipv4Addr::LOCALHOST).parse::<NodeName>() else {
             continue;
         };
-        nodes.push(full_name(&guess, listed.port).await.unwrap_or(guess));
+        nodes.push(full_name(&guess, listed.port, tls).await.unwrap_or(guess));
     }
     nodes.sort();
     Ok(nodes)
@@ -35,6 +43,16 @@ pub async fn local_nodes(epmd_port: u16) -> Result<Vec<NodeName>, EpmdError> {
 /// Only the node knows its host part, which may be the machine's host name, an alias or an address. The node is looked
 /// up in epmd, unless `peer_port` gives a fixed port.
 pub async fn find_local_node(name: &str, epmd_port: u16, peer_port: Option<u16>) -> Option<NodeName> {
+    find_local_node_with_tls(name, epmd_port, peer_port, None).await
+}
+
+/// Like [`find_local_node`], but connects with these certificates.
+pub async fn find_local_node_with_tls(
+    name: &str,
+    epmd_port: u16,
+    peer_port: Option<u16>,
+    tls: Option<&Tls>,
+) -> Option<NodeName> {
     let guess: NodeName = format!("{name}@{}", Ipv4Addr::LOCALHOST).parse().ok()?;
     let port = match peer_port {
         Some(port) => port,
@@ -43,13 +61,15 @@ pub async fn find_local_node(name: &str, epmd_port: u16, peer_port: Option<u16>)
             epmd.deadline(STEP_TIMEOUT).lookup(&Name::new(name).ok()?).await.ok()?.port
         }
     };
-    full_name(&guess, port).await.filter(|found| found.alive() == name)
+    full_name(&guess, port, tls).await.filter(|found| found.alive() == name)
 }
 
 /// Reads the name of the node on a loopback port. A node sends its name before it checks the cookie.
-async fn full_name(guess: &NodeName, port: u16) -> Option<NodeName> {
+async fn full_name(guess: &NodeName, port: u16, tls: Option<&Tls>) -> Option<NodeName> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    match Probe::new(guess, address, STEP_TIMEOUT).connect(Cookie::from("")).await {
+    // The host is not known yet. The connection that follows checks it.
+    let tls = tls.cloned().map(Tls::without_host_check);
+    match Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref()).connect(Cookie::from("")).await {
         Ok(_) => Some(guess.clone()),
         Err(ProbeError::Failed(Cause::OtherName { found })) => found.parse().ok(),
         Err(ProbeError::Failed(Cause::NameKind { found })) => Some(found),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use beamline_cluster::Topologies;
-use beamline_node::{Cookie, NodeName, epmd};
+use beamline_node::{Cookie, NodeName, Tls, epmd};
 
 use crate::Selection;
 
@@ -80,6 +80,10 @@ pub struct Options {
     pub timeout: Duration,
     /// The checks to run. Defaults to all.
     pub selection: Selection,
+    /// The certificates to connect with. By default the doctor does not use TLS.
+    pub tls: Option<Tls>,
+    /// The error from loading the TLS settings, if loading failed. The doctor then attempts no handshake.
+    pub tls_error: Option<String>,
 }
 
 impl Options {
@@ -95,6 +99,8 @@ impl Options {
             wrong_topologies: None,
             timeout: Duration::from_secs(20),
             selection: Selection::default(),
+            tls: None,
+            tls_error: None,
         }
     }
 

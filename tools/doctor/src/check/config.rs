@@ -1,9 +1,9 @@
 //! Checks the local configuration: missing or conflicting cookies, and invalid topologies.
 
 use beamline_cluster::StrategyNotice;
-use beamline_node::ErrorChain;
+use beamline_node::{ErrorChain, Tls};
 
-use super::{Context, Outcome};
+use super::{Context, Outcome, tls};
 use crate::Finding;
 
 pub(crate) fn run(context: &Context<'_>) -> Outcome {
@@ -42,6 +42,13 @@ pub(crate) fn run(context: &Context<'_>) -> Outcome {
                 .fix("make the cookies match, or remove the wrong one"),
         );
     }
+    outcome.findings.extend(context.options.tls_error.as_ref().map(|error| tls::finding("BL110", error)));
+    tls::report_expiry(
+        &mut outcome,
+        "BL111",
+        "the local certificate",
+        context.options.tls.as_ref().and_then(Tls::expiry),
+    );
     let topologies = &context.options.topologies;
     let config_error = topologies
         .error()

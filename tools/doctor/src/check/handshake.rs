@@ -3,10 +3,13 @@
 use beamline_node::probe::{Probe, ProbeError};
 use beamline_node::{Cause, Cookie, Side};
 
-use super::{Context, Outcome};
+use super::{Context, Outcome, tls};
 use crate::Finding;
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    if let Some(error) = &context.options.tls_error {
+        return tls::finding("BL110", error).into();
+    }
     let Some(probe) = probe(context) else { return Finding::new("BL401", "no address to connect to").into() };
     // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
     let cookie = context.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
@@ -16,8 +19,10 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
                 .assigned_name()
                 .map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
             context.supports_calls = challenge.supports_calls();
+            let mut outcome = Outcome::default().fact(format!("{} replied{suffix}", context.target));
+            tls::report_expiry(&mut outcome, "BL517", "the node's certificate", challenge.certificate_expiry());
             context.challenge = Some(challenge);
-            Outcome::default().fact(format!("{} replied{suffix}", context.target))
+            outcome
         }
         Err(error) => explain(context, &error).into(),
     }
@@ -26,7 +31,11 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
 pub(super) fn probe<'v>(context: &Context<'v>) -> Option<Probe<'v>> {
     let options = context.options;
     let address = context.address?;
-    Some(Probe::new(context.target, address, options.step_timeout()).local_name(options.own.as_ref()))
+    Some(
+        Probe::new(context.target, address, options.step_timeout())
+            .local_name(options.own.as_ref())
+            .tls(options.tls.as_ref()),
+    )
 }
 
 /// Converts a failed handshake into a finding.
@@ -60,6 +69,7 @@ pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
         }
         Cause::Flags { .. } => finding
             .fix("check the node's log; if it uses -kernel dist_auto_connect or net_kernel:allow/1, allow this node"),
+        Cause::Tls(failure) => tls::finding(cause.code(), &failure.to_string()).evidence("address", location),
         Cause::NameClash => name_clash(context),
         Cause::NameRejected { .. } => finding.fix("choose another name for --name or --sname"),
         Cause::NoNameGiven => finding.fix(format!("beamline doctor {target} --name doctor@{}", target.host())),
@@ -99,7 +109,7 @@ fn foreign_protocol(context: &Context<'_>, location: &str, bytes: &[u8]) -> Find
         // A TLS alert: the node expected a ClientHello.
         [0x15, 0x03, ..] => {
             return Finding::new("BL508", format!("the node at {location} requires TLS"))
-                .fix("connect from a node started with -proto_dist inet_tls; the doctor only uses plain TCP");
+                .fix("pass --erl '-proto_dist inet_tls -ssl_dist_optfile FILE', or set these flags in ERL_AFLAGS");
         }
         [b'H', b'T', b'T', b'P', ..] => "a web server",
         [b'S', b'S', b'H', ..] => "an SSH server",

@@ -86,6 +86,9 @@ async fn start_guest(context: &Context<'_>) -> Result<Option<Node>, StartError> 
     if let Some(port) = context.options.peer_port {
         builder = builder.peer_port(port);
     }
+    if let Some(tls) = &context.options.tls {
+        builder = builder.tls(tls.clone());
+    }
     builder.start().await.map(Some)
 }
 

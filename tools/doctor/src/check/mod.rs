@@ -9,6 +9,7 @@ pub(crate) mod mesh;
 pub(crate) mod name;
 pub(crate) mod strategy;
 pub(crate) mod tcp;
+mod tls;
 
 use std::net::{IpAddr, SocketAddr};
 

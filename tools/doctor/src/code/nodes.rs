@@ -68,6 +68,73 @@ pub(super) const CODES: &[Code] = &[
         "Use the same -proto_dist on all nodes of a cluster.",
     ),
     error(
+        "BL509",
+        Handshake,
+        "the node does not use TLS",
+        "This node uses TLS, and the other one uses plain TCP. A BEAM node that cannot read its certfile can look \
+         the same, and logs that.",
+        "Start all nodes with -proto_dist inet_tls -ssl_dist_optfile FILE, or none of them.",
+    ),
+    error(
+        "BL510",
+        Handshake,
+        "no TLS version in common",
+        "One node only allows TLS 1.3 and the other only 1.2, which is the default in OTP.",
+        "Set {versions, ['tlsv1.3', 'tlsv1.2']} in the server and client options of both nodes.",
+    ),
+    error(
+        "BL511",
+        Handshake,
+        "the certificate's CA is not trusted",
+        "One node's certificate does not come from a CA in the other node's cacertfile.",
+        "Add the CA to the cacertfile of the rejecting node, or issue both certificates from one CA.",
+    ),
+    error(
+        "BL512",
+        Handshake,
+        "a certificate has expired",
+        "According to the clock of the rejecting node, the certificate has expired or is not valid yet.",
+        "Renew the certificate, and check the clocks of both machines.",
+    ),
+    error(
+        "BL513",
+        Handshake,
+        "the certificate is for another host",
+        "The dialed node's certificate must list the host in its node name as a subject alternative name. A common \
+         name is not enough.",
+        "Issue a certificate for the part after the @, for example with `beamline certs new --host HOST --out DIR`.",
+    ),
+    error(
+        "BL514",
+        Handshake,
+        "the client certificate is missing",
+        "The accepting node requires a certificate, and the dialing node sent none. A BEAM node also sends none if \
+         its certfile does not exist.",
+        "Set certfile and keyfile in the client options of the dialing node.",
+    ),
+    error(
+        "BL515",
+        Handshake,
+        "a certificate was rejected",
+        "The certificate is self-signed, is not allowed for both servers and clients, or does not name the dialed \
+         host. The rejecting node's log has the exact reason.",
+        "Use a certificate from the cluster's CA that names the host and allows serverAuth and clientAuth.",
+    ),
+    error(
+        "BL516",
+        Handshake,
+        "the TLS handshake failed",
+        "Usually the accepting node has no certificate, or the nodes have no cipher in common.",
+        "Set certfile in the node's server options, and allow an ECDHE cipher with AES-GCM or ChaCha20.",
+    ),
+    warning(
+        "BL517",
+        Handshake,
+        "the node's certificate needs renewal",
+        "The certificate that the node presented expires within 14 days. After that, nodes cannot connect to it.",
+        "Replace the node's certificate and key files. Nodes read them again without a restart.",
+    ),
+    error(
         "BL601",
         Mesh,
         "automatic connections are disabled",

@@ -69,6 +69,22 @@ pub(super) const CODES: &[Code] = &[
         "Correct the setting shown in the report.",
     ),
     error(
+        "BL110",
+        Config,
+        "the TLS settings are unusable",
+        "A TLS flag is missing, or the option file, a certificate or a key cannot be used. A running node logs this \
+         code when it keeps its previous certificates.",
+        "Correct the flag or the file that the message names. The key must be unencrypted and match the \
+         certificate.",
+    ),
+    warning(
+        "BL111",
+        Config,
+        "the local certificate needs renewal",
+        "The certificate has expired, or expires within 14 days. Open connections outlive it, but new ones fail.",
+        "Replace the certificate and key files. Nodes read them again without a restart.",
+    ),
+    error(
         "BL201",
         Dns,
         "cannot resolve the host",
