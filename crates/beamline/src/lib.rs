@@ -36,6 +36,7 @@
 //! | to | use |
 //! | --- | --- |
 //! | start a node | [`Node::builder`], or [`Node::from_env`] with an Elixir release's variables |
+//! | encrypt connections | [`Tls`](node::Tls) |
 //! | discover peers | [`Cluster`](cluster::Cluster) |
 //! | connect to a known node | [`Node::connect`] |
 //! | watch nodes connect and disconnect | [`Node::events`] |
@@ -77,7 +78,7 @@
 //!
 //! The feature `dns` adds DNS discovery and a host name resolver for static binaries. `kubernetes` adds discovery through
 //! the Kubernetes API. `cli` builds the `beamline` program, and `tool` builds a smaller version without the Kubernetes API,
-//! the observer and the web pages.
+//! the observer and the web pages. `tls` adds [encrypted connections](node::Tls).
 
 use std::error::Error as StdError;
 use std::fmt;

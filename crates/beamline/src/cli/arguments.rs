@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use beamline::flags::{ErlFlags, NodeFlags, TopologyFlags};
-use beamline::node::Cookie;
+use beamline::node::{Cookie, Environment, EnvironmentError, Tls};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use super::certs::CertsCommand;
 #[cfg(feature = "cli")]
 pub(crate) use super::{
     client::ClientArguments,
@@ -130,6 +131,9 @@ pub(crate) enum Command {
     /// Check Kubernetes manifests for clustering mistakes
     #[command(subcommand, name = "k8s")]
     K8s(K8sCommand),
+    /// Create certificates for TLS between nodes
+    #[command(subcommand)]
+    Certs(CertsCommand),
     /// Run a standalone node until you press Ctrl-C
     Node(NodeArguments),
     /// Show the settings that a node reads from the environment
@@ -269,9 +273,6 @@ pub(crate) struct ShellArguments {
     /// Run as a hidden node, which does not appear in Node.list(). Implied by --remsh
     #[arg(long)]
     pub(crate) hidden: bool,
-    /// Flags in erl syntax, such as '-dist_listen false -erl_epmd_port 9000'
-    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
-    pub(crate) erl: Option<ErlFlags>,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     /// Do not save the command history
@@ -437,7 +438,7 @@ pub(crate) struct CookieArguments {
     pub(crate) cookie_file: Option<PathBuf>,
 }
 
-/// The flags that control how a node's port is found.
+/// The flags that control how a node's port is found and connected to.
 #[derive(Debug, Args)]
 pub(crate) struct PortArguments {
     /// Port that epmd listens on [default: 4369]
@@ -446,6 +447,26 @@ pub(crate) struct PortArguments {
     /// Skip epmd and connect to nodes on this port
     #[arg(long, value_name = "PORT")]
     pub(crate) peer_port: Option<u16>,
+    /// Flags in erl syntax, such as '-proto_dist inet_tls -ssl_dist_optfile FILE'. ERL_AFLAGS is read too
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    pub(crate) erl: Option<ErlFlags>,
+}
+
+impl PortArguments {
+    /// Merges `--erl` with the environment's flags.
+    fn erl_flags(&self) -> Result<ErlFlags, EnvironmentError> {
+        Ok(self.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone()))
+    }
+
+    /// Returns the port from `--peer-port` or `-erl_epmd_port`.
+    pub(crate) fn fixed_port(&self) -> Option<u16> {
+        self.peer_port.or_else(|| self.erl_flags().ok()?.erl_epmd_port)
+    }
+
+    /// Loads the TLS settings, if the flags request TLS.
+    pub(crate) fn tls(&self) -> beamline::Result<Option<Tls>> {
+        Ok(Tls::from_flags(&self.erl_flags()?)?)
+    }
 }
 
 /// Parses a duration such as `500ms`, `5s` or `1m`. A number without a unit is in seconds.
@@ -468,7 +489,7 @@ pub(crate) fn tool_flags(name: &NameArguments, cookie: &CookieArguments, ports: 
         cookie: cookie.cookie.as_deref().map(Cookie::from),
         cookie_file: cookie.cookie_file.clone(),
         hidden: true,
-        erl: None,
+        erl: ports.erl.clone(),
         epmd_port: ports.epmd_port,
         peer_port: ports.peer_port,
     }
@@ -500,7 +521,7 @@ mod tests {
             .collect();
         let optional = if cfg!(feature = "cli") { &["observer", "dashboard", "notebook"][..] } else { &[] };
         let before = ["rpc", "shell", "nodes", "ping", "cluster", "doctor"];
-        assert_eq!(commands, [&before, optional, &["k8s", "node", "env", "epmd", "help"]].concat());
+        assert_eq!(commands, [&before, optional, &["k8s", "certs", "node", "env", "epmd", "help"]].concat());
         assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");
     }
 

@@ -48,7 +48,7 @@ pub(super) async fn start_client(arguments: ClientArguments, targets: &[NodeName
         cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
         cookie_file: arguments.cookie.cookie_file,
         hidden: !arguments.visible,
-        erl: None,
+        erl: arguments.ports.erl,
         epmd_port: arguments.ports.epmd_port,
         peer_port: arguments.ports.peer_port,
     };

@@ -1,12 +1,10 @@
 //! `beamline dashboard`: serves the web dashboard, using a hidden node to observe the cluster.
 
-use beamline::node::epmd::DEFAULT_PORT;
-use beamline_doctor::Options;
 use beamline_web::{MetricsRecorder, Web};
 
 use super::arguments::DashboardArguments;
 use super::client::start_client;
-use super::doctor::cookies;
+use super::doctor::connection_options;
 use super::exit::{Exit, fail};
 use super::site::SiteServer;
 use super::targets::resolve_targets;
@@ -21,14 +19,12 @@ pub(crate) async fn run(arguments: DashboardArguments) -> Exit {
 
 async fn prepare_and_serve(arguments: DashboardArguments) -> Result<(), Exit> {
     let server = SiteServer::new(&arguments.site).await?;
-    let epmd_port = arguments.client.ports.epmd_port.unwrap_or(DEFAULT_PORT);
     let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard")
         .await
         .map_err(|error| fail(&error, error.exit_code()))?;
     // Start recording first, because the node registers its metrics when it starts.
     let recording = MetricsRecorder::install().map_err(|error| fail(&error, Exit::Config))?;
-    let mut doctor = Options::new(cookies(&arguments.client.cookie));
-    (doctor.epmd_port, doctor.peer_port) = (epmd_port, arguments.client.ports.peer_port);
+    let doctor = connection_options(&arguments.client.cookie, &arguments.client.ports);
     let node = start_client(arguments.client, &targets, "dashboard").await?;
     let mut web = targets.into_iter().fold(Web::new(&node), Web::target);
     web = web.doctor(doctor).metrics(move || recording.render());

@@ -109,10 +109,8 @@ async fn examine(
 }
 
 fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, String> {
-    let mut options = Options::new(cookies(&arguments.cookie));
+    let mut options = connection_options(&arguments.cookie, &arguments.ports);
     options.own = local_name(arguments)?;
-    options.epmd_port = epmd_port;
-    options.peer_port = arguments.ports.peer_port;
     options.timeout = arguments.timeout;
     options.selection = Selection::new(&arguments.only, &arguments.skip).map_err(|error| error.to_string())?;
     let read = match &arguments.topologies.config {
@@ -124,6 +122,24 @@ fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, Strin
         Err(error) => options.wrong_topologies = Some(ErrorChain(&error).to_string()),
     }
     Ok(options)
+}
+
+/// Returns the options that determine how the doctor connects.
+pub(super) fn connection_options(cookie: &CookieArguments, ports: &PortArguments) -> Options {
+    let mut options = Options::new(cookies(cookie));
+    if cookie.cookie.is_none()
+        && let Some(given) = ports.erl.as_ref().and_then(|flags| flags.cookie.clone())
+    {
+        options.cookies.used = Some(CookieSource::new("-setcookie in --erl", given).in_the_open());
+        options.cookies.chosen = true;
+    }
+    options.epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
+    options.peer_port = ports.fixed_port();
+    match ports.tls() {
+        Ok(tls) => options.tls = tls,
+        Err(error) => options.tls_error = Some(error.to_string()),
+    }
+    options
 }
 
 /// Returns the node name from `--name` or `--sname`.
@@ -144,7 +160,7 @@ fn local_name(arguments: &DoctorArguments) -> Result<Option<NodeName>, String> {
 }
 
 /// Collects the cookies on this machine, in order of precedence.
-pub(super) fn cookies(arguments: &CookieArguments) -> Cookies {
+fn cookies(arguments: &CookieArguments) -> Cookies {
     let (given, file) = (arguments.cookie.as_deref(), arguments.cookie_file.as_deref());
     let mut found = cookie::find_all(given, file, |name| std::env::var(name).ok()).into_iter();
     let mut cookies = Cookies::default();

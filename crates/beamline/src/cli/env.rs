@@ -106,6 +106,9 @@ fn settings(
         flags.net_setuptime.map(|time| format!("{} s", time.as_secs())),
         "-kernel net_setuptime",
     );
+    add_if_set("TLS", flags.tls.then(|| yes_no(true)), "-proto_dist");
+    let option_file = flags.ssl_dist_optfile.as_ref().map(|path| path.display().to_string());
+    add_if_set("TLS option file", option_file, "-ssl_dist_optfile");
     let auto = flags.auto_connect.map(|auto| format!("{auto:?}").to_lowercase());
     add_if_set("connect automatically", auto, "-kernel dist_auto_connect");
     let prevent = flags.prevent_overlapping_partitions.map(yes_no);

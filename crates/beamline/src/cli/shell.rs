@@ -28,7 +28,7 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
         cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
         cookie_file: arguments.cookie.cookie_file,
         hidden: arguments.hidden || target.is_some(),
-        erl: arguments.erl,
+        erl: arguments.ports.erl,
         epmd_port: arguments.ports.epmd_port,
         peer_port: arguments.ports.peer_port,
     };

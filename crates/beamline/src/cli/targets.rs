@@ -1,10 +1,9 @@
 //! Resolves a command's target nodes. A name without a host refers to a local node, and no names means all local nodes.
 
 use beamline::flags::short_host;
-use beamline::node::Environment;
 use beamline::node::epmd::{DEFAULT_PORT, EpmdError};
 use beamline::proto::NodeName;
-use beamline_doctor::{find_local_node, local_nodes};
+use beamline_doctor::{find_local_node_with_tls, local_nodes_with_tls};
 
 use super::arguments::PortArguments;
 #[cfg(feature = "cli")]
@@ -43,7 +42,7 @@ pub(crate) async fn resolve_targets(
     if !nodes.is_empty() {
         return Ok(nodes);
     }
-    match local_nodes(epmd_port).await {
+    match local_nodes_with_tls(epmd_port, ports.tls().unwrap_or_default().as_ref()).await {
         Ok(nodes) if nodes.is_empty() => Err(TargetError::NoLocalNodes { port: epmd_port, command }),
         Ok(nodes) => Ok(nodes),
         Err(source) => Err(TargetError::Epmd { source, command }),
@@ -57,9 +56,9 @@ pub(crate) async fn resolve_targets(
 pub(crate) async fn full_name(name: &str, ports: &PortArguments) -> Result<NodeName, String> {
     if !name.contains('@') {
         let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
-        let in_environment = || Environment::read().ok()?.flags().erl_epmd_port;
-        let peer_port = ports.peer_port.or_else(in_environment);
-        if let Some(found) = find_local_node(name, epmd_port, peer_port).await {
+        // The command reports unusable settings when it connects.
+        let tls = ports.tls().unwrap_or_default();
+        if let Some(found) = find_local_node_with_tls(name, epmd_port, ports.fixed_port(), tls.as_ref()).await {
             return Ok(found);
         }
     }

@@ -88,7 +88,7 @@ pub enum FlagError {
     /// No usable cookie was found.
     #[error(transparent)]
     Cookie(#[from] CookieError),
-    /// The environment has an invalid value or requests TLS.
+    /// The environment has an invalid value.
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
 }
