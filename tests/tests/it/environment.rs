@@ -42,13 +42,13 @@ fn joins_elixir_using_only_release_variables() {
         until_true "$beamline" ping rust
         epmd -names | grep rust
         elixir --sname ex --cookie c -e 'IO.inspect({Node.connect(:rust@pc), Node.list()})'
-        ERL_FLAGS='-proto_dist inet_tls' "$beamline" node --name plain@127.0.0.1 2>&1 | grep -o 'requires TLS'
+        ERL_FLAGS='-proto_dist inet_tls' "$beamline" node --name plain@127.0.0.1 2>&1 | grep -o 'cannot use TLS'
         epmd -names | grep -c plain
     "#;
     Otp::Host.run("joins_elixir_using_only_release_variables", |_| {
         let stdout = run_on_machine("joins_elixir_using_only_release_variables", "pc", DEBIAN_HOSTS, script);
         let Some(stdout) = stdout else { return };
-        assert_eq!(stdout, "name rust at port 9100\n{true, [:rust@pc]}\nrequires TLS\n0\n");
+        assert_eq!(stdout, "name rust at port 9100\n{true, [:rust@pc]}\ncannot use TLS\n0\n");
     });
 }
 

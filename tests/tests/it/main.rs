@@ -49,4 +49,5 @@ mod simultaneous;
 mod slow_reader;
 mod terminal_observer;
 mod ticks;
+mod tls;
 mod traced;

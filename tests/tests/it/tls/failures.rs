@@ -1,0 +1,179 @@
+//! Each wrong set-up is reported with its code, whichever side dials, and without waiting for a timeout.
+
+use std::fs;
+use std::io::Read;
+use std::net::TcpStream;
+use std::time::Instant;
+
+use beamline::prelude::*;
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
+use whole_clusters::{Beam, DEADLINE, HOST, Otp, for_each_otp, unique};
+
+use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, wait_for_log};
+
+/// Half of the setup time, which leaves room for a busy machine.
+const LIMIT: Duration = Duration::from_millis(3500);
+
+/// Replaces the certificate with a modified one. It is self-signed unless `has_issuer` is set.
+fn reissue(fixture: &Fixture, files: Credentials, has_issuer: bool, change: fn(&mut CertificateParams)) -> Credentials {
+    let read = |file| fs::read_to_string(fixture.ca.path().join(file)).expect("a file");
+    let issuer =
+        Issuer::from_ca_cert_pem(&read("ca.crt"), KeyPair::from_pem(&read("ca.key")).expect("a key")).expect("a CA");
+    let (key, mut parameters) =
+        (KeyPair::generate().expect("a key"), CertificateParams::new([HOST.to_owned()]).expect("a host"));
+    parameters.subject_alt_names.push(SanType::DnsName(HOST.try_into().expect("a host")));
+    parameters.not_before = rcgen::date_time_ymd(2019, 1, 1);
+    change(&mut parameters);
+    let certificate = if has_issuer { parameters.signed_by(&key, &issuer) } else { parameters.self_signed(&key) };
+    files.edit("tls.crt", |_| certificate.expect("a certificate").pem()).edit("tls.key", |_| key.serialize_pem())
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    OtherCa,
+    Expired,
+    OtherHost,
+    ServerOnly,
+    SelfSigned,
+    NoCertificate,
+}
+
+fn faulty(fixture: &Fixture, otp: Otp, fault: Fault) -> Credentials {
+    let files = fixture.issue(otp);
+    match fault {
+        Fault::OtherCa => {
+            Fixture::new().issue(otp).edit("ca.crt", |_| fs::read_to_string(files.path("ca.crt")).expect("a CA"))
+        }
+        Fault::Expired => reissue(fixture, files, true, |new| new.not_after = rcgen::date_time_ymd(2020, 1, 1)),
+        Fault::OtherHost => fixture.issue_for(otp, "other.test", "100"),
+        Fault::ServerOnly => {
+            reissue(fixture, files, true, |new| new.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth])
+        }
+        Fault::SelfSigned => {
+            reissue(fixture, files, false, |new| new.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained))
+        }
+        Fault::NoCertificate => {
+            files.edit("ssl_dist.conf", |text| text.replace("{certfile", "%").replace("{keyfile", "%"))
+        }
+    }
+}
+
+/// Checks what a node and the doctor report when they dial `peer` with `flags`.
+#[track_caller]
+fn assert_dial_fails(fixture: &Fixture, flags: &str, peer: &str, code: &str) {
+    let flags = format!("-setcookie {COOKIE} {flags}");
+    let guest = Node::guest(&peer.parse().expect("a name")).epmd(beamline::node::Epmd::on_port(fixture.epmd.port()));
+    let started = Instant::now();
+    let error =
+        fixture.runtime.block_on(guest.erl_flags(flags.parse().expect("flags")).start()).expect_err(code).to_string();
+    println!("{:?}: {error}", started.elapsed());
+    assert!(error.contains(code) && started.elapsed() < LIMIT, "expected {code}");
+    let (exit, report) = fixture.run(&["doctor", peer, "--erl", &flags]);
+    assert!(exit == 1 && report.contains(code), "{report}");
+}
+
+/// Checks what a node with `flags` logs when `beam` dials it.
+#[track_caller]
+fn assert_accept_fails(fixture: &Fixture, flags: &str, beam: &mut Beam, code: &str) {
+    let name = unique("rust");
+    let (program, started) = (fixture.program(&name, flags), Instant::now());
+    assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "false");
+    wait_for_log(&program, " (BL");
+    println!("{:?}: {}", started.elapsed(), program.log().lines().last().unwrap_or_default());
+    assert!(program.log().contains(code) && started.elapsed() < LIMIT, "expected {code}");
+}
+
+fn reports_why_the_peer_rejects_us(otp: Otp) {
+    let fixture = Fixture::new();
+    let files = fixture.issue(otp);
+    let mut beam = fixture.beam(&files);
+    assert_dial_fails(&fixture, "", beam.name(), "BL508");
+    assert_accept_fails(&fixture, "", &mut beam, "BL508");
+    let valid = fixture.issue(Otp::Host);
+    assert_dial_fails(&fixture, &format!("{} -setcookie other", valid.flags()), beam.name(), "BL501");
+    for versions in [BOTH_VERSIONS, "['tlsv1.2']"] {
+        let own = |fault| faulty(&fixture, Otp::Host, fault).versions(versions);
+        for (fault, code) in [
+            (Fault::OtherCa, "BL511"),
+            (Fault::Expired, "BL512"),
+            (Fault::NoCertificate, "BL514"),
+            (Fault::ServerOnly, "BL515"),
+            (Fault::SelfSigned, "BL515"),
+        ] {
+            assert_dial_fails(&fixture, &own(fault).flags(), beam.name(), code);
+        }
+        for (fault, code) in [(Fault::OtherCa, "BL511"), (Fault::Expired, "BL512"), (Fault::OtherHost, "BL515")] {
+            assert_accept_fails(&fixture, &own(fault).flags(), &mut beam, code);
+        }
+    }
+}
+
+fn reports_a_plain_peer_and_an_old_version(otp: Otp) {
+    let fixture = Fixture::new();
+    let (own, old) = (fixture.issue(Otp::Host).versions("['tlsv1.3']"), fixture.issue(otp).versions("['tlsv1.2']"));
+    let plain = Beam::start(otp, &unique("plain"), fixture.epmd.port(), COOKIE);
+    for (mut beam, code) in [(plain, "BL509"), (fixture.beam(&old), "BL510")] {
+        assert_dial_fails(&fixture, &own.flags(), beam.name(), code);
+        assert_accept_fails(&fixture, &own.flags(), &mut beam, code);
+    }
+}
+
+fn long_reports_why_we_reject_the_peer(otp: Otp) {
+    let fixture = Fixture::new();
+    let own = fixture.issue(Otp::Host);
+    for (fault, dialing, accepting) in [
+        (Fault::OtherCa, Some("BL511"), Some("BL511")),
+        (Fault::Expired, Some("BL512"), Some("BL512")),
+        (Fault::OtherHost, Some("BL513"), None),
+        (Fault::ServerOnly, None, Some("BL515")),
+        (Fault::SelfSigned, Some("BL515"), Some("BL515")),
+        (Fault::NoCertificate, Some("BL516"), Some("BL514")),
+    ] {
+        let files = faulty(&fixture, otp, fault);
+        let mut beam = fixture.beam(&files);
+        if let Some(code) = dialing {
+            assert_dial_fails(&fixture, &own.flags(), beam.name(), code);
+        }
+        if let Some(code) = accepting {
+            assert_accept_fails(&fixture, &own.flags(), &mut beam, code);
+        }
+    }
+}
+
+#[test]
+fn rust_nodes_reject_each_other() {
+    let fixture = Fixture::new();
+    let own = fixture.issue(Otp::Host);
+    let (plain, good) = (fixture.start(Node::builder(unique("plain"))), fixture.rust(&own));
+    assert_dial_fails(&fixture, &own.flags(), plain.name().as_str(), "BL509");
+    assert_dial_fails(&fixture, "", good.name().as_str(), "BL508");
+    for (fault, code) in [(Fault::OtherCa, "BL511"), (Fault::Expired, "BL512"), (Fault::OtherHost, "BL513")] {
+        let files = faulty(&fixture, Otp::Host, fault);
+        assert_dial_fails(&fixture, &own.flags(), fixture.rust(&files).name().as_str(), code);
+    }
+    for (fault, code) in [(Fault::OtherCa, "BL511"), (Fault::NoCertificate, "BL514"), (Fault::ServerOnly, "BL515")] {
+        assert_dial_fails(&fixture, &faulty(&fixture, Otp::Host, fault).flags(), good.name().as_str(), code);
+    }
+}
+
+#[test]
+fn disabling_the_host_check_still_checks_the_ca() {
+    let fixture = Fixture::new();
+    let own = fixture.issue(Otp::Host).option("{server_name_indication, disable}");
+    let [other_host, other_ca] = [Fault::OtherHost, Fault::OtherCa].map(|fault| faulty(&fixture, Otp::Host, fault));
+    fixture.connect(&fixture.rust(&own), fixture.rust(&other_host).name());
+    assert_dial_fails(&fixture, &own.flags(), fixture.rust(&other_ca).name().as_str(), "BL511");
+}
+
+#[test]
+fn closes_a_silent_client_after_the_setup_time() {
+    let fixture = Fixture::new();
+    let own = fixture.issue(Otp::Host);
+    let flags = format!("{} -kernel net_setuptime 1", own.flags()).parse().expect("flags");
+    let node = fixture.start(Node::builder(unique("rust")).erl_flags(flags));
+    let mut client = TcpStream::connect((HOST, node.port().expect("a port"))).expect("a connection");
+    client.set_read_timeout(Some(DEADLINE)).expect("a timeout");
+    assert_eq!(client.read(&mut [0]).expect("a close"), 0);
+}
+
+for_each_otp!(reports_why_the_peer_rejects_us, long_reports_why_we_reject_the_peer; long: reports_a_plain_peer_and_an_old_version);
