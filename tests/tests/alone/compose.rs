@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -82,6 +83,29 @@ fn long_docker_cluster_recovers_from_failures() {
     check_failure_recovery(&compose);
     check_rolling_restart(&compose);
     check_elixir_container(&compose);
+}
+
+#[test]
+fn long_six_containers_connect_over_tls() {
+    let (folder, deploy) =
+        (tempfile::tempdir().expect("a folder"), Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy"));
+    let files = ["compose.yaml", "compose.tls.yaml"].map(|name| {
+        fs::copy(deploy.join(name), folder.path().join(name)).expect("a copy");
+        folder.path().join(name)
+    });
+    let certs = folder.path().join("certs");
+    for host in APPS.iter().chain(&["notebook"]).map(|service| format!("{service}.docker")) {
+        let mut create = Command::new(path("beamline"));
+        create.args(["certs", "new", "--install-dir", "/etc/dist", "--host", &host, "--out"]).arg(&certs);
+        assert!(create.output().expect("beamline should run").status.success());
+        // Unlike `chown`, this does not need root.
+        fs::set_permissions(certs.join(host).join("tls.key"), fs::Permissions::from_mode(0o644)).expect("a key");
+    }
+    let Some(compose) = Compose::up("long_six_containers_connect_over_tls", &[&files[0], &files[1]]) else { return };
+    wait_for_mesh(TIMEOUT);
+    wait_until_healthy(&compose);
+    let report = docker(&["exec", &compose.container("notebook"), "beamline", "doctor", "-v", "app-a1@app-a1.docker"]);
+    assert!(report.contains("the node's certificate expires in"), "{report}");
 }
 
 /// Starts the six nodes of the compose file and waits until they are connected.
