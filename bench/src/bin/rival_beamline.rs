@@ -29,7 +29,8 @@ fn main() -> ExitCode {
 
 fn builder(role: &str) -> NodeBuilder {
     let name = format!("beamline_{role}_{}@127.0.0.1", std::process::id());
-    Node::builder(name).cookie(COOKIE).epmd(Epmd::from_env())
+    let flags = std::env::var("ERL_FLAGS").unwrap_or_default().parse().expect("the driver sets valid flags");
+    Node::builder(name).cookie(COOKIE).epmd(Epmd::from_env()).erl_flags(flags)
 }
 
 async fn serve() -> Result<(String, Node), Error> {

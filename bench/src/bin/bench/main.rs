@@ -13,6 +13,7 @@ mod peer;
 mod results;
 mod rounds;
 mod table;
+mod tls;
 
 use std::process::ExitCode;
 
@@ -26,6 +27,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   calls     Call latency and throughput, compared with every rival
   mixed     Calls from Rust to OTP and from OTP to Rust
   oneway    One-way messages to a remote process
+  tls       Calls and large messages over TLS, compared with OTP over TLS
   connect   Time to connect to a node, including the epmd lookup
   memory    Memory used by an idle node and an idle connection
   mesh      Time to form a full mesh of nodes on this machine
@@ -78,7 +80,7 @@ fn main() -> ExitCode {
 }
 
 fn parse(arguments: &[String]) -> Result<(Vec<&'static str>, Options), String> {
-    const SUITES: [&str; 7] = ["calls", "mixed", "oneway", "connect", "memory", "mesh", "names"];
+    const SUITES: [&str; 8] = ["calls", "mixed", "oneway", "tls", "connect", "memory", "mesh", "names"];
     let mut options = Options { rounds: 5, callers: vec![1, 16, 64, 256], quick: false };
     let mut suites = Vec::new();
     let mut rest = arguments.iter();
@@ -115,6 +117,7 @@ fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
             "calls" => calls::calls(&testbed, options, &mut section)?,
             "mixed" => calls::mixed(&testbed, options, &mut section)?,
             "oneway" => one_way::one_way(&testbed, options, &mut section)?,
+            "tls" => tls::tls(&testbed, options, &mut section)?,
             "connect" => one_way::connect(&testbed, options, &mut section)?,
             "memory" => memory::memory(&testbed, options, &mut section)?,
             "names" => names::names(&testbed, options, &mut section)?,

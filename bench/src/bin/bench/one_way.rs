@@ -123,6 +123,6 @@ fn connect_after(pause: u64, testbed: &Testbed, options: &Options, results: &mut
     Ok(())
 }
 
-fn two_cores() -> &'static str {
+pub fn two_cores() -> &'static str {
     if crate::machine::cores() == 1 { "0" } else { "0,1" }
 }

@@ -38,6 +38,8 @@ pub enum Network {
     Loopback,
     /// A private loopback without delayed ACKs, so that programs that omit TCP_NODELAY do not stall.
     QuickAck,
+    /// Loopback, with distribution over TLS.
+    Tls,
 }
 
 /// The benchmark environment: available programs, epmd instances and networks.
@@ -105,8 +107,13 @@ impl Testbed {
         CpuMeter::start(processes.into_iter().chain(self.epmds.iter().map(Peer::id)).collect())
     }
 
+    /// Returns the folder for the certificates and `tls.conf`.
+    pub fn tls_folder(&self) -> PathBuf {
+        self.folder.join("tls")
+    }
+
     fn has_network(&self, network: Network) -> bool {
-        network == Network::Loopback || self.quick_ack.is_some()
+        network != Network::QuickAck || self.quick_ack.is_some()
     }
 
     /// Returns whether this rival can run on this machine.
@@ -148,6 +155,10 @@ impl Testbed {
             }
             None => Command::new(program),
         };
+        if network == Network::Tls {
+            let options = self.tls_folder().join("tls.conf");
+            command.env("ERL_FLAGS", format!("-proto_dist inet_tls -ssl_dist_optfile {}", options.display()));
+        }
         command.env("ERL_EPMD_PORT", self.epmd_port.to_string());
         command
     }
