@@ -96,7 +96,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A bare `:ok` or `:error` deserializes as if it contained `nil`, provided that the type accepts `nil`. `{:ok, a, b}`
+//! A bare `:ok` or `:error` has no value, so it only deserializes as `Ok(())` or `Err(())`. `{:ok, a, b}`
 //! deserializes as `Ok((a, b))`. serde identifies `Result` only by name, so these rules also apply to the `Ok(value)`
 //! and `Err(value)` variants of your own enum if it is named `Result`.
 //!

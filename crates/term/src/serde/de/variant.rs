@@ -116,16 +116,11 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
         let is_result = self.variant_name.result.is_some();
-        self.read(|decoder, remaining| {
-            let count = || de::Error::custom(format_args!("expected 1 value, found {remaining}"));
-            match remaining {
-                1 => seed.deserialize(Deserializer::new(decoder)),
-                0 if is_result => {
-                    seed.deserialize(IntoDeserializer::<Error>::into_deserializer(())).map_err(|_| count())
-                }
-                remaining if is_result => seed.deserialize(ResultValues { decoder, remaining }),
-                _ => Err(count()),
-            }
+        self.read(|decoder, remaining| match remaining {
+            1 => seed.deserialize(Deserializer::new(decoder)),
+            0 if is_result => seed.deserialize(NoValue),
+            remaining if is_result => seed.deserialize(ResultValues { decoder, remaining }),
+            _ => Err(de::Error::custom(format_args!("expected 1 value, found {remaining}"))),
         })
     }
 
@@ -138,6 +133,34 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
             1 => Deserializer::new(decoder).fields("", fields, visitor),
             remaining => Err(de::Error::custom(format_args!("expected 1 value (a map), found {remaining}"))),
         })
+    }
+}
+
+/// A deserializer for the missing value of a bare `:ok` or `:error`. Only types that hold no data accept it.
+struct NoValue;
+
+impl<'de> de::Deserializer<'de> for NoValue {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        Err(Error::mismatch("a tuple with a value", "a bare atom (use `()` as its type in the `Result`)"))
+    }
+
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option newtype_struct seq
+        tuple tuple_struct map struct enum identifier
     }
 }
 

@@ -31,9 +31,21 @@ fn accepts_alternative_representations() {
     }
     read::<()>(term!(:ok)).unwrap();
     assert_eq!(read::<Result<i64, ()>>(term!(:error)).unwrap(), Err(()));
-    assert_eq!(read::<Result<Term, Term>>(term!(:error)).unwrap(), Err(term!(nil)));
     assert_eq!(read::<Reply<(i64, String)>>(term!({:ok, 1, "x"})).unwrap(), Ok((1, "x".into())));
     assert_eq!(read::<Result<i64, Term>>(term!({:error, :a, [1]})).unwrap(), Err(term!({:a, [1]})));
+}
+
+#[test]
+fn bare_atom_is_not_read_as_nil() {
+    for bare in [term!(:ok), term!(:error)] {
+        let errors = [
+            read::<Result<Atom, Atom>>(bare.clone()).unwrap_err(),
+            read::<Result<Term, Term>>(bare.clone()).unwrap_err(),
+            read::<Result<Option<u8>, u64>>(bare.clone()).unwrap_err(),
+        ];
+        let expected = format!("{bare}: expected a tuple with a value, found a bare atom");
+        assert!(errors.iter().all(|error| error.to_string().starts_with(&expected)), "{errors:?}");
+    }
 }
 
 #[test]
@@ -42,7 +54,6 @@ fn rejects_invalid_results() {
     assert_eq!(message(term!(:timeout)), "expected :ok or :error, found the atom :timeout at byte 1");
     assert_eq!(message(term!({:timeout, 1})), "expected :ok or :error, found the atom :timeout at byte 3");
     assert_eq!(message(term!({:ok, "x"})), ":ok: expected i64, found the binary \"x\" at byte 7");
-    assert_eq!(message(term!(:ok)), ":ok: expected 1 value, found 0 at byte 5");
     assert_eq!(message(term!({:ok, 1, 2})), ":ok: expected i64, found a list or tuple at byte 7");
     let error = to_bytes(&Reply::Ok(f64::NAN)).unwrap_err().to_string();
     assert_eq!(error, ":ok: cannot serialize NaN: Erlang floats must be finite");
