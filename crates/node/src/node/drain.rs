@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use super::Node;
 use crate::actor::gen_server::wait_for_exit;
-use crate::process::ProcessState;
+use crate::process::{EntryPoint, ProcessState};
 use crate::stopped::StopReason;
 
 /// How long a draining node keeps accepting calls while its peers learn that it has released its names. Capped at a
@@ -37,7 +37,8 @@ impl Node {
     ///
     /// 1. Discovery stops dialing and sending heartbeats. The node releases its `global` names, which NodeRegistry
     ///    uses, and its processes leave their `pg` groups. While its peers learn of this, it keeps accepting calls for
-    ///    500 ms, or a quarter of `limit` if that is shorter.
+    ///    500 ms, or a quarter of `limit` if that is shorter. A [singleton](crate::ChildSpec::singleton) keeps its
+    ///    name until step 3.
     /// 2. The node refuses new calls. They have not run, so they can safely be retried on another node. Elixir gets the
     ///    error `{:erpc, :draining}` from `:erpc.call`, `{:badrpc, {:EXIT, :draining}}` from `:rpc.call`, and an exit
     ///    with `:noproc` from `GenServer.call`. Rust gets an error for which
@@ -126,6 +127,8 @@ async fn release_names(node: &Node) {
             .names()
             .into_iter()
             .filter(|(_, pid)| pid.node() == node.name().as_atom())
+            // A singleton keeps its name until it has stopped, or it would run on two nodes.
+            .filter(|(_, pid)| !global.is_elected(pid))
             .map(|(name, _)| name)
             .collect();
         if names.is_empty() || node.context().is_stopping() {
@@ -160,7 +163,9 @@ fn idle(node: &Node) -> Option<u64> {
 async fn shut_servers_down(node: &Node) {
     let servers: Vec<Arc<ProcessState>> =
         node.processes().table().in_order().into_iter().filter(|process| process.entry_point.is_server()).collect();
-    let pids: HashSet<&Pid> = servers.iter().map(|process| &process.pid).collect();
+    let all = node.processes().table().all();
+    let singletons = all.iter().filter(|process| process.entry_point == EntryPoint::SINGLETON);
+    let pids: HashSet<&Pid> = servers.iter().chain(singletons).map(|process| &process.pid).collect();
     for process in servers.iter().rev().filter(|process| !pids.contains(&process.parent)) {
         wait_for_exit(node.calls(), (&process.pid).into(), Some("shutdown".into())).await;
     }

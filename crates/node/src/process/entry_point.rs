@@ -23,6 +23,9 @@ pub(crate) enum EntryPoint {
 }
 
 impl EntryPoint {
+    /// The process that starts and stops a singleton for its supervisor.
+    pub(crate) const SINGLETON: EntryPoint = EntryPoint::service("singleton");
+
     /// Returns the entry point for a closure.
     pub(crate) fn of<F>() -> EntryPoint {
         EntryPoint::Closure(std::any::type_name::<F>())

@@ -60,7 +60,7 @@ impl fmt::Debug for ChildSpec {
 }
 
 impl ChildSpec {
-    fn new(id: String, start: impl Fn(&Process) -> StartFuture + Send + Sync + 'static) -> ChildSpec {
+    pub(super) fn new(id: String, start: impl Fn(&Process) -> StartFuture + Send + Sync + 'static) -> ChildSpec {
         let shutdown = Shutdown::Timeout(Duration::from_secs(5));
         ChildSpec { id, restart: Restart::Permanent, shutdown, is_supervisor: false, start: Arc::new(start) }
     }

@@ -4,6 +4,7 @@
 //! carries out its effects. Lookups read a lock-free table that the process maintains.
 
 mod audit;
+mod election;
 mod lock;
 mod registry;
 mod server;

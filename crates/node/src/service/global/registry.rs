@@ -6,6 +6,7 @@ use beamline_proto::NodeName;
 use beamline_proto::global::{Completion, LockId, Method};
 use beamline_term::{Pid, Term};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use super::Resolve;
 use crate::call::Calls;
@@ -62,6 +63,8 @@ pub(crate) struct NameRegistry {
     pub(super) server: OnceLock<Arc<ProcessState>>,
     /// The functions that this program has passed as [`Resolve::Function`].
     resolvers: papaya::HashSet<FunctionName>,
+    /// The local processes that hold the name of a singleton, and since when.
+    pub(super) elected: papaya::HashMap<Pid, Instant>,
 }
 
 impl NameRegistry {
@@ -75,6 +78,7 @@ impl NameRegistry {
                 changed: watch::Sender::new(()),
                 server: OnceLock::new(),
                 resolvers: papaya::HashSet::new(),
+                elected: papaya::HashMap::new(),
             },
             receiver,
         )

@@ -1,0 +1,119 @@
+//! Elects the holder of a singleton's name, and keeps the older holder when two partitions merge.
+//!
+//! Nodes compare durations instead of timestamps, so their clocks need not agree.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_proto::NodeName;
+use beamline_term::{Pid, Term, atom};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::info;
+
+use super::{Global, NameRegistry, RegisterError, Resolve};
+use crate::call::Call;
+use crate::functions::{Access, Module, Raise};
+
+const MODULE: &str = "Elixir.Beamline.Singleton";
+/// The pause after a failed registration.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How long the other holder's node gets to report its age. `global` is locked during that time.
+const AGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A guard that records a process as the holder of a singleton's name.
+pub(crate) struct Tenure {
+    registry: Arc<NameRegistry>,
+    pid: Pid,
+}
+
+impl Tenure {
+    fn start(registry: &Arc<NameRegistry>, pid: &Pid) -> Tenure {
+        registry.elected.pin().insert(pid.clone(), Instant::now());
+        Tenure { registry: Arc::clone(registry), pid: pid.clone() }
+    }
+}
+
+impl Drop for Tenure {
+    fn drop(&mut self) {
+        self.registry.elected.pin().remove(&self.pid);
+    }
+}
+
+impl Global {
+    /// Returns the functions that a node must export before it calls [`win`](Global::win).
+    pub(crate) fn election_modules(&self) -> [Module; 2] {
+        // The node owns its functions, so strong references would form a cycle.
+        let weak = Arc::downgrade(&self.registry);
+        let upgrade = move || weak.upgrade().ok_or_else(|| Raise::exit("shutdown"));
+        let registry = upgrade.clone();
+        let age = move |pid: Pid| ready(registry().map(|registry| local_age(&registry, &pid)));
+        let resolver = move |name: Term, theirs: Pid, ours: Pid| {
+            let registry = upgrade();
+            async move { Ok(resolve(&*registry?, &name, theirs, ours).await) }
+        };
+        [
+            Module::new(MODULE).function("age", age),
+            Module::new(MODULE).function("resolve", resolver).access(Access::Local),
+        ]
+    }
+
+    /// Waits until `name` is free and registers `pid` under it. Returns `None` if the node drains or stops.
+    pub(crate) async fn win(&self, name: &Term, pid: &Pid) -> Option<Tenure> {
+        let resolve = Resolve::Function((MODULE, "resolve").into());
+        loop {
+            // A node that has just connected may hold the name.
+            self.sync().await;
+            if let Some(holder) = self.whereis(name) {
+                info!("singleton {name} runs on {}, standing by", holder.node());
+                self.wait_for_release(name, &holder).await;
+                continue;
+            }
+            let tenure = Tenure::start(&self.registry, pid);
+            match self.register_with(name.clone(), pid, &resolve).await {
+                Ok(()) => return Some(tenure),
+                Err(RegisterError::Stopped { .. }) => return None,
+                Err(_) => sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+
+    /// Waits until `holder` no longer has `name`.
+    pub(crate) async fn wait_for_release(&self, name: &Term, holder: &Pid) {
+        let mut changes = self.registry.changed.subscribe();
+        // The registry owns the sender, so this cannot fail.
+        let _ = changes.wait_for(|()| self.whereis(name).as_ref() != Some(holder)).await;
+    }
+
+    /// Returns whether a local process holds the name of a singleton.
+    pub(crate) fn is_elected(&self, pid: &Pid) -> bool {
+        self.registry.elected.pin().contains_key(pid)
+    }
+}
+
+/// Stops the newer holder and returns the older one. A holder whose node does not reply counts as newer.
+async fn resolve(registry: &NameRegistry, name: &Term, theirs: Pid, ours: Pid) -> Pid {
+    let their_age = timeout(AGE_TIMEOUT, remote_age(registry, &theirs)).await.ok().flatten();
+    let (winner, loser) = if their_age > local_age(registry, &ours) { (theirs, ours) } else { (ours, theirs) };
+    // Highlander stops its child in response to this reason. Any other process might trap and ignore it.
+    let is_highlander = matches!(name.as_tuple(), Some([module, _]) if module.is_atom("Elixir.Highlander"));
+    let reason = Term::atom(if is_highlander { "name_conflict" } else { "kill" });
+    let processes = registry.processes();
+    processes.exit(processes.caller_process(), &loser, &reason);
+    winner
+}
+
+/// Returns the milliseconds for which a local process has held its name.
+fn local_age(registry: &NameRegistry, pid: &Pid) -> Option<u64> {
+    registry.elected.pin().get(pid).and_then(|since| since.elapsed().as_millis().try_into().ok())
+}
+
+/// Like [`local_age`], for a remote process. An Elixir process does not record this, so its node's uptime is used.
+async fn remote_age(registry: &NameRegistry, pid: &Pid) -> Option<u64> {
+    let (calls, node) = (registry.calls(), NodeName::from_atom(pid.node()).ok()?);
+    if let Ok(age) = Call::function(calls, &node, (MODULE, "age").into(), &(pid,)).await {
+        return age;
+    }
+    let uptime = Call::<(u64, u64)>::function(calls, &node, ("erlang", "statistics").into(), &(atom("wall_clock"),));
+    uptime.await.ok().map(|(total, _)| total)
+}
