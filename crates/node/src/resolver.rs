@@ -52,6 +52,10 @@ impl Route {
 ///     _ => Err(io::Error::other("not on the list")),
 /// });
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot resolve node names",
+    note = "a resolver returns `io::Result<Route>`: `async |peer: NodeName| Ok(Route::port(address, 9000))`"
+)]
 pub trait Resolver: Send + Sync + 'static {
     /// Returns the addresses of a node. The implementation needs no timeout, because each lookup is limited by
     /// [`setup_time`](crate::Limits::setup_time).

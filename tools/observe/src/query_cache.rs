@@ -126,6 +126,10 @@ impl QueryCache {
 }
 
 /// A query that runs on a cache miss.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot fetch a `{T}`",
+    note = "pass a closure whose future returns `Result<{T}, QueryError>`: `|| async {{ Ok(value) }}`"
+)]
 pub trait Fetch<T> {
     /// Queries the node. This is only called if the cache has no fresh result.
     fn ask(self) -> impl Future<Output = Result<T, QueryError>> + Send;

@@ -18,6 +18,10 @@ use crate::io_client::Line;
 const HISTORY_SIZE: usize = 20;
 
 /// The input and output of running expressions.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot receive the output of a prompt",
+    note = "an output needs `write`: `impl Output for Log {{ async fn write(&mut self, text: &[u8]) {{ .. }} }}`"
+)]
 pub trait Output: Send {
     /// Writes output. It is UTF-8 unless the expression wrote raw bytes.
     fn write(&mut self, text: &[u8]) -> impl Future<Output = ()> + Send;

@@ -323,6 +323,10 @@ impl Strategy for Gossip {
 }
 
 /// A datagram socket that reaches all nodes of a topology, for [`Gossip::run_on`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot carry gossip",
+    note = "a socket needs `send` and `receive`: `impl GossipSocket for MySocket {{ .. }}`"
+)]
 pub trait GossipSocket: Send + 'static {
     /// Sends a datagram to all nodes.
     fn send(&mut self, packet: &[u8]) -> impl Future<Output = io::Result<()>> + Send;

@@ -83,6 +83,10 @@ pub type StartFailure = Box<dyn Error + Send + Sync>;
 /// A method of discovering the nodes of a cluster. See the [module documentation](self) for an example.
 ///
 /// The [`Any`] bound lets you downcast a topology's strategy to its concrete type.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a discovery strategy",
+    note = "implement `cluster::Strategy`, or use a built-in one: `Topology::new(\"app\", Epmd::new(hosts))`"
+)]
 pub trait Strategy: Any + fmt::Debug + Send + Sync {
     /// Returns the strategy's display name. Built-in strategies return the name of the matching Elixir module.
     fn name(&self) -> &str;

@@ -92,6 +92,10 @@ impl fmt::Debug for Incoming {
 }
 
 /// A way to open and accept connections. Set it with [`NodeBuilder::transport`](crate::NodeBuilder::transport).
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a transport",
+    note = "implement `Transport`, or use a built-in one: `builder.transport(Memory::new())`"
+)]
 pub trait Transport: Send + Sync + 'static {
     /// Returns the size of the length prefix on handshake packets.
     fn framing(&self) -> Framing {
@@ -111,6 +115,10 @@ pub trait Transport: Send + Sync + 'static {
 }
 
 /// A source of incoming connections. Dropping it stops listening.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot accept connections for a transport",
+    note = "a listener needs `address` and `accept`: `impl Listener for MyListener {{ .. }}`"
+)]
 pub trait Listener: Send + 'static {
     /// Returns the local address, including the selected port.
     fn address(&self) -> SocketAddr;

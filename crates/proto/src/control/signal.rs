@@ -8,6 +8,10 @@ use super::{Control, PayloadPosition, SpawnOptions, SpawnRequest, Target};
 use crate::flags::Flags;
 
 /// A signal that can be encoded as a control message.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a control message",
+    note = "pass a `Control`, such as `Control::Exit {{ from, to }}`"
+)]
 pub trait Signal {
     /// Appends the control tuple in the newest form that `flags` allow, stopping where the payload starts.
     fn encode(&self, out: &mut Vec<u8>, flags: Flags) -> PayloadPosition;

@@ -17,6 +17,10 @@ use super::{marker, passthrough};
 use crate::Binary;
 
 /// A type that this module can serialize as a binary.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be encoded as a binary",
+    note = "the field must hold bytes, such as `Vec<u8>`, `[u8; 16]`, `&[u8]` or `Option<Bytes>`"
+)]
 pub trait ByteString<'de>: Sized {
     /// Returns the bytes, or `None` for an empty `Option`.
     fn as_bytes(&self) -> Option<&[u8]>;

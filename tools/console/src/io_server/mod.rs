@@ -22,6 +22,10 @@ use request::{Characters, Request, error_reply};
 pub type ReadLineFuture = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
 /// A terminal, or anything else that can show output and provide input.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an I/O device",
+    note = "a device prints text: `impl Device for Screen {{ fn print(&self, text: &str) {{ .. }} }}`"
+)]
 pub trait Device: Send + Sync + 'static {
     /// Prints text.
     fn print(&self, text: &str);

@@ -12,6 +12,10 @@ use crate::value::Value;
 ///
 /// See the [crate documentation](crate) for an example. Dropping the future returned by [`Session::run`] cancels the
 /// evaluation at any point.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot host the evaluator",
+    note = "a host needs `call` and `output`: `impl Host for MyHost {{ .. }}`"
+)]
 pub trait Host {
     /// Calls a function that is not built in: either a function on the target node or a host helper.
     fn call(&mut self, call: Call) -> impl Future<Output = Result<Term, Exception>> + Send;

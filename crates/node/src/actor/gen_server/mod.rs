@@ -106,6 +106,10 @@ pub(crate) use system::SystemState;
 /// A peer cannot crash a server by sending an invalid message, whereas an OTP server would exit with `function_clause`.
 /// A call that cannot be decoded as [`Call`](GenServer::Call) gets the reply `{:error, {:badarg, message}}`. Other
 /// invalid messages are logged and dropped.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a server",
+    note = "a server needs `Call`, `Reply`, `Cast`, `Info` and `call`: `impl GenServer for Counter {{ .. }}`"
+)]
 pub trait GenServer: Sized + Send + 'static {
     /// The type of call requests. Use `Term` to accept anything.
     type Call: DeserializeOwned + Send;
