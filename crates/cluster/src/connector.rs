@@ -50,6 +50,10 @@ use beamline_node::{Cause, ConnectError, Module, Node, NodeSet};
 use beamline_proto::{Creation, NodeName};
 
 /// The node operations that the reconciler uses. See the [module documentation](self) for an example.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot connect a cluster",
+    note = "pass a reference to a `Node`, or to a type that implements `Connector`: `Cluster::from_env(&node)`"
+)]
 pub trait Connector: Clone + Send + Sync + 'static {
     /// The error for a failed connect or disconnect. It is written to the log.
     type Error: Error + Send + Sync + 'static;
@@ -67,6 +71,12 @@ pub trait Connector: Clone + Send + Sync + 'static {
 
     /// Completes once a connection has opened or closed since this call. Spurious wake-ups are harmless.
     fn changes(&self) -> impl Future<Output = ()> + Send + 'static;
+
+    /// Completes once any visible node is connected. With the default implementation,
+    /// [`Cluster::joined`](crate::Cluster::joined) only notices nodes that a topology has discovered.
+    fn first_peer(&self) -> impl Future<Output = ()> + Send + 'static {
+        std::future::pending()
+    }
 
     /// Completes when the node starts to leave its cluster. Its topologies then stop, and its connections stay open.
     fn leaving(&self) -> impl Future<Output = ()> + Send + 'static {
@@ -151,6 +161,19 @@ impl Connector for Node {
 
     fn leaving(&self) -> impl Future<Output = ()> + Send + 'static {
         self.draining()
+    }
+
+    fn first_peer(&self) -> impl Future<Output = ()> + Send + 'static {
+        let node = self.weak();
+        async move {
+            loop {
+                let changed = Connector::changes(&node);
+                if !node.list().is_empty() {
+                    return;
+                }
+                changed.await;
+            }
+        }
     }
 
     async fn connect(&self, node: &NodeName) -> Result<(), ConnectError> {

@@ -29,6 +29,7 @@ pub mod connector;
 mod deprecated;
 mod error;
 mod events;
+mod join;
 pub mod metrics;
 mod module;
 pub mod reconciler;
@@ -41,11 +42,12 @@ use std::{
     collections::HashSet,
     fmt,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use beamline_node::epmd;
 use tokio::task::JoinSet;
-use tracing::warn;
+use tracing::{info, warn};
 
 pub use beamline_proto::gossip::Secret;
 pub use config::{CONFIG_VARIABLE, ConfigError, Problem, QUERY_VARIABLE, STRATEGY_VARIABLE, StrategyNotice};
@@ -63,6 +65,7 @@ pub use strategy::{Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, 
 pub use topology::{DEFAULT_GRACE, DEFAULT_RESTART_DELAY, Topologies, Topology};
 
 use events::Publisher;
+use join::JoinProgress;
 use reconciler::{Reconciler, TopologyState};
 use strategy::supervisor;
 
@@ -90,6 +93,7 @@ pub struct Cluster {
     topologies: Topologies,
     shared: Vec<Arc<TopologyState>>,
     publisher: Publisher,
+    progress: JoinProgress,
     _tasks: JoinSet<()>,
 }
 
@@ -112,6 +116,17 @@ impl Cluster {
     /// Subscribes to future events. To receive events from the very start, use [`ClusterBuilder::events`].
     pub fn events(&self) -> ClusterEvents {
         self.publisher.subscribe()
+    }
+
+    /// Waits until this node has joined its cluster, but at most for `limit`. Returns whether it has found a peer.
+    ///
+    /// The node has joined once a visible node has connected, and discovery has tried each node that it has listed so
+    /// far. A node cannot know that it is the first, so a node that is alone waits for the whole `limit`.
+    ///
+    /// The future does not borrow the cluster, so you can pass it to
+    /// [`ChildSpec::singleton`](beamline_node::ChildSpec::singleton).
+    pub fn joined(&self, limit: Duration) -> impl Future<Output = bool> + Send + use<> {
+        self.progress.clone().wait(limit)
     }
 
     /// Returns a snapshot of each topology: its strategy's latest result and the state of each peer.
@@ -158,6 +173,11 @@ impl<C: Connector> ClusterBuilder<C> {
         }
         if let Some(notice) = topologies.notice() {
             warn!("{notice}");
+        } else if topologies.is_empty() {
+            info!(
+                "no discovery is configured, so this node will not look for other nodes; \
+                 set {STRATEGY_VARIABLE}=gossip, or add a topology to beamline.toml"
+            );
         }
         let mut names = HashSet::new();
         if let Some(duplicate) = topologies.iter().find(|topology| !names.insert(topology.name())) {
@@ -184,6 +204,8 @@ impl<C: Connector> ClusterBuilder<C> {
         // This is the only writer, so it cannot fail.
         let _ = all.set(shared.clone());
         node.export(module::module(shared.iter().map(Arc::downgrade).collect()));
-        Ok(Cluster { topologies, shared, publisher, _tasks: tasks })
+        let progress = JoinProgress::new(shared.clone());
+        tasks.spawn(progress.clone().record(node.first_peer()));
+        Ok(Cluster { topologies, shared, publisher, progress, _tasks: tasks })
     }
 }

@@ -1,0 +1,56 @@
+//! Waiting until a node has joined its cluster: see [`Cluster::joined`](crate::Cluster::joined).
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::time::{sleep, timeout};
+
+use crate::{PeerState, PeerStatus, reconciler::TopologyState};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A view of how far a node has come in joining its cluster.
+#[derive(Clone)]
+pub(crate) struct JoinProgress {
+    topologies: Vec<Arc<TopologyState>>,
+    /// Whether any visible node has connected. A peer often dials this node before a topology discovers it.
+    has_connected: Arc<AtomicBool>,
+}
+
+impl JoinProgress {
+    pub(crate) fn new(topologies: Vec<Arc<TopologyState>>) -> Self {
+        Self { topologies, has_connected: Arc::default() }
+    }
+
+    /// Records the connection of the first peer.
+    pub(crate) async fn record(self, first_peer: impl Future<Output = ()>) {
+        first_peer.await;
+        self.has_connected.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) async fn wait(self, limit: Duration) -> bool {
+        let joined = async {
+            while !self.has_peer() || self.peers().any(|peer| is_untried(&peer)) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(limit, joined).await.is_ok() || self.has_peer()
+    }
+
+    fn has_peer(&self) -> bool {
+        self.has_connected.load(Ordering::Relaxed) || self.peers().any(|peer| peer.state == PeerState::Connected)
+    }
+
+    fn peers(&self) -> impl Iterator<Item = PeerStatus> {
+        self.topologies.iter().flat_map(|topology| topology.status().peers)
+    }
+}
+
+fn is_untried(peer: &PeerStatus) -> bool {
+    matches!(peer.state, PeerState::Connecting | PeerState::Waiting { .. }) && peer.last_failure.is_none()
+}
