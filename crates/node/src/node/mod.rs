@@ -46,9 +46,19 @@ struct Handle {
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        if !self.is_weak {
-            self.running.stop(StopReason::Asked);
+        const DROPPED: &str = "the node stopped because its last handle was dropped; \
+                               keep the `Node` in a variable, and call `drain` or `stop` to shut it down";
+        if self.is_weak {
+            return;
         }
+        let context = self.running.calls().context();
+        match context.port() {
+            _ if context.is_stopping() => {}
+            Some(_) => tracing::warn!(node = %context.name(), "{DROPPED}"),
+            // A node that does not listen is usually a short-lived client.
+            None => tracing::info!(node = %context.name(), "{DROPPED}"),
+        }
+        self.running.stop(StopReason::Asked);
     }
 }
 
@@ -178,8 +188,8 @@ impl Node {
     /// Running calls are lost. Use [`drain`](Node::drain) to finish them first.
     pub async fn stop(self) {
         let running = Arc::clone(&self.handle.running);
-        drop(self);
         running.stop(StopReason::Asked);
+        drop(self);
         // Wait even if the node had stopped by itself, because its cleanup may still be running.
         running.calls().context().wait_until_released().await;
     }

@@ -1,16 +1,13 @@
 //! Spawning processes and cleaning up after they exit.
 
-use std::any::Any;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 
 use beamline_proto::control::{Control, Target};
 use beamline_proto::links::Watcher;
-use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -18,6 +15,7 @@ use tokio::sync::oneshot;
 use super::entry_point::EntryPoint;
 use super::linked::ConnectionRef;
 use super::message::reason;
+use super::panic::{catch_panic, report_panic};
 use super::remote::DeferredExits;
 use super::state::{ExitedProcess, ProcessState, SpawnInfo};
 use super::{Outcome, Processes};
@@ -137,7 +135,7 @@ impl Processes {
             Ok(future) => self.drive(guard, future),
             Err(panic) => {
                 guard.done = true;
-                process.terminate(panic_reason(panic.as_ref()));
+                process.terminate(report_panic(panic.as_ref(), Some(&process)));
             }
         }
         (process.pid.clone(), monitor)
@@ -205,7 +203,7 @@ impl Processes {
         let task = self.context.runtime().spawn(async move {
             let mut guard = guard;
             let (address, future) = (Arc::as_ptr(&guard.process).addr(), pin!(future));
-            match as_process(address, catch_panic(future)).await {
+            match as_process(address, catch_panic(future, Some(&guard.process))).await {
                 Ok(()) => guard.done = true,
                 Err(reason) => guard.process.terminate(reason),
             }
@@ -307,33 +305,4 @@ fn log_overflow(process: &ProcessState, name: Option<&Atom>, limit: usize) {
         "process exited with message_queue_limit: its mailbox exceeded {limit} bytes; \
          raise `Limits::mailbox_bytes` or call `Process::set_mailbox_limit`"
     );
-}
-
-/// Runs a future, and converts a panic into an exit reason.
-pub(crate) async fn catch_panic<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, Bytes> {
-    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
-        Ok(poll) => poll.map(Ok),
-        Err(panic) => Poll::Ready(Err(panic_reason(panic.as_ref()))),
-    })
-    .await
-}
-
-/// Like [`catch_panic`], but returns the reason as a term.
-pub(crate) async fn catch_panic_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
-    catch_panic(future).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
-}
-
-/// Logs a panic and encodes it as `{panic, Message}`.
-pub(crate) fn panic_reason(panic: &(dyn Any + Send)) -> Bytes {
-    let text = match (panic.downcast_ref::<&'static str>(), panic.downcast_ref::<String>()) {
-        (Some(text), _) => text,
-        (None, Some(text)) => text.as_str(),
-        (None, None) => "a panic without a message",
-    };
-    tracing::error!("a process panicked: {text}");
-    let mut out = Vec::new();
-    encode::tuple_header(&mut out, 2);
-    encode::atom_str(&mut out, "panic");
-    encode::binary(&mut out, text.as_bytes());
-    out.into()
 }

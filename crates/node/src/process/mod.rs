@@ -23,6 +23,7 @@ mod mailbox;
 mod message;
 mod options;
 mod outgoing;
+mod panic;
 mod pending;
 mod pending_calls;
 mod remote;
@@ -39,13 +40,14 @@ use crate::connection::Connections;
 use crate::context::NodeContext;
 
 pub(crate) use entry_point::{EntryPoint, Mfa};
-pub(crate) use lifecycle::{StartMode, catch_panic_as_term, panic_reason};
+pub(crate) use lifecycle::StartMode;
 pub(crate) use linked::ConnectionRef;
 pub use mailbox::Mark;
 pub(crate) use mailbox::PrivateQueue;
 pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
 pub use options::{AliasKind, MonitorOptions};
+pub(crate) use panic::{catch_panic, catch_panic_as_term, panic_reason};
 pub(crate) use pending_calls::{Completer, MIN_SWEPT_TIMEOUT, Outcome, PendingCall, PendingCalls};
 pub(crate) use send::{alias, build_reply};
 pub use state::ProcessInfo;
@@ -66,6 +68,7 @@ pub(crate) struct Processes {
 
 impl Processes {
     pub(crate) fn new(connections: Arc<Connections>) -> Processes {
+        panic::record_locations();
         let context = Arc::clone(connections.context());
         let caller = context.ids().pid();
         let spawn_info = SpawnInfo {

@@ -1,0 +1,98 @@
+//! Catches panics, logs them, and converts them into exit reasons.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::future::{Future, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
+use std::pin::Pin;
+use std::sync::Once;
+use std::task::Poll;
+
+use beamline_term::codec::{Decoder, encode};
+use beamline_term::{Atom, Term};
+use bytes::Bytes;
+
+use super::ProcessState;
+
+struct RecordedPanic {
+    message: String,
+    location: String,
+}
+
+thread_local! {
+    static LAST_PANIC: Cell<Option<RecordedPanic>> = const { Cell::new(None) };
+}
+
+/// Installs a panic hook that records the source location, which a caught panic does not include. The previous hook
+/// still runs.
+pub(super) fn record_locations() {
+    static INSTALL: Once = Once::new();
+    // A panicking thread cannot change the hook.
+    if std::thread::panicking() {
+        return;
+    }
+    INSTALL.call_once(|| {
+        let previous = take_hook();
+        set_hook(Box::new(move |info| {
+            let message = message(info.payload()).to_owned();
+            let panic = info.location().map(|location| RecordedPanic { message, location: location.to_string() });
+            // This fails while the thread is exiting.
+            let _ = LAST_PANIC.try_with(|last| last.set(panic));
+            previous(info);
+        }));
+    });
+}
+
+/// Runs a future, and converts a panic into an exit reason. The log attributes the panic to `process`.
+pub(crate) async fn catch_panic<T>(
+    mut future: Pin<&mut impl Future<Output = T>>,
+    process: Option<&ProcessState>,
+) -> Result<T, Bytes> {
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
+        Ok(poll) => poll.map(Ok),
+        Err(panic) => Poll::Ready(Err(report_panic(panic.as_ref(), process))),
+    })
+    .await
+}
+
+/// Like [`catch_panic`], for a function that has no process. Returns the reason as a term.
+pub(crate) async fn catch_panic_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
+    catch_panic(future, None).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
+}
+
+/// Like [`report_panic`], for a function that has no process.
+pub(crate) fn panic_reason(panic: &(dyn Any + Send)) -> Bytes {
+    report_panic(panic, None)
+}
+
+/// Logs a panic and encodes it as `{panic, Message}`.
+pub(super) fn report_panic(panic: &(dyn Any + Send), process: Option<&ProcessState>) -> Bytes {
+    let text = message(panic);
+    // `resume_unwind` skips the hook, so the record may belong to an earlier panic.
+    let location = LAST_PANIC.take().filter(|last| last.message == text).map(|last| last.location);
+    if let Some(process) = process {
+        let (name, (call, arity)) = (process.name().flatten(), process.entry_point.initial_call());
+        tracing::error!(
+            pid = ?process.pid,
+            name = name.as_ref().map(Atom::as_str),
+            function = format_args!("{}:{}/{arity}", call.module, call.function),
+            location,
+            "a process panicked: {text}"
+        );
+    } else {
+        tracing::error!(location, "a function panicked: {text}");
+    }
+    let mut out = Vec::new();
+    encode::tuple_header(&mut out, 2);
+    encode::atom_str(&mut out, "panic");
+    encode::binary(&mut out, text.as_bytes());
+    out.into()
+}
+
+fn message(panic: &(dyn Any + Send)) -> &str {
+    match (panic.downcast_ref::<&'static str>(), panic.downcast_ref::<String>()) {
+        (Some(text), _) => text,
+        (None, Some(text)) => text,
+        (None, None) => "a panic without a message",
+    }
+}
