@@ -43,9 +43,11 @@
 //! | export functions | [`Module`](node::Module) |
 //! | call a function on another node | [`Node::call`] |
 //! | call a `GenServer` | [`Node::call_server`], or a typed [`Server`](node::Server) |
+//! | check requests and replies at compile time | [`typed`] |
 //! | write a `GenServer` | [`GenServer`](node::GenServer), [`Node::start_server`] |
 //! | send, receive, link and monitor | [`Node::spawn`], [`Process`](node::Process) |
 //! | restart processes that crash | [`Supervisor`](node::Supervisor) |
+//! | run a process on one node of the cluster | [`ChildSpec::singleton`](node::ChildSpec::singleton) |
 //! | use cluster-wide names and locks | [`Node::global`] |
 //! | join a process group | [`Node::pg`] |
 //! | find the nodes that run a service | [`NodeRegistry`](registry::NodeRegistry) |
@@ -62,6 +64,7 @@
 //! | --- | --- | --- |
 //! | [`prelude`] | | the types that most programs need |
 //! | [`node`] | | nodes, calls, processes, servers, supervisors, `global` and `pg` |
+//! | [`typed`] | | requests that carry their reply type |
 //! | [`cluster`] | | discovery, with libcluster's strategies |
 //! | [`registry`] | | service lookup by name, compatible with NodeRegistry |
 //! | [`pubsub`] | | topics, compatible with Phoenix.PubSub |
@@ -78,7 +81,8 @@
 //!
 //! The feature `dns` adds DNS discovery and a host name resolver for static binaries. `kubernetes` adds discovery through
 //! the Kubernetes API. `cli` builds the `beamline` program, and `tool` builds a smaller version without the Kubernetes API,
-//! the observer and the web pages. `tls` adds [encrypted connections](node::Tls).
+//! the observer and the web pages. `tls` adds [encrypted connections](node::Tls). `opentelemetry` continues traces
+//! across calls.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -112,6 +116,7 @@ pub use bytes;
 pub mod flags;
 #[cfg(all(feature = "testing", unix))]
 pub mod testing;
+pub mod typed;
 
 /// The types that most programs need: `use beamline::prelude::*`.
 pub mod prelude {

@@ -50,6 +50,8 @@ pub enum StartError {
 }
 
 /// The error returned when a call fails.
+///
+/// The message names the function or server and its node: `no reply from Pricing.quote/1 on shop@host within 5s`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
@@ -57,13 +59,13 @@ pub enum CallError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// The connection closed before the reply arrived. It is unknown whether the call ran.
-    #[error("the connection to {node} was lost during the call")]
+    #[error("the connection to {node} was lost during {}", call(node))]
     NodeDown {
         /// The node.
         node: NodeName,
     },
     /// The request was sent, but the call timed out. It is unknown whether it ran.
-    #[error("no reply from {node} within {after:?}")]
+    #[error("no reply from {} within {after:?}", target(node))]
     Timeout {
         /// The node.
         node: NodeName,
@@ -71,7 +73,7 @@ pub enum CallError {
         after: Duration,
     },
     /// The call timed out before the request was sent, so it is safe to retry.
-    #[error("nothing was sent to {node}: timed out after {after:?} while {step}; it is safe to retry")]
+    #[error("nothing was sent to {}: timed out after {after:?} while {step}; it is safe to retry", target(node))]
     NotSent {
         /// The node.
         node: NodeName,
@@ -81,7 +83,7 @@ pub enum CallError {
         step: Step,
     },
     /// The function raised an error.
-    #[error("the function on {node} raised {reason}")]
+    #[error("{} on {node} raised {reason}{}", function(node), explain_raise(stack).unwrap_or_default())]
     Raised {
         /// The node.
         node: NodeName,
@@ -91,7 +93,7 @@ pub enum CallError {
         stack: Term,
     },
     /// The function threw a value.
-    #[error("the function on {node} threw {value}")]
+    #[error("{} on {node} threw {value}", function(node))]
     Thrown {
         /// The node.
         node: NodeName,
@@ -100,7 +102,7 @@ pub enum CallError {
     },
     /// The function or the called process exited. Unless the reason is `noproc`, the request may have been carried out
     /// in part or in full.
-    #[error("the call to {node} exited: {reason}")]
+    #[error("the call to {} exited: {reason}{}", target(node), explain_exit(reason))]
     Exited {
         /// The node.
         node: NodeName,
@@ -108,7 +110,7 @@ pub enum CallError {
         reason: Term,
     },
     /// The node refused to run the call.
-    #[error("{node} refused the call: {reason}")]
+    #[error("{node} refused {}: {reason}", call(node))]
     Refused {
         /// The node.
         node: NodeName,
@@ -117,7 +119,7 @@ pub enum CallError {
         reason: Atom,
     },
     /// The reply cannot be decoded into the expected type.
-    #[error("cannot decode the reply from {node}")]
+    #[error("cannot decode the reply from {}", target(node))]
     Answer {
         /// The node.
         node: NodeName,
@@ -129,7 +131,51 @@ pub enum CallError {
     Arguments(beamline_term::serde::Error),
 }
 
+fn target(node: &NodeName) -> String {
+    node.callee().map_or_else(|| node.to_string(), |callee| format!("{callee} on {node}"))
+}
+
+fn call(node: &NodeName) -> String {
+    node.callee().map_or_else(|| "the call".to_owned(), |callee| format!("the call to {callee}"))
+}
+
+fn function(node: &NodeName) -> &str {
+    node.callee().unwrap_or("the function")
+}
+
+/// Returns the explanation that a Rust node adds to the top stack frame: `[error_info: %{cause: text}]`.
+fn explain_raise(stack: &Term) -> Option<String> {
+    let frame = stack.as_list()?.iter().next()?;
+    frame.as_tuple()?.get(3)?.as_list()?.iter().find_map(|entry| match entry.as_tuple()? {
+        [key, info] if key.is_atom("error_info") => {
+            Some(format!(": {}", info.as_map()?.get(&Term::atom("cause"))?.as_str()?))
+        }
+        _ => None,
+    })
+}
+
+fn explain_exit(reason: &Term) -> &'static str {
+    if reason.is_atom("noproc") { " (the process is not running)" } else { "" }
+}
+
 impl CallError {
+    /// Adds the function or server that was called to the message.
+    #[cold]
+    pub(crate) fn with_callee(mut self, callee: String) -> CallError {
+        match &mut self {
+            CallError::NodeDown { node }
+            | CallError::Timeout { node, .. }
+            | CallError::NotSent { node, .. }
+            | CallError::Raised { node, .. }
+            | CallError::Thrown { node, .. }
+            | CallError::Exited { node, .. }
+            | CallError::Refused { node, .. }
+            | CallError::Answer { node, .. } => *node = node.with_callee(callee),
+            CallError::Connect(_) | CallError::Arguments(_) => {}
+        }
+        self
+    }
+
     /// Returns whether the call definitely did not run, so that it can be retried on the same node or another one. A
     /// [draining](crate::Node::drain) node refuses calls with such an error.
     ///

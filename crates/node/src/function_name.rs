@@ -11,6 +11,13 @@ pub struct FunctionName {
     pub function: Atom,
 }
 
+impl FunctionName {
+    /// Formats the name like Elixir: `Pricing.quote/1` or `:lists.sum/1`.
+    pub(crate) fn with_arity(&self, arity: usize) -> String {
+        format!("{:?}.{}/{arity}", self.module, self.function)
+    }
+}
+
 impl From<(&'static str, &'static str)> for FunctionName {
     fn from((module, function): (&'static str, &'static str)) -> FunctionName {
         FunctionName { module: Atom::from_static(module), function: Atom::from_static(function) }

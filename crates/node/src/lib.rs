@@ -52,7 +52,9 @@ mod service;
 mod stopped;
 mod supervisor;
 pub mod tls;
+mod trace;
 pub mod transport;
+pub mod typed;
 
 pub use actor::gen_server::{
     Answer, Caller, GenServer, MultiCall, Next, Replies, Server, StartServer, StartServerError,

@@ -1,6 +1,8 @@
 //! Node names and cookies. They are validated once on input and then passed around as dedicated types.
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 use beamline_term::{Atom, Term};
@@ -10,9 +12,17 @@ use sha2::{Digest, Sha256};
 /// The name of a node, such as `app_a@127.0.0.1`.
 ///
 /// With serde, it is an atom in Erlang terms and a string in other formats. Deserialising validates the name.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(try_from = "String", into = "Atom")]
-pub struct NodeName(Atom);
+pub struct NodeName(Repr);
+
+enum Repr {
+    Plain(Atom),
+    /// See [`NodeName::with_callee`].
+    WithCallee(Box<(Atom, String)>),
+}
+
+const _: () = assert!(size_of::<NodeName>() == size_of::<Atom>(), "the callee must not make every name larger");
 
 /// The error for an invalid node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -68,13 +78,13 @@ impl NodeName {
         let is_invalid = |character: &char| character.is_control() || character.is_whitespace() || *character > 'ÿ';
         match text.chars().find(is_invalid) {
             Some(character) => Err(NameError::Character { name: text.to_owned(), character }),
-            None => Ok(NodeName(atom.clone())),
+            None => Ok(NodeName(Repr::Plain(atom.clone()))),
         }
     }
 
     /// Returns the full name.
     pub fn as_str(&self) -> &str {
-        self.0.as_str()
+        self.as_atom().as_str()
     }
 
     /// Returns the part before the `@`, which the node registers with epmd.
@@ -89,12 +99,34 @@ impl NodeName {
 
     /// Returns the name as an atom, the form that it has in messages.
     pub fn to_atom(&self) -> Atom {
-        self.0.clone()
+        self.as_atom().clone()
     }
 
     /// Borrows the name as an atom.
+    #[inline]
     pub fn as_atom(&self) -> &Atom {
-        &self.0
+        match &self.0 {
+            Repr::Plain(name) => name,
+            Repr::WithCallee(pair) => &pair.0,
+        }
+    }
+
+    /// Attaches the function or server that a failed call was for. Comparing, printing and cloning ignore it.
+    ///
+    /// Programs construct and destructure the variants of `CallError`, so those cannot gain a field. The node name is
+    /// the only part of them that can carry this.
+    #[doc(hidden)]
+    pub fn with_callee(&self, callee: String) -> NodeName {
+        NodeName(Repr::WithCallee(Box::new((self.to_atom(), callee))))
+    }
+
+    /// Returns the text that [`with_callee`](NodeName::with_callee) attached.
+    #[doc(hidden)]
+    pub fn callee(&self) -> Option<&str> {
+        match &self.0 {
+            Repr::Plain(_) => None,
+            Repr::WithCallee(pair) => Some(&pair.1),
+        }
     }
 
     /// Returns the first character before the `@` that OTP does not allow: anything but ASCII letters, digits, `_` and
@@ -108,6 +140,41 @@ impl NodeName {
     /// Returns true if this is what Erlang calls a long name: the host contains a dot, or a colon for IPv6.
     pub fn is_long(&self) -> bool {
         self.host().contains(['.', ':'])
+    }
+}
+
+impl Clone for NodeName {
+    #[inline]
+    fn clone(&self) -> NodeName {
+        NodeName(Repr::Plain(self.to_atom()))
+    }
+}
+
+impl PartialEq for NodeName {
+    #[inline]
+    fn eq(&self, other: &NodeName) -> bool {
+        self.as_atom() == other.as_atom()
+    }
+}
+
+impl Eq for NodeName {}
+
+impl PartialOrd for NodeName {
+    fn partial_cmp(&self, other: &NodeName) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for NodeName {
+    #[inline]
+    fn cmp(&self, other: &NodeName) -> Ordering {
+        self.as_atom().cmp(other.as_atom())
+    }
+}
+
+impl Hash for NodeName {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_atom().hash(state);
     }
 }
 
@@ -145,19 +212,19 @@ impl fmt::Display for NodeName {
 impl fmt::Debug for NodeName {
     /// Formats the name like Elixir: `:"app_a@127.0.0.1"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
+        fmt::Debug::fmt(self.as_atom(), f)
     }
 }
 
 impl From<NodeName> for Atom {
     fn from(name: NodeName) -> Atom {
-        name.0
+        name.to_atom()
     }
 }
 
 impl From<NodeName> for Term {
     fn from(name: NodeName) -> Term {
-        name.0.into()
+        name.to_atom().into()
     }
 }
 

@@ -4,7 +4,7 @@ use ::serde::Serialize;
 use beamline_term::codec::tag;
 use beamline_term::serde::{self, Error};
 
-/// Encodes a tuple, a sequence or `()` as an argument list.
+/// Encodes a tuple, a sequence or `()` as an argument list. Any other value becomes the only argument.
 pub(crate) fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error> {
     // A list header is three bytes longer than a small tuple header. Leave space to overwrite it in place.
     const PADDING: usize = 3;
@@ -28,7 +28,16 @@ pub(crate) fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error
     match out.as_slice() {
         [tag::NIL | tag::LIST | tag::STRING, ..] => Ok(out),
         [tag::SMALL_ATOM_UTF8, 3, b'n', b'i', b'l'] => Ok(vec![tag::NIL]),
-        _ => Err(Error::message("arguments must be a tuple or a list")),
+        only => Ok([&[tag::LIST, 0, 0, 0, 1], only, &[tag::NIL]].concat()),
+    }
+}
+
+/// Returns the length of a list from [`argument_list`].
+pub(super) fn arity(list: &[u8]) -> usize {
+    match *list {
+        [tag::LIST, a, b, c, d, ..] => u32::from_be_bytes([a, b, c, d]) as usize,
+        [tag::STRING, high, low, ..] => u16::from_be_bytes([high, low]).into(),
+        _ => 0,
     }
 }
 
@@ -54,6 +63,11 @@ mod tests {
             let tuple = Bytes::from(argument_list(&Term::tuple(many(number))).unwrap());
             assert_eq!(Decoder::new(&tuple).term(), Ok(Term::list(many(number))), "{number}");
         }
-        assert!(argument_list(&5).is_err());
+    }
+
+    #[test]
+    fn other_value_is_the_only_argument() {
+        assert_eq!(list(&5), "[5]");
+        assert_eq!(list(&"text"), "[\"text\"]");
     }
 }

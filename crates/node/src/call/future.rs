@@ -107,6 +107,18 @@ impl<T> Call<T> {
         self.group_leader(leader)
     }
 
+    /// Sends the current span's trace context with the call, so that the callee continues the trace.
+    ///
+    /// Every Rust node accepts such a call. An Elixir node needs the `Beamline.Trace` module from `docs/tracing.md`.
+    /// This has no effect outside a trace, or if the program has not set a global text map propagator.
+    #[cfg(feature = "opentelemetry")]
+    pub fn traced(self) -> Call<T> {
+        match crate::trace::Carrier::current() {
+            Some(carrier) => self.with(|request| request.options().trace = Some(carrier)),
+            None => self,
+        }
+    }
+
     /// Gives a local call only the access rights that every peer has. Use it if a peer chose the function.
     pub(crate) fn unprivileged(self) -> Call<T> {
         self.with(|request| request.options().on_behalf_of = Some(UNKNOWN_CALLER))

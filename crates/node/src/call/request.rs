@@ -16,6 +16,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::Calls;
+use super::arguments::arity;
 use super::deadline::{CallDeadline, sweep_deadline};
 use super::server::{LocalServerCall, ServerCall};
 use super::spawn_on::require_spawn_support;
@@ -27,6 +28,7 @@ use crate::function_name::FunctionName;
 use crate::functions::{CallerInfo, Kind};
 use crate::metrics::ElapsedSince;
 use crate::process::{Outcome, PendingCall, PendingCalls, catch_panic_as_term};
+use crate::trace::Carrier;
 
 /// A request that has not been sent yet.
 pub(super) struct Request {
@@ -43,6 +45,17 @@ pub(super) enum CallTarget {
     Server(Target),
 }
 
+impl CallTarget {
+    /// Returns the name for error messages. `arity` only applies to a function.
+    fn describe(&self, arity: usize) -> String {
+        match self {
+            CallTarget::Function(function) => function.with_arity(arity),
+            CallTarget::Server(Target::Name(name)) => format!("server {name:?}"),
+            CallTarget::Server(Target::Pid(pid)) => format!("server {pid:?}"),
+        }
+    }
+}
+
 /// Rarely used options.
 #[derive(Default)]
 pub(super) struct CallOptions {
@@ -52,6 +65,8 @@ pub(super) struct CallOptions {
     pub(super) on_behalf_of: Option<Atom>,
     /// The group leader.
     pub(super) leader: Option<Pid>,
+    /// The trace context to send with the request.
+    pub(super) trace: Option<Carrier>,
 }
 
 /// The node that a call goes to. Holding the connection is as cheap as holding the name, and saves a lookup.
@@ -84,6 +99,8 @@ impl Deref for TableRef {
 pub(super) struct SentCall {
     pending: PendingCall<TableRef>,
     peer: Peer,
+    target: CallTarget,
+    arity: usize,
     started: Instant,
     timeout: Duration,
 }
@@ -94,6 +111,10 @@ impl SentCall {
     }
 
     pub(super) fn finish<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
+        self.decode(outcome).map_err(|error| error.with_callee(self.target.describe(self.arity)))
+    }
+
+    fn decode<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
         let (calls, peer) = (&*self.pending.owner().0, self.peer.name());
         let reply = match outcome {
             Outcome::Returned(value) => {
@@ -168,8 +189,9 @@ impl Request {
         let started = Instant::now();
         match self.try_start(started, waker) {
             Some(number) => {
-                let Request { calls, peer, timeout, .. } = self;
-                Ok(SentCall { pending: PendingCall::resume(TableRef(calls), number), peer, started, timeout })
+                let Request { calls, peer, target, body, timeout, .. } = self;
+                let pending = PendingCall::resume(TableRef(calls), number);
+                Ok(SentCall { pending, peer, target, arity: body.as_deref().map_or(0, arity), started, timeout })
             }
             None => Err(Box::new(self)),
         }
@@ -193,7 +215,7 @@ impl Request {
     /// Runs the whole call on the slow path.
     pub(super) async fn run<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
         let body = std::mem::replace(&mut self.body, Ok(Vec::new())).map_err(CallError::Arguments)?;
-        let deadline = CallDeadline::new(self.timeout);
+        let (deadline, arity) = (CallDeadline::new(self.timeout), arity(&body));
         let reply = {
             let future = Box::pin(self.execute(body.into(), &deadline));
             deadline
@@ -202,11 +224,18 @@ impl Request {
                 .unwrap_or_else(|| Err(deadline.timeout_error(&self.calls.connections, self.peer.name())))
         };
         self.calls.context.metrics().made.record(reply.is_ok(), deadline.since());
-        read(Decoder::new(&reply?), self.peer.name())
+        let value = reply.and_then(|reply| read(Decoder::new(&reply), self.peer.name()));
+        value.map_err(|error| error.with_callee(self.target.describe(arity)))
     }
 
     async fn execute(&self, body: Bytes, deadline: &CallDeadline) -> Result<Bytes, CallError> {
-        match &self.target {
+        static TRACED: CallTarget = CallTarget::Function(crate::trace::APPLY);
+        let (target, body) = match (self.options.as_ref().and_then(|options| options.trace.as_ref()), &self.target) {
+            (None, target) => (target, body),
+            (Some(trace), CallTarget::Function(function)) => (&TRACED, trace.wrap_arguments(function, &body)),
+            (Some(trace), server) => (server, trace.wrap_request(&body)),
+        };
+        match target {
             CallTarget::Function(function) if self.peer.name() == self.calls.context.name() => {
                 deadline.mark_sent();
                 self.call_local_function(function, body).await

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::arguments::argument_list;
+use super::arguments::{argument_list, arity};
 use super::deadline::CallDeadline;
 use super::{Calls, Spawned, serve};
 use crate::connection::{Closed, Connection};
@@ -165,8 +165,10 @@ impl IntoFuture for SpawnOn {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let (calls, peer, deadline) = (Arc::clone(&self.calls), self.peer.clone(), CallDeadline::new(self.timeout));
+            let (function, arity) = (self.function.clone(), self.arguments.as_deref().map_or(0, arity));
             let outcome = deadline.enforce(Box::pin(self.run(&deadline))).await;
-            outcome.unwrap_or_else(|| Err(deadline.timeout_error(&calls.connections, &peer)))
+            let spawned = outcome.unwrap_or_else(|| Err(deadline.timeout_error(&calls.connections, &peer)));
+            spawned.map_err(|error| error.with_callee(function.with_arity(arity)))
         })
     }
 }

@@ -1,5 +1,5 @@
-//! Unwraps calls to functions that only call another function: `erlang:apply/2,3`, Elixir's `Kernel.apply/2,3`, and
-//! `proc_lib:init_p/3,5`, which `proc_lib:spawn` starts.
+//! Unwraps calls to functions that only call another function: `erlang:apply/2,3`, Elixir's `Kernel.apply/2,3`,
+//! [`Beamline.Trace.apply/4`](crate::trace), and `proc_lib:init_p/3,5`, which `proc_lib:spawn` starts.
 //!
 //! They are not in the function table, so the target function sees the original caller and the same access rules as in
 //! a direct call. An external fun (`&M.f/0`) is only a name. A closure is the peer's code and never runs. Unwrapping
@@ -8,10 +8,12 @@
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{DecodeError, ExportFun, Term, atom};
 use bytes::{Buf, Bytes};
+use tracing::Instrument;
 
-use super::{FunctionNameRef, Raise};
+use super::{FunctionNameRef, Raise, RunningCall};
 use crate::function_name::FunctionName;
 use crate::process::Mfa;
+use crate::trace::{self, Carrier};
 
 /// The maximum nesting of `apply` calls. Deeper calls fail with `undef`, and real ones need at most two levels.
 pub(super) const MAX_DEPTH: usize = 8;
@@ -63,6 +65,7 @@ pub(super) fn unwrap(named: FunctionNameRef<'_>, list: &Bytes) -> Result<Option<
     let (skipped, remaining) = match (named.module, named.function, length(list)) {
         ("erlang" | "Elixir.Kernel", "apply", Ok(arity @ (2 | 3))) => (0, arity),
         ("proc_lib", "init_p", Ok(arity @ (3 | 5))) => (2, arity - 2),
+        (trace::MODULE, "apply", Ok(4)) => (1, 3),
         _ => return Ok(None),
     };
     let mut decoder = Decoder::new(list);
@@ -85,6 +88,21 @@ pub(super) fn unwrap(named: FunctionNameRef<'_>, list: &Bytes) -> Result<Option<
         return Err(ApplyError::BadArity(fun, arguments));
     }
     Ok(Some((FunctionName { module: fun.module, function: fun.function }, arguments)))
+}
+
+/// Runs `call` in the caller's trace if `wrapper`, whose arguments are `list`, carries one.
+pub(super) fn continue_trace(wrapper: FunctionNameRef<'_>, list: &Bytes, mut call: RunningCall) -> RunningCall {
+    let mut decoder = Decoder::new(list);
+    if wrapper.module == trace::MODULE
+        && let Some(function) = &call.function
+        && decoder.list_header().is_ok()
+        && let Some(carrier) = Carrier::read(&mut decoder)
+    {
+        let Mfa { module, function, arity } = function.mfa;
+        let span = carrier.server_span(|| FunctionName::from((module, function)).with_arity(arity));
+        call.future = Box::pin(call.future.instrument(span));
+    }
+    call
 }
 
 fn external_fun(decoder: &mut Decoder<'_>) -> Result<ExportFun, ApplyError> {

@@ -14,6 +14,7 @@ use crate::destination::Destination;
 use crate::function_name::FunctionName;
 use crate::functions::Module;
 use crate::process::StartMode;
+use crate::typed::{Client, FunctionRequest};
 
 /// Functions and servers.
 impl Node {
@@ -30,6 +31,8 @@ impl Node {
     }
 
     /// Calls a function on a node, like `:erpc.call`. Pass the arguments as a tuple or a sequence, or `()` for none.
+    /// Any other value is the only argument. To pass one list, tuple or `nil`, wrap it: `(list,)`. That includes values
+    /// that are encoded as one, such as `None` and enum variants with data.
     ///
     /// The arguments are encoded before this returns. Tens of megabytes block a runtime worker for milliseconds, so
     /// make such calls on a separate thread, for example with [`tokio::task::spawn_blocking`].
@@ -47,6 +50,11 @@ impl Node {
         arguments: impl Serialize,
     ) -> Call<T> {
         Call::function(self.calls(), peer, function.into(), &arguments)
+    }
+
+    /// Like [`call`](Node::call), for a [typed request](crate::typed) that names its function and its reply type.
+    pub fn request<R: FunctionRequest<Reply: DeserializeOwned>>(&self, peer: &NodeName, request: R) -> Call<R::Reply> {
+        Call::function(self.calls(), peer, R::FUNCTION.into(), &request.arguments())
     }
 
     /// Spawns a process on `peer` that runs an exported function, like `Node.spawn`. To link to it or monitor it, spawn
@@ -120,6 +128,11 @@ impl Node {
     /// ```
     pub fn server<S: GenServer>(&self, server: impl Into<Destination>) -> Server<S> {
         Server::new(self.calls(), server.into())
+    }
+
+    /// Returns a [typed client](crate::typed) for a Rust or Elixir server with the protocol `P`.
+    pub fn client<P>(&self, server: impl Into<Destination>) -> Client<P> {
+        Client(Server::new(self.calls(), server.into()))
     }
 
     /// Calls the server registered as `name` on all these nodes concurrently, like `GenServer.multi_call`.

@@ -52,7 +52,17 @@ impl<S> Server<S> {
         Server { calls: Arc::clone(calls), sender, to, server: PhantomData }
     }
 
-    fn with_sender(&self, sender: &Arc<ProcessState>) -> Server<S> {
+    pub(crate) fn call_untyped<T>(&self, request: &impl Serialize) -> Call<T> {
+        let call = Call::to(&self.calls, self.to.clone(), request);
+        // The default sender needs no allocation for options.
+        if Arc::ptr_eq(&self.sender, self.calls.processes().caller_process()) {
+            call
+        } else {
+            call.sent_from(self.sender.pid.clone())
+        }
+    }
+
+    pub(crate) fn with_sender(&self, sender: &Arc<ProcessState>) -> Server<S> {
         Server { calls: Arc::clone(&self.calls), sender: Arc::clone(sender), to: self.to.clone(), server: PhantomData }
     }
 }
@@ -101,13 +111,7 @@ impl<S: GenServer> Server<S> {
         S::Call: Serialize,
         S::Reply: DeserializeOwned + 'static,
     {
-        let call = Call::to(&self.calls, self.to.clone(), request);
-        // The default sender needs no allocation for options.
-        if Arc::ptr_eq(&self.sender, self.calls.processes().caller_process()) {
-            call
-        } else {
-            call.sent_from(self.sender.pid.clone())
-        }
+        self.call_untyped(request)
     }
 
     /// Sends a request without waiting for a reply, like `GenServer.cast`.

@@ -1,25 +1,28 @@
 //! A server's message loop.
 
+use std::any::type_name;
 use std::pin::pin;
+use std::sync::Arc;
 
 use beamline_term::codec::Decoder;
 use beamline_term::{Pid, Term, atom};
 use bytes::Bytes;
 use tokio::time::timeout;
-use tracing::{error, warn};
+use tracing::{Instrument, Span, error, warn};
 
 use super::caller::encode;
 use super::system::SystemState;
 use super::{Answer, Caller, GenServer, Next};
 use crate::actor::Process;
 use crate::error_chain::ErrorChain;
-use crate::process::{Message, catch_panic_as_term, encoded};
+use crate::process::{Message, catch_panic, encoded, reason_term};
 use crate::reason::Reason;
 use crate::request::Request;
+use crate::trace::Carrier;
 
 /// A decoded message to a server.
 enum ServerMessage<S: GenServer> {
-    Call(Pid, Term, Result<S::Call, beamline_term::serde::Error>),
+    Call(Pid, Term, Option<Carrier>, Result<S::Call, beamline_term::serde::Error>),
     Cast(S::Cast),
     SystemState(Request),
     ParentExit(Term),
@@ -62,8 +65,9 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
         };
     };
     // Send the final reply even if `terminate` panics.
-    let terminated = catch_panic_as_term(pin!(state.terminate(&reason, &mut me))).await;
-    let reason = terminated.err().unwrap_or(reason);
+    let process = Arc::clone(&me.state);
+    let terminated = catch_panic(pin!(state.terminate(&reason, &mut me)), Some(&process)).await;
+    let reason = terminated.err().map_or(reason, |panic| reason_term(&panic));
     if let Some((caller, reply)) = final_reply {
         caller.reply_encoded(&reply);
     }
@@ -100,10 +104,13 @@ async fn handle_message<S: GenServer>(
     system: &mut SystemState,
 ) -> Option<Handled<S>> {
     let next = match decode_message::<S>(me, message) {
-        Ok(ServerMessage::Call(from, tag, request)) => {
+        Ok(ServerMessage::Call(from, tag, trace, request)) => {
             let caller = Caller::new(me.processes(), &me.state, from, tag);
             match request {
-                Ok(request) => return Some(call(state, me, caller, request).await),
+                Ok(request) => {
+                    let span = trace.map_or_else(Span::none, |trace| trace.server_span(|| type_name::<S>().to_owned()));
+                    return Some(call(state, me, caller, request).instrument(span).await);
+                }
                 Err(error) => {
                     let reason = (atom("badarg"), ErrorChain(&error).to_string());
                     caller.reply_term(&(atom("error"), Term::from(reason)).into());
@@ -149,7 +156,8 @@ fn decode_message<S: GenServer>(
         match (tag.as_str(), arity) {
             ("$gen_call", 3) => {
                 if let Some((from, tag)) = from(&mut decoder) {
-                    return Ok(ServerMessage::Call(from, tag, beamline_term::serde::read(&mut decoder)));
+                    let trace = Carrier::unwrap_request(message.encoded(), &mut decoder);
+                    return Ok(ServerMessage::Call(from, tag, trace, beamline_term::serde::read(&mut decoder)));
                 }
             }
             ("$gen_cast", 2) => return beamline_term::serde::read(&mut decoder).map(ServerMessage::Cast),

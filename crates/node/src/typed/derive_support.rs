@@ -1,0 +1,83 @@
+//! The items that derived code uses. They are not part of the public API.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+pub use serde;
+use serde::de::value::{EnumAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeSeed, Deserializer, EnumAccess, VariantAccess, Visitor};
+
+/// A request that starts with an atom.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be part of a protocol",
+    note = "each variant must hold a derived request: `#[derive(Request)] #[request(reply = u64)] struct Count;`"
+)]
+pub trait Tagged {
+    const TAG: &'static str;
+}
+
+/// An enum of requests.
+pub trait Protocol: Sized {
+    const TAGS: &'static [&'static str];
+
+    /// Deserializes the request that has this tag.
+    fn request<'de, D: Deserializer<'de>>(tag: &str, deserializer: D) -> Result<Self, D::Error>;
+}
+
+/// Returns whether no tag occurs twice. Iterators and `==` are not available in constants.
+pub const fn are_distinct(mut tags: &[&str]) -> bool {
+    while let [tag, rest @ ..] = tags {
+        let mut others = rest;
+        while let [other, remaining @ ..] = others {
+            if are_equal(tag.as_bytes(), other.as_bytes()) {
+                return false;
+            }
+            others = remaining;
+        }
+        tags = rest;
+    }
+    true
+}
+
+const fn are_equal(mut left: &[u8], mut right: &[u8]) -> bool {
+    while let ([a, left_rest @ ..], [b, right_rest @ ..]) = (left, right)
+        && *a == *b
+    {
+        (left, right) = (left_rest, right_rest);
+    }
+    left.is_empty() && right.is_empty()
+}
+
+pub fn deserialize<'de, P: Protocol, D: Deserializer<'de>>(deserializer: D) -> Result<P, D::Error> {
+    deserializer.deserialize_enum("Protocol", P::TAGS, ProtocolVisitor(PhantomData))
+}
+
+struct ProtocolVisitor<P>(PhantomData<P>);
+
+impl<'de, P: Protocol> Visitor<'de> for ProtocolVisitor<P> {
+    type Value = P;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a request")
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<P, A::Error> {
+        let (tag, values) = access.variant::<String>()?;
+        P::request(&tag, EnumAccessDeserializer::new(PeekedVariant { tag: &tag, values }))
+    }
+}
+
+/// A variant whose tag has already been read.
+struct PeekedVariant<'a, A> {
+    tag: &'a str,
+    values: A,
+}
+
+impl<'de, A: VariantAccess<'de>> EnumAccess<'de> for PeekedVariant<'_, A> {
+    type Error = A::Error;
+    type Variant = A;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, A), A::Error> {
+        Ok((seed.deserialize(StrDeserializer::new(self.tag))?, self.values))
+    }
+}

@@ -1,0 +1,86 @@
+//! Requests that carry their reply type. `beamline::typed` re-exports these items together with the derive macros.
+
+mod client;
+#[doc(hidden)]
+pub mod derive_support;
+
+use std::future::Future;
+
+use beamline_term::Term;
+use beamline_term::serde::{Error, to_term};
+use serde::{Serialize, Serializer, ser};
+
+use crate::actor::gen_server::Answer;
+use crate::functions::{Module, Raise};
+
+pub use client::Client;
+
+/// A request with a known reply type.
+///
+/// Derive it to get the tuples and maps that Elixir code usually expects. For any other shape, implement it for a
+/// type that has its own `Serialize` implementation.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a request",
+    note = "a request declares its reply type: `#[derive(Request)] #[request(reply = u64)] struct Count;`"
+)]
+pub trait Request: Serialize {
+    /// The type of the reply.
+    type Reply;
+
+    /// Replies to this request from a server whose reply type is [`Reply`].
+    fn reply(&self, value: Self::Reply) -> Answer<Reply>
+    where
+        Self::Reply: Serialize,
+    {
+        Reply::to::<Self>(value).into()
+    }
+}
+
+/// A request that calls a function. Send it with [`Node::request`](crate::Node::request).
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a request to a function",
+    note = "name the function's module: `#[derive(Request)] #[request(module = \"Elixir.Pricing\", reply = u64)]`",
+    note = "to call a server instead, use `node.client(server).call(request)`"
+)]
+pub trait FunctionRequest: Request + Sized {
+    /// The module and the function.
+    const FUNCTION: (&'static str, &'static str);
+
+    /// Returns the function's arguments as a tuple.
+    fn arguments(&self) -> impl Serialize;
+
+    /// Returns a module that exports `handler` as this function. A node merges modules with the same name.
+    fn serve<F, Fut, R>(handler: F) -> Module
+    where
+        Self: Request<Reply = R>,
+        F: Fn(Self) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<R, Raise>> + Send + 'static,
+        R: Serialize + 'static;
+}
+
+/// A protocol that includes the request `R`. `#[derive(Protocol)]` implements it for each variant of an enum. Every
+/// request is also a protocol that includes only itself.
+#[diagnostic::on_unimplemented(
+    message = "a server with the protocol `{Self}` does not accept `{R}`",
+    note = "a protocol has a variant for each request: `#[derive(Protocol)] enum Stock {{ Left(Left), Take(Take) }}`"
+)]
+pub trait Accepts<R> {}
+
+impl<R: Request> Accepts<R> for R {}
+
+/// The reply type of a server whose requests have different reply types. Create one with [`Request::reply`].
+#[derive(Debug)]
+pub struct Reply(Result<Term, Error>);
+
+impl Reply {
+    /// Creates the reply to a request of type `R`, for example for [`Caller::reply`](crate::Caller::reply).
+    pub fn to<R: Request<Reply: Serialize> + ?Sized>(value: R::Reply) -> Reply {
+        Reply(to_term(&value))
+    }
+}
+
+impl Serialize for Reply {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.as_ref().map_err(ser::Error::custom)?.serialize(serializer)
+    }
+}
