@@ -74,7 +74,7 @@ pub use error::{CallError, SendError, StartError};
 pub use error_chain::ErrorChain;
 pub use events::{DownReason, Events, NodeEvent};
 pub use function_name::FunctionName;
-pub use functions::{Access, Function, Kind, Module, Origin, Raise};
+pub use functions::{Access, BlockingFunction, Function, Kind, Module, Origin, Raise};
 pub use host_resolver::HostResolver;
 pub use node::{Listen, Node, NodeBuilder};
 pub use process::{AliasKind, Down, Exit, LocalRegisterError, Mark, Message, MonitorOptions, ProcessInfo};

@@ -1,26 +1,83 @@
-//! Exporting async closures with typed arguments.
+//! Exporting closures with typed arguments.
 
 use std::borrow::Cow;
-use std::future::Future;
 use std::sync::Arc;
 
-use ::serde::Serialize;
-use ::serde::de::DeserializeOwned;
 use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{atom, serde};
 use bytes::Bytes;
 
-use super::{CallFuture, Raise};
+use super::bounds::{ArgumentList, AsyncBody, Callable, Outcome};
+use super::{CallFuture, Raise, blocking_pool, explain};
 use crate::process::Mfa;
 
 /// An async closure that can be exported. It takes up to eight deserializable arguments and returns `Result<T, Raise>`,
 /// where `T` is serializable.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be exported with `Module::function`",
+    note = "it must be async, take at most 8 owned, deserializable arguments, and return `Result<T, Raise>`",
+    note = "for example: `|a: i64, b: i64| async move {{ Ok(a + b) }}`"
+)]
 pub trait Function<Arguments>: Send + Sync + 'static {
     /// The number of arguments.
     const ARITY: usize;
 
     #[doc(hidden)]
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture;
+}
+
+impl<F, Arguments> Function<Arguments> for F
+where
+    F: Callable<Arguments> + Send + Sync + 'static,
+    F::Output: AsyncBody<Outcome: Outcome> + Send + 'static,
+    Arguments: ArgumentList,
+{
+    const ARITY: usize = Arguments::LENGTH;
+
+    fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
+        let mfa = Mfa { module, function, arity: Arguments::LENGTH };
+        // All user code, including deserialization, runs only when this future is polled.
+        Box::pin(async move {
+            let written = match read_arguments(mfa, &arguments) {
+                Ok(values) => write_outcome(F::invoke(&self, values).await),
+                Err(raise) => Err(raise),
+            };
+            written.map_err(|raise| raise.with_frame(mfa, arguments))
+        })
+    }
+}
+
+/// A plain closure that can be exported with [`Module::blocking`](super::Module::blocking). It has the same arguments
+/// and result as a [`Function`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be exported with `Module::blocking`",
+    note = "it must not be async, take at most 8 owned, deserializable arguments, and return `Result<T, Raise>`",
+    note = "for example: `|path: String| Ok(std::fs::read_to_string(path)?)`"
+)]
+pub trait BlockingFunction<Arguments>: Send + Sync + 'static {
+    /// The number of arguments.
+    const ARITY: usize;
+
+    #[doc(hidden)]
+    fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture;
+}
+
+impl<F, Arguments> BlockingFunction<Arguments> for F
+where
+    F: Callable<Arguments> + Send + Sync + 'static,
+    F::Output: Outcome,
+    Arguments: ArgumentList,
+{
+    const ARITY: usize = Arguments::LENGTH;
+
+    fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
+        let mfa = Mfa { module, function, arity: Arguments::LENGTH };
+        let work = move || {
+            let written = read_arguments(mfa, &arguments).and_then(|values| write_outcome(F::invoke(&self, values)));
+            written.map_err(|raise| raise.with_frame(mfa, arguments))
+        };
+        Box::pin(async { blocking_pool::run(work).await? })
+    }
 }
 
 /// Rewrites a byte list (`[5]` arrives as the string "\x05") as a list of integers. Other lists are returned unchanged.
@@ -36,73 +93,32 @@ fn plain_list(arguments: &Bytes) -> Cow<'_, Bytes> {
     Cow::Owned(Bytes::from(out))
 }
 
-/// Returns the error for an argument that cannot be deserialized. If the arguments cannot be decoded as terms, this
-/// also logs why: `function_clause` does not show the cause, and a cast has no caller to see it.
-#[cold]
-fn bad_argument(module: &str, function: &str, arguments: &Bytes) -> Raise {
-    if let Err(error) = Decoder::new(arguments).term() {
-        tracing::warn!(module, function, "cannot decode the arguments of a call: {error}");
+fn read_arguments<Arguments: ArgumentList>(mfa: Mfa, arguments: &Bytes) -> Result<Arguments, Raise> {
+    let list = plain_list(arguments);
+    let mut decoder = Decoder::new(&list);
+    decoder.list_header().map_err(|_| Raise::function_clause())?;
+    let values = Arguments::read(&mut decoder).map_err(|(position, error)| {
+        Raise::bad_argument(mfa, arguments.clone(), explain::bad_argument(mfa, position, &error))
+    })?;
+    // An improper list such as `[1 | x]` can only be detected at its tail.
+    if Arguments::LENGTH > 0 && decoder.list_header() != Ok(0) {
+        return Err(Raise::error(atom("badarg")));
     }
-    Raise::function_clause()
+    Ok(values)
 }
 
-macro_rules! function {
-    ($arity:literal $($name:ident)*) => {
-        impl<F, Fut, Out, $($name,)*> Function<($($name,)*)> for F
-        where
-            F: Fn($($name),*) -> Fut + Send + Sync + 'static,
-            Fut: Future<Output = Result<Out, Raise>> + Send + 'static,
-            Out: Serialize,
-            $($name: DeserializeOwned + Send + 'static,)*
-        {
-            const ARITY: usize = $arity;
-
-            #[allow(non_snake_case, reason = "type names double as variables")]
-            fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
-                // All user code, including deserialization, runs only when this future is polled.
-                Box::pin(async move {
-                    let future = (|| {
-                        let list = plain_list(&arguments);
-                        let mut decoder = Decoder::new(&list);
-                        decoder.list_header().map_err(|_| Raise::function_clause())?;
-                        $(let $name: $name = serde::read(&mut decoder)
-                            .map_err(|_| bad_argument(module, function, &list))?;)*
-                        // An improper list such as `[1 | x]` can only be detected at its tail.
-                        if $arity > 0 && decoder.list_header() != Ok(0) {
-                            return Err(Raise::error(atom("badarg")));
-                        }
-                        Ok(self($($name),*))
-                    })();
-                    let outcome = match future {
-                        Ok(future) => future.await,
-                        Err(raise) => Err(raise),
-                    };
-                    let written = outcome.and_then(|value| {
-                        let mut out = Vec::with_capacity(64);
-                        serde::write(&value, &mut out)?;
-                        Ok(out)
-                    });
-                    written.map_err(|raise| raise.with_frame(Mfa { module, function, arity: $arity }, arguments))
-                })
-            }
-        }
-    };
+fn write_outcome(outcome: impl Outcome) -> Result<Vec<u8>, Raise> {
+    let value = outcome.into_result()?;
+    let mut out = Vec::with_capacity(64);
+    serde::write(&value, &mut out)?;
+    Ok(out)
 }
-
-function!(0);
-function!(1 A);
-function!(2 A B);
-function!(3 A B C);
-function!(4 A B C D);
-function!(5 A B C D E);
-function!(6 A B C D E G);
-function!(7 A B C D E G H);
-function!(8 A B C D E G H I);
 
 #[cfg(test)]
 mod tests {
-    use super::super::{FunctionName, FunctionTable, Module};
+    use super::super::{FunctionTable, Module};
     use super::*;
+    use crate::function_name::FunctionName;
     use beamline_term::Term;
 
     async fn call(name: (&'static str, &'static str), arguments: Term) -> Result<Term, Raise> {
@@ -130,7 +146,7 @@ mod tests {
         let undefined = call(("m", "nothing"), Term::list([1.into()])).await.unwrap_err();
         assert_eq!(undefined.exit_reason().to_string(), "{:undef, [{:m, :nothing, [1], []}]}");
         let clause = call(("m", "add"), Term::list([atom("x").into(), 1.into()])).await.unwrap_err();
-        assert_eq!(clause.exit_reason().to_string(), "{:function_clause, [{:m, :add, [:x, 1], []}]}");
+        assert!(clause.exit_reason().to_string().starts_with("{:function_clause, [{:m, :add, [:x, 1], [error_info: "));
         let improper = call(("m", "greet"), Term::improper(["x".into()], atom("y").into())).await.unwrap_err();
         assert_eq!(improper.exit_reason().to_string(), "{:badarg, [{:m, :greet, 1, []}]}");
         let own = call(("m", "fail"), Term::nil()).await.unwrap_err();

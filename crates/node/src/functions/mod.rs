@@ -4,28 +4,33 @@
 //! encoded terms, so a call from a peer is decoded directly into the closure's argument types.
 
 pub(crate) mod apply;
+mod blocking_pool;
+mod bounds;
 mod closure;
 mod docs;
+mod explain;
+mod exported;
 mod inline_score;
 mod raise;
+mod table;
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
 use beamline_proto::NodeName;
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 
-use crate::function_name::FunctionName;
-use crate::process::{EntryPoint, Mfa, detached};
+use crate::process::{EntryPoint, Mfa};
 
 pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
-pub use closure::Function;
-pub(crate) use inline_score::InlineScore;
+pub use closure::{BlockingFunction, Function};
+use exported::{ExportedFunction, Placement};
+use inline_score::InlineScore;
 pub use raise::{Kind, Raise};
+pub(crate) use table::{FunctionNameRef, FunctionTable};
 
 /// The calling node of a request that does not identify one. It can only call functions that are open to every node.
 pub(crate) const UNKNOWN_CALLER: Atom = Atom::from_static("");
@@ -100,6 +105,8 @@ pub struct Module {
     access: Access,
     functions: HashMap<(&'static str, usize), Entry>,
     docs: docs::Docs,
+    /// The placement of the functions that are added next.
+    placement: Placement,
     /// The most recently added function.
     last: Option<(&'static str, usize)>,
 }
@@ -110,20 +117,6 @@ pub struct Module {
 struct Entry {
     function: Arc<ExportedFunction>,
     access: Access,
-}
-
-/// An exported function.
-pub(crate) struct ExportedFunction {
-    mfa: Mfa,
-    handler: Handler,
-    /// `None` if the function needs a process and can never run inline.
-    inline_score: Option<InlineScore>,
-}
-
-impl ExportedFunction {
-    pub(crate) fn inline_score(&self) -> Option<&InlineScore> {
-        self.inline_score.as_ref()
-    }
 }
 
 /// The available information about a caller.
@@ -150,6 +143,14 @@ impl RunningCall {
         self.function.as_ref().map_or(EntryPoint::service("undefined"), |function| EntryPoint::Function(function.mfa))
     }
 
+    /// Runs the call outside the reader task.
+    pub(crate) async fn run(self) -> Result<Vec<u8>, Raise> {
+        match self.function {
+            Some(function) => function.run(self.future).await,
+            None => self.future.await,
+        }
+    }
+
     /// Creates a call that fails without running a function.
     fn refused(raise: impl FnOnce() -> Raise + Send + 'static) -> RunningCall {
         RunningCall { future: Box::pin(async { Err(raise()) }), function: None }
@@ -170,6 +171,7 @@ impl Module {
             access: Access::Everybody,
             functions: HashMap::default(),
             docs: docs::Docs::default(),
+            placement: Placement::Adaptive,
             last: None,
         }
     }
@@ -179,30 +181,68 @@ impl Module {
     /// The function must never block its thread, not even occasionally. If its recent calls finished within about 20
     /// µs, it runs in the connection's reader task, where blocking delays all traffic from that peer, including ticks.
     /// Avoid `std::thread::sleep`, synchronous file or database access, contended locks and long computations, and use
-    /// [`tokio::task::spawn_blocking`] for such work. Waiting with `.await` is fine: the call then moves to a separate
+    /// [`blocking`](Module::blocking) for such work. Waiting with `.await` is fine: the call then moves to a separate
     /// task.
     ///
-    /// ```
-    /// # use beamline::node::{Module, Raise};
-    /// let module = Module::new("Elixir.Files").function("read", |path: String| async move {
-    ///     let read = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await;
-    ///     Ok(read.map_err(|error| Raise::runtime_error(error.to_string()))??)
-    /// });
-    /// ```
+    /// If a call runs for more than 10 ms before it first waits, the function moves to Tokio's blocking pool until 16
+    /// calls in a row have been quicker. The node logs a warning if the call held the reader, or if it happens again.
+    ///
+    /// A call with the wrong argument types fails with `function_clause`. The stack trace and the log name the argument
+    /// and the field. Each kind of warning is logged at most once in 10 seconds per function.
     pub fn function<Arguments, F: Function<Arguments>>(mut self, name: &'static str, function: F) -> Module {
         let function = Arc::new(function);
         let handler = Handler::Plain(Arc::new(move |mfa: Mfa, arguments| {
-            Arc::clone(&function).call(mfa.module, mfa.function, arguments)
+            F::call(Arc::clone(&function), mfa.module, mfa.function, arguments)
         }));
-        self.insert(name, F::ARITY, handler, Some(InlineScore::default()));
+        self.insert(name, F::ARITY, handler, self.placement);
         self
     }
 
-    fn insert(&mut self, function: &'static str, arity: usize, handler: Handler, inline_score: Option<InlineScore>) {
+    /// Adds a function that blocks or computes for long. It is a plain closure that runs on Tokio's blocking pool, so it
+    /// does not delay other calls.
+    ///
+    /// The pool runs up to 512 calls at once by default, and queues the rest. A call that has started runs to its end,
+    /// even if its process is killed or the node stops.
+    ///
+    /// ```
+    /// # use beamline::node::Module;
+    /// let module = Module::new("Elixir.Motd").blocking("read", || Ok(std::fs::read_to_string("/etc/motd")?));
+    /// ```
+    pub fn blocking<Arguments, F: BlockingFunction<Arguments>>(mut self, name: &'static str, function: F) -> Module {
+        let function = Arc::new(function);
+        let handler = Handler::Plain(Arc::new(move |mfa: Mfa, arguments| {
+            F::call(Arc::clone(&function), mfa.module, mfa.function, arguments)
+        }));
+        self.insert(name, F::ARITY, handler, Placement::Task);
+        self
+    }
+
+    /// Gives every call from a peer its own task, so that it never runs in the connection's reader. This applies to the
+    /// most recently added function, or to the whole module if it has no functions yet.
+    ///
+    /// A task still shares the runtime's threads. For code that blocks, use [`blocking`](Module::blocking).
+    ///
+    /// ```
+    /// # use beamline::node::Module;
+    /// let module = Module::new("Elixir.Text")
+    ///     .function("upcase", |text: String| async move { Ok(text.to_uppercase()) })
+    ///     .own_task();
+    /// ```
+    pub fn own_task(mut self) -> Module {
+        match self.last.and_then(|name| self.functions.get_mut(&name)) {
+            Some(Entry { function, .. }) => {
+                *function = ExportedFunction::new(function.mfa, function.handler.clone(), Placement::Task);
+            }
+            None => self.placement = Placement::Task,
+        }
+        self
+    }
+
+    fn insert(&mut self, function: &'static str, arity: usize, handler: Handler, placement: Placement) {
         let mfa = Mfa { module: self.name, function, arity };
         let name = (function, arity);
         self.last = Some(name);
-        let function = Arc::new(ExportedFunction { mfa, handler, inline_score });
+        let function = ExportedFunction::new(mfa, handler, placement);
         self.functions.insert(name, Entry { function, access: self.access.clone() });
     }
 
@@ -221,7 +261,7 @@ impl Module {
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, origin_handler(function), Some(InlineScore::default()));
+        self.insert(name, arity, origin_handler(function), self.placement);
         self
     }
 
@@ -232,7 +272,7 @@ impl Module {
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, origin_handler(function), None);
+        self.insert(name, arity, origin_handler(function), Placement::Process);
         self
     }
 
@@ -277,137 +317,4 @@ where
             Ok(out)
         })
     }))
-}
-
-/// A [`FunctionName`] borrowed from a request, so that most lookups need no copy.
-#[derive(Clone, Copy)]
-pub(crate) struct FunctionNameRef<'a> {
-    pub(crate) module: &'a str,
-    pub(crate) function: &'a str,
-}
-
-impl FunctionNameRef<'_> {
-    /// Returns `None` if the names are not valid atoms.
-    fn to_name(self) -> Option<FunctionName> {
-        Some(FunctionName { module: Atom::new(self.module).ok()?, function: Atom::new(self.function).ok()? })
-    }
-}
-
-impl<'a> From<&'a FunctionName> for FunctionNameRef<'a> {
-    fn from(FunctionName { module, function }: &'a FunctionName) -> FunctionNameRef<'a> {
-        FunctionNameRef { module: module.as_str(), function: function.as_str() }
-    }
-}
-
-/// The table of a node's exported modules.
-#[derive(Default)]
-pub(crate) struct FunctionTable(ArcSwap<HashMap<&'static str, Module>>);
-
-impl FunctionTable {
-    #[cfg(test)]
-    fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
-        let table = FunctionTable::default();
-        modules.into_iter().for_each(|module| table.add(module));
-        table
-    }
-
-    /// Adds a module. If one with this name exists, its other functions are kept, with their access rules.
-    pub(crate) fn add(&self, module: Module) {
-        self.0.rcu(|modules| {
-            let mut modules = HashMap::clone(modules);
-            let module = module.clone();
-            modules
-                .entry(module.name)
-                .and_modify(|old| {
-                    old.functions.extend(module.functions.clone());
-                    old.docs.extend(module.docs.clone());
-                })
-                .or_insert(module);
-            modules
-        });
-    }
-
-    /// Drops all functions and the values that they capture.
-    pub(crate) fn clear(&self) {
-        self.0.store(Arc::default());
-    }
-
-    pub(crate) fn has_module(&self, name: &Atom) -> bool {
-        self.0.load().contains_key(name.as_str())
-    }
-
-    /// Returns the name and arity of each function in a module.
-    pub(crate) fn exports(&self, module: &Atom) -> Vec<(Atom, usize)> {
-        let atoms =
-            |module: &Module| module.functions.keys().map(|(name, arity)| (Atom::from_static(name), *arity)).collect();
-        self.0.load().get(module.as_str()).map(atoms).unwrap_or_default()
-    }
-
-    /// Returns the names of all modules.
-    pub(crate) fn modules(&self) -> Vec<Atom> {
-        self.0.load().keys().map(|name| Atom::from_static(name)).collect()
-    }
-
-    /// Calls a function. `arguments` is an encoded list.
-    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> CallFuture {
-        let caller_info = CallerInfo { node: caller, group_leader: &|| None, process: None };
-        self.start(name.into(), arguments, caller_info, local_node).future
-    }
-
-    /// Like [`FunctionTable::call`], but also returns the function, whose timing history decides where it runs.
-    pub(crate) fn start(
-        &self,
-        named: FunctionNameRef<'_>,
-        arguments: Bytes,
-        caller_info: CallerInfo<'_>,
-        local_node: &Atom,
-    ) -> RunningCall {
-        self.start_nested(named, arguments, caller_info, local_node, 0)
-    }
-
-    /// Starts a call that was wrapped in `depth` calls of `apply`.
-    fn start_nested(
-        &self,
-        named: FunctionNameRef<'_>,
-        arguments: Bytes,
-        caller_info: CallerInfo<'_>,
-        local_node: &Atom,
-        depth: usize,
-    ) -> RunningCall {
-        let caller = caller_info.node;
-        let modules = self.0.load();
-        let entry = modules.get(named.module).and_then(|module| {
-            // Shorten the keys' lifetime, so that they can be compared with the borrowed name.
-            let functions: &HashMap<(&str, usize), _> = &module.functions;
-            functions.get(&(named.function, apply::length(&arguments).ok()?))
-        });
-        let Some(Entry { function, access }) = entry else {
-            return match apply::unwrap(named, &arguments) {
-                Ok(Some((name, arguments))) if depth < apply::MAX_DEPTH => {
-                    self.start_nested((&name).into(), arguments, caller_info, local_node, depth + 1)
-                }
-                Ok(_) => match named.to_name() {
-                    Some(name) => RunningCall::refused(|| Raise::undefined(name, arguments)),
-                    None => RunningCall::refused(|| Raise::error(Term::atom("badarg"))),
-                },
-                Err(error) => RunningCall::refused(|| error.into_raise()),
-            };
-        };
-        if caller != local_node && !access.allows(caller) {
-            return RunningCall::refused(|| Raise::error(Term::atom("access_denied")));
-        }
-        // A slow function would keep the whole read buffer alive, so detach its arguments.
-        let is_quick = function.inline_score().is_some_and(InlineScore::is_quick);
-        let arguments = if is_quick { arguments } else { detached(arguments) };
-        let future = match &function.handler {
-            Handler::Plain(handler) => handler(function.mfa, arguments),
-            Handler::WithOrigin(handler) => {
-                let (node, group_leader, process) =
-                    (caller.clone(), (caller_info.group_leader)(), caller_info.process.cloned());
-                let origin = Origin { node, group_leader, process };
-                handler(origin, function.mfa, arguments)
-            }
-        };
-        RunningCall { future, function: Some(Arc::clone(function)) }
-    }
 }

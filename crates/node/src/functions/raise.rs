@@ -1,5 +1,7 @@
 //! Function failures in Erlang's model: errors, throws and exits.
 
+use std::error::Error;
+
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Term};
 use bytes::Bytes;
@@ -23,8 +25,9 @@ pub enum Kind {
 
 /// The error type of exported functions. The caller sees it as an Erlang exception.
 ///
-/// The `?` operator converts common errors. An exception from a nested call is passed on unchanged. Any other call,
-/// send or I/O error becomes an Elixir `RuntimeError` with the error's message.
+/// The `?` operator converts common errors. An exception from a nested call is passed on unchanged. Other call
+/// errors become an Elixir `RuntimeError` with the error's message. So do send, I/O and parse errors, Tokio's
+/// `JoinError` and `Elapsed`, and `Box<dyn Error>`. For any other error, use [`Raise::from_error`] or implement `From`.
 ///
 /// ```
 /// # use beamline::node::{Module, Node, NodeName};
@@ -55,6 +58,8 @@ enum Stack {
     Forwarded(Term),
     Arity(FunctionName, usize),
     Arguments(FunctionName, Bytes),
+    /// The function, its arguments, and an explanation of the failure.
+    Explained(Box<(FunctionName, Bytes, String)>),
 }
 
 impl Raise {
@@ -83,8 +88,36 @@ impl Raise {
         ]))
     }
 
-    pub(crate) fn undefined(name: FunctionName, arguments: Bytes) -> Raise {
-        Raise { stack: Stack::Arguments(name, arguments), ..Raise::error(Term::atom("undef")) }
+    /// Creates an Elixir `RuntimeError` from any error. The message includes the error's causes.
+    ///
+    /// ```
+    /// # use beamline::node::{Module, Raise};
+    /// let module = Module::new("Elixir.Settings")
+    ///     .function("region", || async { std::env::var("REGION").map_err(Raise::from_error) });
+    /// ```
+    pub fn from_error<'a>(error: impl Into<Box<dyn Error + 'a>>) -> Raise {
+        Raise::runtime_error(ErrorChain(&*error.into()).to_string())
+    }
+
+    pub(super) fn undefined(name: FunctionName, arguments: Bytes, suggestion: Option<String>) -> Raise {
+        let stack = match suggestion {
+            Some(suggestion) => Stack::Explained(Box::new((name, arguments, suggestion))),
+            None => Stack::Arguments(name, arguments),
+        };
+        Raise { stack, ..Raise::error(Term::atom("undef")) }
+    }
+
+    pub(super) fn bad_argument(mfa: Mfa, arguments: Bytes, cause: String) -> Raise {
+        let name = FunctionName::from((mfa.module, mfa.function));
+        Raise { stack: Stack::Explained(Box::new((name, arguments, cause))), ..Raise::function_clause() }
+    }
+
+    /// Returns this node's explanation of a `function_clause` or `undef` error.
+    pub(super) fn cause(&self) -> Option<&str> {
+        match &self.stack {
+            Stack::Explained(frame) => Some(&frame.2),
+            _ => None,
+        }
     }
 
     /// Creates the error for arguments of the wrong type.
@@ -104,15 +137,19 @@ impl Raise {
     }
 
     /// Returns the stack trace in Erlang's format: the function that failed, with its arguments if they caused the
-    /// failure.
+    /// failure. If the node can explain the failure, the frame ends with `[error_info: %{cause: text}]`.
     pub fn stack(&self) -> Term {
+        let decode = |arguments| Decoder::new(arguments).term().unwrap_or_else(|_| Term::nil());
         let (name, last) = match &self.stack {
             Stack::Unknown => return Term::nil(),
             Stack::Forwarded(stack) => return stack.clone(),
             Stack::Arity(name, arity) => (name, Term::Integer(*arity as i64)),
-            Stack::Arguments(name, arguments) => (name, Decoder::new(arguments).term().unwrap_or_else(|_| Term::nil())),
+            Stack::Arguments(name, arguments) => (name, decode(arguments)),
+            Stack::Explained(frame) => (&frame.0, decode(&frame.1)),
         };
-        let entry: Term = (name.module.clone(), name.function.clone(), last, Term::nil()).into();
+        let info = self.cause().map(|cause| Term::map([(Term::atom("cause"), cause.into())]));
+        let location = Term::list(info.map(|info| (Term::atom("error_info"), info).into()));
+        let entry: Term = (name.module.clone(), name.function.clone(), last, location).into();
         Term::list([entry])
     }
 
@@ -164,13 +201,25 @@ macro_rules! impl_from_error {
     ($($error:ty)*) => {
         $(impl From<$error> for Raise {
             fn from(error: $error) -> Raise {
-                Raise::runtime_error(ErrorChain(&error).to_string())
+                Raise::from_error(error)
             }
         })*
     };
 }
 
-impl_from_error!(beamline_term::serde::Error SendError std::io::Error);
+// A blanket implementation for every `Error` would conflict with the `From` implementations of programs.
+impl_from_error! {
+    beamline_term::serde::Error SendError std::io::Error Box<dyn Error>
+    tokio::task::JoinError tokio::time::error::Elapsed tokio::sync::oneshot::error::RecvError
+    std::num::ParseIntError std::num::ParseFloatError std::num::TryFromIntError std::str::ParseBoolError
+    std::str::Utf8Error std::string::FromUtf8Error std::net::AddrParseError std::time::SystemTimeError
+}
+
+impl From<Box<dyn Error + Send + Sync>> for Raise {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Raise {
+        Raise::from_error(error as Box<dyn Error>)
+    }
+}
 
 impl From<Atom> for Raise {
     fn from(reason: Atom) -> Raise {

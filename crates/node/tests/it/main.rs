@@ -13,6 +13,7 @@ mod environment;
 mod epmd;
 mod exits;
 mod flow;
+mod functions;
 mod gen_server;
 mod global;
 mod handles;

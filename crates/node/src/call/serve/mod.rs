@@ -3,7 +3,6 @@
 
 mod exit_reason;
 
-use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -22,8 +21,7 @@ use super::{Calls, InFlightCall};
 use crate::connection::Connection;
 use crate::function_name::FunctionName;
 use crate::functions::{
-    CLOSURE_ADVICE, CallFuture, CallerInfo, ExportedFunction, FunctionNameRef, Raise, RunningCall, closure_reason,
-    last_element,
+    CLOSURE_ADVICE, CallFuture, CallerInfo, FunctionNameRef, Raise, RunningCall, closure_reason, last_element,
 };
 use crate::process::{ConnectionRef, ProcessState, SpawnInfo, StartMode, panic_reason, reason};
 
@@ -146,7 +144,7 @@ fn run_as_process(calls: &Arc<Calls>, connection: &Arc<Connection>, request: Spa
     let running = CallPermit::start(calls, size);
     // Draining does not wait for functions that receive messages, such as observer's, because they run until their
     // caller stops them.
-    let is_call = call.function.as_ref().is_none_or(|function| function.inline_score().is_some());
+    let is_call = call.function.as_ref().is_none_or(|function| !function.is_process());
     let in_flight = is_call.then(|| InFlightCall::new(calls));
     let spawn_info = SpawnInfo { parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
     let process = calls.processes.insert_process(pid, spawn_info);
@@ -156,7 +154,7 @@ fn run_as_process(calls: &Arc<Calls>, connection: &Arc<Connection>, request: Spa
         let reason = match reason {
             Some(reason) => reason,
             None => {
-                let outcome = run_measured(call.future, call.function).await;
+                let outcome = call.run().await;
                 task_calls.context.metrics().served.record(outcome.is_ok(), started_at.elapsed());
                 ExitReason::new(outcome, tag.as_deref()).into_reason()
             }
@@ -194,7 +192,7 @@ pub(super) fn local(
     let monitor = calls.processes.attach_child(parent, &pid, mode);
     let (task_process, task_calls) = (Arc::clone(&process), Arc::clone(calls));
     calls.processes.run(process, async move {
-        let outcome = call.future.await;
+        let outcome = call.run().await;
         task_calls.context.metrics().served.record(outcome.is_ok(), started_at.elapsed());
         drop(running);
         task_process.set_exit_reason(ExitReason::new(outcome, None).into_reason());
@@ -270,16 +268,15 @@ fn try_inline<'a>(
     if size > MAX_INLINE_ARGUMENTS {
         return (None, None);
     }
-    let inline_score =
-        function.as_deref().and_then(ExportedFunction::inline_score).filter(|inline_score| inline_score.is_quick());
-    let Some(inline_score) = inline_score else { return (None, None) };
+    let Some(function) = function.as_deref().filter(|function| function.runs_inline()) else { return (None, None) };
     let mut context = Context::from_waker(Waker::noop());
     let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut context)));
     let now = Instant::now();
     let elapsed = now - started_at;
-    inline_score.record(elapsed, !matches!(polled, Ok(Poll::Pending)));
+    function.record_inline(elapsed, !matches!(polled, Ok(Poll::Pending)));
     let exit = match polled {
         Ok(Poll::Ready(outcome)) => {
+            let outcome = outcome.inspect_err(|raise| function.warn_of_bad_argument(raise));
             calls.context.metrics().served.record(outcome.is_ok(), elapsed);
             Some(ExitReason::new(outcome, tag))
         }
@@ -288,22 +285,6 @@ fn try_inline<'a>(
         Err(panic) => Some(ExitReason::Reason(panic_reason(panic.as_ref()))),
     };
     (exit, Some(now))
-}
-
-/// Runs a function and records the duration of its first poll.
-async fn run_measured(mut future: CallFuture, function: Option<Arc<ExportedFunction>>) -> Result<Vec<u8>, Raise> {
-    let started_at = Instant::now();
-    let mut is_first = true;
-    poll_fn(|context| {
-        let polled = future.as_mut().poll(context);
-        if std::mem::take(&mut is_first)
-            && let Some(inline_score) = function.as_deref().and_then(ExportedFunction::inline_score)
-        {
-            inline_score.record(started_at.elapsed(), polled.is_ready());
-        }
-        polled
-    })
-    .await
 }
 
 /// Extracts the function to run from a request. Its arguments stay encoded.
@@ -350,9 +331,8 @@ mod tests {
             let caller = CallerInfo { node: name, group_leader: &|| None, process: None };
             let named = FunctionNameRef { module: "m", function: "f" };
             let mut call = calls.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, name);
-            let inline_score =
-                call.function.as_deref().and_then(ExportedFunction::inline_score).expect("the function is exported");
-            (0..100).for_each(|_| inline_score.record(Duration::ZERO, true));
+            let function = call.function.as_deref().expect("the function is exported");
+            (0..100).for_each(|_| function.record_inline(Duration::ZERO, true));
             try_inline(calls, &mut call, size, Instant::now(), None).0.is_some()
         };
         assert!(runs_inline(1) && runs_inline(MAX_INLINE_ARGUMENTS));

@@ -1,0 +1,47 @@
+//! Runs code that blocks on Tokio's blocking pool.
+//!
+//! A separate task is not enough for such code. On a quiet runtime, the worker that read a request also runs the task
+//! that it spawns, and the other workers stay asleep. While that worker blocks, no thread polls the sockets or timers.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tracing::Span;
+
+use super::{CallFuture, Raise};
+
+/// Runs `work` in the caller's span, and passes on its panic. Dropping the future cancels work that has not started.
+pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Raise> {
+    let (mut task, span) = (JoinSet::new(), Span::current());
+    task.spawn_blocking(move || span.in_scope(work));
+    match task.join_next().await {
+        Some(Ok(value)) => Ok(value),
+        Some(Err(error)) if error.is_panic() => resume_unwind(error.into_panic()),
+        _ => Err(Raise::exit("shutdown")),
+    }
+}
+
+/// Runs each poll of a call on the pool. The call holds no thread while it waits.
+pub(super) async fn drive(mut call: CallFuture) -> Result<Vec<u8>, Raise> {
+    let wakeup = Arc::new(Wakeup(Notify::new()));
+    loop {
+        let waker = Waker::from(Arc::clone(&wakeup));
+        match run(move || (call.as_mut().poll(&mut Context::from_waker(&waker)), call)).await? {
+            (Poll::Ready(outcome), _) => return outcome,
+            (Poll::Pending, pending) => call = pending,
+        }
+        wakeup.0.notified().await;
+    }
+}
+
+/// A waker that remembers a wake-up that arrives during a poll.
+struct Wakeup(Notify);
+
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
+}

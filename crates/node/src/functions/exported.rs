@@ -1,0 +1,142 @@
+//! An exported function: where its calls run, and the warnings about them.
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tracing::warn;
+
+use super::{CallFuture, Handler, InlineScore, Raise, blocking_pool};
+use crate::process::Mfa;
+
+/// A call blocks if its first poll takes longer than this.
+const BLOCKING_TIME: Duration = Duration::from_millis(10);
+/// The number of consecutive calls that must not block before a function leaves the blocking pool.
+const PROBATION_CALLS: u8 = 16;
+/// The minimum time between two warnings of one kind about one function.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+const BLOCKING_ADVICE: &str = "if it blocks or computes for long, export it with `Module::blocking`";
+
+/// The place where a function's calls run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// In the reader task while they are quick, and in a separate task otherwise.
+    Adaptive,
+    /// Always in a separate task.
+    Task,
+    /// In a process that receives messages until its caller stops it.
+    Process,
+}
+
+/// An exported function and the history of its calls.
+pub(crate) struct ExportedFunction {
+    pub(super) mfa: Mfa,
+    pub(super) handler: Handler,
+    placement: Placement,
+    inline_score: InlineScore,
+    /// The number of calls that still run on the blocking pool, because an earlier one blocked.
+    probation: AtomicU8,
+    blocking_warnings: WarningLimit,
+    argument_warnings: WarningLimit,
+}
+
+impl ExportedFunction {
+    pub(super) fn new(mfa: Mfa, handler: Handler, placement: Placement) -> Arc<ExportedFunction> {
+        Arc::new(ExportedFunction {
+            mfa,
+            handler,
+            placement,
+            inline_score: InlineScore::default(),
+            probation: AtomicU8::new(0),
+            blocking_warnings: WarningLimit::default(),
+            argument_warnings: WarningLimit::default(),
+        })
+    }
+
+    /// Returns whether the next call can run in the reader task.
+    pub(crate) fn runs_inline(&self) -> bool {
+        self.placement == Placement::Adaptive && self.inline_score.is_quick()
+    }
+
+    pub(crate) fn is_process(&self) -> bool {
+        self.placement == Placement::Process
+    }
+
+    /// Records how long a poll in the reader task took, and whether it completed the call.
+    pub(crate) fn record_inline(&self, elapsed: Duration, completed: bool) {
+        self.inline_score.record(elapsed, completed);
+        if elapsed > BLOCKING_TIME {
+            self.probation.store(PROBATION_CALLS, Ordering::Relaxed);
+            self.warn_of_blocking("the connection's reader", elapsed);
+        }
+    }
+
+    fn record_in_task(&self, elapsed: Duration, completed: bool) {
+        self.inline_score.record(elapsed, completed);
+        if elapsed <= BLOCKING_TIME {
+            let _ = self.probation.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1));
+        } else if self.probation.swap(PROBATION_CALLS, Ordering::Relaxed) > 0 {
+            // The first slow call is not logged, because a busy machine can delay any call.
+            self.warn_of_blocking("its thread", elapsed);
+        }
+    }
+
+    /// Runs a call outside the reader task: in the current task, or on the blocking pool if a recent call blocked.
+    pub(super) async fn run(self: Arc<Self>, call: CallFuture) -> Result<Vec<u8>, Raise> {
+        if self.probation.load(Ordering::Relaxed) == 0 {
+            return self.measure(call).await;
+        }
+        // The outer box keeps this rare path from enlarging the task of every call.
+        Box::pin(blocking_pool::drive(Box::pin(self.measure(call)))).await
+    }
+
+    /// Runs a call and records the duration of its first poll.
+    async fn measure(self: Arc<Self>, mut call: CallFuture) -> Result<Vec<u8>, Raise> {
+        let mut started_at = (!self.is_process()).then(Instant::now);
+        let outcome = poll_fn(|context| {
+            let polled = call.as_mut().poll(context);
+            if let Some(started_at) = started_at.take() {
+                self.record_in_task(started_at.elapsed(), polled.is_ready());
+            }
+            polled
+        });
+        outcome.await.inspect_err(|raise| self.warn_of_bad_argument(raise))
+    }
+
+    #[cold]
+    fn warn_of_blocking(&self, held: &str, elapsed: Duration) {
+        let Mfa { module, function, arity } = self.mfa;
+        if let Some(suppressed) = self.blocking_warnings.admit(Instant::now()) {
+            warn!(module, function, arity, suppressed, "a function held {held} for {elapsed:.0?}; {BLOCKING_ADVICE}");
+        }
+    }
+
+    /// Logs a failed call if its arguments were the cause. A cast has no caller that would see the error.
+    #[cold]
+    pub(crate) fn warn_of_bad_argument(&self, raise: &Raise) {
+        let Mfa { module, function, arity } = self.mfa;
+        if let Some(cause) = raise.cause()
+            && let Some(suppressed) = self.argument_warnings.admit(Instant::now())
+        {
+            warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");
+        }
+    }
+}
+
+/// A rate limit for a warning. It holds the time of the last warning and the number suppressed since then.
+#[derive(Default)]
+struct WarningLimit(Mutex<(Option<Instant>, u64)>);
+
+impl WarningLimit {
+    /// Returns the number of suppressed warnings if this one should be logged.
+    fn admit(&self, now: Instant) -> Option<u64> {
+        let (last, suppressed) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_some_and(|last| now - last < WARNING_INTERVAL) {
+            *suppressed += 1;
+            return None;
+        }
+        *last = Some(now);
+        Some(std::mem::take(suppressed))
+    }
+}

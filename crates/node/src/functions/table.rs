@@ -1,0 +1,157 @@
+//! Looks up the function for a call, and enforces its access rule.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use beamline_term::{Atom, Term};
+use bytes::Bytes;
+
+use super::{
+    Access, CallFuture, CallerInfo, Entry, Handler, HashMap, Module, Origin, Raise, RunningCall, apply, explain,
+};
+use crate::function_name::FunctionName;
+use crate::process::detached;
+
+/// A [`FunctionName`] borrowed from a request, so that most lookups need no copy.
+#[derive(Clone, Copy)]
+pub(crate) struct FunctionNameRef<'a> {
+    pub(crate) module: &'a str,
+    pub(crate) function: &'a str,
+}
+
+impl FunctionNameRef<'_> {
+    /// Returns `None` if the names are not valid atoms.
+    fn to_name(self) -> Option<FunctionName> {
+        Some(FunctionName { module: Atom::new(self.module).ok()?, function: Atom::new(self.function).ok()? })
+    }
+}
+
+impl<'a> From<&'a FunctionName> for FunctionNameRef<'a> {
+    fn from(FunctionName { module, function }: &'a FunctionName) -> FunctionNameRef<'a> {
+        FunctionNameRef { module: module.as_str(), function: function.as_str() }
+    }
+}
+
+/// The table of a node's exported modules.
+#[derive(Default)]
+pub(crate) struct FunctionTable(pub(super) ArcSwap<HashMap<&'static str, Module>>);
+
+impl FunctionTable {
+    #[cfg(test)]
+    pub(super) fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
+        let table = FunctionTable::default();
+        modules.into_iter().for_each(|module| table.add(module));
+        table
+    }
+
+    /// Adds a module. If one with this name exists, its other functions are kept, with their access rules.
+    pub(crate) fn add(&self, module: Module) {
+        self.0.rcu(|modules| {
+            let mut modules = HashMap::clone(modules);
+            let module = module.clone();
+            modules
+                .entry(module.name)
+                .and_modify(|old| {
+                    old.functions.extend(module.functions.clone());
+                    old.docs.extend(module.docs.clone());
+                })
+                .or_insert(module);
+            modules
+        });
+    }
+
+    /// Drops all functions and the values that they capture.
+    pub(crate) fn clear(&self) {
+        self.0.store(Arc::default());
+    }
+
+    pub(crate) fn has_module(&self, name: &Atom) -> bool {
+        self.0.load().contains_key(name.as_str())
+    }
+
+    /// Returns the name and arity of each function in a module.
+    pub(crate) fn exports(&self, module: &Atom) -> Vec<(Atom, usize)> {
+        let atoms =
+            |module: &Module| module.functions.keys().map(|(name, arity)| (Atom::from_static(name), *arity)).collect();
+        self.0.load().get(module.as_str()).map(atoms).unwrap_or_default()
+    }
+
+    /// Returns the names of all modules.
+    pub(crate) fn modules(&self) -> Vec<Atom> {
+        self.0.load().keys().map(|name| Atom::from_static(name)).collect()
+    }
+
+    /// Calls a function. `arguments` is an encoded list.
+    pub(crate) fn call(&self, name: &FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> CallFuture {
+        let caller_info = CallerInfo { node: caller, group_leader: &|| None, process: None };
+        Box::pin(self.start(name.into(), arguments, caller_info, local_node).run())
+    }
+
+    /// Like [`FunctionTable::call`], but also returns the function, whose timing history decides where it runs.
+    pub(crate) fn start(
+        &self,
+        named: FunctionNameRef<'_>,
+        arguments: Bytes,
+        caller_info: CallerInfo<'_>,
+        local_node: &Atom,
+    ) -> RunningCall {
+        self.start_nested(named, arguments, caller_info, local_node, 0)
+    }
+
+    /// Creates a call that fails with `undef`. The search for a similar name runs later, outside the reader task.
+    #[cold]
+    fn undefined(&self, name: FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> RunningCall {
+        let (modules, is_local, caller) = (self.0.load_full(), caller == local_node, caller.clone());
+        RunningCall::refused(move || {
+            let is_allowed = |access: &Access| is_local || access.allows(&caller);
+            let arity = apply::length(&arguments).ok();
+            let suggestion = arity.and_then(|arity| explain::nearest(&modules, &name, arity, is_allowed));
+            Raise::undefined(name, arguments, suggestion)
+        })
+    }
+
+    /// Starts a call that was wrapped in `depth` calls of `apply`.
+    fn start_nested(
+        &self,
+        named: FunctionNameRef<'_>,
+        arguments: Bytes,
+        caller_info: CallerInfo<'_>,
+        local_node: &Atom,
+        depth: usize,
+    ) -> RunningCall {
+        let caller = caller_info.node;
+        let modules = self.0.load();
+        let entry = modules.get(named.module).and_then(|module| {
+            // Shorten the keys' lifetime, so that they can be compared with the borrowed name.
+            let functions: &HashMap<(&str, usize), _> = &module.functions;
+            functions.get(&(named.function, apply::length(&arguments).ok()?))
+        });
+        let Some(Entry { function, access }) = entry else {
+            return match apply::unwrap(named, &arguments) {
+                Ok(Some((name, arguments))) if depth < apply::MAX_DEPTH => {
+                    self.start_nested((&name).into(), arguments, caller_info, local_node, depth + 1)
+                }
+                Ok(_) => match named.to_name() {
+                    Some(name) => self.undefined(name, arguments, caller, local_node),
+                    None => RunningCall::refused(|| Raise::error(Term::atom("badarg"))),
+                },
+                Err(error) => RunningCall::refused(|| error.into_raise()),
+            };
+        };
+        if caller != local_node && !access.allows(caller) {
+            return RunningCall::refused(|| Raise::error(Term::atom("access_denied")));
+        }
+        // A slow function would keep the whole read buffer alive, so detach its arguments.
+        let arguments = if function.runs_inline() { arguments } else { detached(arguments) };
+        let future = match &function.handler {
+            Handler::Plain(handler) => handler(function.mfa, arguments),
+            Handler::WithOrigin(handler) => {
+                let (node, group_leader, process) =
+                    (caller.clone(), (caller_info.group_leader)(), caller_info.process.cloned());
+                let origin = Origin { node, group_leader, process };
+                handler(origin, function.mfa, arguments)
+            }
+        };
+        RunningCall { future, function: Some(Arc::clone(function)) }
+    }
+}

@@ -1,0 +1,115 @@
+//! Tests for exported functions that block or are called wrongly.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, Barrier};
+use std::time::Duration;
+
+use beamline_node::{Access, CallError, Module, Node, Raise};
+use beamline_term::{Atom, Term, term};
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::common::own_epmd;
+
+/// Exports a module, and returns a function that calls it from another node.
+async fn serve(modules: Vec<Module>) -> impl AsyncFn(&'static str, Term) -> Result<Term, CallError> {
+    let epmd = own_epmd();
+    let start = async |name| Node::builder(name).cookie("secret").epmd(epmd.clone()).start().await.unwrap();
+    let (server, client) = (start("server@127.0.0.1").await, start("client@127.0.0.1").await);
+    modules.into_iter().for_each(|module| server.export(module));
+    async move |function, arguments| client.call(server.name(), ("Elixir.Shop", function), arguments).await
+}
+
+fn shop() -> Module {
+    Module::new("Elixir.Shop")
+}
+
+/// Captures this thread's log until the returned function, which reads it, is dropped.
+fn capture_log() -> impl Fn() -> String {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let guard = tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap()).finish().set_default();
+    move || {
+        let _capturing = &guard;
+        std::fs::read_to_string(&file).unwrap()
+    }
+}
+
+fn raised(result: Result<Term, CallError>) -> String {
+    match result {
+        Err(CallError::Raised { reason, stack, .. }) => format!("{reason} {stack}"),
+        other => panic!("expected an exception: {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn blocking_calls_run_concurrently_on_a_single_threaded_runtime() {
+    let barrier = Arc::new(Barrier::new(2));
+    let module = shop()
+        .blocking("meet", move || Ok(barrier.wait().is_leader()))
+        .blocking("parse", |text: String| Ok(text.parse::<u8>()?))
+        .blocking("crash", || -> Result<(), Raise> { panic!("out of tea") });
+    let call = serve(vec![module]).await;
+    let (first, second) = tokio::join!(call("meet", term!([])), call("meet", term!([])));
+    assert_ne!(first.unwrap(), second.unwrap());
+    assert!(raised(call("parse", term!(["x"])).await).contains("invalid digit"));
+    assert!(call("crash", term!([])).await.unwrap_err().to_string().contains("out of tea"));
+}
+
+#[tokio::test]
+async fn function_that_blocks_leaves_the_runtime_until_it_is_quick_again() {
+    let runtime = std::thread::current().id();
+    let module = shop().function("is_on_runtime", move |milliseconds: u64| async move {
+        std::thread::sleep(Duration::from_millis(milliseconds));
+        tokio::task::yield_now().await;
+        Ok(std::thread::current().id() == runtime)
+    });
+    let call = serve(vec![module]).await;
+    assert_eq!(call("is_on_runtime", term!([15])).await.unwrap(), term!(true));
+    assert_eq!(call("is_on_runtime", term!([15])).await.unwrap(), term!(false));
+    for _ in 0..1000 {
+        if call("is_on_runtime", term!([0])).await.unwrap() == term!(true) {
+            return;
+        }
+    }
+    panic!("the function stayed on the blocking pool");
+}
+
+#[tokio::test]
+async fn own_task_gives_every_call_a_new_task() {
+    let task = || async { Ok(tokio::task::try_id().map(|id| id.to_string())) };
+    let call = serve(vec![shop().own_task().function("a", task), shop().function("b", task).own_task()]).await;
+    let mut tasks = HashSet::new();
+    for function in ["a", "b"].repeat(200) {
+        let task = call(function, term!([])).await.unwrap();
+        assert!(task.is_atom("nil") || tasks.insert(task.to_string()), "{function} ran in the reader");
+    }
+}
+
+#[tokio::test]
+async fn caller_and_log_learn_the_bad_argument() {
+    let log = capture_log();
+    let module = shop()
+        .function("quote", |_: bool, _: BTreeMap<Atom, u64>| async { Ok(()) })
+        .function("stock", |_: BTreeMap<String, u64>| async { Ok(()) });
+    let call = serve(vec![module]).await;
+    let cause = "Shop.quote/2 argument 2 .qty: expected u64, found the binary";
+    for _ in 0..3 {
+        let error = raised(call("quote", term!([true, %{qty: "two"}])).await);
+        assert!(error.starts_with(":function_clause") && error.contains(cause), "{error}");
+    }
+    assert_eq!(log().matches(cause).count(), 1, "{}", log());
+    let long = || Term::from("x".repeat(100_000));
+    raised(call("stock", Term::list([Term::map([(long(), long())])])).await);
+    assert!(log().contains("Shop.stock/1") && log().lines().all(|line| line.len() < 700), "{}", log());
+}
+
+#[tokio::test]
+async fn undef_suggests_only_functions_that_the_caller_can_call() {
+    let nothing = || async { Ok(()) };
+    let call =
+        serve(vec![shop().function("quote", nothing), shop().function("refund", nothing).access(Access::Local)]).await;
+    for (function, arguments) in [("qoute", term!([])), ("quote", term!([1]))] {
+        let error = raised(call(function, arguments).await);
+        assert!(error.starts_with(":undef") && error.contains("did you mean Shop.quote/0?"), "{error}");
+    }
+    assert_eq!(raised(call("refunds", term!([])).await), ":undef [{Shop, :refunds, [], []}]");
+}
