@@ -83,7 +83,7 @@ pub enum CallError {
         step: Step,
     },
     /// The function raised an error.
-    #[error("{} on {node} raised {reason}{}", function(node), explain_raise(stack).unwrap_or_default())]
+    #[error("{} on {node} raised {reason}{}", function(node), explain_raise(node, stack).unwrap_or_default())]
     Raised {
         /// The node.
         node: NodeName,
@@ -144,11 +144,13 @@ fn function(node: &NodeName) -> &str {
 }
 
 /// Returns the explanation that a Rust node adds to the top stack frame: `[error_info: %{cause: text}]`.
-fn explain_raise(stack: &Term) -> Option<String> {
+fn explain_raise(node: &NodeName, stack: &Term) -> Option<String> {
     let frame = stack.as_list()?.iter().next()?;
     frame.as_tuple()?.get(3)?.as_list()?.iter().find_map(|entry| match entry.as_tuple()? {
         [key, info] if key.is_atom("error_info") => {
-            Some(format!(": {}", info.as_map()?.get(&Term::atom("cause"))?.as_str()?))
+            let cause = info.as_map()?.get(&Term::atom("cause"))?.as_str()?;
+            // The message has already named the function.
+            Some(format!(": {}", cause.strip_prefix(function(node)).unwrap_or(cause).trim_start()))
         }
         _ => None,
     })

@@ -3,7 +3,6 @@
 //! A separate task is not enough for such code. On a quiet runtime, the worker that read a request also runs the task
 //! that it spawns, and the other workers stay asleep. While that worker blocks, no thread polls the sockets or timers.
 
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -12,14 +11,15 @@ use tokio::task::JoinSet;
 use tracing::Span;
 
 use super::{CallFuture, Raise};
+use crate::process::CaughtPanic;
 
 /// Runs `work` in the caller's span, and passes on its panic. Dropping the future cancels work that has not started.
 pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Raise> {
     let (mut task, span) = (JoinSet::new(), Span::current());
-    task.spawn_blocking(move || span.in_scope(work));
+    task.spawn_blocking(move || CaughtPanic::catch(|| span.in_scope(work)));
     match task.join_next().await {
-        Some(Ok(value)) => Ok(value),
-        Some(Err(error)) if error.is_panic() => resume_unwind(error.into_panic()),
+        Some(Ok(Ok(value))) => Ok(value),
+        Some(Ok(Err(panic))) => panic.resume(),
         _ => Err(Raise::exit("shutdown")),
     }
 }

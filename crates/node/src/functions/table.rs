@@ -128,8 +128,9 @@ impl FunctionTable {
         });
         let Some(Entry { function, access }) = entry else {
             return match apply::unwrap(named, &arguments) {
-                Ok(Some((name, arguments))) if depth < apply::MAX_DEPTH => {
-                    self.start_nested((&name).into(), arguments, caller_info, local_node, depth + 1)
+                Ok(Some((name, inner))) if depth < apply::MAX_DEPTH => {
+                    let call = self.start_nested((&name).into(), inner, caller_info, local_node, depth + 1);
+                    apply::continue_trace(named, &arguments, call)
                 }
                 Ok(_) => match named.to_name() {
                     Some(name) => self.undefined(name, arguments, caller, local_node),

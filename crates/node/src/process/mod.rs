@@ -47,7 +47,7 @@ pub(crate) use mailbox::PrivateQueue;
 pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
 pub use options::{AliasKind, MonitorOptions};
-pub(crate) use panic::{catch_panic, catch_panic_as_term, panic_reason};
+pub(crate) use panic::{CaughtPanic, catch_panic, catch_panic_as_term, panic_reason};
 pub(crate) use pending_calls::{Completer, MIN_SWEPT_TIMEOUT, Outcome, PendingCall, PendingCalls};
 pub(crate) use send::{alias, build_reply};
 pub use state::ProcessInfo;

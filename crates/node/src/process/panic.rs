@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
-use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::pin::Pin;
 use std::sync::Once;
 use std::task::Poll;
@@ -41,6 +41,23 @@ pub(super) fn record_locations() {
             previous(info);
         }));
     });
+}
+
+/// A panic that can continue on another thread without losing its location.
+pub(crate) struct CaughtPanic {
+    payload: Box<dyn Any + Send>,
+    record: Option<RecordedPanic>,
+}
+
+impl CaughtPanic {
+    pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+        catch_unwind(AssertUnwindSafe(work)).map_err(|payload| CaughtPanic { payload, record: LAST_PANIC.take() })
+    }
+
+    pub(crate) fn resume(self) -> ! {
+        LAST_PANIC.set(self.record);
+        resume_unwind(self.payload)
+    }
 }
 
 /// Runs a future, and converts a panic into an exit reason. The log attributes the panic to `process`.
