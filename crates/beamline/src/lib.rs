@@ -190,6 +190,10 @@ mod tests {
 #[doc = include_str!("../../../README.md")]
 struct Readme;
 
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/service.md")]
+struct Service;
+
 #[cfg(all(doctest, feature = "cli"))]
 #[doc = include_str!("../../../docs/elixir.md")]
 struct ForElixir;
