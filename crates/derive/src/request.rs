@@ -166,12 +166,14 @@ fn variant(fields: &[impl ToTokens]) -> TokenStream {
 
 fn function_impl(ident: &Ident, module: &LitStr, name: &str, values: &Values) -> TokenStream {
     let Values { borrowed, types, variables, request, .. } = values;
+    // Clippy would warn about an explicit `()`.
+    let arguments = (!borrowed.is_empty()).then(|| quote!((#(#borrowed,)*)));
     quote! {
         impl ::beamline::typed::FunctionRequest for #ident {
             const FUNCTION: (&'static str, &'static str) = (#module, #name);
 
             fn arguments(&self) -> impl __serde::Serialize {
-                (#(#borrowed,)*)
+                #arguments
             }
 
             fn serve<__F, __Fut, __R>(handler: __F) -> ::beamline::node::Module

@@ -1,0 +1,124 @@
+//! Tests that a call from Elixir to Rust and back is one trace, with the Elixir module from `docs/tracing.md`.
+
+use std::sync::mpsc::{Sender, channel};
+
+use beamline::node::{Access, Epmd as EpmdConfig};
+use beamline::prelude::*;
+use beamline::typed::Request;
+use opentelemetry::trace::{SpanKind, TracerProvider};
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
+use tracing::Dispatch;
+use tracing_subscriber::layer::SubscriberExt;
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
+
+for_each_otp!(; long: call_to_rust_and_back_is_one_trace);
+
+const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+const PARENT: &str = "00f067aa0ba902b7";
+
+/// A stand-in for `opentelemetry_api`, whose context is the carrier itself. It is used unless the node has the library.
+const API: &str = "
+    defmodule :otel_ctx do
+        def new, do: [];
+        def attach(context), do: Process.put(:context, context);
+        def detach(token), do: Process.put(:context, token)
+    end;
+    defmodule :otel_propagator_text_map do
+        def inject([]), do: Process.get(:context) || [];
+        def extract_to([], carrier), do: carrier
+    end";
+
+/// A function and a server that return the headers of their trace.
+const PROBE: &str = r#"
+    defmodule Probe do
+        def headers, do: Enum.sort(:otel_propagator_text_map.inject([])) |> Enum.map_join(" ", &elem(&1, 1));
+        def init(state), do: {:ok, state};
+        def handle_call({:"$traced", carrier, request}, from, state),
+            do: Beamline.Trace.apply(carrier, __MODULE__, :handle_call, [request, from, state]);
+        def handle_call(:headers, _, state), do: {:reply, headers(), state}
+    end;
+    GenServer.start(Probe, nil, name: Probe)"#;
+
+#[derive(Request)]
+#[request(module = "Elixir.Probe", reply = String)]
+struct Headers;
+
+#[derive(Debug)]
+struct CallSpans(Sender<SpanData>);
+
+impl SpanExporter for CallSpans {
+    async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
+        for span in spans.into_iter().filter(|span| span.span_kind == SpanKind::Server) {
+            let _ = self.0.send(span);
+        }
+        Ok(())
+    }
+}
+
+struct Relay(beamline::typed::Client<Headers>);
+
+impl GenServer for Relay {
+    type Call = Headers;
+    type Reply = String;
+    type Cast = ();
+    type Info = ();
+
+    async fn call(&mut self, request: Headers, _: Caller<String>, _: &mut Process) -> Answer<String> {
+        self.0.call(request).traced().await.expect("the probe should reply").into()
+    }
+}
+
+fn call_to_rust_and_back_is_one_trace(otp: Otp) {
+    opentelemetry::global::set_text_map_propagator(TraceContextPropagator::new());
+    let (exporter, spans) = channel();
+    let provider = SdkTracerProvider::builder().with_simple_exporter(CallSpans(exporter)).build();
+    let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("test"));
+    let dispatch = Dispatch::new(tracing_subscriber::registry().with(layer));
+    let subscribe = move || std::mem::forget(tracing::dispatcher::set_default(&dispatch));
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().on_thread_start(subscribe).build();
+    let (runtime, epmd) = (runtime.expect("a runtime"), Epmd::beamline());
+
+    let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "secret");
+    let peer: NodeName = beam.name().parse().expect("a name");
+    let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+    let node = runtime.block_on(builder.start()).expect("the node should start");
+    let relay = node.start_server(Relay(node.client(("Elixir.Probe", &peer)))).name("relay");
+    runtime.block_on(relay.into_future()).expect("the server should start");
+    let weak = node.weak();
+    node.export(Module::new("Elixir.Relay").function("headers", move || {
+        let call = weak.request(&peer, Headers).traced();
+        async { Ok(call.await?) }
+    }));
+    node.export(Module::new("Elixir.Local").function("secret", || async { Ok(1) }).access(Access::Local));
+
+    let module = include_str!("../../../docs/tracing.md").split("```").find_map(|block| block.strip_prefix("elixir\n"));
+    if beam.eval("Code.ensure_loaded?(:otel_ctx)") == "false" {
+        beam.eval(API);
+    }
+    beam.eval(&format!("Code.eval_string({:?}); rust = {:?}", module.expect("an Elixir block"), node.name()));
+    beam.eval(PROBE);
+    beam.eval(&format!(r#"carrier = [{{"traceparent", "00-{TRACE}-{PARENT}-01"}}, {{"tracestate", "shop=1"}}]"#));
+    beam.eval(":otel_ctx.attach(:otel_propagator_text_map.extract_to(:otel_ctx.new(), carrier))");
+
+    for (call, name) in [
+        ("Beamline.Trace.call(rust, Relay, :headers, [])", "Relay.headers/0"),
+        ("GenServer.call({:relay, rust}, Beamline.Trace.wrap(:headers))", std::any::type_name::<Relay>()),
+    ] {
+        let headers = beam.eval(call);
+        let span = spans.recv_timeout(DEADLINE).expect("a span");
+        assert_eq!((&*span.name, &*span.parent_span_id.to_string()), (name, PARENT));
+        assert_eq!(span.span_context.trace_id().to_string(), TRACE);
+        assert_eq!(headers, format!(r#""00-{TRACE}-{}-01 shop=1""#, span.span_context.span_id()));
+    }
+
+    assert!(!beam.eval(":erpc.call(rust, Relay, :headers, [])").contains(TRACE));
+    assert!(spans.try_recv().is_err(), "a plain call has no span");
+    for invalid in [":junk", r#"[{"traceparent", "x"}]"#, r#"[{"x", String.duplicate("x", 20_000)} | carrier]"#] {
+        let headers = beam.eval(&format!(":erpc.call(rust, Beamline.Trace, :apply, [{invalid}, Relay, :headers, []])"));
+        assert!(!headers.contains(TRACE), "{invalid}");
+    }
+    let refusal = beam.try_eval("Beamline.Trace.call(rust, Local, :secret, [])").expect_err("access rules apply");
+    assert!(refusal.contains(":access_denied"), "{refusal}");
+}
