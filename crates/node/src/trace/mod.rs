@@ -5,10 +5,12 @@
 //! `{:"$traced", carrier, request}`. Without the feature `opentelemetry`, a node unwraps both and ignores the carrier.
 //! An invalid carrier never fails a call.
 
+#[cfg(feature = "opentelemetry")]
+mod propagation;
+
 use beamline_term::Atom;
 use beamline_term::codec::{Decoder, encode};
 use bytes::Bytes;
-use tracing::Span;
 
 use crate::function_name::FunctionName;
 
@@ -62,58 +64,7 @@ impl Carrier {
     }
 
     #[cfg(not(feature = "opentelemetry"))]
-    pub(crate) fn server_span(&self, _name: impl Fn() -> String) -> Span {
-        Span::none()
-    }
-}
-
-#[cfg(feature = "opentelemetry")]
-mod propagation {
-    use std::collections::HashMap;
-
-    use beamline_term::serde;
-    use opentelemetry::Context;
-    use opentelemetry::global::get_text_map_propagator;
-    use tracing_opentelemetry::OpenTelemetrySpanExt;
-
-    use super::{Carrier, Decoder, Span};
-
-    /// A larger carrier is ignored, because it is decoded in the connection's reader task.
-    const MAX_CARRIER_BYTES: usize = 16 * 1024;
-
-    impl Carrier {
-        /// Returns the context of the current span, or `None` outside a trace.
-        pub(crate) fn current() -> Option<Carrier> {
-            let (context, mut headers) = (Span::current().context(), HashMap::new());
-            get_text_map_propagator(|propagator| propagator.inject_context(&context, &mut headers));
-            let headers: Vec<(String, String)> = headers.into_iter().filter(|(_, value)| !value.is_empty()).collect();
-            if headers.is_empty() {
-                return None;
-            }
-            let mut out = Vec::new();
-            serde::write(&headers, &mut out).ok()?;
-            Some(Carrier(out.into()))
-        }
-
-        /// Creates the span for serving a call, as a child of the caller's span.
-        pub(crate) fn server_span(&self, name: impl Fn() -> String) -> Span {
-            let span = tracing::info_span!(parent: None, "call", otel.name = name(), otel.kind = "server");
-            if !span.is_disabled()
-                && let Some(parent) = self.context()
-            {
-                // This fails if the subscriber has no OpenTelemetry layer.
-                let _ = span.set_parent(parent);
-            }
-            span
-        }
-
-        fn context(&self) -> Option<Context> {
-            if self.0.len() > MAX_CARRIER_BYTES {
-                return None;
-            }
-            let headers: Vec<(String, String)> = serde::read(&mut Decoder::new(&self.0)).ok()?;
-            let headers: HashMap<String, String> = headers.into_iter().collect();
-            Some(get_text_map_propagator(|propagator| propagator.extract_with_context(&Context::new(), &headers)))
-        }
+    pub(crate) fn server_span(&self, _name: impl Fn() -> String) -> tracing::Span {
+        tracing::Span::none()
     }
 }
